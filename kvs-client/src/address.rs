@@ -40,7 +40,7 @@ impl FromStr for Address {
             return Ok(Self { host: socket.ip().to_string(), host_and_port: socket.to_string() });
         }
         let is_name = host.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.' | b'_'));
-        // A host that has only digits and dots but is not a valid IP address is a typo. This check also rejects an
+        // Digits and dots that do not form a valid IP address are a typo, not a host name. This check also rejects an
         // empty host.
         let is_broken_ip = host.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
         if !is_name || is_broken_ip || host.len() > MAX_HOST_BYTES {

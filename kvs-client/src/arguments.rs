@@ -85,7 +85,7 @@ fn plugin_command() -> clap::Command {
     command.name(PLUGIN).bin_name("kubectl kvs").about("Manage KvsStores")
 }
 
-/// Selects the output format for the error about a command line that can't be parsed. The format comes from the raw
+/// Selects the format of the error message if the command line can't be parsed. The format comes from the raw
 /// arguments, or else from `KVS_OUTPUT`.
 pub(crate) fn error_format(words: &[OsString], variable: impl Fn(&str) -> Option<String>) -> Output {
     let words: Vec<&str> = words.iter().filter_map(|word| word.to_str()).take_while(|word| *word != "--").collect();

@@ -1,4 +1,5 @@
-//! `backup`: receives a backup of a running store into a directory, from which `kvs-server restore` creates a store.
+//! `backup`: downloads a backup of a running store into a directory, DIR. `kvs-server restore` creates a store from
+//! that directory.
 //!
 //! Invariants: DIR exists only when the backup is complete (see `partial`). An older backup is removed only after the
 //! new backup is complete.
@@ -104,7 +105,7 @@ async fn receive(session: &mut Session, incoming: &mut PartialBackup) -> Result<
     }
 }
 
-/// Creates the missing parent directories, and makes each durable before the next one.
+/// Creates the missing parent directories, and makes each directory durable before creating the next.
 fn make_parents(directory: &Path) -> Result<(), Error> {
     let missing: Vec<&Path> = parent_of(directory).ancestors().take_while(|path| !path.exists()).collect();
     for path in missing.into_iter().rev().filter(|path| !path.as_os_str().is_empty()) {

@@ -3,12 +3,12 @@
 //! There are two kinds of load:
 //! * closed loop: each connection keeps a fixed number of requests in flight, so a slow response delays the next
 //!   request. This measures the maximum throughput.
-//! * open loop (`--rate`): requests are due at a fixed rate, independent of the responses, and latency is measured from
-//!   the time at which a request was due, not from when it was sent. So a stall counts for every request that was due
-//!   during it, as it would for users. A closed loop omits these requests (coordinated omission).
+//! * open loop (`--rate`): requests are due at a fixed rate, independent of the responses. Latency is measured from
+//!   when a request was due, not from when it was sent. So a stall delays every request that was due during the stall,
+//!   as it would for users. A closed loop omits these requests (coordinated omission).
 //!
 //! Invariants: only the benchmark's own keys are touched. Latencies cover the requests that were due during the
-//! measurement; throughput counts the responses that arrived during it.
+//! measurement; throughput counts the responses that arrived during the measurement.
 
 mod plan;
 mod report;
@@ -92,7 +92,7 @@ async fn measure(session: &mut Session, flags: &BenchFlags) -> Result<Stats, Err
     Ok(stats.borrow().clone())
 }
 
-/// Redraws the live line on a terminal until the future is dropped.
+/// Redraws the progress line on a terminal until the future is dropped.
 async fn draw_live_line(stats: &RefCell<Stats>) {
     if !output::is_redrawable(&std::io::stderr()) {
         return std::future::pending().await;
@@ -104,7 +104,7 @@ async fn draw_live_line(stats: &RefCell<Stats>) {
     }
 }
 
-/// A guard that clears the live line, even if the benchmark is interrupted.
+/// A guard that clears the progress line, even if the benchmark is interrupted.
 struct EndOfLine;
 
 impl Drop for EndOfLine {

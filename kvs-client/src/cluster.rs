@@ -193,9 +193,8 @@ impl Cluster {
     }
 }
 
-/// Removes a proxy from the configuration if it comes from the environment and kubectl would not use it for this
-/// cluster. kube 5.0.0 would use the proxy even for a local cluster, and it wrongly compares `NO_PROXY` with the
-/// proxy's address.
+/// Disables a proxy from the environment if kubectl would not use that proxy for this cluster. kube 5.0.0 uses the
+/// proxy even for a local cluster, and compares `NO_PROXY` with the proxy's address instead of the cluster's.
 fn remove_needless_proxy(config: &mut Config) {
     let is_of_environment =
         |proxy: &_| PROXY_VARIABLES.iter().any(|name| std::env::var(name).is_ok_and(|value| *proxy == *value));

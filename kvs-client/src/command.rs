@@ -135,13 +135,13 @@ pub(crate) async fn check(session: &mut Session, output: Output) -> Result<(), E
     let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let name = format!("kvs-client/check/{}/{}", std::process::id(), since_epoch.as_nanos());
     let key = name.clone().into_bytes();
-    // The value has every possible byte, including control characters, quotes and invalid UTF-8, which a text protocol
-    // could corrupt.
+    // The value contains every possible byte, because a text protocol could corrupt control characters, quotes or
+    // invalid UTF-8.
     let value: Vec<u8> = (0..=255).chain(name.bytes()).collect();
 
     session.call(Verb::Set { key: key.clone(), value: value.clone() }).await?;
     let found = get(session, &key).await;
-    // Remove the key before comparing, so that it does not remain if the comparison fails.
+    // Remove the key before comparing the values, so that a failed comparison does not leave the key behind.
     let removed = change::remove(session, key.clone()).await;
     if found? != Some(value) {
         return Err(wrong_data(session, &format!("returned another value than the one set under '{name}'")));

@@ -100,8 +100,8 @@ fn handshake_error(place: &str, cause: &io::Error) -> Error {
     }
 }
 
-/// Whether the server's certificate was refused because it is marked as a CA, which is openssl's default for
-/// self-signed certificates.
+/// Whether the server's certificate was refused because it is marked as a CA. By default, openssl marks self-signed
+/// certificates that way.
 fn is_ca_certificate(cause: &io::Error) -> bool {
     let Some(InvalidCertificate(CertificateError::Other(OtherError(cause)))) = tls_error(cause) else {
         return false;

@@ -65,8 +65,8 @@ pub(crate) enum Error {
     #[error("no response from {place} within {} s; {advice}", limit.as_secs())]
     Timeout { place: String, limit: std::time::Duration, advice: &'static str },
 
-    /// A change failed with the inner error, but an earlier attempt got no response, so the change may have been
-    /// applied.
+    /// The last attempt of a change failed with the inner error. The change may still have been applied, because an
+    /// earlier attempt got no response.
     #[error("{0}; an earlier attempt sent the change, which may have been applied")]
     AfterSending(Box<Self>),
 
@@ -78,7 +78,7 @@ pub(crate) enum Error {
     #[error("{0}")]
     Data(String),
 
-    /// A call to the Kubernetes API, or the operation behind it, failed.
+    /// A Kubernetes API call failed, or the operation that the call started failed.
     #[error(transparent)]
     Cluster(#[from] ClusterError),
 
@@ -158,8 +158,8 @@ pub(crate) fn is_about_data(code: ErrorCode) -> bool {
     matches!(code, TooLarge | InvalidRequest | Malformed | WrongValue | Corruption)
 }
 
-/// Returns advice to append to the server's error message. The server can't give this advice, because it depends on the
-/// client's flags.
+/// Returns advice to append to the server's error message. The advice depends on the client's flags, so the server
+/// can't give it.
 const fn advice_of(code: ErrorCode) -> &'static str {
     match code {
         ErrorCode::Unauthenticated => "; give the server's token with --token-file FILE",
@@ -186,7 +186,7 @@ mod tests {
             // These errors need no advice.
             Error::KeyNotFound | Error::KeysNotFound(_) | Error::Condition(_) => false,
             Error::Reported(_) | Error::Interrupted => false,
-            // These variants contain a complete message, which the code that creates the error writes.
+            // For these variants, the code that creates the error writes the complete message.
             Error::Usage(_) | Error::Security(_) | Error::Cluster(_) => false,
         }
     }

@@ -58,7 +58,7 @@ pub(crate) fn bytes(bytes: &[u8]) -> String {
     shown
 }
 
-/// Whether bytes can be sent to a terminal unchanged: text of any number of lines.
+/// Whether bytes can be sent to a terminal unchanged: they are UTF-8, and `lines` would escape nothing.
 pub(crate) fn is_harmless(bytes: &[u8]) -> bool {
     std::str::from_utf8(bytes).is_ok_and(|text| lines(text) == text)
 }

@@ -1,8 +1,8 @@
 //! `export`: writes all entries of a store into a file or a pipe, in a format that `import` reads.
 //!
 //! Invariants: a key that exists during the whole export is written exactly once. A restart of the server invalidates
-//! its cursors: then an export into a file starts again, and an export into a pipe fails, because its output was
-//! already consumed.
+//! the scan cursor. An export into a file then starts again. An export into a pipe fails, because the reader has
+//! already consumed the output.
 
 mod partial;
 
@@ -96,10 +96,10 @@ impl Export {
     }
 
     async fn write_output(&mut self, session: &mut Session) -> Result<(), Error> {
-        // A separate file handle writes on a blocking thread, so that an interruption is handled during a write.
+        // Write through a tokio `File`, which uses a blocking thread, so that Ctrl-C works while a write is blocked.
         let duplicate = io::stdout().as_fd().try_clone_to_owned().map_err(Error::Output)?;
         let (mut output, is_terminal) = (tokio::fs::File::from_std(duplicate.into()), io::stdout().is_terminal());
-        // A bar would overwrite the entries on the terminal.
+        // A progress bar would overwrite the entries on the terminal.
         self.progress.has_bar &= !is_terminal;
         let explain = |error| match is_stale_cursor(&error) {
             true => Error::Data(format!(

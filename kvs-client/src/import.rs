@@ -4,8 +4,8 @@
 //! Invariants:
 //! * Keys are set in the order of the source, so the last entry for a key wins.
 //! * An entry is counted when it and all earlier entries are stored. Everything before a checkpoint is stored.
-//! * A refusal is reported even while the source is silent. Waiting for the source does not count towards the time
-//!   limit.
+//! * If the server refuses an entry, the error is reported even while the source sends no data. Waiting for the source
+//!   does not count towards `--timeout`.
 
 mod csv;
 mod file;
@@ -50,7 +50,8 @@ pub(crate) async fn run(session: &mut Session, flags: ImportFlags, output: Outpu
     }
     match &mut import.checkpoint {
         Some(checkpoint) if result.is_ok() => checkpoint.remove()?,
-        // A failure is printed separately, because the error that ended the import is printed last.
+        // If the checkpoint can't be written, only print that error. The caller must get the error that ended the
+        // import.
         Some(checkpoint) if checkpoint.state.bytes > 0 => {
             checkpoint.write().unwrap_or_else(|error| print_info(&error.to_string()));
         }
@@ -90,7 +91,7 @@ impl Import {
         let format = FileFormat::of(flags.format, path);
         let mut source = FileSource::new(Lines::new(file, name.clone()), format);
         let checkpoint = if !flags.resume {
-            // Report an unreachable server at once, even if the input is silent.
+            // Report an unreachable server at once, even if no input arrives.
             session.call(Verb::Ping).await?;
             None
         } else if total.is_none() || path == Path::new("-") {
@@ -109,7 +110,7 @@ impl Import {
     async fn store_all(&mut self, session: &mut Session, mut batches: Batches) -> Result<Vec<String>, Error> {
         while let Some((requests, origins)) = batches.next().await {
             let mut results = Vec::new();
-            // With `--if-missing` too, storing an entry twice leaves the same data.
+            // Storing an entry twice leaves the same data, even with `--if-missing`, so the pipeline is idempotent.
             let result = session.pipeline(&requests, Idempotency::Idempotent, &mut results).await;
             let stored = results.len();
             self.kept += results.iter().filter(|result| **result == Answer::Bool(false)).count() as u64;
@@ -129,7 +130,7 @@ impl Import {
         if checkpoint.is_due() { checkpoint.write() } else { Ok(()) }
     }
 
-    /// Adds the line or the key of an entry to its refusal.
+    /// If the server refused an entry, adds the entry's line number or key to the error.
     fn about_entry(&self, error: Error, request: &Request, origin: Origin) -> Error {
         let error = match error {
             // An import may store an entry twice, so an earlier attempt does not matter.
@@ -165,8 +166,8 @@ async fn skip_imported(source: &mut FileSource, name: &str, checkpoint: &Checkpo
     Ok(())
 }
 
-/// Changes the message of an error about the data or of a refusal. Other errors are about the connection, and stay
-/// unchanged.
+/// Applies `change` to the message of an `Error::Data` or an `Error::Refused`. Other errors are about the connection,
+/// and stay unchanged.
 fn reworded(error: Error, change: impl FnOnce(&str) -> String) -> Error {
     match error {
         Error::Data(message) => Error::Data(change(&message)),

@@ -1,8 +1,8 @@
 //! Reads the input of commands: a value from its argument, from a file (`@FILE`) or from standard input (`-`), and
 //! lines of text (see `lines`).
 //!
-//! Invariants: the bytes of a value are not changed, and a final newline is kept. Reading never blocks the thread, so
-//! that an interruption is handled. A value that is too large for any server is refused before all of it is in memory.
+//! Invariants: the bytes of a value are not changed, and a final newline is kept. Reading never blocks the runtime's
+//! thread, so Ctrl-C keeps working. A value that is too large for any server is refused before all of it is in memory.
 
 mod lines;
 

@@ -27,7 +27,7 @@ impl StoreName {
         format!("kubectl --namespace {} {rest}", self.namespace)
     }
 
-    /// A command of kubectl for the object that is named like the store, such as `describe kvsstore`.
+    /// A kubectl command for the object that has the store's name, such as `describe kvsstore`.
     pub(crate) fn kubectl_on(&self, command: &str) -> String {
         self.kubectl(&format!("{command} {}", self.name))
     }
@@ -111,7 +111,7 @@ impl fmt::Display for Permission {
     }
 }
 
-/// The reason why a call to the Kubernetes API, or the operation behind it, failed. Each message says what to do next.
+/// The failure of a Kubernetes API call, or of the operation that the call started. Each message says what to do next.
 #[derive(Debug, Clone, thiserror::Error)]
 pub(crate) enum ClusterError {
     /// This client was built without Kubernetes support.

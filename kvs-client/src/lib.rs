@@ -1,11 +1,15 @@
 //! Implements `kvs-client` and `kubectl kvs`, the command-line clients of Aryavarth KVS.
 //!
-//! A command passes through these modules: `arguments` (parses the command line) -> `command` (creates the requests) ->
-//! `session` (one connection at a time, retries) -> `connection` (requests and responses). The connection uses TCP, or
-//! a pod's port that `store` finds and forwards through the Kubernetes API. `output` prints the results.
+//! A command passes through these modules, in order:
+//! * `arguments` parses the command line.
+//! * `command` creates the requests.
+//! * `session` holds one connection at a time, and retries requests.
+//! * `connection` sends requests and receives responses. It uses TCP, or a pod's port that `store` forwards through the
+//!   Kubernetes API.
+//! * `output` prints the results.
 //!
-//! Invariants: data goes to standard output, everything else to standard error. An error is one line without control
-//! characters that says what happened, where, and what to do next. Kubernetes is used only if the command line names a
+//! Invariants: data goes to standard output, everything else to standard error. An error says what happened, where, and
+//! what to do next. It is one line and has no control characters. Kubernetes is used only if the command line names a
 //! store.
 
 #![forbid(unsafe_code)]

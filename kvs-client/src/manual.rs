@@ -1,4 +1,5 @@
-//! Generates completion scripts and manual pages from the command line's definition.
+//! Generates completion scripts and manual pages from the command line's definition. Prints them, or writes the manual
+//! pages into a directory.
 
 use std::path::Path;
 
@@ -10,8 +11,8 @@ use crate::arguments::Arguments;
 use crate::error::{Error, cannot_write};
 use crate::output;
 
-/// A patch for the bash completion script, which replaces the script's line `cmd=""`. Bash splits `--output=js` into
-/// three words, and the script of clap_complete 4.6 mistakes the `=` for the flag whose value is being typed.
+/// The text that replaces the line `cmd=""` in the bash completion script. Bash splits `--output=js` into three words,
+/// and the script of clap_complete 4.6 mistakes the `=` for the flag whose value is being typed.
 const EQUALS_SIGN: &str = r#"    if [[ ${cur} == "=" ]]; then
         cur=""
     elif [[ ${prev} == "=" ]]; then

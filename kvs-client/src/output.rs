@@ -104,7 +104,7 @@ pub(crate) fn about(key: &[u8], name: &str, value: impl Into<Value>) -> Value {
     object
 }
 
-/// A JSON object with a key and its value, if it has one.
+/// A JSON object with `key` and, if it is given, `value`.
 fn entry_object(key: &[u8], value: Option<&[u8]>) -> Value {
     let field = |name: &str, bytes: &[u8]| match std::str::from_utf8(bytes) {
         Ok(text) => (name.to_owned(), text.to_owned()),

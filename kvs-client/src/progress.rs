@@ -17,7 +17,7 @@ use crate::output::{self, Output};
 const REDRAW: Duration = Duration::from_millis(200);
 /// The interval between plain lines.
 const PLAIN: Duration = Duration::from_secs(10);
-/// The width of the bar in characters. With its numbers it fits 80 columns.
+/// The width of the bar in characters. The bar and the numbers beside it fit into 80 columns.
 const BAR_CHARACTERS: u64 = 20;
 
 /// Counts keys and shows the count at intervals.
@@ -33,9 +33,9 @@ pub(crate) struct Progress {
     shown: Instant,
     /// The amount of work, in bytes or in keys; `None` if it is unknown, as for a pipe.
     total: Option<u64>,
-    /// The part that earlier runs completed.
+    /// The part of `total` that earlier runs completed.
     start: u64,
-    /// The part that all runs completed.
+    /// The part of `total` that is complete, including earlier runs.
     pub(crate) done: u64,
 }
 

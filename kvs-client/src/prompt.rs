@@ -38,8 +38,8 @@ use editor::{Editor, Read};
 const QUIT_COMMANDS: [&str; 2] = ["quit", "exit"];
 /// The commands that change the store.
 const CHANGES: [&str; 6] = ["set", "rm", "expire", "add", "clear", "batch"];
-/// If a result can't be written, the prompt searches the remaining input for commands that change the store. This time
-/// limit ends the search, because the input may pause or be endless.
+/// If a result can't be written, the prompt stops, and searches the remaining input for skipped changes to report. This
+/// time limit ends the search, because the input may pause or be endless.
 const LOOKAHEAD_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Reads and runs lines until the input ends.
@@ -118,7 +118,8 @@ impl Prompt {
                 Ok(Break(())) => break,
                 Err(error) => error,
             };
-            // A closed output pipe is an error only if the remaining lines, which are skipped, contain a change.
+            // The remaining lines are skipped. A closed output pipe is an error only if one of them would change the
+            // store.
             if timeout(LOOKAHEAD_TIMEOUT, has_change(&mut lines)).await.unwrap_or(false) {
                 self.fail(&Error::Data(format!("{error}; the lines from {} on were not run", number + 1)), self.output);
             } else if !error.is_closed_pipe() {
@@ -159,7 +160,7 @@ impl Prompt {
     }
 }
 
-/// A line as text, without a byte order mark and without its end; `None` if the line is not UTF-8.
+/// A line as text, without a byte order mark or a line ending; `None` if the line is not UTF-8.
 fn text_of(line: &[u8]) -> Option<&str> {
     std::str::from_utf8(without_byte_order_mark(line)).ok().map(|text| text.lines().next().unwrap_or_default())
 }

@@ -1,9 +1,9 @@
 //! Saves the progress of an import or export in a checkpoint file beside the data file, so that `--resume` can continue
-//! there.
+//! from that point.
 //!
 //! Invariants: the checkpoint never claims more than was done, and the work after the checkpoint is safe to repeat. The
-//! file is complete or absent, even after a crash. A checkpoint is refused if it belongs to another store or if the
-//! data has changed since.
+//! checkpoint file is complete or absent, even after a crash. A checkpoint is refused if it belongs to another store or
+//! if the data changed after the checkpoint was written.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -102,7 +102,7 @@ fn read(path: &Path) -> Result<Option<State>, Error> {
     }
 }
 
-/// Accepts the state of an earlier run if it belongs to the same work as `first`.
+/// Accepts `found`, the state of an earlier run, if it has the same command, options and store as `first`.
 fn check_same_work(path: &Path, found: State, first: State) -> Result<State, Error> {
     let name = path.display();
     let State { what, place, store_id, .. } = first;

@@ -7,9 +7,10 @@ use tokio::time::Instant;
 
 use crate::output::print_info;
 
-/// The first pause: short, because a server that restarts on the same machine is available almost immediately.
+/// The first pause: short, because a server on the same machine restarts almost immediately.
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
-/// The longest pause. A pod is replaced within seconds, and each search for it costs the API server two reads.
+/// The longest pause. It is a compromise: Kubernetes replaces a pod within seconds, but each search for the new pod
+/// costs the API server two reads.
 const LONGEST_PAUSE: Duration = Duration::from_secs(2);
 
 /// A deadline, and the pauses before it. Each pause is twice as long as the previous one.

@@ -1,7 +1,7 @@
 //! `Scan`: reads all keys with a prefix, page by page.
 //!
 //! Invariants: a key that exists during the whole scan is returned exactly once. A cursor is valid only in the server
-//! process that issued it: after a restart of the server a scan fails, and never skips keys.
+//! process that issued it: if the server restarts, the scan fails instead of skipping keys.
 
 use kvs_protocol::limits::MAX_PAGE_ENTRIES;
 use kvs_protocol::{Answer, Entry, Page, Verb};

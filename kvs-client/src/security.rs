@@ -1,4 +1,5 @@
-//! Builds the TLS and authentication options of a connection from the files that flags name, or from a store's Secrets.
+//! Builds the TLS and authentication options of a connection from the files given on the command line, or from a
+//! store's Secrets.
 //!
 //! Invariants: a flag takes precedence over a Secret. No error or output contains any part of a token or a private key.
 
@@ -120,7 +121,7 @@ pub(crate) fn parse_token_file(bytes: &[u8]) -> Result<Token, &'static str> {
     parse_token(token.as_bytes())
 }
 
-/// Reads a file that contains only a password. Any bytes are allowed, except a newline at the end.
+/// Reads a file that contains only a password. Any bytes are allowed. One trailing newline is removed.
 pub(crate) fn read_password(file: &Path) -> Result<Token, Error> {
     let bytes = read(file)?;
     match bytes.strip_suffix(b"\n").unwrap_or(&bytes) {
@@ -138,7 +139,8 @@ fn read(file: &Path) -> Result<Vec<u8>, Error> {
     std::fs::read(file).map_err(|error| Error::Security(cannot_read(file, &error).to_string()))
 }
 
-/// Reads a file that must contain a certificate. It is checked here, because a later error could not name the file.
+/// Reads a file that must contain a certificate. The content is checked here, because a later TLS error could not name
+/// the file.
 fn read_certificates(file: &Path) -> Result<Vec<u8>, Error> {
     let bytes = read(file)?;
     let first = CertificateDer::pem_slice_iter(&bytes).next();

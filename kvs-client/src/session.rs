@@ -12,9 +12,9 @@
 //!   wins.
 //! * An error says whether the change may have been applied.
 //!
-//! For a plain address, there is one attempt, so that a wrong address is reported at once. Only a connection that has
-//! worked before is reopened. For a store, the client retries until the time limit, because Kubernetes replaces a pod
-//! that died.
+//! For a plain address, the client tries to connect only once, so that a wrong address is reported at once. The
+//! exception is a connection that has worked before: the client reopens it. For a store, the client retries until the
+//! time limit, because Kubernetes replaces a pod that died.
 
 mod failure;
 // The tests need a store as their target.
@@ -36,8 +36,8 @@ use crate::store::Store;
 
 use failure::{Effect, Failure, History, Next};
 
-/// The initial time to wait for a response through a forwarded port before looking for the pod again: if a node
-/// vanishes, its connections are not closed.
+/// The initial timeout for a response through a forwarded port. After the timeout, the client looks up the pod again,
+/// because the connections to a failed node hang instead of closing.
 const FORWARDED_RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum idle time of a connection that is reused. Firewalls and load balancers drop idle connections after
 /// minutes, often without closing them, and a request on such a connection would wait until the time limit.
@@ -170,7 +170,7 @@ impl Session {
             return Next::GiveUp;
         }
         match &failure.error {
-            // A server closes a connection that is idle, so a connection that has worked is reopened at once.
+            // If the connection has worked before, the server may have closed it for being idle, so reconnect at once.
             Error::Broken { .. } if failure.has_worked => Next::Reconnect,
             // Kubernetes replaces the pod of a store, but a server at a plain address may never come back.
             Error::Broken { .. } | Error::Timeout { .. } if self.is_store() => Next::Pause,
@@ -180,14 +180,14 @@ impl Session {
                 _ => Next::GiveUp,
             },
             Error::Cluster(error) if error.is_interruption() => Next::Pause,
-            // After a response, the store's name is known to be correct.
+            // An earlier response proves that the cluster and the store's name are correct, so a retry can help.
             Error::Cluster(error) if error.may_be_temporary() && self.last_response.is_some() => Next::Pause,
             _ => Next::GiveUp,
         }
     }
 
-    /// Sends the requests that have no result yet, and receives all their responses. The error of a failure is the
-    /// first refusal, or else the error of the connection.
+    /// Sends the requests that have no result yet, and receives all their responses. If the server refuses a request,
+    /// returns the first refusal. Otherwise a failure has the connection's error.
     async fn attempt(&mut self, call: &mut Call<'_>) -> Result<(), Failure> {
         self.drop_stale_connection(call.idempotency);
         let mut has_worked = self.connection.is_some();
@@ -234,7 +234,7 @@ impl Session {
         if is_sent && received.is_ok() && !refusal.as_ref().is_some_and(is_closing) {
             self.connection = Some(connection);
             if began.elapsed() < FORWARDED_RESPONSE_TIMEOUT {
-                // The server responds quickly again, so restore the initial limit.
+                // The server responds quickly again, so restore the initial timeout.
                 self.forwarded_timeout = self.forwarded_timeout.min(FORWARDED_RESPONSE_TIMEOUT);
             }
         }
@@ -286,8 +286,10 @@ impl Session {
     }
 
     /// Drops the connection if the server has closed it or if it was idle for too long, because a request on it could
-    /// be lost. For a read from a pod, an idle connection is kept: a lost read is retried within seconds, and opening
-    /// another forwarded port is too slow for tab completion.
+    /// be lost.
+    ///
+    /// The exception is a read from a pod, which reuses a connection however long it was idle. A lost read is retried
+    /// within seconds, and forwarding another port is too slow for tab completion.
     fn drop_stale_connection(&mut self, idempotency: Idempotency) {
         let may_be_idle = idempotency == Idempotency::ReadOnly && self.is_store();
         let is_old = !may_be_idle && self.last_response.is_some_and(|last| last.elapsed() > MAX_IDLE_TIME);

@@ -20,8 +20,8 @@ pub(crate) use watch::watch;
 
 /// Queries the server and prints its state.
 pub(crate) async fn run(session: &mut Session, output: Output) -> Result<(), Error> {
-    // The first request includes connecting and may include the search for a pod. The second one measures the response
-    // time alone.
+    // The first request includes connecting and may include the search for a pod. The second request measures the
+    // response time alone.
     session.call(Verb::Ping).await?;
     let begin = Instant::now();
     session.call(Verb::Ping).await?;

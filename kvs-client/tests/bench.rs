@@ -42,7 +42,7 @@ fn a_long_pipeline_of_large_values_does_not_block_itself() {
 fn an_open_loop_keeps_its_rate() {
     let (server, _data_dir) = server();
     let result = bench(&server, "--rate 500 --connections 3 --reads 100 --keep");
-    // On any machine, each due request was either sent or reported as unsent.
+    // However slow the machine is, each due request was either sent or reported as unsent.
     assert_eq!(result["requests"].as_u64().unwrap() + result["unsent"].as_u64().unwrap(), 500, "{result}");
     assert!(result["requests"].as_u64().unwrap() > 100, "{result}");
     assert_eq!(result["loop"], "open");
@@ -93,7 +93,7 @@ fn the_text_report_counts_failed_requests() {
         Some(if requests % 2 == 0 { r#"{"ok":null}"# } else { r#"{"error":{"code":"no_space","message":"full"}}"# })
     });
     let addr = addr.to_string();
-    // The fake server fails every odd request. Use up the first failure here, so that the benchmark's ping succeeds.
+    // The fake server fails every odd request. Trigger the first failure here, so that the benchmark's ping succeeds.
     let _ = run(&mut support::client(["set", "k", "v", "--addr", &addr]));
     let flags = ["bench", "--duration", "1", "--warmup", "0", "--reads", "0", "--connections", "1", "--keep"];
     let outcome = run(support::client(flags).args(["--addr", &addr]));

@@ -1,8 +1,8 @@
-//! Runs every query of the dashboards and rules on a Prometheus, and finds those that have no result although the
-//! servers are under load.
+//! Runs every query of the dashboards and rules against a Prometheus, over HTTP. Reports the queries that have no
+//! result although the servers are under load.
 //!
-//! Invariants: a query that Prometheus refuses is an error; the series of an alert must exist on a healthy store,
-//! because otherwise the alert could never fire.
+//! Invariants: a query that Prometheus refuses is an error. The series that an alert reads must exist on a healthy
+//! store, because otherwise the alert could never fire.
 
 use crate::dashboards;
 use crate::prometheus::{Api, Error};
@@ -26,7 +26,7 @@ impl Asked {
     }
 }
 
-/// Runs all queries. `scale` is the divisor of the rules' durations; the dashboards' rates use `range`.
+/// Runs all queries. Durations in rules are divided by `scale`. Dashboard queries compute their rates over `range`.
 ///
 /// # Errors
 /// The error of [`Api::query`] if a query is refused.

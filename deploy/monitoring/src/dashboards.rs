@@ -1,8 +1,10 @@
 //! The list of all dashboards, and their checks.
 //!
-//! Invariants: a query uses only metrics of the catalogues, selects by the dashboard's variables and computes rates
-//! over `$__rate_interval`. A panel has a unit and the question that it answers. Expressions write the selection as
-//! `{S}` (or `{S,kind="dead"}`) and the range of rates as `[R]`.
+//! Invariants:
+//! * A query uses only metrics from the server's and the operator's catalogues.
+//! * A query filters by the dashboard's variables. Expressions abbreviate that filter as `{S}` or `{S,kind="dead"}`.
+//! * A query computes rates over `$__rate_interval`, which expressions abbreviate as `[R]`.
+//! * A panel has a unit, and its description is the question that the panel answers.
 
 mod engine;
 mod operator;
@@ -49,7 +51,8 @@ mod tests {
                             "{place}: {query} does not select by the variables"
                         );
                     }
-                    // Stores with the same name in two namespaces have pods with the same name.
+                    // Pod names are unique only within a namespace, so a query that groups by pod must also group by
+                    // namespace.
                     for labels in query.split("by (").skip(1).filter_map(|rest| rest.split(')').next()) {
                         let names: Vec<&str> = labels.split(", ").collect();
                         assert!(!names.contains(&"pod") || names.contains(&"namespace"), "{place}: {query}");

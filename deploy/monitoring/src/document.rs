@@ -1,4 +1,5 @@
-//! docs/metrics.md: both catalogues as tables, with the alerts and dashboards that use each metric.
+//! Generates the text of docs/metrics.md and docs/dashboards.md. The metrics page has tables of the server's and the
+//! operator's metrics, with the alerts and dashboards that use each metric.
 
 use std::fmt::Write as _;
 

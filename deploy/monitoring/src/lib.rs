@@ -1,5 +1,5 @@
-//! The monitoring of Aryavarth KVS: alert rules and dashboards for the metrics in the catalogues of server and
-//! operator. The command `kvs-monitoring generate` writes all files that are generated from them.
+//! The monitoring of Aryavarth KVS: alert rules and dashboards for the server and the operator, each of which lists its
+//! metrics in a catalogue. `kvs-monitoring generate` writes the rule files, the dashboards and their documentation.
 //!
 //! * [`metrics`]: both catalogues, and the metrics that an expression uses.
 //! * [`rules`]: the alerts, as rules for Prometheus and as tests for `promtool`.

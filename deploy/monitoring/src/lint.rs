@@ -1,7 +1,7 @@
-//! Checks of metrics, rules, dashboards and runbooks that the compiler can't do. While there is a problem,
-//! `kvs-monitoring generate` writes no file, and the check of the generated files fails.
+//! Checks metrics, rules, dashboards and runbooks for mistakes that the compiler can't find. If a check fails,
+//! `kvs-monitoring generate` writes no file, so the check of the generated files fails too.
 //!
-//! Invariants: each problem has its place and its cause; the checks neither write files nor use the network.
+//! Invariants: each reported problem names its location and its cause. The checks write no files and use no network.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -94,8 +94,8 @@ fn unused_metrics() -> Vec<String> {
     problems
 }
 
-/// Finds thresholds for quantiles that are not a bucket boundary of the histogram. Within a bucket, a quantile is only
-/// an estimate.
+/// Finds each `histogram_quantile` threshold that is not a bucket boundary of its histogram. Within a bucket, a
+/// quantile is only an estimate.
 fn between_bounds(expression: &str) -> Vec<&str> {
     let mut found = Vec::new();
     for part in expression.split("histogram_quantile(").skip(1) {

@@ -1,10 +1,10 @@
-//! Combines both catalogues, and finds the metrics in an expression.
+//! Combines the metric catalogues of the server and the operator, and finds the metrics in an expression.
 
 use std::collections::BTreeSet;
 
 use kvs_protocol::metric::Metric;
 
-/// The process metrics from the operating system, which server and operator export.
+/// The standard process metrics, which both the server and the operator export.
 pub const PROCESS: [&str; 7] = [
     "process_cpu_seconds_total",
     "process_max_fds",
@@ -16,7 +16,8 @@ pub const PROCESS: [&str; 7] = [
 ];
 /// The metrics that Prometheus adds to every target.
 const ADDED: [&str; 1] = ["up"];
-/// The prefixes of our metrics and of the process metrics. Recording rules have a colon instead of the underscore.
+/// The prefixes of our metrics and of the process metrics. Names of recording rules begin with `kvs:`, so they match
+/// neither prefix.
 const PREFIXES: [&str; 2] = ["kvs_", "process_"];
 
 /// The server's metrics, then the operator's.
@@ -24,7 +25,7 @@ pub fn all() -> impl Iterator<Item = &'static Metric> {
     kvs_server::catalogue::ALL.iter().chain(kvs_operator::metrics::catalogue::ALL)
 }
 
-/// The names of metrics in an expression, without recording rules.
+/// The metric names that an expression uses. Names of recording rules are not included.
 #[must_use]
 pub fn named_in(expression: &str) -> BTreeSet<&str> {
     let is_part = |character: char| character.is_ascii_alphanumeric() || matches!(character, '_' | ':');
@@ -34,7 +35,7 @@ pub fn named_in(expression: &str) -> BTreeSet<&str> {
         .collect()
 }
 
-/// The names in an expression that are in no catalogue.
+/// The unknown metric names in an expression. Catalogue metrics, process metrics and `up` are known.
 #[must_use]
 pub fn unknown_in(expression: &str) -> Vec<&str> {
     let is_known =

@@ -139,12 +139,12 @@ fn draw_lines(svg: &mut String, panel: &Panel, found: &[(String, Series)], times
     }
 }
 
-/// The step and the maximum of a scale: round numbers with few steps that include `most`.
+/// Returns the tick interval and the maximum of an axis. Both are round numbers, and the maximum is at least `most`.
 fn steps(most: f64, scale: Scale) -> (f64, f64) {
     if most <= 0.0 {
         return (1.0, 1.0);
     }
-    // Counts have whole steps, and bytes have steps in powers of 1,024.
+    // The step is at least 1 for counts and bytes. For bytes, it is a round number of B, KiB, MiB and so on.
     let (unit, least) = match scale {
         Scale::Bytes | Scale::ByteRate => (1024_f64.powf(most.log(1024.0).floor().max(0.0)), 1.0),
         Scale::Count => (1.0, 1.0),

@@ -1,7 +1,7 @@
-//! Starts a Prometheus for tests, and queries any Prometheus.
+//! Starts a Prometheus as a child process for tests, and queries any Prometheus over HTTP.
 //!
-//! Invariants: dropping a [`Prometheus`] stops its process. It listens only on loopback and stores its data in the
-//! caller's directory. Each query has a time limit.
+//! Invariants: dropping a [`Prometheus`] stops its process. That process listens only on loopback and stores its data
+//! in the caller's directory. Each query has a time limit.
 
 use std::fs::{self, File};
 use std::io::{Read as _, Write as _};
@@ -68,7 +68,7 @@ pub fn tool(program: &'static str) -> Result<PathBuf, Error> {
 pub struct Target {
     /// `kvs-server` or `kvs-operator`.
     pub job: &'static str,
-    /// The name of its pod. A name without a trailing number stands for pod 0 of the store with that name.
+    /// The name of its pod. A name without an ordinal, such as `orders`, means `orders-0`.
     pub pod: String,
     /// The address of its metrics.
     pub addr: SocketAddr,
@@ -83,8 +83,8 @@ pub struct Prometheus {
 }
 
 impl Prometheus {
-    /// Starts a Prometheus with these rules that scrapes these targets every half second. Waits until each target was
-    /// scraped.
+    /// Starts a Prometheus that evaluates `rules` and scrapes `targets` every half second. Waits for the first scrape
+    /// of each target.
     ///
     /// # Errors
     /// [`Error::Missing`], [`Error::Start`], [`Error::Io`].
@@ -93,8 +93,8 @@ impl Prometheus {
         Self::start_with(directory, &configuration(targets))
     }
 
-    /// Starts a Prometheus with a configuration, whose other files must exist in the directory. Waits until each known
-    /// target was scraped.
+    /// Starts a Prometheus with `configuration`. Any file that the configuration refers to must exist in `directory`.
+    /// Waits for the first scrape of each known target.
     ///
     /// # Errors
     /// As [`start`](Self::start).
@@ -112,7 +112,7 @@ impl Prometheus {
     }
 
     fn start_once(program: &Path, directory: &Path) -> Result<Self, Error> {
-        // Another program may take the port before Prometheus does, so try several.
+        // Another program may take the port before Prometheus does, so try several ports.
         let addr = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
         let log = directory.join("prometheus.log");
         let child = Command::new(program)
@@ -127,7 +127,7 @@ impl Prometheus {
             .spawn()?;
         let mut prometheus = Self { child, api: Api::new(addr) };
         let deadline = Instant::now() + START_LIMIT;
-        // Before every target was scraped, alerts about missing targets are meaningless.
+        // Alerts about missing targets are meaningless until Prometheus has scraped every target.
         while !prometheus.api.scrape_errors().is_ok_and(|errors| errors.is_empty()) {
             if Instant::now() > deadline || prometheus.child.try_wait()?.is_some() {
                 let log = fs::read_to_string(&log).unwrap_or_default();

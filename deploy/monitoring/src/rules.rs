@@ -1,9 +1,11 @@
 //! The alert rules, and the generated files for Prometheus.
 //!
-//! An expression writes times as `@5m` (a range or a wait) and `#3600` (a number of seconds), so the same rule runs
-//! with its shipped times and, divided by a scale, in a test. It writes labels as `%server`, see [`By`], so all alerts
-//! distinguish targets in the same way. tests/stories.yaml has series for which each alert fires and series for which
-//! it stays quiet.
+//! Expressions use placeholders:
+//! * `@5m` is a duration, and `#3600` is a number of seconds. Tests divide both by a scale, so that the shipped rules
+//!   fire sooner.
+//! * `%server` is a set of labels (see [`By`]), so that all alerts distinguish targets in the same way.
+//!
+//! For each alert, tests/stories.yaml has input series that make the alert fire and input series that do not.
 
 mod alerts;
 mod recorded;
@@ -45,7 +47,7 @@ impl Severity {
 
 /// The subject of an alert, which determines its labels.
 ///
-/// `cluster` exists only if a Prometheus, or a central store behind several, covers more than one cluster. Servers
+/// The label `cluster` exists only if one Prometheus or a central metrics store covers several clusters. Servers
 /// outside Kubernetes may have `instance` as their only label.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum By {
@@ -57,7 +59,7 @@ pub enum By {
     Store,
     /// One member of a replicated store, from the metrics of its leader.
     Member,
-    /// One store, from the metrics of an operator, whose own namespace is in `namespace`.
+    /// One store, from the metrics of an operator. The label `namespace` is the operator's namespace, not the store's.
     StoreOfOperator,
     /// One pool of a server.
     Pool,
@@ -72,7 +74,7 @@ pub enum By {
 }
 
 impl By {
-    /// The labels, in the order of an expression.
+    /// The labels, in the order in which an expression lists them.
     #[must_use]
     pub const fn labels(self) -> &'static [&'static str] {
         match self {
@@ -199,8 +201,8 @@ pub fn rule_file(scale: u32) -> String {
     serde_yaml::to_string(&RuleFile { groups }).expect("texts have a YAML form")
 }
 
-/// The alerts that may fire for the same cause as this one: the alerts in its `with`, and the alerts that have it in
-/// theirs.
+/// The alerts that may fire for the same cause as the alert `name`. Two alerts are related if either lists the other in
+/// `with`.
 #[must_use]
 pub fn company(name: &str) -> BTreeSet<&'static str> {
     let mut company = BTreeSet::new();

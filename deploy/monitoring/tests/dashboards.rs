@@ -1,6 +1,7 @@
-//! Runs every query of the dashboards and every expression of the rules on a real Prometheus, which scrapes a real
-//! server under load and an operator's metrics. A query without a result fails the test unless the result may be empty.
-//! The test also checks the metrics with promtool, counts the series and measures the duration of scrapes.
+//! Runs every query of the dashboards and every expression of the rules on a real Prometheus. That Prometheus scrapes
+//! an operator's metrics and real servers under load. A query without a result fails the test, unless its panel has
+//! `may_be_empty` or the query is an alert's whole expression. The test also checks the metrics with promtool, counts
+//! the series and measures the duration of scrapes.
 //!
 //! With `KVS_PICTURES=DIRECTORY`, the test draws the servers' dashboards into that directory after 30 s of load. The
 //! alert tests draw the operator's dashboard, because they run a real operator.

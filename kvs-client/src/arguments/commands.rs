@@ -1,7 +1,7 @@
 //! Defines the commands of `kvs-client` and their flags.
 //!
-//! Invariant: every flag has an environment variable, named `KVS_FLAG`, or `KVS_COMMAND_FLAG` if only one command has
-//! the flag.
+//! Invariant: every flag has an environment variable. Its name is `KVS_<FLAG>` for a shared flag, and
+//! `KVS_<COMMAND>_<FLAG>` for a flag of a single command.
 
 use std::path::PathBuf;
 

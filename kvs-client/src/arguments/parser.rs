@@ -1,7 +1,8 @@
 //! Parses command lines with clap, and turns clap's errors into messages of one line.
 //!
-//! Invariants: an error is one line that helps the user to correct the mistake. It names the environment variable if a
-//! wrong value comes from one, and lists the commands if the command is missing or unknown.
+//! Invariants: an error is one line that helps the user to correct the mistake. If a wrong value comes from an
+//! environment variable, the error names that variable. If the command is missing or unknown, the error lists the valid
+//! commands.
 
 use std::ffi::{OsStr, OsString};
 
@@ -65,8 +66,8 @@ fn without_empty_variables(command: clap::Command) -> clap::Command {
     command.mut_subcommands(without_empty_variables)
 }
 
-/// Lists the commands that are valid where the user typed an unknown command or omitted the command. For `delete get`,
-/// these are the top-level commands.
+/// Lists the valid commands at the level where a command is unknown or missing. For example, `delete get` lists the
+/// top-level commands, because `delete` is unknown.
 fn command_names(command: &clap::Command, words: &[OsString]) -> String {
     let innermost = words.iter().fold(command, |command, word| {
         command.find_subcommand(word).filter(|found| found.has_subcommands()).unwrap_or(command)
@@ -74,8 +75,8 @@ fn command_names(command: &clap::Command, words: &[OsString]) -> String {
     innermost.get_subcommands().map(clap::Command::get_name).collect::<Vec<_>>().join(", ")
 }
 
-/// If the environment variable of a flag has the invalid value, puts the variable's name into the error message. clap's
-/// own message always names the flag.
+/// If the invalid value came from an environment variable, names that variable in the error message instead of the
+/// flag. clap's own message always names the flag.
 fn with_variable(
     line: String,
     error: &clap::Error,

@@ -26,14 +26,14 @@ pub(crate) struct PromptLine {
     pub(crate) command: DataCommand,
 }
 
-/// A character that is put before a quoted word with a leading hyphen, so that clap does not parse the word as a flag.
-/// Unicode reserves this character for internal use by programs. If a typed word already begins with this character,
-/// the word is marked too.
+/// A mark that `parse` puts before a quoted word with a leading hyphen, so that clap does not parse the word as a flag.
+/// Unicode reserves this character for internal use by programs. A typed word that already begins with this character
+/// is marked too, so that removing one mark restores the word.
 const QUOTED: &str = "\u{fdd0}";
 
 impl PromptLine {
-    /// Parses the words of a line. Each word comes with whether it was quoted; a quoted word is never a flag. Returns
-    /// `None` after printing the help.
+    /// Parses the words of a line. The `bool` of a word is true if the word was quoted. A quoted word is never a flag.
+    /// Returns `None` after printing the help.
     pub(crate) fn parse(words: impl IntoIterator<Item = (OsString, bool)>) -> Result<Option<Self>, Error> {
         let words = words.into_iter().map(|(word, is_quoted)| {
             let begins_with = |start: &str| word.as_encoded_bytes().starts_with(start.as_bytes());

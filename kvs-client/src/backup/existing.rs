@@ -1,7 +1,7 @@
 //! Verifies a backup that already exists on disk, and removes old backups.
 //!
-//! Invariants: a backup is reported only if all its files match their checksums. Only a directory that is a backup and
-//! lies beside the new backup is ever removed.
+//! Invariants: a backup is reported only if all its files match their checksums. A directory is removed only if it is a
+//! backup and has the same parent directory as the new backup.
 
 use std::fs::{self, File};
 use std::io::{self, BufRead as _, BufReader, Seek as _};
@@ -17,7 +17,7 @@ use crate::files::{self, fsync, ignore_missing, is_plain_name, parent_of, read_a
 
 /// The size of a read, in bytes.
 const CHUNK_BYTES: usize = 1024 * 1024;
-/// The size of the first three fields of a file list, in bytes.
+/// The size of the first three fields of a backup's file list (the file `BACKUP`), in bytes.
 const LIST_HEAD_BYTES: u64 = 34;
 /// The suffix of a backup that is being removed.
 const REMOVING_SUFFIX: &str = ".removing";
@@ -33,7 +33,8 @@ pub(super) struct CompletedBackup {
     /// The time at which the backup was made, if it existed before this run.
     #[serde(skip_serializing_if = "Option::is_none")]
     made_at: Option<String>,
-    /// Backups that `--remove` names but that were kept, because they belong to another store.
+    /// Backups that were kept despite `--remove`. Either they may belong to another store, or this run only reported
+    /// the backup of an earlier KvsBackup.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) kept: Vec<String>,
 }
@@ -99,7 +100,8 @@ pub(super) fn remove(new: &Path, name: &str) -> Result<(), Error> {
     fsync(parent_of(new)).map_err(|error| cannot_write(&old, &error))
 }
 
-/// Whether a backup of this name exists beside the new backup, and its storeId is missing or different.
+/// Whether the backup `name` exists beside the backup `new` and may belong to another store. This is the case if their
+/// store ids differ or either id is missing.
 pub(super) fn is_of_another_store(new: &Path, name: &str, store_id: Option<&str>) -> bool {
     let old = parent_of(new).join(name);
     let is_same = store_id.is_some() && job::store_id(&old).as_deref() == store_id;

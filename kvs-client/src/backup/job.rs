@@ -1,7 +1,7 @@
 //! Reads the additional backup options that the operator's Job sets, and finds the backups of earlier Jobs.
 //!
-//! The Job passes these options as environment variables, because a store may run an older image, whose client ignores
-//! an unknown variable but rejects an unknown flag.
+//! The Job passes these options as environment variables, because a store may run an older image. An older client
+//! ignores an unknown variable but rejects an unknown flag.
 //!
 //! Invariants: if an earlier KvsBackup of the same name left a backup, that backup is reported and never changed. With
 //! [`SAME_STORE`], an old backup is removed only if it has the same storeId as the new backup.
@@ -15,7 +15,8 @@ use serde_json::Value;
 
 use crate::files::{parent_of, read_at_most, with_suffix};
 
-/// `true`: if an earlier KvsBackup of the same name made a complete backup, report that one instead of making another.
+/// `true`: if an earlier KvsBackup of the same name made a complete backup, report that backup instead of making a new
+/// one.
 pub(super) const REPORT_EXISTING: &str = "KVS_BACKUP_REPORT_EXISTING";
 /// `true`: the store can't be backed up, so only an existing backup can be reported.
 pub(super) const EXISTING_ONLY: &str = "KVS_BACKUP_EXISTING_ONLY";

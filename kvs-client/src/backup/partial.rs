@@ -1,8 +1,9 @@
 //! `PartialBackup`: writes the files of a backup into DIR.partial, and renames that directory to DIR.
 //!
-//! Invariants: the directory is renamed only when the backup is complete, matches the server's checksum and is durable,
-//! and when DIR.sha256 is written. The server chooses the names of the files, but a name that points outside the
-//! directory is refused.
+//! Invariants:
+//! * The directory is renamed only after the backup is complete, matches the server's checksum and is durable.
+//! * DIR.sha256 is written before the rename.
+//! * The server chooses the file names, but the client refuses a name that points outside the directory.
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, BufWriter, Write as _};
@@ -40,7 +41,7 @@ struct ReceivedFile {
 }
 
 impl PartialBackup {
-    /// Creates DIR.partial, or empties the one that an interrupted backup left. Fails if DIR exists.
+    /// Creates DIR.partial, or empties it if an interrupted backup left it behind. Fails if DIR exists.
     pub(super) fn begin(directory: &Path) -> Result<Self, Error> {
         if directory.exists() {
             let name = directory.display();

@@ -7,9 +7,9 @@ use crate::arguments::BenchFlags;
 
 /// The prefix of the benchmark's keys.
 const PREFIX: &str = "kvs-client/bench/";
-/// The maximum size of a batch that writes the keys before the measurement, in bytes. A larger value gets its own
-/// batch. Batches are small because each is one line, and the server limits a line to about six times its largest
-/// value.
+/// The maximum size of a batch that writes the keys before the measurement, in bytes. A value above this size gets its
+/// own batch. Batches are small because a batch is sent as one line, and the server limits a line to about six times
+/// its maximum value size.
 const BATCH_BYTES: usize = 1024 * 1024;
 /// The estimated size of a change without its value, in bytes: the key and the JSON syntax.
 const CHANGE_BYTES: usize = 100;

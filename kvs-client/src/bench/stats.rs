@@ -24,7 +24,7 @@ pub(super) struct Sent {
 /// The results of the reads, or of the sets.
 #[derive(Clone)]
 pub(super) struct Series {
-    /// The latency from the time at which a request was due to its response, in nanoseconds.
+    /// The latencies, in nanoseconds: `response time - due time`.
     pub(super) latency: Histogram<u64>,
     /// The number of responses that arrived during the measurement. With an overloaded server, this includes responses
     /// to requests of the warm-up.
@@ -38,13 +38,13 @@ pub(super) struct Stats {
     measured: Range<Instant>,
     pub(super) reads: Series,
     pub(super) sets: Series,
-    /// The latency of all requests, from the time of sending to the response, in nanoseconds.
+    /// The service times of all requests, in nanoseconds: `response time - send time`.
     pub(super) service: Histogram<u64>,
-    /// The latencies since the last progress line, from the scheduled time to the response, in nanoseconds.
+    /// The latencies since the last progress line, in nanoseconds: `response time - due time`.
     interval: Histogram<u64>,
     interval_begin: Instant,
     pub(super) errors: BTreeMap<&'static str, u64>,
-    /// The number of requests that were due but not sent before the end.
+    /// The number of requests that were due but not sent before the measurement ended.
     pub(super) unsent: u64,
 }
 

@@ -1,7 +1,8 @@
 //! Sends the requests of one benchmark connection and receives their responses, in two concurrent loops.
 //!
-//! Invariants: the sender waits for responses only if the window is full. The n-th response belongs to the n-th request
-//! in flight. With `--rate`, the connections take turns, and each computes the times at which its requests are due.
+//! Invariants: the sender waits for responses only if the maximum number of requests (the window) is in flight. The
+//! n-th response belongs to the n-th request in flight. With `--rate`, the connections take turns, and each connection
+//! computes when its own requests are due.
 
 use std::cell::RefCell;
 use std::ops::Range;
@@ -18,8 +19,8 @@ use crate::arguments::BenchFlags;
 use crate::connection::{Connection, Sender, broken};
 use crate::error::Error;
 
-/// Open loop: the maximum number of requests in flight on a connection. Further due requests wait, which adds to their
-/// latency.
+/// Open loop: the maximum number of requests in flight on a connection. At this limit, a request that is due has to
+/// wait, and the wait counts as latency.
 const OPEN_WINDOW: u32 = 1_024;
 /// A worker busy-waits for this long before a request is due, because the timer can fire up to a millisecond late.
 const TIMER_GRAIN: Duration = Duration::from_millis(2);
@@ -76,13 +77,13 @@ impl Worker {
             let verb = requests.next().expect("the sequence is endless");
             let reads = matches!(verb, Verb::Get { .. });
             sender.send(&verb.into()).await?;
-            // The receiver outlives this loop.
+            // This send can't fail, because the channel's receiver outlives this loop.
             let _ = in_flight.send((Sent { due: due.unwrap_or(now), sent: Instant::now(), reads }, permit));
             count += 1;
         }
     }
 
-    /// The time at which this connection's request with this index is due; `None` in a closed loop.
+    /// The time at which request number `index` of this connection is due; `None` in a closed loop.
     fn due(&self, index: u64) -> Option<Instant> {
         let (rate, number) = (self.flags.rate?, index * u64::from(self.flags.connections) + self.number);
         let within_second = Duration::from_nanos(number % rate * 1_000_000_000 / rate);
@@ -90,7 +91,7 @@ impl Worker {
     }
 }
 
-/// Waits more precisely than the timer.
+/// Waits until `moment`. Busy-waits once at most `TIMER_GRAIN` is left, because tokio's timer is not precise enough.
 async fn wait_until(moment: Instant) {
     while let Some(left) = moment.checked_duration_since(Instant::now()) {
         if left > TIMER_GRAIN {

@@ -26,8 +26,8 @@ pub(super) async fn set(
     output.done(&about(&key, "set", true))
 }
 
-/// Applies an update if its condition holds. Otherwise returns an error that names the operation with `done`, such as
-/// `stored`.
+/// Applies an update if its condition holds. Otherwise returns an error such as "nothing was stored", where `done` is
+/// the last word.
 async fn update_if(session: &mut Session, update: Update, done: &str) -> Result<(), Error> {
     let cause = match update.condition {
         Expected::Missing => "the key exists already",

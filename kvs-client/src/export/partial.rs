@@ -1,6 +1,6 @@
 //! `PartialFile`: writes the file of an export, and its checkpoint.
 //!
-//! Invariants: a file gets its name only when it is complete and durable; until then its name is FILE.partial. No
+//! Invariants: the export is written to FILE.partial, and renamed to FILE only when it is complete and durable. No
 //! existing file is replaced. The data is durable before a checkpoint refers to it.
 
 use std::fs::{self, File};
@@ -35,7 +35,8 @@ impl PartialFile {
         Ok(Self { file: lock(&partial)?, partial, path: path.to_owned(), checkpoint: None })
     }
 
-    /// Drops everything after the checkpoint. Returns the number of remaining keys, and the cursor of the next page.
+    /// Truncates the file to the checkpoint. Returns the number of keys that the file still holds, and the cursor of
+    /// the next page.
     pub(super) fn resume(&mut self, checkpoint: Checkpoint) -> Result<(u64, Option<String>), Error> {
         let state = self.checkpoint.insert(checkpoint).state.clone();
         let length = self.file.metadata().map_err(|error| self.failed(&error))?.len();
@@ -102,8 +103,11 @@ fn lock(partial: &Path) -> Result<File, Error> {
             let name = partial.display();
             return Err(Error::Data(format!("another export into {name} is in progress; wait until it ends")));
         }
-        // Another export may have renamed the file since it was opened. If an older client was killed, the
-        // partial file can be a hard link to a complete export, which must not be overwritten.
+        // Retry in two cases:
+        // * Another export renamed the file after it was opened here.
+        // * The file is a hard link to a complete export, as a killed older client can leave it. Unlink it, so that the
+        //   complete export is not overwritten.
+        //
         let locked = file.metadata().map_err(failed)?;
         let is_there = fs::metadata(partial).is_ok_and(|there| there.ino() == locked.ino());
         match locked.nlink() {

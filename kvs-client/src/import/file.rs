@@ -41,7 +41,8 @@ impl FileSource {
         while let Some(entries) = self.read_line().await? {
             let count = entries.len();
             for (index, entry) in entries.into_iter().enumerate() {
-                // A CSV line has several records if they end with a bare carriage return.
+                // If records end with a bare carriage return, one CSV line holds several records. Advance `end` only
+                // with the last record, so that a resumed import skips none of them.
                 if index + 1 == count && !self.is_within_record() {
                     end = self.lines.position;
                 }

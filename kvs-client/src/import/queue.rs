@@ -10,8 +10,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 use crate::input::Position;
 
-/// The maximum number of entries in a batch. The server is idle between two batches, so a batch is several times as
-/// large as the server's limit for pending requests.
+/// The maximum number of entries in a batch. The server is idle between two batches, so large batches keep it busier.
+/// This is several times the server's limit for pending requests.
 const MAX_ENTRIES: usize = 8 * 1024;
 /// The maximum size of the keys and values in a batch, in bytes. A larger entry gets its own batch.
 const MAX_BYTES: u32 = 8 * 1024 * 1024;
@@ -35,7 +35,7 @@ pub(super) struct Origin {
 
 type Queued = (Request, Origin, OwnedSemaphorePermit);
 
-/// The end of the queue to which a source adds its entries.
+/// The sending half of the queue. A source adds its entries here.
 pub(super) struct Queue {
     sender: mpsc::Sender<Queued>,
     free_bytes: Arc<Semaphore>,
@@ -43,7 +43,7 @@ pub(super) struct Queue {
     condition: Expected,
 }
 
-/// The end of the queue that returns batches.
+/// The receiving half of the queue, which returns the entries in batches.
 pub(super) struct Batches(mpsc::Receiver<Queued>);
 
 pub(super) fn new(condition: Expected) -> (Queue, Batches) {
@@ -63,7 +63,8 @@ impl Queue {
 }
 
 impl Batches {
-    /// Takes all waiting entries, and at least one. Returns `None` after the source has dropped its [`Queue`].
+    /// Waits for an entry, then takes all queued entries, up to `MAX_ENTRIES`. Returns `None` after the source has
+    /// dropped its [`Queue`].
     pub(super) async fn next(&mut self) -> Option<(Vec<Request>, Vec<Origin>)> {
         let mut batch = Vec::new();
         let count = self.0.recv_many(&mut batch, MAX_ENTRIES).await;

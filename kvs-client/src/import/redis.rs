@@ -1,4 +1,5 @@
-//! `RedisSource`: reads the strings of a running Redis or Valkey server, with the time until they expire.
+//! `RedisSource`: reads the string keys of a running Redis or Valkey server over the network, with their values and
+//! TTLs.
 //!
 //! Invariants: the value and the expiry of a key are read in one transaction. Each transaction has one key, as Redis
 //! Cluster requires. Redis has to buffer at most [`GROUP_BYTES`] of replies at a time, unless a single value is larger.
@@ -23,7 +24,7 @@ use crate::security::read_password;
 use address::RedisAddress;
 use connection::{RedisConnection, Reply};
 
-/// The number of keys that Redis visits for each SCAN. This blocks its other clients for a few
+/// The number of keys that Redis visits for each SCAN. One such SCAN blocks the other Redis clients for a few
 /// milliseconds.
 const SCAN_COUNT: &[u8] = b"5000";
 /// The maximum size of the values in one pipeline, in bytes.
@@ -38,7 +39,7 @@ pub(super) struct RedisSource {
     pub(super) total: Option<u64>,
     /// The number of keys that can't be copied, for each Redis type.
     skipped: BTreeMap<String, u64>,
-    /// The numbers of the databases that have keys and are not read.
+    /// The indexes of the other Redis databases that have keys. The import does not read those databases.
     other_databases: Vec<String>,
 }
 
@@ -70,7 +71,7 @@ impl RedisSource {
             for group in self.group_strings(&keys).await? {
                 for entry in read_strings(&mut self.connection, &group).await? {
                     copied += 1;
-                    // The progress of this source is counted in keys.
+                    // For a Redis source, the field `bytes` counts keys, because progress is measured in keys.
                     let end = Position { bytes: copied + self.skipped.values().sum::<u64>(), ..Position::default() };
                     queue.push(entry, Origin { line: copied, end }).await;
                 }
@@ -82,7 +83,7 @@ impl RedisSource {
         }
     }
 
-    /// Divides the string keys into groups of [`GROUP_BYTES`], and counts the other keys as skipped.
+    /// Divides the string keys into groups with up to [`GROUP_BYTES`] of values. Counts keys of other types as skipped.
     async fn group_strings<'a>(&mut self, keys: &'a [Vec<u8>]) -> Result<Vec<Vec<&'a [u8]>>, Error> {
         let lengths = self.connection.all(keys.iter().map(|key| vec![&b"STRLEN"[..], key])).await?;
         let (mut groups, mut bytes) = (vec![Vec::new()], 0);

@@ -1,7 +1,7 @@
 //! `Lines`: reads a file or standard input line by line, for `import`, `batch` and the prompt.
 //!
-//! Invariants: a line has a limited length. Waiting for input never blocks the thread, which may have to serve a
-//! forwarded port or Ctrl-C at the same time.
+//! Invariants: a line has a limited length. Waiting for input never blocks the runtime's only thread, because that
+//! thread also serves a forwarded port and handles Ctrl-C.
 
 use kvs_protocol::limits::HIGHEST_MAX_FRAME_BYTES;
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, BufReader};
@@ -40,8 +40,8 @@ impl Lines {
         }
     }
 
-    /// The number of the next line, counted from 1, and its bytes with their newline. The last line may lack the
-    /// newline. Returns `None` at the end of the input.
+    /// Returns the next line, including its newline, with its 1-based line number. The last line may lack the newline.
+    /// Returns `None` at the end of the input.
     pub(crate) async fn next(&mut self) -> Result<Option<(u64, Vec<u8>)>, Error> {
         let number = self.position.lines + 1;
         let line = self.read(MAX_LINE_BYTES + 1).await?;

@@ -1,6 +1,7 @@
 //! `backup`: creates a KvsBackup for a store, and waits for its result.
 //!
-//! Invariants: if the backup fails, the error names the cause. If the backup takes longer than the wait, it continues.
+//! Invariants: if the backup fails, the error names the cause. If `--wait` expires, the backup continues in the
+//! cluster.
 
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
@@ -12,7 +13,7 @@ use crate::escape;
 use crate::kubernetes::{ClusterError, StoreName};
 use crate::output::Output;
 
-/// The maximum length of a backup's name in its CRD, in bytes.
+/// The maximum length that the CRD allows for a backup's name, in bytes.
 const LONGEST_NAME_BYTES: usize = 48;
 
 /// Creates the KvsBackup and waits for it.

@@ -1,5 +1,5 @@
-//! `Change`: implements `hibernate`, `resume`, `pause` and `unpause`. Each sets one field of the spec and waits for one
-//! condition.
+//! `Change`: implements `hibernate`, `resume`, `pause` and `unpause`. Each command sets one field of the store's spec
+//! and waits for one condition.
 //!
 //! Invariants: if the field already has the requested value, the store is not patched. The command ignores conditions
 //! that describe an older spec.

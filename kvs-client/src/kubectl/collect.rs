@@ -1,7 +1,8 @@
 //! Reads a store and all related objects from the cluster, for `doctor` and `report`. It changes nothing.
 //!
-//! Invariants: only the store itself must be readable. Any other part may be forbidden or missing; the rest is still
-//! collected. All parts are read concurrently, so the slowest call determines the duration.
+//! Invariants: only the store itself must be readable. If another part (such as the pods or the events) is forbidden or
+//! missing, the remaining parts are still collected. All parts are read concurrently, so the slowest call determines
+//! the duration.
 
 use std::time::Duration;
 
@@ -26,7 +27,8 @@ use crate::kubernetes::{ClusterError, Permission};
 
 /// The time limit for each part except the store itself, so that `doctor` completes within five seconds.
 const PART_LIMIT: Duration = Duration::from_secs(3);
-/// The maximum size of a response from a server's admin port, in bytes. Its metrics take a tenth of that.
+/// The maximum size of a response from a server's admin port, in bytes. The response to `/metrics` is a tenth of this
+/// size.
 const MAX_BYTES: u64 = 4 * 1024 * 1024;
 /// The label of the operator's Deployment, whose name depends on the Helm release. Stores have no Deployment.
 const DEPLOYMENT_SELECTOR: &str = "app.kubernetes.io/part-of=aryavarth-kvs";
@@ -52,7 +54,7 @@ pub(super) struct Collected {
     pub(super) crd: Part,
     /// The Deployments of operators.
     pub(super) operators: Part,
-    /// The Leases of operators, which they hold for leader election.
+    /// The Leases that operators use for leader election.
     pub(super) leases: Part,
     /// The responses from the admin ports of running servers.
     pub(super) servers: Vec<Result<Server, String>>,

@@ -15,7 +15,7 @@ use crate::kubernetes::{ClusterError, Permission, StoreName};
 use crate::{escape, output};
 
 pub(super) const READ_LOGS: Permission = Permission::namespaced("get", "pods/log", "");
-/// The maximum size of a log, in bytes. By default, a node keeps less than that.
+/// The maximum size of a log, in bytes. By default, the kubelet keeps less than this for a container.
 const MAX_BYTES: i64 = 64 * 1024 * 1024;
 
 /// Prints the logs.

@@ -1,9 +1,9 @@
 //! Runs `repair` for a hibernated store. A first Job reads the store's volume and reports which keys can be saved and
 //! which are lost. With `--yes`, a second Job saves the keys.
 //!
-//! Invariants: nothing is written without `--yes`, and the losses are printed before anything is written. Only the
-//! volume of a hibernated store is used, and the server's lock file excludes a member that starts in the meantime. The
-//! pods satisfy the Pod Security Standard `restricted` and have no service account token.
+//! Invariants: nothing is written without `--yes`, and the losses are printed before anything is written. The Jobs run
+//! only for a hibernated store. If a member starts during a repair, the server's lock file keeps it from opening the
+//! data. The pods satisfy the Pod Security Standard `restricted` and have no service account token.
 
 use std::time::Duration;
 
@@ -40,7 +40,7 @@ enum Step {
     Replace,
 }
 
-/// Runs the first Job, prints its report, and runs the second Job with `--yes`.
+/// Runs the first Job and prints its report. If the user passed `--yes`, also runs the second Job.
 pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &RepairFlags, output: Output) -> Result<(), Error> {
     let (name, place) = (&id.name, id.to_string());
     let store = cluster.get(STORE, name).await?;
@@ -92,8 +92,8 @@ fn precondition_error(store: &Value, pods: usize, id: &StoreName) -> Option<Stri
 }
 
 /// The Job of a step. Its labels differ from those of the store's members, so that no Service or PodDisruptionBudget
-/// selects its pod. It does not have the label `app.kubernetes.io/instance` either, because Argo CD would then prune
-/// the Job during a repair.
+/// selects its pod. The label `app.kubernetes.io/instance` is omitted, because Argo CD would otherwise prune the Job
+/// during a repair.
 fn job(store: &Value, name: &str, step: Step) -> Value {
     let labels = json!({
         "app.kubernetes.io/name": "kvs-repair", "kvs.aryavarth.io/store": name,

@@ -21,8 +21,8 @@ use crate::arguments::PromptLine;
 use crate::scan::Scan;
 use crate::session::Session;
 
-/// The maximum number of suggested keys. Together with [`MORE`], this makes 100 suggestions, which is the most that the
-/// editor lists without asking for confirmation.
+/// The maximum number of suggested keys. Together with [`MORE`], this makes 100 suggestions. The editor asks for
+/// confirmation before it lists more than 100.
 const MAX_KEYS: usize = 99;
 /// The last suggestion if there may be more keys. Selecting it leaves the typed word unchanged.
 const MORE: &str = "...";
@@ -50,7 +50,7 @@ pub(super) struct Found {
 pub(super) async fn find_keys(session: &mut Session, prefix: Vec<u8>) -> Found {
     let (mut keys, mut is_certain, mut is_truncated) = (Vec::<Vec<u8>>::new(), false, false);
     let (typed, mut scan, began) = (prefix.len(), Scan::new(prefix, false), Instant::now());
-    // If the time limit ends a call, its connection is dropped as well.
+    // If `TIMEOUT` cancels a call, the session also drops its connection.
     while began.elapsed() < PAGING_TIME
         && let Ok(Ok(page)) = timeout_at(began + TIMEOUT, scan.next_page(session, PAGE_KEYS)).await
     {
@@ -97,7 +97,7 @@ impl Suggester {
         Self { search: Arc::new(search), commands }
     }
 
-    /// The start of the last word in the line, and its completions.
+    /// Returns the offset of the last word in the line, and the completions of that word.
     fn of(&self, line: &str) -> (usize, Vec<Pair>) {
         let word = line.rsplit(char::is_whitespace).next().unwrap_or_default();
         let start = line.len() - word.len();

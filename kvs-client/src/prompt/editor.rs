@@ -1,4 +1,5 @@
-//! `Editor`: reads lines that a user types or pastes, with history and completion.
+//! `Editor`: reads lines that a user types or pastes on the terminal, with completion. Loads and saves the history
+//! file.
 
 use std::io::{self, ErrorKind};
 use std::path::PathBuf;
@@ -99,7 +100,8 @@ impl Editor {
     /// Saves the new lines. If this fails, the error is reported once and the history is disabled.
     fn save(&mut self, lines: &[String]) {
         for line in lines {
-            // Add each line separately, because any of them can begin with a space. This can't fail in memory.
+            // Add each line separately, because any line can begin with a space and must then be left out. Adding to
+            // the in-memory history can't fail.
             let _ = self.lines.add_history_entry(line.as_str());
         }
         if let Some(file) = &self.history
@@ -111,7 +113,7 @@ impl Editor {
     }
 }
 
-/// Discards the terminal's input until it pauses.
+/// Discards the terminal's input until no more arrives for the duration of `SILENCE`.
 fn discard_pending_input() -> io::Result<()> {
     let terminal = io::stdin();
     let mode = tcgetattr(&terminal)?;

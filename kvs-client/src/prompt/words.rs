@@ -3,9 +3,9 @@
 //! ```text
 //! set greeting "two\nlines"     set 'it is' \x00\xff     set "" empty
 //! ```
-//! Between single quotes all characters are literal. Elsewhere a backslash begins `\n`, `\r`, `\t`, `\0`, `\xNN` (a
-//! byte) or `\u{..}` (a character), and makes any other character literal. So a key can be typed as `scan` prints it. A
-//! word that begins with a quote or a backslash is not a flag.
+//! Between single quotes all characters are literal. Elsewhere, the escape sequences are `\n`, `\r`, `\t`, `\0`, `\xNN`
+//! (a byte) and `\u{..}` (a character). A backslash before any other character makes that character literal. So a key
+//! can be typed as `scan` prints it. A word that begins with a quote or a backslash is not a flag.
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;
@@ -13,8 +13,8 @@ use std::str::Chars;
 
 use crate::escape;
 
-/// Splits a line into words. Each word has a flag that is true if the word begins with a quote or a backslash. Returns
-/// an error message if the line is invalid.
+/// Splits a line into words. The `bool` of a word is true if the word begins with a quote or a backslash. Returns an
+/// error message if the line is invalid.
 pub(super) fn split(line: &str) -> Result<Vec<(OsString, bool)>, String> {
     let mut words = Vec::new();
     let mut word: Option<(Vec<u8>, bool)> = None;

@@ -94,8 +94,8 @@ async fn an_idle_connection_that_the_server_closed_is_reopened() {
     for _ in 0..3 {
         session.call(Verb::Get { key: b"k".to_vec() }).await.unwrap();
     }
-    // A removal is safe as well once the client has noticed that the connection is closed, because nothing is sent on
-    // it.
+    // A removal is not retried, so wait until the client has detected the closed connection. The removal is then sent
+    // on a new connection.
     while session.connection.as_mut().is_some_and(Connection::is_idle) {
         tokio::task::yield_now().await;
     }
@@ -189,7 +189,7 @@ async fn a_long_idle_connection_is_not_reused() {
     session.call(Verb::Get { key: b"k".to_vec() }).await.unwrap();
 }
 
-/// An import can spend minutes reading the part that is already done before it connects again.
+/// A resumed import can spend minutes rereading the imported part of its file, while its connection is idle.
 #[tokio::test]
 async fn take_connection_does_not_return_a_long_idle_connection() {
     let (mut session, mut theirs) = with_one_connection().await;
@@ -205,7 +205,7 @@ async fn the_error_reports_that_an_earlier_attempt_may_have_been_applied() {
     let error = session.call(set()).await.unwrap_err();
     assert!(matches!(&error, Error::AfterSending(error) if is_about_kubeconfig(error)), "{error}");
     assert_eq!(error.exit_code(), 8);
-    // Either nothing was sent, or the request can't have changed anything.
+    // The next two errors have no such warning: the set is never sent, and the get changes nothing.
     let error = session.call(set()).await.unwrap_err();
     assert!(is_about_kubeconfig(&error), "{error}");
     let (mut session, mut theirs) = with_one_connection().await;
@@ -214,8 +214,8 @@ async fn the_error_reports_that_an_earlier_attempt_may_have_been_applied() {
     assert!(is_about_kubeconfig(&error), "{error}");
 }
 
-/// The pod of a store fails in each way that leaves the outcome unknown. A second attempt would fail with another
-/// error: it needs a new connection, or it gets no response.
+/// Covers each pod failure that leaves the outcome unknown. The error code proves that there was no retry: a retry
+/// would fail to open a new connection, or would get no response.
 #[tokio::test(start_paused = true)]
 async fn a_change_that_is_not_idempotent_is_sent_only_once_if_its_outcome_is_unknown() {
     let unknown = "{\"error\":{\"code\":\"outcome_unknown\",\"message\":\"words\"}}\n";

@@ -33,11 +33,10 @@ struct Snapshot {
     info: Info,
 }
 
-/// The buckets of a histogram: each has its upper bound in seconds (infinite for the last one) and the cumulative
-/// number of observations.
+/// The buckets of a histogram, as pairs of upper bound in seconds and cumulative count. The last bound is infinite.
 type Buckets = Vec<(f64, u64)>;
 
-/// Reads the counters at intervals until it is interrupted, or `count` times.
+/// Prints the activity at intervals. Stops on Ctrl-C or after `count` updates.
 pub(crate) async fn watch(
     session: &mut Session,
     output: Output,
@@ -71,8 +70,8 @@ async fn snapshot(session: &mut Session) -> Result<Snapshot, Error> {
     Ok(Snapshot { at: Instant::now(), info })
 }
 
-/// Computes the rates and latencies between two snapshots, and returns them as JSON with the state in the second
-/// snapshot. A figure that the engine does not report is null.
+/// Computes the rates and latencies between two snapshots, and returns them as JSON. Gauges, such as the number of
+/// keys, come from `now`. A figure that the engine does not report is null.
 fn between(before: &Snapshot, now: &Snapshot, place: &str) -> Value {
     let seconds = now.at.duration_since(before.at).as_secs_f64().max(1e-3);
     let rate = |section: &str, field: &str| {

@@ -18,7 +18,8 @@ use crate::security::Security;
 /// If a member does not respond within this time, the next member is tried. Kubernetes reports a pod on a failed node
 /// as ready for about 40 seconds.
 const NEXT_MEMBER_AFTER: Duration = Duration::from_secs(1);
-/// The time limit for the response to a probe. If a node vanishes, its connections are not closed.
+/// The time limit for the response to a probe. Without this limit, a probe of a pod on a failed node would hang,
+/// because the connection is never closed.
 const PROBE_LIMIT: Duration = Duration::from_secs(5);
 
 /// Connects to the first ready pod that responds.
@@ -58,9 +59,10 @@ pub(super) async fn connect(
     select_ok(attempts).await.map(|(first, _)| first)
 }
 
-/// Tests a pod with a read. A member that is cut off from the others takes seconds to respond, so another member is
-/// chosen. The API server also forwards the port of a pod that has just died; if a removal got no response there, the
-/// client could not tell whether the removal was applied.
+/// Tests a pod with a read before the real request is sent. The probe detects two cases:
+/// * A member is cut off from the other members. It takes seconds to respond, so `connect` chooses a faster member.
+/// * The pod has just died, but the API server still forwards its port. A removal would get no response there, and the
+///   client could not tell whether the removal was applied.
 async fn probe(connection: &mut Connection) -> Result<(), Error> {
     let read = Verb::Exists { key: b"kvs-client".to_vec() };
     let (place, advice) = (connection.place.clone(), "try again");

@@ -36,7 +36,7 @@ impl NamedSecrets {
     }
 }
 
-/// Reads the Secrets that no flag replaces.
+/// Reads the store's Secrets. Skips a Secret if a flag, such as `--token-file`, replaces it.
 pub(super) async fn read(cluster: &Cluster, store: &Value, flags: &Security) -> Result<Secrets, ClusterError> {
     let NamedSecrets { certificate, token } = NamedSecrets::of(store);
     let is_mutual = store["spec"]["tls"]["mode"] == "Mutual" || store["spec"]["auth"]["mode"] == "ClientCertificate";

@@ -25,7 +25,7 @@ const PANELS: &[Panel] = &[
     lines(
         "Stores",
         Count,
-        // A standby operator counts the same stores.
+        // A standby operator reports the same stores as the leader, so `max` avoids counting them twice.
         &[("sum by (state) (max by (namespace, state) (kvs_operator_stores{S}))", "{{state}}")],
         "Are there stores that do not serve requests?",
     ),

@@ -9,7 +9,7 @@ pub struct Dashboard {
     pub name: &'static str,
     /// Its title.
     pub title: &'static str,
-    /// The questions that it answers, as its description.
+    /// Its description, which lists the questions that the dashboard answers.
     pub description: &'static str,
     /// The default of the variable `job`.
     pub job: &'static str,
@@ -167,8 +167,8 @@ impl Dashboard {
         serde_json::to_string_pretty(&file).expect("texts have a JSON form") + "\n"
     }
 
-    /// Links to the other dashboards, which are found by the tag of their job. The selected variables are passed on
-    /// only to dashboards of the same job, because targets of another job do not have these labels.
+    /// Links to the other dashboards, which Grafana finds by the tag of their job. Only links within the same job keep
+    /// the selected variable values, because the targets of another job have different labels.
     fn links(&self) -> Vec<Value> {
         let link = |job: &str| {
             json!({
@@ -252,7 +252,7 @@ impl Dashboard {
     }
 }
 
-/// The options of each kind of panel, including Grafana's defaults, because strict validators require all of them.
+/// The Grafana options of a panel. Options with default values are included, because strict validators require them.
 fn options(panel: &Panel) -> Value {
     match panel.look {
         Look::HeatMap => json!({

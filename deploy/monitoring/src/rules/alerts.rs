@@ -24,7 +24,7 @@ const FULL_DISK: &[&str] = &[
     "KvsStoreDegraded",
     "KvsDiskSpaceLow",
     "KvsDiskWillFill",
-    // A server that frees space responds slowly.
+    // A server responds slowly while it reclaims space.
     "KvsLatencyBudgetBurn",
     "KvsLatencyBudgetSlowBurn",
     "KvsErrorBudgetBurn",
@@ -45,8 +45,9 @@ const RESTARTS: &[&str] = &[
     "KvsErrorBudgetSlowBurn",
 ];
 
-/// True if a pod started at least `$least` times within a range. A recreated pod has a new address and so a new
-/// instance, which counts as a start. Servers outside Kubernetes have no label `pod`; their instance stays the same.
+/// True if a pod started at least `$least` times within a range. A recreated pod has a new address, so each new value
+/// of the label `instance` counts as a start. Servers outside Kubernetes have no label `pod`, and their `instance`
+/// stays the same.
 macro_rules! starts {
     ($range:literal, $least:literal) => {
         concat!(
@@ -62,8 +63,8 @@ macro_rules! starts {
     };
 }
 
-/// True if a certificate expires within `$days` and less than `$share` of its lifetime is left. The share keeps the
-/// alert quiet for certificates that are valid for a day and renewed some hours before they expire.
+/// True if a certificate expires within `$days` and less than `$share` of its lifetime is left. Without `$share`, the
+/// alert would always fire for a short-lived certificate, such as one that is renewed daily.
 macro_rules! certificate_ends {
     ($days:literal, $share:literal) => {
         concat!(
@@ -76,8 +77,9 @@ macro_rules! certificate_ends {
     };
 }
 
-/// Number of running stores that Prometheus does not scrape, at present or at an offset: the running stores that
-/// operators report, minus the stores with a ready target.
+/// The number of running stores that Prometheus does not scrape:
+/// `stores that operators report as running - stores with a ready target`. `$offset` is empty or a PromQL `offset`
+/// modifier.
 macro_rules! unwatched {
     ($offset:literal) => {
         concat!(
@@ -120,8 +122,9 @@ pub const ALERTS: &[Alert] = &[
         name: "KvsStoreUnwatched",
         severity: Ticket,
         by: Store,
-        // Operators export only the number of stores. So the alert needs a lost target and a higher number of unscraped
-        // stores than 6 hours ago. A store that is never scraped counts at both times, a deleted store at neither.
+        // Operators export the number of running stores, but not their names. So the alert has two conditions: a store
+        // has lost its targets, and more stores are unscraped than 6 hours ago. Deleting a store does not raise that
+        // number. A store that is never scraped counts at both times.
         expression: concat!(
             "(max by (%store) (max_over_time(up{job=\"kvs-server\",kvsstore!=\"\"}[@6h])) unless max by (%store) \
              (up{job=\"kvs-server\"})) and on () (",
@@ -149,7 +152,8 @@ pub const ALERTS: &[Alert] = &[
         name: "KvsNoLeader",
         severity: Page,
         by: Server,
-        // An election is shorter than the time that requests wait for a leader, so it causes none of these errors.
+        // Requests wait for a leader for longer than an election takes, so a normal election causes no `no_leader`
+        // errors.
         expression: "sum by (%server) (rate(kvs_request_errors_total{code=\"no_leader\"}[@2m])) > 0",
         wait: "2m",
         summary: "A replicated store has no leader.",
@@ -171,7 +175,7 @@ pub const ALERTS: &[Alert] = &[
         name: "KvsQuorumAtRisk",
         severity: Ticket,
         by: Store,
-        // During a rolling update, a member is missing for less than the waiting time.
+        // During a rolling update, a member is missing for less time than `wait`.
         expression: "min by (%store) (kvs_replication_spare_members and kvs_replication_members > 1) == 0",
         wait: "10m",
         summary: "A replicated store stops if it loses another member.",
@@ -245,7 +249,7 @@ pub const ALERTS: &[Alert] = &[
         summary: "Requests hang without a response.",
         description: "A client of {target} has been waiting for more than 30 s for a request that usually takes milliseconds.",
         with: &[
-            // A hanging file system also delays the metrics of its free space.
+            // A hanging file system also blocks scrapes, because they read its free space.
             "KvsDown",
             "KvsScrapesFailing",
             "KvsNotReady",
@@ -444,8 +448,8 @@ pub const ALERTS: &[Alert] = &[
         name: "KvsCpuSaturated",
         severity: Ticket,
         by: Server,
-        // Request durations start when the server has read the request. With the pool `inline`, only this metric shows
-        // how long requests wait before that.
+        // Request durations start when the server has read the request. With the pool `inline`, only the timer delay
+        // shows how long requests wait to be read.
         expression: "histogram_quantile(0.9, sum by (%server, le) (rate(kvs_timer_delay_seconds_bucket[@5m]))) > 0.05",
         wait: "10m",
         summary: "A server gets too little CPU time.",
@@ -457,7 +461,7 @@ pub const ALERTS: &[Alert] = &[
             "KvsLatencyBudgetSlowBurn",
             "KvsPoolSaturated",
             "KvsPoolRejectingWork",
-            // With the pool inline, the threads that serve clients also wait for the disk.
+            // With the pool `inline`, the threads that serve clients also wait for the disk.
             "KvsRequestsHang",
             "KvsWriteStalls",
         ],
@@ -609,8 +613,8 @@ pub const ALERTS: &[Alert] = &[
         name: "KvsScrapesFailing",
         severity: Ticket,
         by: Server,
-        // A failed scrape ends the series of its target, which restarts the waiting time of every other alert. A target
-        // that stays down changes only once.
+        // A failed scrape marks the target's series as stale, which resets the `for` timer of the other alerts. If a
+        // target stays down, `up` changes only once, so this alert does not fire.
         expression: "max by (%server) (changes(up{job=~\"kvs-server|kvs-operator\"}[@15m])) >= 8",
         wait: "5m",
         summary: "Some scrapes of a server or an operator fail.",
@@ -753,7 +757,7 @@ pub const ALERTS: &[Alert] = &[
         severity: Ticket,
         by: Installation,
         expression: "max by (%installation) (kvs_operator_backup_schedules{state=~\"late|refused\"}) > 0",
-        // Leaves an hour for the backup of the second scheduled time.
+        // A schedule is late after two missed runs. The wait gives the second run an hour to complete.
         wait: "1h",
         summary: "The last complete backup of a store is older than its schedule allows.",
         description: "A KvsBackupSchedule managed by the operator in {{ $labels.namespace }} has missed two scheduled times, or its schedule is invalid. Run kubectl get kvsbackupschedules -A to find it.",

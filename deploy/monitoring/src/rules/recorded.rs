@@ -1,13 +1,13 @@
 //! The recording rules for the burn-rate alerts: the share and the number of failed and slow requests of each store.
-//! The alerts also need the number, because a share is not meaningful when there are few requests.
+//! The alerts need the number as well as the share, because a share is not meaningful when there are few requests.
 
 use super::Recorded;
 
-/// The ranges of the burn rates. Each alert combines a long and a short range, so that it resolves soon after its
-/// cause.
+/// The ranges of the burn rates. Each alert combines a long and a short range, so that the alert resolves soon after
+/// the problem ends.
 const RANGES: &[&str] = &["5m", "30m", "1h", "6h", "3d"];
 
-/// The longer range of each pair, for which the number of requests is recorded.
+/// The long ranges of the alerts. The number of requests is recorded only for these ranges.
 const LONGER: &[&str] = &["1h", "6h", "3d"];
 
 /// Every recording rule.

@@ -29,8 +29,8 @@ struct Story {
     /// The labels of the alert without its severity; `None` if it must not fire.
     fires: Option<BTreeMap<String, String>>,
     /// The series, with one value a minute in the notation of promtool. `S`, `P` and `O` stand for the labels of a
-    /// server, its pod and an operator. The series of a healthy installation are added; an empty value removes one of
-    /// them.
+    /// server, its pod and an operator. `full_series` adds the default series of a healthy installation. To omit a
+    /// default series, give it an empty value.
     #[serde(default)]
     series: Mapping,
 }
@@ -69,7 +69,7 @@ struct Firing {
     exp_annotations: BTreeMap<&'static str, String>,
 }
 
-/// The test file for a rule file with this name in the same directory.
+/// The text of the promtool test file. `rule_file` is the name of the rule file, which must be in the same directory.
 ///
 /// # Panics
 /// If an alert has no stories, or a story has no alert. The tests catch such a bug.
@@ -124,7 +124,7 @@ fn firing(alert: &Alert, mut labels: BTreeMap<String, String>) -> Firing {
     Firing { exp_labels: labels, exp_annotations }
 }
 
-/// The complete series, including those of every healthy installation.
+/// Expands the label abbreviations in `series`, and adds the default series of a healthy installation.
 fn full_series(series: Mapping) -> Vec<Series> {
     let text = |value: serde_yaml::Value| value.as_str().expect("series and values are texts").to_owned();
     let spelled = |name: String| {

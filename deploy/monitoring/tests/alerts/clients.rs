@@ -101,7 +101,7 @@ pub const CLIENTS: &[Fault] = &[
                 &["--pool", "sharedQueue", "--threads", "1", "--limits-queue-jobs", "1", "--sync", "os"],
             )
         },
-        // The load opens so many connections that the server refuses some of them in every attempt.
+        // The load has so many connections that the job queue reliably overflows.
         begin: |server| Box::new(Background::start(server.addr, Wire::Resp, vec![Group::sets(128, 128, 1_000)])),
     },
     Fault {

@@ -157,7 +157,7 @@ const SERVERS: &[Fault] = &[
                     .collect();
                 server.ask(&lines).unwrap();
             }
-            // A clean shutdown writes a checkpoint, so that the next start does not read the record.
+            // A clean shutdown writes a checkpoint, so the next start does not replay the record that is damaged below.
             server.signal(Signal::TERM);
             server.wait();
             flip_a_bit(&server.directory().join("data"), b"<7>vvvv");
@@ -199,8 +199,8 @@ const SERVERS: &[Fault] = &[
         begin: |server| {
             server.fault("create");
             overwrite(server, 20);
-            // The engine retries a failed compaction when more space is reclaimable, at growing intervals. An interval
-            // can reach a minute, which would slow down this test.
+            // Keep writing, because more reclaimable space makes the engine retry a failed compaction. The retries back
+            // off to as much as a minute, which would slow down this test.
             Box::new(Background::with_values(server.addr, Wire::JsonLines, 50_000, vec![paced_sets(20.0)]))
         },
     },
@@ -215,7 +215,7 @@ const SERVERS: &[Fault] = &[
             let directory = scene.filling.as_ref().unwrap().directory().join("data");
             Server::start("filling-disk", Some(&directory), None, &[])
         },
-        // A file of another program on the same volume grows.
+        // Simulate another program that writes a growing file on the same volume.
         begin: |server| Box::new(Filling::start(server.data().join("../elsewhere"), 130, 500_000)),
     },
     Fault {
@@ -295,8 +295,8 @@ const SERVERS: &[Fault] = &[
             Server::start("full-disk", Some(&directory), None, &["--compaction-threshold-bytes", "1073741824"])
         },
         begin: |server| {
-            // Simulate another program whose file takes all space except the store's ballast file. Filling the volume
-            // through the store would also make the disk slow, which is a different fault.
+            // Simulate another program that fills the volume, so that only the store's ballast file can still be freed.
+            // Filling the volume through the store would also make the disk slow, which is a different fault.
             let mut file = fs::File::create(server.data().join("../elsewhere")).unwrap();
             while file.write_all(&[1; 100_000]).is_ok() {}
             let value = "v".repeat(100_000);

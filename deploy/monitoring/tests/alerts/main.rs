@@ -2,8 +2,8 @@
 //! durations divided by 60. Each fault must raise its expected alerts. Another critical alert may fire only if an
 //! expected alert names it as related. The alerts must resolve after the fault.
 //!
-//! The short version runs three faults, `KVS_TORTURE=full` (make torture-alerts) runs all of them.
-//! `KVS_FAULTS=full-disk,flood` runs only the named faults, for development.
+//! The short version of the tests runs three faults. The long version, `KVS_TORTURE=full` (make torture-alerts), runs
+//! all faults. `KVS_FAULTS=full-disk,flood` runs only the named faults, for development.
 #![allow(clippy::unwrap_used, unreachable_pub, reason = "a panic fails the test and names the line")]
 
 #[path = "../../../../kvs-engine/tests/support/before_each.rs"]
@@ -75,14 +75,14 @@ const SLOW: [&str; 6] = [
     "KvsCpuSaturated",
 ];
 
-/// Whether other processes demand more than twice the available CPU time.
+/// Whether the load average is more than twice the number of CPUs.
 fn machine_is_overloaded() -> bool {
     let text = fs::read_to_string("/proc/loadavg").unwrap_or_default();
     let load: f64 = text.split(' ').next().and_then(|word| word.parse().ok()).unwrap_or(0.0);
     load > 2.0 * std::thread::available_parallelism().map_or(1.0, |cores| cores.get() as f64)
 }
 
-/// Whether scrapes have exceeded their time limit of half a second, for example because of builds on a small machine.
+/// Whether a recent scrape took more than 0.4 s of its 0.5 s limit, for example because of builds on a small machine.
 fn machine_is_too_slow(prometheus: &Prometheus) -> bool {
     let slow = prometheus.api.query("max(max_over_time(scrape_duration_seconds[15s])) > 0.4").unwrap();
     if let Some(series) = slow.first() {
@@ -93,7 +93,7 @@ fn machine_is_too_slow(prometheus: &Prometheus) -> bool {
 
 /// The faults of the short version. None needs root, and each is of a different kind.
 const SHORT: [&str; 3] = ["slow-disk", "bad-config", "flood"];
-/// Faults whose clients use all CPU time of the machine, so that other servers would be slow.
+/// Faults whose clients use all CPU time of the machine, and would slow down the servers of other faults.
 const CPU_HEAVY: [&str; 3] = ["saturated", "rejecting", "guessing"];
 
 /// A run: several faults at the same time, and their monitoring.
@@ -325,8 +325,8 @@ const DRAWN_S: u32 = 150;
 fn operators_in_trouble_raise_their_alerts_and_no_other() {
     let directory = tempdir().unwrap();
     let [kubernetes, elsewhere] = [(); 2].map(|()| Kubernetes::start());
-    // This operator stands by until its own API server gives it a Lease. This simulates a network partition in which
-    // two operators hold a Lease.
+    // The operator `other` stands by until its own API server, `elsewhere`, grants a Lease. Two API servers simulate a
+    // network partition in which both operators hold a Lease.
     elsewhere.gives_leases(false);
     let mut leader = OperatorProcess::start("leader", &kubernetes, directory.path());
     let mut other = OperatorProcess::start("other", &elsewhere, directory.path());

@@ -34,7 +34,7 @@ fn failed_members_raise_the_replication_alerts() {
     drop(writes);
 
     killed.kill();
-    // Without a leader, a response takes 2 s, as long as the time window of the scaled rule. Each client pauses for a
+    // Without a leader, a response takes 2 s, which is the whole range of the scaled rule. Each client pauses for a
     // different time, so that errors occur continuously.
     let reads = (0..8).map(|number| {
         Insisting::start(leader.addr, "{\"get\":{\"key\":\"k\"}}\n", 1, Duration::from_millis(100 * number))

@@ -2,8 +2,8 @@
 //! operator that connects to the fake.
 //!
 //! Invariants: the API server accepts Leases unless the test disables them. The test sets the stores, backups and
-//! schedules, and every watch reports their changes. No other objects exist, and all other writes fail with an internal
-//! error.
+//! schedules, and watches report the changes to these objects. No other objects exist, and all other writes fail with
+//! an internal error.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -35,7 +35,7 @@ struct State {
     version: u64,
     /// The objects, keyed by resource type (such as `kvsstores`) and then by name.
     objects: BTreeMap<String, BTreeMap<String, Value>>,
-    /// The open watches, each with its kind.
+    /// The open watches, each with the resource type that it watches.
     watches: Vec<(String, TcpStream)>,
     refuses_watches: bool,
 }

@@ -92,7 +92,7 @@ pub struct Server {
 }
 
 impl Server {
-    /// Starts a server with this name. Without `data_dir`, it gets its own data directory.
+    /// Starts a server with this name. Without `data_dir`, the server gets a temporary data directory.
     pub fn start(name: &'static str, data_dir: Option<&Path>, library: Option<&Path>, arguments: &[&str]) -> Self {
         let scratch = TempDir::new().unwrap();
         let directory = scratch.path().to_owned();
@@ -226,7 +226,7 @@ impl Server {
         fs::rename(self.directory.join("fault.new"), self.directory.join("fault")).unwrap();
     }
 
-    /// The id of the current process.
+    /// The process id of the running server.
     pub fn pid(&self) -> Pid {
         Pid::from_child(self.child.as_ref().unwrap())
     }
@@ -252,7 +252,7 @@ impl Server {
         Target { job: "kvs-server", pod: self.name.to_owned(), addr: self.admin_addr }
     }
 
-    /// Sends lines and reads the same number of lines.
+    /// Sends request lines, and reads one response line for each request.
     pub fn ask(&self, lines: &str) -> std::io::Result<String> {
         let mut stream = TcpStream::connect(self.addr)?;
         stream.set_read_timeout(Some(Duration::from_secs(20)))?;

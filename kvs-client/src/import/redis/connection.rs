@@ -1,5 +1,5 @@
-//! Sends commands to a Redis server and parses its replies, as a minimal RESP client. `kvs_protocol::resp` has the
-//! opposite direction: it parses only commands, which are flat arrays of strings.
+//! Sends commands to a Redis server and parses its replies, as a minimal RESP client. `kvs_protocol::resp` can't be
+//! used here, because it parses only commands (flat arrays of strings), not replies.
 //!
 //! Invariants: every exchange has a time limit. After an error of the stream, the connection is unusable.
 
@@ -14,7 +14,7 @@ use crate::error::Error;
 /// The maximum length of a line in a reply, in bytes. This limit does not apply to values, which have a length prefix.
 const MAX_LINE_BYTES: u64 = 64 * 1024;
 /// The maximum number of nested arrays in a reply, so that the recursive parser can't exhaust the stack. The reply to
-/// SCAN has two.
+/// SCAN has two levels.
 const MAX_DEPTH: u32 = 8;
 
 /// A reply.

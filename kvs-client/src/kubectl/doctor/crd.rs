@@ -1,7 +1,7 @@
 //! Detects a CRD of KvsStore that is older than the operator. The API server drops the fields that such a CRD lacks.
 //!
-//! The installed CRD is compared with that of the client's version, so the check is skipped for an operator of another
-//! version.
+//! The installed CRD is compared with the CRD that is compiled into this client. That comparison is skipped if the
+//! operator has a different version from the client.
 
 use serde::Deserialize as _;
 use serde_json::Value;
@@ -39,7 +39,7 @@ pub(super) fn find(collected: &Collected) -> Option<Finding> {
     Some(Finding::new("DefinitionTooOld", description, evidence, next))
 }
 
-/// The CRD of KvsStore of this version.
+/// The KvsStore CRD that is compiled into this client.
 fn own() -> Option<Value> {
     let mut documents =
         serde_yaml::Deserializer::from_str(OWN).filter_map(|document| Value::deserialize(document).ok());

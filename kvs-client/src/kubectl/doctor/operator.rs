@@ -1,4 +1,4 @@
-//! Detects that no operator is running, or that none manages the store.
+//! Detects that no operator is running, or that no operator manages the store.
 
 use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
@@ -8,10 +8,10 @@ use crate::kubectl::collect::Collected;
 use crate::kubectl::finding::Finding;
 
 /// A Lease that was not renewed for this many seconds counts as abandoned. An operator renews its Lease every 2 s, but
-/// the limit must allow for clock differences between machines.
+/// this limit must allow for clock differences between machines.
 const LEASE_LIMIT_S: i64 = 300;
-/// An operator processes a change within seconds. If a change is unprocessed for longer than this, in seconds, no
-/// operator manages the store.
+/// An operator processes a change within seconds. If a change stays unprocessed for this many seconds, `doctor`
+/// concludes that no operator manages the store.
 const UNSEEN_LIMIT_S: i64 = 60;
 /// The command that lists the pods of operators.
 const LIST: &str = "kubectl get pods --all-namespaces --selector app.kubernetes.io/name=kvs-operator";

@@ -1,5 +1,5 @@
-//! Detects problems that the conditions can't report, because the operator lacks the evidence. The operator may not
-//! read events or storage classes, and a NetworkPolicy may block its polls of a server.
+//! Detects problems that the store's conditions can't report, because the operator lacks the evidence. The operator has
+//! no permission to read events or storage classes, and a NetworkPolicy can stop it from polling a server.
 //!
 //! Invariant: no check here examines a pod. The operator explains why an existing pod does not run.
 
@@ -53,8 +53,9 @@ fn full_volume(collected: &Collected, id: &StoreName) -> Option<Finding> {
     ))
 }
 
-/// Finds the operator's event about a failed fsync during the current outage. The restarted server often can't open its
-/// data on that disk, and its error replaces the failed fsync in the condition.
+/// Finds the operator's event about a failed fsync during the current outage. After the restart, the server often can't
+/// open its data on the failing disk. The `Degraded` condition then shows that startup error, so only the event names
+/// the original cause.
 fn failed_fsync(collected: &Collected, id: &StoreName) -> Option<Finding> {
     let degraded = Condition::find(&collected.store, "Degraded");
     let since = degraded.filter(|degraded| degraded.holds && degraded.reason == "ServerFailed")?.since?;

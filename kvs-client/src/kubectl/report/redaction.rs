@@ -1,8 +1,9 @@
 //! `Redaction`: removes secrets from a report.
 //!
-//! Invariants: every text is redacted before it is written. The values of the Secrets that the store names are removed:
-//! as a whole, as single lines and words, and in base64. Because some Secrets may be unreadable, text that looks like a
-//! secret is removed as well: private keys, bearer tokens, JSON Web Tokens and the values of environment variables.
+//! Invariants: every text is redacted before it is written. Two kinds of text are removed:
+//! * The values of the store's Secrets: as a whole, as single lines and words, and in base64.
+//! * Text that looks like a secret, because some Secrets may be unreadable. This covers private keys, bearer tokens,
+//!   JSON Web Tokens and the values of environment variables.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
@@ -13,7 +14,7 @@ use serde_json::Value;
 const REMOVED: &str = "[removed]";
 /// The minimum length of a value that is redacted, in bytes. Shorter values would match all over the report.
 const SHORTEST_VALUE_BYTES: usize = 3;
-/// The minimum length of a single line or word of a secret that is redacted, in bytes. Shorter words are usually
+/// A single line or word of a secret is redacted only if it has at least this many bytes. Shorter words are usually
 /// syntax, such as the field names in a token file.
 const SHORTEST_PART_BYTES: usize = 8;
 /// Matches text that looks like a secret: private keys in PEM, even if truncated; the word after `Bearer`; JSON Web
@@ -54,7 +55,7 @@ impl Redaction {
     }
 }
 
-/// Removes the fields of an object that often contain secrets.
+/// Removes fields that often contain secrets from a Kubernetes object.
 pub(super) fn redact_object(object: &mut Value) {
     match object {
         Value::Object(fields) => {
