@@ -154,7 +154,7 @@ fn a_rejected_line_is_reported_while_the_pipe_is_open() {
     assert!(outcome.errors.contains("standard input:2: ") && outcome.errors.contains("; 1 keys"), "{}", outcome.errors);
 }
 
-/// The parser must not recount all quotes of a record after each line, which would take hours for this input.
+/// The parser must not recount all quotes of a record after each line. For this input, recounting would take hours.
 #[test]
 fn a_value_of_many_lines_is_parsed_in_linear_time() {
     const LINES: usize = 4 * 1024 * 1024;
@@ -207,8 +207,8 @@ fn a_line_is_reported_if_the_server_closes_in_the_middle_of_it() {
         let _ = BufReader::new(&stream).read_line(&mut String::new());
         stream.write_all(b"{\"ok\":null}\n").unwrap();
         if stream.read_exact(&mut vec![0; 64 * 1024]).is_ok() {
-            // Send the line in one write, as a server does: a separate newline could be delayed by Nagle's algorithm
-            // and lost.
+            // Send the line in one write, as a server does. Nagle's algorithm could delay a separate newline, which
+            // would then be lost when the connection closes.
             let refusal = r#"{"error":{"code":"too_large","message":"a frame is longer than the limit"}}"#;
             stream.write_all(format!("{refusal}\n").as_bytes()).unwrap();
         }

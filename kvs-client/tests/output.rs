@@ -99,7 +99,8 @@ fn status_watch_shows_the_activity_of_each_interval() {
     server.run(["set", "k", "v"]).assert_prints("");
     let mut watching =
         server.client(["status", "--watch", "--count", "2", "-o", "json"]).stdout(Stdio::piped()).spawn().unwrap();
-    // Write until `status --watch` exits, so that some writes fall between its two reads of the counters.
+    // Write until `status --watch` exits, so that some writes happen between the command's two reads of the server's
+    // counters.
     while watching.try_wait().unwrap().is_none() {
         server.run(["set", "k", "v"]).assert_prints("");
     }
@@ -134,7 +135,7 @@ fn the_slow_log_shows_the_duration_of_each_step() {
     let lines: Vec<&str> = text.text().lines().collect();
     let columns = "took queue index log sync answer connection request what".split(' ').collect::<Vec<_>>();
     assert!(lines[1].split_whitespace().collect::<Vec<_>>().ends_with(&columns), "{lines:?}");
-    // The numbers that identify the request in the server's log.
+    // The connection number and the request number identify the request in the server's log.
     let named = format!(" {} {} set ok", request["connection"], request["request"]);
     let is_it = |line: &&str| line.split_whitespace().collect::<Vec<_>>().join(" ").ends_with(&named);
     assert!(lines[2..].iter().any(is_it), "{named}: {lines:?}");

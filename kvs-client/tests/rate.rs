@@ -1,5 +1,5 @@
-//! Tests that an import is almost as fast as the protocol allows. The baseline in the same run is a loop that writes
-//! prepared requests and counts the lines of the responses.
+//! Tests that an import is almost as fast as the protocol allows. The test compares the import with a baseline: a loop
+//! that writes prepared requests and counts the response lines.
 #![expect(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
 mod support;
@@ -13,7 +13,8 @@ use std::time::{Duration, Instant};
 
 use support::{Server, figure, is_full};
 
-/// The number of keys in the short version of the test, which may run in a debug build and so does not compare rates.
+/// The number of keys in the short version of the test. That version does not compare rates, because it may run in a
+/// debug build.
 const FEW_KEYS: usize = 20_000;
 /// The number of keys with `KVS_TORTURE=full`, which needs a release build.
 const MANY_KEYS: usize = 1_000_000;

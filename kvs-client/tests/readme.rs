@@ -1,6 +1,10 @@
-//! Runs the first command of README.md, then the examples of docs/install.md in a shell, and then the commands of
-//! docs/client.md for a stopped server. The test differs from the documents in two ways: it uses another port, to avoid
-//! conflicts with other servers, and the programs are already built.
+//! Runs the commands of the documents in a shell, in this order:
+//! * the first command of README.md;
+//! * the examples of docs/install.md;
+//! * the commands of docs/client.md for a stopped server.
+//!
+//! The test differs from the documents in two ways. It uses another port, to avoid conflicts with other servers, and it
+//! uses programs that are already built.
 #![expect(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
 use crate::support;

@@ -1,4 +1,5 @@
-//! Tests TLS and tokens from flags, environment variables and a store's Secrets, and that no output contains a secret.
+//! Tests TLS settings and tokens that come from flags, environment variables or a store's Secrets. Also tests that no
+//! output contains a secret.
 #![expect(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
 use crate::support;
@@ -107,7 +108,7 @@ fn a_token_for_a_server_without_authentication_gives_advice() {
     assert!(line.contains("--token-file") && line.contains("KVS_TOKEN_FILE") && !line.contains(CANARY), "{line}");
 }
 
-/// A process's arguments are visible to all users of the machine, and its environment to the user who runs it.
+/// All users of a machine can read a process's arguments. The user who runs the process can also read its environment.
 #[test]
 fn the_token_is_absent_from_arguments_environment_and_output() {
     let directory = tempfile::tempdir().unwrap();

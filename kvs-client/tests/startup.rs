@@ -10,7 +10,7 @@ use support::{Server, client, figure, is_full};
 
 /// The number of runs of each command.
 const STARTS: usize = 50;
-/// The limit for the median in a release build. It is not checked in a debug build.
+/// The limit for the median duration of a command. The test checks this limit only in a release build.
 const LONGEST: Duration = Duration::from_millis(15);
 
 /// The median duration of a command.

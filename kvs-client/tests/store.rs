@@ -197,7 +197,7 @@ fn set_and_get_are_sent_again_and_rm_is_not() {
     setup.run(["get", "key"]).assert_prints("value\n");
 }
 
-/// The API server briefly reports a dead pod as ready, and forwards its port.
+/// For a short time after a pod dies, the API server still reports the pod as ready and forwards its port.
 #[test]
 fn a_removal_waits_for_the_next_pod() {
     let setup = Setup::new();
@@ -241,7 +241,7 @@ fn the_last_reason_is_reported_if_the_api_server_stops_responding() {
     let setup = Setup::new();
     setup.cluster.state().store = Some(store("False", "LogCorrupted", "damaged at byte 7"));
     setup.cluster.state().pods = vec![pod(false)];
-    // The API server returns the store and its pods once. It does not respond to the next attempt.
+    // The API server returns the store and its pods once. It does not respond when the client retries.
     setup.cluster.state().responses_left = Some(2);
     let outcome = setup.run(["get", "key", "--timeout", "10"]);
     let line = outcome.assert_fails(8);

@@ -109,10 +109,12 @@ fn an_interruption_discards_input_typed_ahead() {
     assert!(!sent.iter().any(|line| line.contains("\"rm\"")), "{sent:?}");
 }
 
-/// If other keys may match, completion must not insert a whole key: Enter could then remove the wrong key.
+/// Completion must not insert a whole key while other keys may still match. Otherwise, pressing Enter after `rm` could
+/// remove the wrong key.
 #[test]
 fn completion_inserts_only_the_common_prefix_of_all_keys() {
-    // First case: the second key arrives on a late page. Second case: the search ends before the scan is complete.
+    // In the first case, the second key arrives on page 10 of the scan. In the second case, the scan never ends, so
+    // completion stops searching.
     for (last_page, completed) in [(10, "user/"), (u32::MAX, "us")] {
         let mut page = 0;
         let (addr, lines) = fake::respond_to_lines(move |line| {
@@ -138,7 +140,7 @@ fn completion_inserts_only_the_common_prefix_of_all_keys() {
 #[test]
 fn many_suggestions_are_truncated_without_a_confirmation() {
     let entries: Vec<String> = (0..200).map(|number| format!("{{\"key\":\"user/{number:03}\"}}")).collect();
-    // With and without another page.
+    // Test a scan response with a cursor for another page, and one without.
     for cursor in ["\"x\"", "null"] {
         let page: &'static str =
             format!("{{\"ok\":{{\"entries\":[{}],\"cursor\":{cursor}}}}}", entries.join(",")).leak();
@@ -318,12 +320,12 @@ fn an_import_shows_a_bar() {
         let bar = bar.trim_start_matches("\u{1b}[?7l").trim_end_matches("\u{1b}[?7h");
         assert!(bar.contains("/s, ") && bar.ends_with(" left") && bar.len() <= 80, "{bar:?}");
     }
-    // On a narrower terminal the bar would wrap, and each update would scroll the screen.
+    // The bar must not wrap on a narrower terminal, or each update would scroll the screen.
     let rows = terminal.rows_of(50);
     assert!(rows[0].starts_with("imported 8000 keys in "), "{rows:#?}");
 }
 
-/// A dumb terminal can't clear a bar.
+/// A dumb terminal can't erase a progress bar.
 #[test]
 fn a_dumb_terminal_gets_plain_lines() {
     let (server, directory) = server();
@@ -352,7 +354,7 @@ fn an_export_to_a_terminal_has_no_bar_or_control_characters() {
     }
 }
 
-/// The message about an interruption also appears below the bar.
+/// The message about an interruption also appears below the progress bar.
 #[test]
 fn messages_during_an_export_appear_below_the_bar() {
     let entries: Vec<String> = (0..16).map(|number| format!("{{\"key\":\"{number}\",\"value\":\"v\"}}")).collect();

@@ -123,7 +123,8 @@ fn two_exports_never_write_into_one_file() {
     drop(other);
     assert_eq!(server.run(arguments("export", &file, &[])).code, Some(0));
     assert_eq!(fs::read_to_string(&file).unwrap(), "{\"key\":\"k\",\"value\":\"v\"}\n");
-    // If an older client is killed between its last two steps, the partial file remains as a hard link to the export.
+    // An older client that is killed just before it finishes can leave the partial file as a hard link to the export.
+    // The next export must not overwrite the linked file.
     let kept = directory.path().join("kept.jsonl");
     fs::rename(&file, &kept).unwrap();
     fs::hard_link(&kept, directory.path().join("all.jsonl.partial")).unwrap();
@@ -151,7 +152,7 @@ fn a_file_created_during_an_export_is_not_replaced() {
     assert_eq!(partial, "{\"key\":\"a\",\"value\":\"1\"}\n");
 }
 
-/// The export's only write fails, and the operating system reports the error after the last key.
+/// The export writes to its file only once. That write fails, and the export gets the error only after the last key.
 #[test]
 fn an_export_to_a_full_disk_fails_without_creating_the_file() {
     let (server, directory) = server();
@@ -205,7 +206,7 @@ fn a_killed_import_resumes_at_its_checkpoint() {
     assert!(outcome.errors.contains(&format!("line {saved} ")), "{}", outcome.errors);
     let after: Vec<String> = sent.try_iter().collect();
     let first = format!("{{\"set\":{{\"key\":\"{saved}\",");
-    // Lines that the killed import had sent may come first.
+    // `after` may begin with lines that the killed import had sent.
     let start = after.iter().position(|line| line.starts_with(&first)).expect("the line after the checkpoint is sent");
     assert_eq!(after.len() - start, LINES - saved, "every line after the checkpoint is sent once");
     assert!(!checkpoint.exists(), "a complete import removes its checkpoint");
@@ -276,7 +277,7 @@ fn a_failed_checkpoint_write_does_not_hide_the_import_error() {
     assert!(outcome.errors.contains("keys.csv.resume: "), "{}", outcome.errors);
 }
 
-/// An address can later lead to another store, for example with a port forward.
+/// The same address can belong to another store in a later run, for example if the address is a forwarded port.
 #[test]
 fn a_checkpoint_of_another_store_at_the_same_address_is_rejected() {
     let directory = tempfile::tempdir().unwrap();

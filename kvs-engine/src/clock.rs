@@ -21,8 +21,8 @@ struct Source {
     highest: AtomicU64,
 }
 
-/// The state of the system clock: a monotonic start instant, and an offset in milliseconds. The current time is the
-/// time since the start instant plus the offset. The offset grows when the wall clock jumps forward, and never shrinks.
+/// The state of the system clock: a monotonic start instant, and an offset in milliseconds. The current time is
+/// `start.elapsed() + offset`. The offset grows when the wall clock jumps forward, and never shrinks.
 static SYSTEM: LazyLock<(Instant, AtomicU64)> = LazyLock::new(|| (Instant::now(), AtomicU64::new(0)));
 
 impl Clock {
@@ -46,8 +46,8 @@ impl Clock {
         passed_ms + highest_lead_ms.fetch_max(lead_ms, Ordering::Relaxed).max(lead_ms)
     }
 
-    /// Moves the clock forward to this time, if it is behind. The members of a replicated store follow their leader's
-    /// clock in this way.
+    /// Moves the clock forward to this time, if the clock is behind. The members of a replicated store use this method
+    /// to follow their leader's clock.
     pub fn advance_to(&self, time: u64) {
         match &self.source {
             Some(source) => source.highest.fetch_max(time, Ordering::Relaxed),

@@ -7,12 +7,12 @@ use crate::error::{Error, Result};
 use crate::operation::Outcome;
 use crate::sync::{Arc, Condvar, Lock as _, Mutex, PoisonError};
 
-/// Receives the results of operations. A connection can use one `Complete` for all its operations, which saves an
-/// allocation for each.
+/// Receives the results of operations. A connection can use one `Complete` for all its operations, which saves one
+/// allocation per operation.
 pub trait Complete: Send + Sync + 'static {
     /// Receives the result of the operation that was submitted with this token. This method runs on the thread that
-    /// made the result durable, and delays the other results of that thread. So it must not block and must not call the
-    /// engine.
+    /// made the result durable, and that thread may have more results to deliver. So the method must not block and must
+    /// not call the engine.
     fn complete(&self, token: u64, result: Result<Outcome>);
 }
 

@@ -65,8 +65,8 @@ impl Draft {
         self.keys.values().any(|state| state.is_changed)
     }
 
-    /// The keys that the engine must write, in ascending order. Expired keys are removed, so that a key that was
-    /// reported as missing can't reappear.
+    /// The keys that the engine must write, in ascending order. The list includes a removal for each expired key, so
+    /// that a key that was reported as missing can't reappear.
     pub(crate) fn changes(self) -> Vec<Change> {
         let written = self.keys.into_iter().filter(|(_, state)| state.is_changed || state.is_expired);
         written.map(|(key, state)| (key, state.held)).collect()
@@ -179,7 +179,7 @@ impl Draft {
         }
     }
 
-    /// Undoes a transaction whose writes exceed the batch limit. The size of the request is not enough to check this,
+    /// Undoes a transaction whose writes exceed the batch limit. Checking the size of the request is not enough,
     /// because a short operation can rewrite a long value.
     fn check_changes(&mut self) -> Result<()> {
         let replaced = self.replaced.take().unwrap_or_default();

@@ -1,5 +1,4 @@
-//! Checks the contents of a data directory (empty, a store, or an incomplete copy of one), and locks it against other
-//! processes.
+//! Opens and locks a data directory, and checks whether it is empty, has a store, or has an incomplete copy of a store.
 
 use std::path::Path;
 
@@ -7,8 +6,8 @@ use crate::error::{Error, Result};
 use crate::log::format::manifest::{MANIFEST_NAME, needs_manifest};
 use crate::storage::{RealStorage, Storage};
 
-/// This file marks a directory whose data is still being written. Such a directory is refused, because the store would
-/// lack data.
+/// This file marks a directory whose data is still being written. Opening a store in such a directory fails, because
+/// the store would lack data.
 pub(crate) const UNFINISHED_NAME: &str = "UNFINISHED";
 
 /// Opens a directory that must exist.
@@ -79,7 +78,7 @@ pub(crate) fn check_finished(storage: &dyn Storage) -> Result<()> {
     Err(Error::WrongFolder { folder: storage.path(""), reason: reason.to_owned() })
 }
 
-/// Refuses a directory with any file except the lock.
+/// Refuses a directory that contains any file except `LOCK`.
 pub(crate) fn check_empty(storage: &dyn Storage) -> Result<()> {
     let Some(name) = sorted_names(storage)?.into_iter().find(|name| name != "LOCK") else { return Ok(()) };
     let reason = format!("is not empty (it contains {name}); choose an empty directory");

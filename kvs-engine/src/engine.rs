@@ -1,8 +1,8 @@
 //! Defines `KvsEngine`, the trait that every engine implements.
 //!
 //! Invariants of every engine:
-//! * operations of one thread take effect in the order of their `submit` calls, and one key's operations are
-//!   linearizable;
+//! * the operations of one thread take effect in the order of their `submit` calls;
+//! * the operations on one key are linearizable;
 //! * the result of a write or a read is returned only when the data that it depends on is durable under the engine's
 //!   sync policy;
 //! * `submit` never waits for its own fsync. It may wait for a read from the disk. If writes arrive faster than the
@@ -51,8 +51,8 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     /// Makes the engine write and fsync the [enqueued](Self::enqueue) operations. Returns without waiting for that.
     fn kick(&self) {}
 
-    /// Announces that these keys will be read or changed soon, in this order. An engine can then prefetch the data for
-    /// all of them at once, instead of waiting for memory for each key. Prefetching never changes a result, and an
+    /// Announces that these keys will be read or changed soon, in this order. An engine can then prefetch the data of
+    /// all keys at once, instead of waiting for a cache miss on each key. Prefetching never changes a result, and an
     /// engine may ignore the call.
     fn prefetch(&self, keys: &[&[u8]]) {
         let _ = keys;
@@ -85,8 +85,8 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
         let _ = (keys, show);
     }
 
-    /// An upper bound for the size of a key's value in bytes, for callers that reserve memory before they read it; 0 if
-    /// the key is missing or the size is unknown. Another thread may change the value at any time.
+    /// An upper bound for the size of a key's value in bytes; 0 if the key is missing or the size is unknown. Callers
+    /// use the bound to reserve memory before they read the value. Another thread may change the value at any time.
     fn value_bytes_at_most(&self, key: &[u8]) -> usize {
         let _ = key;
         0
@@ -111,8 +111,8 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     /// record, [`Error::Poisoned`](crate::Error::Poisoned), [`Error::Closed`](crate::Error::Closed) and I/O errors.
     fn scan(&self, scan: &Scan) -> Result<Page>;
 
-    /// The number of keys. Blocks until the writes of all counted keys are durable. An engine that does not store this
-    /// number reads the whole store.
+    /// The number of keys. Blocks until the writes of all counted keys are durable. An engine that keeps no count scans
+    /// the whole store.
     ///
     /// # Errors
     /// As [`scan`](Self::scan).
@@ -126,8 +126,8 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     /// Every key that exists when the call begins is removed, unless it is set again during the call.
     ///
     /// The removal is not atomic, because it consists of many batches. Other threads see some keys disappear before
-    /// others. A key that is set meanwhile may stay or be removed. After an error, or a crash before this returns, some
-    /// keys are removed, and the others have their old values.
+    /// others. A key that is set meanwhile may stay or be removed. If an error or a crash interrupts the call, some
+    /// keys are removed, and the others keep their old values.
     ///
     /// # Errors
     /// As [`scan`](Self::scan) and [`write_batch`](Self::write_batch).
@@ -162,7 +162,8 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
 
     /// Returns the files of the open store that another program has removed, replaced or truncated. The store needs
     /// these files to open again. The call blocks while the file system is unresponsive. An engine without this check
-    /// returns an empty list. After [`close`](Self::close), returns the files that were missing at that time.
+    /// returns an empty list. After [`close`](Self::close), the call returns the files that were missing when the store
+    /// closed.
     ///
     /// # Errors
     /// [`Error::Closed`](crate::Error::Closed) while the store is closing, or afterwards if the engine does not keep

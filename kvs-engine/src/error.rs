@@ -11,7 +11,8 @@ use rustix::process::geteuid;
 /// The result of an engine's methods.
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// Why an operation failed. Cheap to clone, because a failed fsync returns the same error to a whole group.
+/// Why an operation failed. Cheap to clone, because a failed fsync returns the same error to every operation of a group
+/// commit.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum Error {
     /// The key to remove does not exist. The caller may ignore this error.
@@ -72,8 +73,8 @@ pub enum Error {
         reason: String,
     },
 
-    /// The key's value or the given number is invalid for the operation, for example if `add` finds text. The caller
-    /// must use another key or number.
+    /// The operation can't use the key's value or the given number. For example, `add` fails if the value is not an
+    /// integer. The caller must use another key or number.
     #[error("{reason}")]
     WrongValue {
         /// What is wrong.
@@ -185,7 +186,7 @@ impl Error {
         matches!(self, Self::Poisoned { .. } | Self::Corruption { .. })
     }
 
-    /// Whether a retry of the same call can succeed, after a while or once disk space or file descriptors are free.
+    /// Whether a later retry of the same call can succeed, for example once disk space or file descriptors are free.
     #[must_use]
     pub const fn is_temporary(&self) -> bool {
         matches!(self, Self::NoSpace | Self::TooManyFiles | Self::Closed | Self::NoLeader)
@@ -207,7 +208,7 @@ fn next_step(error: &io::Error) -> String {
     if Errno::from_io_error(error) == Some(Errno::IO) { DISK_FAILS.to_owned() } else { String::new() }
 }
 
-/// The values of `what` in [`Error::TooLarge`] that are counted instead of measured in bytes.
+/// The values of `what` in [`Error::TooLarge`] whose size is a number of items instead of bytes.
 const COUNTED: [&str; 3] = ["batch operations", "page keys", "waiting calls"];
 
 fn too_large(what: &str, size: usize, limit: usize) -> String {

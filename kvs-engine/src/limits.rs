@@ -7,11 +7,11 @@ use crate::operation::Operation;
 pub const MAX_KEY_BYTES: usize = 64 * 1024;
 /// The longest value by default, in bytes. Larger values would delay the requests of other clients.
 pub const DEFAULT_MAX_VALUE_BYTES: usize = 1024 * 1024;
-/// The highest configurable limit for values, in bytes. Even if escaping makes it six times as long, such a value fits
-/// into one segment and one buffer.
+/// The highest configurable limit for values, in bytes. Even if JSON escaping makes such a value six times as long, it
+/// fits into one segment and one buffer.
 pub const HIGHEST_MAX_VALUE_BYTES: usize = 64 * 1024 * 1024;
-/// The maximum number of operations in one batch. A batch is applied in one step, and requests for its keys wait for
-/// that.
+/// The maximum number of operations in one batch. Other requests for the batch's keys wait until the whole batch is
+/// applied.
 pub const MAX_BATCH_OPERATIONS: usize = 10_000;
 /// The maximum number of conditions and operations in one transaction. Client libraries send a whole bulk load as one
 /// transaction.
@@ -21,8 +21,8 @@ pub const MAX_BATCH_BYTES: usize = 16 * 1024 * 1024;
 /// The longest payload of a [`FramedLog`](crate::log::FramedLog) by default, in bytes. It is enough for the largest
 /// batch, encoded as JSON text.
 pub const DEFAULT_MAX_PAYLOAD_BYTES: usize = 32 * 1024 * 1024;
-/// The highest configurable limit for payloads, in bytes. Opening a log reads a whole segment into memory, and an entry
-/// can fill one.
+/// The highest configurable limit for payloads, in bytes. Opening a log reads a whole segment into memory, and a single
+/// entry can fill a segment.
 pub const HIGHEST_MAX_PAYLOAD_BYTES: usize = 512 * 1024 * 1024;
 
 /// The maximum number of entries in one page of a scan. Both the engine and the caller keep a page in memory.
@@ -37,8 +37,8 @@ pub const DEFAULT_PAGE_BYTES: usize = 1024 * 1024;
 /// the duration of a call. The engine `kvs` reads whole records, and counts a long record as several.
 pub const MAX_PAGE_RECORDS: usize = 20_000;
 
-/// The maximum number of keys that `clear` removes in one batch. Other requests wait for the locks of these keys for
-/// some milliseconds.
+/// The maximum number of keys that `clear` removes in one batch. A batch of this size blocks other requests for a few
+/// milliseconds, while it holds the locks of its keys.
 pub const CLEAR_BATCH_KEYS: usize = 1_000;
 
 /// The limits of an open engine.
@@ -124,7 +124,7 @@ mod tests {
         Mutation::Set { key: vec![0; key_bytes], value: vec![0; value_bytes] }
     }
 
-    /// A repair depends on this, because it writes all saved entries in batches.
+    /// A repair writes all saved entries in batches, so the largest entry must fit into a batch.
     #[test]
     fn the_largest_key_and_value_fit_into_a_batch() {
         for value_bytes in [DEFAULT_MAX_VALUE_BYTES, HIGHEST_MAX_VALUE_BYTES] {

@@ -37,15 +37,15 @@ pub struct State {
     pub server: Option<SocketAddr>,
     /// Requests whose path contains this text are forbidden.
     pub forbidden: Option<&'static str>,
-    /// Canned responses, which override the default ones. Each has a substring of `METHOD path` to match, a status code
-    /// and a body (a string is sent unchanged). The first match is used.
+    /// Canned responses, which override the default ones. Each entry has a substring of `METHOD path` to match, a
+    /// status code and a body. A body that is a JSON string is sent unchanged. The first matching entry is used.
     pub objects: Vec<(&'static str, u16, Value)>,
     /// The writes so far: `METHOD path` without its query, and the body.
     pub writes: Vec<(String, Value)>,
     /// The number of further requests that get a response; `None` means no limit.
     pub responses_left: Option<u32>,
-    /// The number of further port forwards that break when a request contains `break_at`. By default, `break_at`
-    /// matches every request.
+    /// How many of the next port forwards will break. Each of them breaks at the first request that contains
+    /// `break_at`; the default, an empty string, matches every request.
     pub break_forwards: u32,
     pub break_at: &'static str,
     /// The number of port forwards so far.
@@ -202,7 +202,7 @@ fn is_forbidden(state: &Mutex<State>, path: &str) -> bool {
     state.lock().unwrap().forbidden.is_some_and(|part| path.contains(part))
 }
 
-/// Returns `true` if the limit of responses is reached. Otherwise counts one response toward the limit.
+/// Returns `true` if `responses_left` is zero. Otherwise, subtracts one response from `responses_left`.
 fn is_silent(state: &Mutex<State>) -> bool {
     let mut state = state.lock().unwrap();
     let left = state.responses_left;

@@ -136,9 +136,9 @@ pub fn programs() -> &'static Path {
 }
 
 /// The path of the `kvs-server` binary, next to the client binary. Cargo does not build the server for these tests,
-/// because the server belongs to another package. In a release build, this function always builds the server, so that
-/// the tests never measure an outdated binary. In a debug build, it builds the server only if the binary is missing,
-/// and otherwise relies on the workspace build.
+/// because the server belongs to another package. So this function builds it:
+/// * always in a release build, so that the tests never measure an outdated binary;
+/// * in a debug build only if the binary is missing, because the workspace build normally provides it.
 fn server_program() -> &'static Path {
     static PROGRAM: OnceLock<PathBuf> = OnceLock::new();
     PROGRAM.get_or_init(|| {

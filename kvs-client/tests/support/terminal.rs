@@ -68,8 +68,8 @@ impl Terminal {
         self.keys.write_all(keys.as_ref()).unwrap();
     }
 
-    /// Sends SIGINT, as Ctrl-C does outside of the line editor. Pressing the key would send no signal, because this
-    /// terminal is not the controlling terminal of any process.
+    /// Sends SIGINT, as Ctrl-C does outside of the line editor. Writing Ctrl-C to this terminal would send no signal,
+    /// because it is not the controlling terminal of any process.
     pub fn interrupt(&self) {
         kill_process(Pid::from_child(&self.child), Signal::INT).unwrap();
     }

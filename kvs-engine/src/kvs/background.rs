@@ -11,7 +11,7 @@ use crate::sync::{Condvar, Lock as _, Mutex, MutexGuard, PoisonError};
 
 #[derive(Default)]
 pub(super) struct Background {
-    /// Whether the thread must check for work. This lock is never held across I/O.
+    /// Whether the background thread must check for work. This lock is never held across I/O.
     is_woken: Mutex<bool>,
     signalled: Condvar,
     is_closed: AtomicBool,
@@ -34,7 +34,7 @@ impl Background {
 
     /// Marks the store as closed. The background thread finishes or aborts its job, and exits.
     pub(super) fn close(&self) {
-        // Hold the lock, so that no thread is between its check of the flag and its wait.
+        // Hold the lock to avoid a lost wake-up: no thread can then be between its check of `is_closed` and its wait.
         let _is_woken = self.is_woken.locked();
         self.is_closed.store(true, Ordering::Release);
         self.signalled.notify_all();

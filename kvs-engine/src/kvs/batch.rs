@@ -1,12 +1,12 @@
 //! Prepares a batch: locks its keys, and encodes it as a group of short lines, which the log commits atomically.
 //!
 //! If a batch changes a key several times, only the last mutation is written, because no reader could see the others.
-//! [`LINE_BYTES`] limits the size of a line. Each extra line costs 41 bytes on disk, but long lines make reads slow,
-//! because a get reads, verifies and searches a whole line. In a measurement, a get took 0.9 us from a line with one
-//! mutation, 1.4 us from one with three or four, and 400 us from one with 1,000.
+//! [`LINE_BYTES`] limits the size of a line. Each extra line costs 41 bytes on disk. But long lines make reads slow,
+//! because a get reads, verifies and searches a whole line. In a measurement, a get took 0.9 us with one mutation per
+//! line, 1.4 us with three or four, and 400 us with 1,000.
 //!
-//! Invariant: the keys of a line have different hashes, so an index entry, which consists of a hash and a line's
-//! position, identifies exactly one key.
+//! Invariant: the keys of a line have different hashes. An index entry consists of a hash and a line's position, so it
+//! identifies exactly one key.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -67,7 +67,8 @@ pub(super) fn find_and_lock_all<'a>(
             }
         }
         let shards: Shards<'_> = numbers.iter().map(|number| (*number, reader.index.lock_shard(*number))).collect();
-        // Repeat the lookup only for keys that changed meanwhile, so that the loop ends even during a compaction.
+        // Repeat the lookup only for keys that changed before their shards were locked. In this way, the loop ends even
+        // while a compaction keeps moving records.
         for (slot, hash) in found.iter_mut().zip(hashes) {
             let place = shards.binary_search_by_key(&hash.shard, |(shard, _)| *shard).expect("it was locked");
             let shard = &shards[place].1;

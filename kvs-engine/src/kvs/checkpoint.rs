@@ -11,14 +11,16 @@
 //! line    {"covered":{"entries":…,"segments":[{"slot":0,"id":1,"sealed_bytes":…,"kept_bytes":…}]}}, sequence S
 //! ```
 //!
-//! The first part has the whole index, and each later part is a delta. For every hash that changed, a delta has all
-//! current index entries of that hash, or a tombstone if the hash has no entries left. The last part's sequence S and
-//! segment list apply to the whole checkpoint. A new checkpoint replaces the file after 32 deltas, or when the deltas
-//! reach half the size of the first part. To build a delta, the writer searches the whole index for new entries.
-//! Removed entries can't be found in that way, so each shard records their hashes, using 4 bytes for each.
+//! A checkpoint consists of parts. The first part has the whole index, and each later part is a delta. For every hash
+//! that changed, a delta has all current index entries of that hash, or a tombstone if the hash has no entries left.
+//! The last part's sequence S and segment list apply to the whole checkpoint.
+//!
+//! To build a delta, the checkpointer searches the whole index for new entries. That search can't find removed entries,
+//! so each shard records their hashes, at 4 bytes per hash. A new checkpoint replaces the file after 32 deltas, or when
+//! the deltas reach half the size of the first part.
 //!
 //! The shards are copied one after another while writes continue, so the copy is not a snapshot. Recovery can still use
-//! it, because:
+//! the copy, because:
 //! * a part includes every mutation up to its sequence S, and the log is fsynced before the part's last line is
 //!   written;
 //! * recovery replays everything that the checkpoint lacks: records with a sequence above S, segments that the
@@ -29,8 +31,8 @@
 //!   key.
 //!
 //! So an older checkpoint of the same log is still valid, even if its last deltas are missing. If a delta is incomplete
-//! or damaged, the file is truncated before that delta, and recovery replays more of the log. If the first part is
-//! damaged or belongs to another log, the file is removed and the whole log is read.
+//! or damaged, recovery truncates the file before that delta and replays more of the log. If the first part is damaged
+//! or belongs to another log, recovery deletes the file and reads the whole log.
 //!
 //! Version 3, which has no deltas, is also readable.
 
@@ -64,8 +66,7 @@ const VERSION: u32 = 4;
 /// The oldest version that this program can read.
 const OLDEST_VERSION: u32 = 3;
 
-/// The index and the other data that were loaded from the checkpoint. Recovery replays the newer records on top of
-/// them.
+/// The index and the metadata from the checkpoint. Recovery starts with this state and replays the newer records.
 pub(crate) struct Start {
     pub(super) index: Index,
     pub(crate) known: CheckpointState,
@@ -97,7 +98,8 @@ pub(crate) fn read(storage: &dyn Storage, manifest: &Manifest) -> Result<Start, 
         opened => opened?,
     };
     let file_bytes = file.length()?;
-    // Start readahead: the first pass reads only the block headers, and would wait for the disk at each one.
+    // Start readahead: the first pass reads only the block headers, and without readahead it would wait for the disk at
+    // each header.
     file.begin_reading();
     let mut reader = Reader { file: file.as_ref(), offset: 0, bytes: file_bytes };
     let (sequence, Payload::Checkpoint { version, log, hash_key }) = reader.line()? else { return Err(INVALID_LINE) };
@@ -128,12 +130,11 @@ pub(crate) fn read(storage: &dyn Storage, manifest: &Manifest) -> Result<Start, 
     let mut start = Start { index, last, torn_bytes: file_bytes - bytes, ..Start::empty() };
     let newest = parts.last().expect("the list has at least the first part");
     start.known.sequence = newest.sequence;
-    // Count the segments of older parts too. If a later crash damages the newest part, recovery uses an older part, so
-    // the segment numbers in that part must not be reused either.
+    // New segments must not reuse a number that any part lists, because recovery falls back to an older part if a crash
+    // damages the newest one. So take the highest number of all parts.
     let known = parts.iter().flat_map(|part| &part.segments);
     start.known.highest_segment = known.map(|known| known.id).max().unwrap_or(0);
-    // For each slot, whether its segment still exists. A vector makes the lookup fast, which matters because every
-    // entry is checked against it.
+    // For each slot, whether its segment still exists. Every entry needs this lookup, so use a vector, which is fast.
     let mut alive = vec![false; MAX_SLOTS as usize];
     // Skip a segment whose records are all newer than the checkpoint. When the checkpoint was written, that segment
     // number belonged to an empty or a deleted segment.

@@ -114,7 +114,8 @@ impl Core {
         if matches!(operation, Operation::Get { .. }) { self.background.check_open() } else { self.check_writable() }
     }
 
-    /// Starts an operation. Its response waits until the data is durable; the caller requests the commit of a write.
+    /// Starts an operation. Its response waits until the data is durable. For a write, the caller must request the
+    /// commit.
     pub(super) fn begin(&self, operation: Operation, completion: Completion) {
         let mut completion = Some(completion);
         let written = match operation {
@@ -202,7 +203,8 @@ impl Core {
 
 impl Service for Core {
     const NAME: &'static str = "store";
-    /// The files that were missing. The list is kept, because other processes may change the directory after the close.
+    /// The files that were missing when the store closed. The list is stored, because other processes may change the
+    /// directory afterwards.
     type Sealed = Vec<PathBuf>;
 
     fn panicked(&self, thread: &str) {

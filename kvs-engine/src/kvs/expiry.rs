@@ -1,9 +1,9 @@
 //! `ExpiryRemover` removes expired keys, to free their space. Readers do not depend on this removal: they treat an
 //! expired key as missing at once.
 //!
-//! No list of expiring keys is kept in memory. Instead, a segment is searched when its first key expires, and again
-//! whenever a quarter of its remaining expiring keys has expired. The thread pauses between searches, so that searching
-//! takes about 5 % of its time, or 50 % if expired keys pile up.
+//! No list of expiring keys is kept in memory. Instead, the background thread searches a segment when the segment's
+//! first key expires. It searches the segment again whenever a quarter of the remaining keys with an expiry have
+//! expired. Searches are spaced so that they take about 5 % of the thread's time, or 50 % if expired keys pile up.
 
 use std::time::{Duration, Instant};
 
@@ -21,13 +21,13 @@ use crate::options::RemoveExpired;
 use crate::sync::Arc;
 use crate::sync::atomic::Ordering;
 
-/// After each search, the thread pauses for this many times the duration of the search.
+/// After a search, the next search is delayed by `search duration * PAUSE_FACTOR`.
 const PAUSE_FACTOR: u32 = 20;
-/// Replaces `PAUSE_FACTOR` after a search has reached its time limit, which means that keys expire faster than they are
+/// Replaces `PAUSE_FACTOR` after a search has reached `MAX_SEARCH_TIME`. In that case, keys expire faster than they are
 /// removed.
 const PAUSE_FACTOR_BEHIND: u32 = 1;
-/// A segment is searched again when one in this many of its expiring keys has expired. Otherwise, a segment whose keys
-/// expire one after another would be read all the time.
+/// A segment is searched again when `1 / EXPIRED_SHARE` of its keys with an expiry have expired. Otherwise, a segment
+/// whose keys expire one after another would be read all the time.
 const EXPIRED_SHARE: usize = 4;
 /// The delay before an incomplete search of a segment is repeated, in milliseconds.
 const RETRY_MS: u64 = 1_000;
@@ -53,8 +53,8 @@ impl ExpiryRemover {
         if !self.reader.log.segments.may_have_expiry() || Instant::now() < *next_search {
             return;
         }
-        // Wait for a compaction on another thread: the index does not refer to its output yet, so a search would miss
-        // the keys in that segment.
+        // Wait for any compaction on another thread. The index does not refer to the compaction's output segment yet,
+        // so a search would miss the keys in that segment.
         let _running = self.background.begin_job();
         let began = Instant::now();
         let now = self.reader.clock.now();
@@ -65,7 +65,7 @@ impl ExpiryRemover {
                 break;
             }
             let next = self.remove_expired_of(&segment, now).unwrap_or_else(|error| {
-                // A compaction reports damaged segments.
+                // Log only at debug level, because a compaction reports damaged segments.
                 tracing::debug!(segment = segment.id, %error, "could not search for expired keys");
                 now.saturating_add(RETRY_DAMAGED_MS)
             });
@@ -78,7 +78,7 @@ impl ExpiryRemover {
     fn segments_to_search(&self, now: u64) -> Vec<Arc<Segment>> {
         let mut due = self.reader.log.segments.all();
         due.retain(|segment| segment.first_expiry.load(Ordering::Relaxed) <= now);
-        // Writers change the times meanwhile, so read each sort key only once.
+        // Writers may change `first_expiry` during the sort, so read each sort key only once.
         due.sort_by_cached_key(|segment| segment.first_expiry.load(Ordering::Relaxed));
         due
     }
@@ -121,8 +121,7 @@ impl ExpiryRemover {
         Ok(if later.is_empty() { u64::MAX } else { *later.select_nth_unstable(place).1 })
     }
 
-    /// Removes those of the keys that have expired. It does so by reading them, because a read removes an expired key.
-    /// Does not wait until the removals are durable.
+    /// Reads these keys, which removes the ones that have expired. Does not wait until the removals are durable.
     pub(super) fn remove_if_expired(&self, keys: Vec<Vec<u8>>) {
         let mut keys = keys.into_iter();
         while keys.len() > 0 {
@@ -202,8 +201,8 @@ mod tests {
         assert!(!store.core().remover.segments_to_search(least).is_empty());
     }
 
-    /// If the search did not wait, it would miss the keys in the compaction's output, to which the index does not refer
-    /// yet.
+    /// The index does not refer to the compaction's output yet, so a search that did not wait would miss the keys
+    /// there.
     #[test]
     fn a_search_waits_for_a_compaction_on_another_thread() {
         let now = Arc::new(AtomicU64::new(0));

@@ -1,10 +1,11 @@
 //! `Index` maps the hash of each key to the position of its record, in memory.
 //!
-//! A slot takes 12 bytes, whatever the length of the key; a `HashMap<String, LogPointer>` takes about 117 bytes for a
-//! key of 24 bytes. One part of the hash selects a [`Shard`], which has its own lock. The shard stores another 32 bits
-//! of the hash. Two keys can have the same shard and the same 32 bits, so a hit is only a candidate: the caller
-//! compares the key in the record. The caller releases the shard's lock first, because the comparison may read from the
-//! disk.
+//! A slot of the index takes 12 bytes, whatever the length of the key. For comparison, a `HashMap<String, LogPointer>`
+//! takes about 117 bytes for a key of 24 bytes.
+//!
+//! One part of the hash selects a [`Shard`], which has its own lock. The shard stores another 32 bits of the hash. Two
+//! keys can have the same shard and the same 32 bits, so a hit is only a candidate: the caller compares the key in the
+//! record. The caller releases the shard's lock first, because the comparison may read from the disk.
 
 mod shard;
 
@@ -17,7 +18,8 @@ use crate::sync::{Lock as _, Mutex, MutexGuard};
 pub(crate) use shard::Shard;
 
 /// Number of shards. Each has its own lock and grows by itself. With 10 million keys, a shard has 40,000 entries, so
-/// growing it takes less than a millisecond. The concurrency model tests use few shards, so that keys share one.
+/// growing it takes less than a millisecond. The concurrency model tests use few shards, so that several keys share a
+/// shard.
 pub(crate) const SHARDS: usize = if cfg!(shuttle) { 4 } else { 256 };
 
 /// The index of a store.
@@ -29,8 +31,8 @@ pub(crate) struct Index {
     hash_key: HashKey,
 }
 
-/// The secret key of the hash. It is random, so that no client can choose keys that collide, and it is stored in the
-/// checkpoint, whose entries depend on it.
+/// The secret key of the hash. It is random, so that no client can choose keys that collide. The checkpoint stores the
+/// hash key, because the checkpoint's entries are valid only with it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct HashKey(pub(crate) [u8; 16]);
 
@@ -65,7 +67,7 @@ impl Index {
         Self { shards: (0..SHARDS).map(|_| Mutex::new(Shard::default())).collect(), hash_key }
     }
 
-    /// The secret of the hash.
+    /// The secret key of the hash.
     pub(crate) fn hash_key(&self) -> HashKey {
         self.hash_key
     }
@@ -94,7 +96,7 @@ impl Index {
         self.shards[shard].locked()
     }
 
-    /// The entry of a key, if it points at the line with this offset in the segment with this slot.
+    /// The index entry of a key, if the entry points at the line at `offset` in the segment `slot`.
     pub(crate) fn entry_at(&self, slot: u32, offset: u64, key: &[u8]) -> Option<(KeyHash, Location)> {
         let hash = self.hash(key);
         let place = self.lock(hash).candidates(hash).find(|place| place.slot() == slot && place.offset() == offset)?;

@@ -9,9 +9,9 @@
 //!        mantissa m mean m * 8^e bytes; 0: a tombstone, which only exists while a log is replayed, and in checkpoints
 //! ```
 //!
-//! The charge is the size that a record counts for in the totals of live and dead bytes. It is exact up to 1,023 bytes,
-//! which covers most records. Sizes up to 8 KiB are rounded up by less than 8 bytes, and larger sizes by less than
-//! 1/128.
+//! The charge is the number of bytes that a record adds to the totals of live and reclaimable bytes. It is exact up to
+//! 1,023 bytes, which covers most records. Sizes up to 8 KiB are rounded up by less than 8 bytes, and larger sizes by
+//! less than 1/128 of the size.
 
 use crate::log::format::MAX_FILE_BYTES;
 
@@ -19,7 +19,7 @@ pub(crate) const SLOT_BITS: u32 = u64::BITS - OFFSET_BITS - 1 - CHARGE_BITS;
 pub(crate) const OFFSET_BITS: u32 = 30;
 pub(crate) const CHARGE_BITS: u32 = 13;
 const MANTISSA_BITS: u32 = 10;
-/// The unit of a charge with exponent zero is a byte; each step of the exponent is a factor of 8.
+/// Each increment of a charge's exponent multiplies its unit by 2^`STEP_BITS`. With exponent 0, the unit is one byte.
 const STEP_BITS: u32 = 3;
 const MAX_MANTISSA: u64 = (1 << MANTISSA_BITS) - 1;
 const CHARGE_MASK: u64 = (1 << CHARGE_BITS) - 1;
@@ -59,8 +59,8 @@ impl Location {
         self.0
     }
 
-    /// Builds a location from its fields, each of which must fit into its bits; `None` if the offset or the charge is
-    /// invalid.
+    /// Builds a location from its fields; `None` if the offset or the charge is invalid. Each field must fit into its
+    /// bit width.
     pub(crate) fn from_parts(slot: u32, offset: u64, batch: bool, charge: u64) -> Option<Self> {
         let is_place = offset > 0 && (charge == 0 || charge & MAX_MANTISSA > 0);
         is_place.then(|| Self::with_charge(slot, offset, batch, charge))

@@ -1,9 +1,12 @@
-//! `Writer` applies sets, removals and batches: it finds each key, locks its shard of the index, appends the record and
-//! points the index at it. The response waits until the record is durable; the caller requests the commit.
+//! `Writer` applies sets, removals and batches. It looks up each key, locks the key's shard, appends a record and
+//! points the index at that record. The response waits until the record is durable; the caller requests the commit.
 //!
-//! Invariants: the append and the index update happen under the shard's lock, before another thread can see the key. A
-//! lookup is validated under that lock. So operations on one key take effect in the order of their sequences, a
-//! pipeline reads its own writes, and of two removals of one key only one succeeds.
+//! Invariants:
+//! * the append and the index update happen under the shard's lock, before another thread can see the key;
+//! * a lookup is validated under the same lock.
+//!
+//! So operations on one key take effect in the order of their sequences, and a pipeline reads its own writes. If two
+//! operations remove the same key, only one succeeds.
 
 use super::background::Background;
 use super::batch::{EncodedBatch, Shards, find_and_lock_all, last_of_each_key};
@@ -21,8 +24,8 @@ use crate::operation::{Mutation, Outcome};
 use crate::sync::atomic::Ordering;
 use crate::sync::{Arc, MutexGuard};
 
-/// The text of the error after a panic between the append and the index update. Such a panic poisons the log, because
-/// readers would not find the acknowledged record.
+/// The error text for a panic between the append and the index update. Such a panic poisons the log, because readers
+/// would not find the acknowledged record.
 const APPEND_AND_INDEX: &str = "appending a record and updating the index";
 /// The panic message for a missing completion. A mutation hands over its completion only in its last step, so the
 /// completion is never missing.
@@ -158,7 +161,7 @@ impl Writer {
         }
     }
 
-    /// Looks up a key and locks its shard. Repeats this if the key was changed in between.
+    /// Looks up a key and locks its shard. Retries if another thread changed the key between these two steps.
     fn find_and_lock(&self, key: &[u8]) -> Result<Locked<'_>> {
         let hash = self.reader.index.hash(key);
         loop {
@@ -263,8 +266,8 @@ mod tests {
         assert_eq!((stats.keys, stats.index_bytes), store.core().reader.index.size());
     }
 
-    /// Writers use this total to detect that a compaction is due. If the total never decreased, no compaction would
-    /// start.
+    /// Writers use the total of live bytes to detect that a compaction is due. If the total never decreased, no
+    /// compaction would start.
     #[test]
     fn total_live_bytes_equal_the_sum_over_segments() {
         let options = Options { segment_bytes: 4 * 1024, compaction_threshold_bytes: u64::MAX, ..Options::default() };

@@ -22,8 +22,8 @@ use crate::sync::{Arc, StdArc};
 
 /// The smallest segment, in bytes: room for a header and a few records.
 const MIN_SEGMENT_BYTES: u64 = 4 * 1024;
-/// How many random hash keys are tried before opening the store fails. A key is rejected if two keys of one line
-/// collide under it, which happens about once in millions of tries.
+/// How many random hash keys are tried before opening the store fails. A hash key is rejected if it gives the same hash
+/// to two keys in one line of the log. That happens about once in millions of tries.
 const MAX_HASHES: u32 = 16;
 
 /// Locks the directory, and opens its store if `check` succeeds.
@@ -38,8 +38,8 @@ pub(super) fn recover(
     check(storage.as_ref())?;
     let mut manifest = read_or_create(storage.as_ref(), Holds::Records)?;
     let mut start = start_of(storage.as_ref(), &manifest)?;
-    // Delete the checkpoint that a crash interrupted. The next checkpoint would replace the file, but possibly much
-    // later, and recovery may need the space if the disk is full.
+    // Delete a `CHECKPOINT.new` that a crash left behind. The next full checkpoint would replace the file, but possibly
+    // much later. On a full disk, recovery may need the space at once.
     remove(storage.as_ref(), NEW_CHECKPOINT_NAME)?;
     let mut tries = 0;
     let (log, torn_bytes, replayed_bytes) = loop {
@@ -82,8 +82,8 @@ fn start_of(storage: &dyn Storage, manifest: &Manifest) -> Result<Start> {
         Ok(start) => {
             let bytes = start.torn_bytes;
             if bytes > 0 {
-                // Truncate the file. If the read error was transient, a later recovery could otherwise read this part
-                // after it has become stale.
+                // Truncate the unreadable delta. If the read error was transient and the delta stayed, a later recovery
+                // could read the delta after it has become stale.
                 tracing::warn!(
                     bytes,
                     "the last part of the index checkpoint is incomplete: reading more of the log instead"
@@ -94,8 +94,8 @@ fn start_of(storage: &dyn Storage, manifest: &Manifest) -> Result<Start> {
         }
         Err(Unusable::Missing) => {}
         Err(reason) => {
-            // Delete the file. If the read error was transient, a later recovery could otherwise use this checkpoint
-            // after new segments have reused its segment numbers.
+            // Delete the checkpoint. If the read error was transient and the file stayed, a later recovery could use
+            // the checkpoint after new segments have reused its segment numbers.
             tracing::warn!(%reason, "the index checkpoint is unusable and was deleted: reading the whole log instead");
             remove(storage, CHECKPOINT_NAME)?;
         }

@@ -1,6 +1,6 @@
 //! Prefetches the data of several keys into the CPU cache before they are looked up: first the index slots of all keys,
-//! then their records. In this way, the CPU waits for the cache misses of many keys at the same time. A compaction has
-//! read its records already and prefetches only the slots.
+//! then their records. In this way, the CPU waits for the cache misses of many keys at the same time. A compaction
+//! prefetches only the index slots, because it has read the records already.
 //!
 //! Invariant: prefetching never changes a result. If the data changes before a key is looked up, the lookup is only
 //! slower.
@@ -17,7 +17,7 @@ pub(super) const KEYS: usize = 32;
 /// How much of a long record is prefetched, in bytes: the CPU itself prefetches sequential reads.
 const RECORD_BYTES: usize = 512;
 /// How much of a batch's line is prefetched, in bytes. The index does not store the line's length. This size nearly
-/// always covers the whole line, which a reader of any of its mutations must verify.
+/// always covers the whole line. A reader needs the whole line to verify its checksum, even for one mutation.
 const BATCH_BYTES: usize = batch::LINE_BYTES + 256;
 
 /// Prefetches everything that looking up these keys needs.
@@ -50,15 +50,15 @@ pub(super) fn look_up_and_prefetch(reader: &Reader, hash: KeyHash) -> Lookup {
     {
         let offset = usize::try_from(place.offset()).expect("an offset into memory");
         let length = place.line_bytes_at_most().map_or(BATCH_BYTES, |bytes| bytes.min(RECORD_BYTES));
-        // Align the start to a cache line. Otherwise, stepping by whole cache lines would often skip the record's
-        // last one.
+        // Align the start to a cache line. Otherwise, stepping by whole cache lines would often skip the record's last
+        // cache line.
         prefetch::elements(file, offset - offset % LINE_BYTES..offset + length);
     }
     lookup
 }
 
 /// Prefetches the index slots for the first key of each of the next lines, and returns the size of these lines in
-/// bytes. The lines are not verified here, but when they are read.
+/// bytes. This function does not verify the lines; they are verified later, when they are read.
 pub(super) fn prefetch_lines(index: &Index, lines: &[u8]) -> u64 {
     let mut rest = lines;
     for _ in 0..KEYS {

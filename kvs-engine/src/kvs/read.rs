@@ -1,5 +1,5 @@
-//! `Reader` looks up keys and reads their records. A record is read from the write buffer while it is queued, and from
-//! its file afterwards. Its checksum is verified on every read.
+//! `Reader` looks up keys and reads their records. It reads a queued record from the write buffer, and a written record
+//! from its segment file. Every read verifies the record's checksum.
 //!
 //! Invariant: if the index points at the record of another key, the read fails. It never reports the key as missing.
 
@@ -30,8 +30,8 @@ thread_local! {
     static SPARE: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
-/// The locations of all records that may belong to a key, at one moment. There is nearly always at most one, and that
-/// case needs no allocation.
+/// The locations of all records that may belong to a key, at one moment. A key nearly always has at most one candidate,
+/// which needs no allocation.
 #[derive(Debug, Default)]
 pub(super) struct Candidates {
     first: Option<Location>,
@@ -73,8 +73,8 @@ pub(super) struct Found {
     /// The record's expiry and, if requested, its value. An expired record is included.
     pub(super) held: Option<Held>,
     /// The result may be returned to the client once all records up to this sequence are durable. For an existing key,
-    /// this is the sequence of its record. For a missing key, it is the last removal in the key's shard: that removal
-    /// may have removed this key, and a crash could still undo it.
+    /// this is the sequence of its record. For a missing key, this is the sequence of the last removal in the key's
+    /// shard. That removal may have removed this key, and a crash could still undo the removal.
     pub(super) sequence: u64,
 }
 
@@ -98,9 +98,11 @@ impl Reader {
     /// Searches the index for a hash. Reads no record.
     pub(super) fn look_up(&self, hash: KeyHash) -> Lookup {
         let shard = self.index.lock(hash);
-        // A shard has hashes and locations in two arrays: prefetching both costs one memory latency instead of two.
+        // A shard stores hashes and locations in two arrays. Prefetching both arrays costs one memory latency instead
+        // of two.
         shard.prefetch(hash);
-        // Get the view under the lock: a segment is removed only after the index no longer refers to its records.
+        // Get the view under the shard's lock. A segment is removed only after the index stops referring to it, so this
+        // view has the segment of every candidate.
         let view = self.log.segments.view();
         Lookup { candidates: Candidates::of(&shard, hash), removed_at: shard.removed_at, view }
     }
@@ -159,8 +161,8 @@ impl Reader {
         Ok(Found { hash, candidates, place, held, sequence })
     }
 
-    /// The value of a key, and the sequence up to which everything must be durable before the value may be returned to
-    /// the client. `None` if the key has expired; the caller must then remove the key.
+    /// Returns the value of a key and a sequence. The caller may send the value to the client once the log is durable
+    /// up to that sequence. Returns `None` if the key has expired; the caller must then remove the key.
     pub(super) fn get(&self, key: &[u8]) -> Result<Option<(Option<Vec<u8>>, u64)>> {
         let found = self.find(self.index.hash(key), key, true)?;
         let is_expired = found.is_expired(&self.clock);
@@ -211,8 +213,8 @@ impl Reader {
     }
 }
 
-/// Checks a record that the index returned for `key` but that does not contain `key`. That is valid only for a hash
-/// collision, so the record must contain another key with the same hash.
+/// Checks for a hash collision when the index has returned a record that does not contain `key`. Such a record is valid
+/// only if it contains another key with the same hash.
 ///
 /// # Errors
 /// [`RecordError::Misplaced`] if the record has no such key, or the reason why the payload is not a record.

@@ -25,8 +25,8 @@ pub(crate) use parser::{BEFORE_BATCH, Element, Elements, RecordError, Text};
 /// The buffer space that is allocated for a record in addition to its key and value, in bytes. It covers the JSON
 /// syntax and a few escapes.
 const ROOM_BYTES: usize = 48;
-/// In a record with at most this many keys, duplicates are found by comparing all pairs, which is faster than a hash
-/// set.
+/// If a record has at most this many keys, `parts` finds duplicates by comparing all pairs. For so few keys, that is
+/// faster than a hash set.
 const FEW_PARTS: usize = 16;
 /// The overhead of a batch's line: the frame and the enclosing JSON. Each element is counted with a comma, but the last
 /// one has none, so one byte is subtracted.
@@ -93,8 +93,8 @@ pub(crate) fn append_field(payload: &mut Vec<u8>, name: &str, bytes: &[u8]) {
     }
 }
 
-/// Appends a JSON string exactly as serde_json writes it. serde_json examines one byte at a time, which takes 12 % of
-/// the instructions of a set, so it is used only for text with control characters.
+/// Appends a JSON string exactly as serde_json writes it. Calls serde_json only for text with control characters,
+/// because it examines one byte at a time. That would take 12 % of the instructions of a set.
 fn append_string(payload: &mut Vec<u8>, text: &str) {
     let bytes = text.as_bytes();
     if bytes.iter().fold(false, |has_control, byte| has_control | (*byte < b' ')) {
@@ -127,8 +127,8 @@ pub(crate) fn join(elements: &[impl AsRef<[u8]>]) -> Vec<u8> {
     payload
 }
 
-/// Returns the size that a mutation counts for in the totals of live and dead bytes, given the length of its JSON. In a
-/// batch, the size includes the element's comma and a share of the line's overhead. So if all elements of a line are
+/// Returns the bytes that a mutation adds to the totals of live and reclaimable bytes, given the length of its JSON. In
+/// a batch, the size includes the element's comma and a share of the line's overhead. So if all elements of a line are
 /// live, no byte of the line counts as reclaimable. `sharing` is the number of elements that share the overhead, or
 /// `None` for a mutation with its own line.
 pub(crate) fn counted_bytes(json_bytes: usize, sharing: Option<usize>) -> u64 {

@@ -1,8 +1,12 @@
 //! Builds the index from the log when a store is opened.
 //!
-//! Invariants: the record with the highest sequence determines the state of a key, in whatever order several threads
-//! read the records; removals stay in the index as tombstones until the whole log is read, because a thread may read
-//! the key's older value after its removal; the keys of a line have different hashes.
+//! Several threads read the records, in any order.
+//!
+//! Invariants:
+//! * the record with the highest sequence determines the state of a key;
+//! * removals stay in the index as tombstones until the whole log is read, because a thread may read a key's older
+//!   value after the key's removal;
+//! * the keys of a line have different hashes.
 
 use std::convert::Infallible;
 
@@ -148,7 +152,8 @@ impl<'a> Replay<'a> {
             Ok::<(), Infallible>(())
         });
         for segment in segments {
-            // `visit` has counted all removals. Only those in the output of a compaction count as kept.
+            // `visit` has counted all removals. But a removal counts as kept only if its segment is the output of a
+            // compaction.
             let compacted = segment.sealed.get().is_some_and(|sealed| sealed.compacted_at.is_some());
             let covered_bytes = self.known.segments.get(&segment.id).map_or(0, |covered| covered.kept_bytes);
             let kept_bytes = if compacted { segment.kept_bytes() + covered_bytes } else { 0 };

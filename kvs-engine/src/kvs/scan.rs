@@ -1,9 +1,10 @@
 //! Reads a page of a scan: goes through the index in the order of hashes, and reads the record of each entry.
 //!
-//! Invariants: a key has one hash, and one entry as long as it exists. So a scan from the lowest to the highest hash
-//! finds every key at most once, and a key that is never removed exactly once, even if its record moves or its shard
-//! grows. Entries with the same hash are on the same page. If a page omits an expired key, the page waits until the
-//! key's removal is durable, as `update.rs` explains.
+//! Invariants:
+//! * a key has one hash, and one index entry as long as the key exists. So a scan finds every key at most once;
+//! * a key that exists during the whole scan is found exactly once, even if its record moves or its shard grows;
+//! * entries with the same hash are on the same page;
+//! * if a page omits an expired key, the page waits until the key's removal is durable, as `update.rs` explains.
 
 use std::borrow::Cow;
 
@@ -17,19 +18,19 @@ use crate::error::{Error, Result};
 use crate::log::segments::table::View;
 use crate::scan::{Cursor, Entry, Page, PageBuilder, Scan};
 
-/// How many entries of a shard are copied at once under its lock, which takes some microseconds.
+/// How many entries of a shard are copied at once under the shard's lock. The copy takes a few microseconds.
 const SLICE_ENTRIES: usize = 256;
-/// A page may read only a limited number of records. For that limit, a record counts as one, plus its size divided by
-/// this number. Every record is read completely, even if its key does not match, so a page ends after about 20 MB of
-/// long records.
+/// A page reads at most `MAX_PAGE_RECORDS` records, and each record counts as `1 + size / COUNTED_BYTES` records. So a
+/// page ends after about 20 MB of long records. The size matters because a scan reads every record completely, even if
+/// its key does not match.
 const COUNTED_BYTES: u64 = 1024;
 
 /// Reads one page.
 pub(super) fn scan(reader: &Reader, remover: &ExpiryRemover, scan: &Scan) -> Result<Page> {
     let (mut shard, mut bits) = begin_of(&reader.index, scan)?;
     let (mut page, mut buffer) = (PageBuilder::new(scan), Vec::new());
-    // The page may be returned once this sequence is durable. It is the highest sequence of its records and of the
-    // removals in its shards.
+    // The page may be returned once this sequence is durable. It is the highest sequence among the page's records and
+    // the removals in the scanned shards.
     let mut sequence = 0;
     let mut expired = Vec::new();
     let next = 'page: loop {
@@ -38,7 +39,8 @@ pub(super) fn scan(reader: &Reader, remover: &ExpiryRemover, scan: &Scan) -> Res
         }
         let locked = reader.index.lock_shard(shard);
         let (slice, next_bits) = locked.slice(bits, SLICE_ENTRIES);
-        // Get the view under the lock: a segment is removed only after the index no longer refers to its records.
+        // Get the view under the shard's lock. A segment is removed only after the index stops referring to it, so this
+        // view has the segment of every entry in the slice.
         let view = reader.log.segments.view();
         sequence = sequence.max(locked.removed_at);
         drop(locked);

@@ -1,9 +1,11 @@
 //! Implements the fast path for gets, which reads several values that are already durable. The caller gets each value
-//! by reference after its checksum was verified, which saves a copy, an allocation and a completion. Meanwhile, the
-//! next records are prefetched.
+//! by reference, after the record's checksum is verified. This saves a copy, an allocation and a completion. Meanwhile,
+//! the next records are prefetched.
 //!
-//! Invariants: only durable values are passed to the caller. The index lookups run ahead of the record reads, but in
-//! the order of the keys, so a later key never sees an older state of the store than an earlier key.
+//! Invariants:
+//! * only durable values are passed to the caller;
+//! * a later key never sees an older state of the store than an earlier key. The index lookups run ahead of the record
+//!   reads, but they keep the order of the keys.
 
 use super::prefetch::{KEYS, hash_and_prefetch, look_up_and_prefetch};
 use super::read::{Lookup, Reader};

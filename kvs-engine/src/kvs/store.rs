@@ -125,7 +125,7 @@ impl KvStore {
         Self::open_if(Arc::new(Overlay::new(storage)), options, Access::Read, check_holds_store)
     }
 
-    /// Creates a store and fills it. It can be opened only after `fill` has succeeded.
+    /// Creates a store and fills it. The store can be opened again only after `fill` has succeeded.
     ///
     /// # Errors
     /// As [`open_with`](Self::open_with), and errors of `fill`.
@@ -168,13 +168,13 @@ impl KvStore {
         &self.handle.core
     }
 
-    /// Applies operations of a replicated log in order, as one atomic step. The results depend only on the store, the
-    /// operations, the time in milliseconds since 1970 and the limits, so that every copy of the store stays the same.
+    /// Applies operations of a replicated log in order, as one atomic step. `now` is the time in milliseconds since
+    /// 1970. The results depend only on the store's contents and the three arguments, so all replicas stay identical.
     ///
     /// Does not wait until the changes are durable. Call [`kick`](KvsEngine::kick) to write them.
     ///
-    /// The operations may use the space that is reserved for removals, so that no copy falls behind on a full disk. The
-    /// caller must therefore stop adding data while [`is_read_only`](Self::is_read_only) is true.
+    /// The operations may use the space that is reserved for removals, so that no replica falls behind on a full disk.
+    /// The caller must therefore stop adding data while [`is_read_only`](Self::is_read_only) is true.
     ///
     /// ```
     /// use kvs_engine::{KvStore, Limits, Operation, Outcome};
@@ -226,7 +226,7 @@ impl KvStore {
     /// The backup is an independent copy; see [`crate::backup`] for its contents.
     ///
     /// `also` lists additional files in the data directory that the backup must include, such as files of the server.
-    /// Missing ones are skipped.
+    /// The backup skips any of these files that are missing.
     ///
     /// # Errors
     /// [`Error::WrongFolder`] if the directory is not empty, [`Error::Corruption`] if this store is damaged,
@@ -350,7 +350,7 @@ impl KvsEngine for KvStore {
         }
         let _lock = core.hold_directory_lock()?;
         let missing = missing_files(&core.reader.log.segments, |segment| core.reader.log.commit.is_active(segment));
-        // A concurrent close changes files, which then appear to be missing.
+        // Discard the list if the store is closing: the close changes files, so they may only appear to be missing.
         core.background.check_open()?;
         // After a fatal error, the list is unreliable, because either the old or the new manifest may be on disk.
         core.reader.log.commit.poisoned().map_or(Ok(missing), Err)

@@ -1,6 +1,7 @@
 //! `Usage` totals the sizes of a store's records and index, so that writers and statistics need no lock to read them.
 //!
-//! The record totals are approximate. They only decide when to wake the compactor, which then sums the segments.
+//! The record totals are approximate. They only decide when to wake the compactor. The compactor then computes exact
+//! totals from the segments.
 
 use super::compaction::trigger::bytes_per_second;
 use super::index::Index;
@@ -18,7 +19,8 @@ pub(super) struct Usage {
     pub(super) live_bytes: AtomicU64,
     /// The size of the removal records that compactions could not drop, in bytes, as of the compactor's last check.
     pub(super) kept_bytes: AtomicU64,
-    /// The number of index entries. Counting them needs the shard locks, which an append holds while the disk hangs.
+    /// The number of index entries. Counting the entries in the index would need the shard locks, and an append can
+    /// hold such a lock for as long as the disk hangs.
     pub(super) keys: AtomicU64,
     /// The memory of the index's tables, in bytes.
     pub(super) index_bytes: AtomicU64,
@@ -60,8 +62,8 @@ impl Usage {
             && !self.is_compacting.load(Ordering::Relaxed)
     }
 
-    /// The current rate limit of background work. Read it again at every step, because it increases if compactions are
-    /// behind.
+    /// The current rate limit of background work. Read it again at every step, because the limit increases if
+    /// compactions are behind.
     pub(super) fn background_bytes_per_second(&self, is_disk_full: bool, options: &Options) -> u64 {
         let reclaimable_bytes = self.unused_bytes().saturating_sub(self.kept_bytes.load(Ordering::Relaxed));
         bytes_per_second(reclaimable_bytes, self.record_bytes.load(Ordering::Relaxed), is_disk_full, options)

@@ -4,8 +4,13 @@
 //! The lines that are written together are called a group. A blocking caller writes the group on its own thread, unless
 //! another thread is already writing a group ([`GroupCommit::commit`]). For non-blocking callers, the log's commit
 //! thread writes the group ([`GroupCommit::request_commit`]). Lines that arrive meanwhile form the next group and share
-//! one fsync. `policy.rs` decides how long a group grows. `buffer.rs` stores the lines, `queue.rs` has the lock and the
-//! wake-ups, and `writer.rs` does the I/O.
+//! one fsync.
+//!
+//! Submodules:
+//! * `policy.rs` decides how long a group grows;
+//! * `buffer.rs` stores the lines;
+//! * `queue.rs` has the lock and the wake-ups;
+//! * `writer.rs` does the I/O.
 //!
 //! Invariants:
 //! * lines reach the file in the order of their sequences, without gaps; lines that take effect together are in one
@@ -80,8 +85,9 @@ impl<W: Waiter> GroupCommit<W> {
         }
     }
 
-    /// Appends a record and registers its waiter. The caller must then call [`request_commit`](Self::request_commit) or
-    /// [`commit`](Self::commit) after it has released its own locks; one call is enough for several records.
+    /// Appends a record and registers its waiter. After releasing its own locks, the caller must call
+    /// [`request_commit`](Self::request_commit) or [`commit`](Self::commit). One such call is enough for several
+    /// records.
     ///
     /// `waiter` is called under the buffer's lock, with the position of the record, once the record is certain to be
     /// appended.
@@ -104,7 +110,7 @@ impl<W: Waiter> GroupCommit<W> {
         waiter: impl FnOnce() -> W,
     ) -> Result<Vec<Placed>> {
         if let [payload] = payloads {
-            // A single line is atomic without an announcement.
+            // A single line is atomic by itself, so it needs no announcement line (see `format/group.rs`).
             return self.append(payload, purpose, |_| waiter()).map(|placed| vec![placed]);
         }
         let announcement = group::announcement(payloads.len());
@@ -162,7 +168,7 @@ impl<W: Waiter> GroupCommit<W> {
             self.supply.retire(std::mem::replace(&mut buffer.active, next));
             return Ok(buffer);
         }
-        // Request the commit of the queued lines before waiting: this thread may be the only one that would do so.
+        // Request the commit of the queued lines before waiting, because no other thread is certain to request it.
         self.queue.request_commit(&mut buffer);
         let active = buffer.active.segment.id;
         drop(buffer);
@@ -170,7 +176,8 @@ impl<W: Waiter> GroupCommit<W> {
         let found = self.supply.wait_for(Wanted { bytes, for_removal: purpose == Purpose::Shrink });
         self.count_stall(began);
         let buffer = self.queue.lock();
-        // Another append that waited may have activated the new segment. That segment has room, so ignore the error.
+        // If the active segment has changed, another waiting append has activated a new segment. That segment has room,
+        // so ignore an error of this wait.
         if buffer.active.segment.id == active {
             found?;
         }
@@ -215,8 +222,8 @@ impl<W: Waiter> GroupCommit<W> {
             waiter.notify(Err(error));
             return None;
         }
-        // Check again under the lock: the thread that finishes a group makes the records visible and takes the waiters
-        // while it holds this lock.
+        // Check again under the lock. A committing thread holds this lock while it makes its records visible and takes
+        // their waiters, so a waiter that is registered here can't be missed.
         if sequence <= self.visible_sequence() {
             return Some(waiter);
         }
@@ -267,7 +274,8 @@ impl<W: Waiter> GroupCommit<W> {
         if result.is_ok() {
             batch.chunks.iter().for_each(|chunk| chunk.segment.mark_visible(chunk.end()));
             self.visible_sequence.store(batch.last_sequence, Ordering::Release);
-            // Under the other policies, responses do not wait for an fsync, so a larger group saves nothing.
+            // Only `SyncPolicy::Always` makes responses wait for an fsync. Under the other policies, a larger group
+            // saves nothing.
             if self.sync == SyncPolicy::Always {
                 let queued = buffer.queued_records();
                 buffer.policy.record_commit(batch.records, queued, started.elapsed());
@@ -306,9 +314,10 @@ impl<W: Waiter> GroupCommit<W> {
     }
 
     /// As [`flush`](Self::flush), but the commit thread does the work. Use this method while changing files in the
-    /// directory, because `flush` could deadlock there. `flush` runs callbacks on the calling thread, and a callback
-    /// may drop the store's last handle. Closing the store would then wait for the directory change that the same
-    /// thread is making.
+    /// directory, where `flush` could deadlock as follows:
+    /// * `flush` runs callbacks on the calling thread;
+    /// * a callback drops the store's last handle, which closes the store;
+    /// * the close waits for the directory change that the same thread is making.
     ///
     /// # Errors
     /// [`Error::Poisoned`], or [`Error::Closed`] if the log is closed before the fsync.
@@ -386,8 +395,8 @@ impl<W: Waiter> GroupCommit<W> {
     /// and everything is durable. `moved` runs before the new end is visible to other threads.
     pub(super) fn move_end(&self, active: Unsealed, next_sequence: u64, moved: impl FnOnce()) {
         let mut buffer = self.queue.lock();
-        // An empty group may still be in progress. Wait for it, because it publishes the old last sequence when it
-        // ends.
+        // An empty group may still be in progress. Wait for that group, because it would publish the old last sequence
+        // when it ends.
         while buffer.is_committing() {
             buffer = self.queue.wait_for_group(buffer);
         }
@@ -424,9 +433,9 @@ impl<W: Waiter> GroupCommit<W> {
         self.supply.end(error.clone());
         self.queue.wake_all();
         if !waiters.is_empty() {
-            // Notify on a separate thread to avoid a deadlock: the caller may be changing the directory, a callback may
-            // drop the store's last handle, and that drop waits for the change. If no thread can be started, the
-            // waiters are dropped, which reports `Closed` to them.
+            // Notify on a separate thread to avoid a deadlock. The caller may be changing the directory, and a callback
+            // that drops the store's last handle would wait for that change. If no thread can be started, the waiters
+            // are dropped, and each of them reports `Closed`.
             let result = Err(error.clone());
             let thread = thread::Builder::new().name("log-notify".to_owned());
             if let Err(error) = thread.spawn(move || notify_all(waiters, &result)) {

@@ -14,11 +14,11 @@ use crate::storage::is_not_regular_file;
 /// The format version of a new log: of its manifest, and of the headers of its segments. Version 2 added groups of
 /// lines and the checkpoint, and version 3 added the short form of a set.
 pub(crate) const FORMAT_VERSION: u32 = 3;
-/// The format version of a log with sets that expire. The manifest gets this version only with the first such record,
-/// so that older programs can still open all other logs.
+/// The format version of a log with sets that expire. The manifest gets this version only when the first such set is
+/// written. So older programs can still open a log without expiring keys.
 pub(crate) const EXPIRY_VERSION: u32 = 4;
-/// The oldest format version that this program reads. When the program next writes the manifest of such a directory, it
-/// upgrades the directory to [`FORMAT_VERSION`].
+/// The oldest format version that this program reads. The program upgrades an older directory to [`FORMAT_VERSION`]
+/// when it next writes the manifest.
 pub(crate) const OLDEST_VERSION: u32 = 1;
 /// The largest sequence, generation or segment number that is accepted, so that incrementing one never overflows. At a
 /// million records a second, a log would take 146,000 years to reach it.

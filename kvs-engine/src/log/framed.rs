@@ -1,7 +1,9 @@
 //! `FramedLog` exposes the log as a separate component, for programs that store something other than keys and values.
 //!
-//! Invariants: sequences increase by one with each entry, starting at 1 or at the sequence of a purge; an entry is
-//! reported as durable only after its fsync; truncated and purged entries never reappear.
+//! Invariants:
+//! * sequences increase by one with each entry, starting at 1 or at the sequence of a purge;
+//! * an entry is reported as durable only after its fsync;
+//! * truncated and purged entries never reappear.
 
 mod core;
 pub(super) mod options;
@@ -24,9 +26,8 @@ use waiters::Listener;
 
 /// A durable, checksummed log of JSON texts: a handle that is cheap to clone. Dropping the last handle closes the log.
 ///
-/// It is the log of [`KvStore`](crate::KvStore), with the same files, recovery and group commit, for programs that
-/// store other data, such as the log of a consensus protocol. Each entry has a sequence, one more than the entry before
-/// it.
+/// It is the log of [`KvStore`](crate::KvStore), with the same files, recovery and group commit. Use it to store other
+/// data, such as the log of a consensus protocol. Entries have consecutive sequence numbers.
 ///
 /// ```
 /// use kvs_engine::log::{FramedLog, LogOptions, ReadLimits};
@@ -93,7 +94,7 @@ impl FramedLog {
     }
 
     /// Appends an entry and returns its sequence immediately. The log later calls `durable` once: with the sequence
-    /// when the entry is durable, or with the error that prevents it.
+    /// when the entry is durable, or with an error if the entry can't be made durable.
     ///
     /// The callback runs on the thread that made the entry durable or on the thread that closes the log. It must not
     /// block and must not call the log. When it runs, all earlier entries are durable as well. Callbacks of several
@@ -118,9 +119,9 @@ impl FramedLog {
         self.handle.core.append(payload, Box::new(drop))
     }
 
-    /// Calls `durable` when the entry with this sequence is durable, or with the error that prevents it. The entry need
-    /// not be appended yet. The rules for the callback of [`submit`](Self::submit) apply. A sequence that
-    /// [`purge_before`](Self::purge_before) skips counts as durable.
+    /// Calls `durable` when the entry with this sequence is durable, or with an error if the entry can't be made
+    /// durable. The entry need not be appended yet. The rules for the callback of [`submit`](Self::submit) apply. A
+    /// sequence that [`purge_before`](Self::purge_before) skips counts as durable.
     ///
     /// # Errors
     /// [`Error::TooLarge`] if 100,000 callbacks are waiting already, [`Error::Poisoned`] and [`Error::Closed`].
@@ -175,9 +176,9 @@ impl FramedLog {
     /// reappears after a crash. The next entry has the sequence `after + 1`. If `after` is the last sequence or higher,
     /// nothing happens.
     ///
-    /// Appends wait meanwhile. Entries that are not durable yet are fsynced first, and their callbacks run before this
-    /// returns, so the caller must not hold a lock that a callback takes. A concurrent read returns the log as it was.
-    /// The call copies the remaining lines of the truncated segment.
+    /// Appends wait meanwhile. The call first fsyncs the entries that are not durable yet, and their callbacks run
+    /// before it returns. So the caller must not hold a lock that a callback takes. A concurrent read sees the log as
+    /// it was before the truncation. The call copies the remaining lines of the truncated segment.
     ///
     /// # Errors
     /// [`Error::NotInLog`] if `after` is more than one below the first sequence, [`Error::NoSpace`],

@@ -1,5 +1,5 @@
-//! Encodes and decodes a block of a checkpoint. A block has the index entries of one shard. Each field is stored with
-//! only as many bits as its largest value in the block needs.
+//! Encodes and decodes a block of a checkpoint. A block has the index entries of one shard. Each field of a location is
+//! bit-packed, with the width of its largest value in the block.
 //!
 //! ```text
 //! offset  bytes  meaning (little-endian)
@@ -133,7 +133,8 @@ impl BodyLayout {
         let widths = Widths { slot: slot.into(), offset: offset.into(), charge: charge.into() };
         let fit = widths.slot <= SLOT_BITS && widths.offset <= OFFSET_BITS && widths.charge <= CHARGE_BITS;
         let hash_bytes = usize::try_from(u32::from_le_bytes([a, b, c, d])).ok()?;
-        // Each entry has at least one byte. So this check also bounds the memory that is allocated for the entries.
+        // Each hash takes at least one byte, so `count` can't exceed `hash_bytes`. This check also bounds the memory
+        // that is allocated for the entries.
         let is_valid = fit && count <= hash_bytes && hash_bytes <= count.checked_mul(MAX_HASH_BYTES)?;
         is_valid.then_some(Self { count, hash_bytes, widths })
     }
@@ -257,8 +258,8 @@ mod tests {
             head[4..].copy_from_slice(&[1, 3, 3]);
             BodyLayout::read(count, &head).unwrap().entries(&[hashes, places].concat())
         };
-        // Starting at its highest bit, a location has the slot, three bits of the offset, the batch bit (0), three bits
-        // of the charge.
+        // The fields of this location, from its highest bit: the slot, three bits of offset, the batch flag (0) and
+        // three bits of charge.
         let place = 0b1001_0001;
         assert_eq!(entries(1, &[1], &[place]).unwrap(), [(1, Location::new(1, 1, false, 1))]);
         assert!(entries(1, &[0], &[place]).is_err(), "a hash of zero is invalid");

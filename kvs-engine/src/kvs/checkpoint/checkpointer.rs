@@ -1,5 +1,5 @@
-//! `Checkpointer` writes the next part of the checkpoint while the store serves requests. A crash at each step leaves
-//! the following state:
+//! `Checkpointer` writes a full checkpoint to `CHECKPOINT.new` and renames it, or appends a delta to `CHECKPOINT`. The
+//! store serves requests meanwhile. A crash at each step leaves the following state:
 //!
 //! | crash after …                                | leaves …                                                 |
 //! |----------------------------------------------|----------------------------------------------------------|
@@ -8,10 +8,10 @@
 //! | a delta is appended, durable or not          | the checkpoint with that delta, complete or torn         |
 //!
 //! Invariants:
-//! * no compaction runs meanwhile, because a compaction would delete segments that the checkpoint refers to, and create
-//!   segments that the checkpoint lacks;
-//! * the log is fsynced between the last copied shard and the last line of a part, so that everything in the part is
-//!   durable;
+//! * no compaction runs while a checkpoint is written. A compaction would delete segments that the checkpoint refers
+//!   to, and create segments that the checkpoint lacks;
+//! * the log is fsynced after the last shard is copied and before the part's last line is written. So every record that
+//!   the part refers to is durable;
 //! * the first checkpoint after the store was opened, or after a failed write, is a full checkpoint. So a delta never
 //!   follows a torn part, and never lacks a removal.
 
@@ -35,8 +35,8 @@ use crate::storage::{StorageFile, remove_if_exists};
 use crate::sync::atomic::{AtomicU64, Ordering};
 use crate::sync::{Arc, Lock as _, Mutex};
 
-/// At a clean shutdown, no checkpoint is written if the log has grown by less than this: replaying that much takes only
-/// a few milliseconds.
+/// At a clean shutdown, no checkpoint is written if the log has grown by fewer bytes than this. Replaying so few bytes
+/// takes only a few milliseconds.
 const MIN_BYTES_AT_CLOSE: u64 = 1024 * 1024;
 /// While the rate limit pauses a checkpoint, the growth of the log is checked at this interval.
 const THROTTLE_STEP: Duration = Duration::from_millis(5);
@@ -55,13 +55,14 @@ pub(in crate::kvs) struct Checkpointer {
     /// The state of the checkpoint file. No other lock is taken while this one is held, and it is never held across
     /// I/O.
     pub(in crate::kvs) last: Mutex<LastCheckpoint>,
-    /// The number of parts that were written since the store was opened.
+    /// The number of full checkpoints and deltas that were written since the store was opened.
     pub(in crate::kvs) parts: AtomicU64,
 }
 
 impl Checkpointer {
-    /// Writes the next part of the checkpoint if it is due. The caller must have begun a job. After a failure,
-    /// for example because of a full disk, the part is postponed: no data is at risk, because the log has all records.
+    /// Writes a full checkpoint or a delta, if one is due. The caller must hold the guard from `Background::begin_job`.
+    /// If the write fails, for example on a full disk, it is postponed. No data is at risk, because the log has all
+    /// records.
     pub(in crate::kvs) fn write_when_due(&self) {
         if self.scheduler.is_due() && !self.background.is_closed() {
             if !self.last.locked().takes_delta() {
@@ -74,7 +75,7 @@ impl Checkpointer {
     }
 
     /// Writes a checkpoint after the log was sealed, if that makes the store open faster next time. The caller must
-    /// have begun a job.
+    /// hold the guard from `Background::begin_job`.
     pub(in crate::kvs) fn write_at_close(&self) {
         let min_bytes = self.options.checkpoint_bytes.min(MIN_BYTES_AT_CLOSE);
         let has_deltas = self.last.locked().has_deltas();
@@ -89,7 +90,7 @@ impl Checkpointer {
     fn checkpoint(&self, rate: Option<RateLimiter>) {
         let (grown_bytes, started) = (self.scheduler.grown_bytes(), Instant::now());
         let last = self.last.locked().clone();
-        // If this part fails, the next one must be a full checkpoint.
+        // If this write fails, the next write must be a full checkpoint.
         self.last.locked().ends.clear();
         match self.write_checkpoint(&last, grown_bytes, rate) {
             Ok(written) => {
@@ -157,8 +158,8 @@ impl Checkpointer {
         remove_if_exists(self.log.storage.as_ref(), NEW_CHECKPOINT_NAME).map_err(failed)?;
         let file = self.log.storage.create(NEW_CHECKPOINT_NAME).map_err(failed)?;
         let written = self.write_part(file.as_ref(), None, counted, &mut limiter)?;
-        // If the rename or its fsync fails, the state of the directory is unknown. So poison the log, as for a
-        // manifest.
+        // If the rename or its fsync fails, the state of the directory is unknown. So poison the log, as a failed
+        // rename of the manifest does.
         self.log
             .storage
             .rename(NEW_CHECKPOINT_NAME, CHECKPOINT_NAME)
@@ -167,8 +168,8 @@ impl Checkpointer {
         Ok(written.expect("a full checkpoint needs no recorded removals"))
     }
 
-    /// Writes a part to a file: the changes since `last`, or everything. Returns the new state of the file, or `None`
-    /// if a shard has dropped its list of removals, so that a delta is impossible.
+    /// Writes the delta since `last` to a file, or a full checkpoint if `last` is `None`. Returns the new state of the
+    /// file. Returns `None` if a delta is impossible, because a shard has dropped its list of removals.
     fn write_part(
         &self,
         file: &dyn StorageFile,
@@ -179,8 +180,8 @@ impl Checkpointer {
         // Read the segment list before the sequence. This order guarantees that a segment which is listed as sealed has
         // no record above the sequence.
         let segments = self.log.segments.all();
-        // For a visible record, the index entry exists already, or its writer still holds the shard's lock. So the
-        // shard copies below include the entry.
+        // Each visible record either has its index entry already, or its writer still holds the shard's lock. The loop
+        // below locks each shard before copying it, so the copy includes the entry in both cases.
         let ends = segments.iter().map(|segment| (segment.id, segment.written.load(Ordering::Acquire))).collect();
         let segments: Vec<Covered> = segments
             .into_iter()
@@ -191,7 +192,8 @@ impl Checkpointer {
                 kept_bytes: segment.kept_bytes(),
             })
             .collect();
-        // A thread that appended a record up to this sequence updates the index before it releases its shard's lock.
+        // A thread that appended a record up to this sequence updates the index before it releases its shard's lock. So
+        // the shard copies below include all these records.
         let sequence = self.log.commit.appended_sequence();
         let new_from = last.map(|last| last.new_from(&segments));
         let mut writer = match last {
@@ -201,8 +203,8 @@ impl Checkpointer {
         let mut written_bytes = 0;
         for number in 0..SHARDS {
             let mut shard = self.index.lock_shard(number);
-            // A full checkpoint does not need the list of removals. It calls `take_removed` anyway, because the call
-            // makes the shard start recording removals for the next delta.
+            // A full checkpoint does not need the list of removals. Call `take_removed` anyway, because the call makes
+            // the shard start recording removals for the next delta.
             let removed = shard.take_removed();
             let entries: Vec<(u32, Location)> = match (&new_from, removed) {
                 (None, _) => shard.entries_from(0).collect(),
@@ -253,7 +255,7 @@ mod tests {
         let deadline = Instant::now() + Duration::from_secs(60);
         let mut keys = 0_u64;
         while store.stats().checkpoints == 0 {
-            // Appending half of the limit should be enough for the checkpoint to finish. After that, append slowly, in
+            // The checkpoint should finish before `MAX_BYTES / 2` bytes are appended. After that, append slowly, in
             // case the checkpoint's thread is delayed.
             let is_enough = store.stats().appended_bytes > MAX_BYTES / 2;
             let pause = if is_enough { Duration::from_millis(1) } else { Duration::ZERO };
@@ -318,7 +320,7 @@ mod tests {
         let before = store.stats();
         for key in 0..100 {
             store.set(format!("key {key}"), "x".repeat(4_000)).unwrap();
-            // Wait long enough for as many checkpoints as the store would write.
+            // Give the background thread time to write every checkpoint that is due.
             std::thread::sleep(Duration::from_millis(1));
         }
         let after = store.stats();
@@ -327,7 +329,7 @@ mod tests {
             grown_bytes > 3 * full_bytes,
             "the log grew by only {grown_bytes} bytes, the checkpoint has {full_bytes}"
         );
-        // One part may have been in progress, and another one due.
+        // Allow two extra checkpoint writes: one may have been in progress, and another one due.
         let most = 2 + grown_bytes * GROWTH_DIVISOR / full_bytes;
         let written = after.checkpoints - before.checkpoints;
         assert!(written <= most, "{written} parts after {full_bytes} bytes while the log grew by {grown_bytes}");

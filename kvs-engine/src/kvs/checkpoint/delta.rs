@@ -10,11 +10,11 @@ use std::collections::BTreeMap;
 use super::lines::Covered;
 use crate::kvs::location::Location;
 
-/// Deltas are appended until their total size reaches the size of the first part divided by this number. Allowing more
-/// would use more disk space and slow down recovery. Allowing less would write full checkpoints more often.
+/// Deltas are appended until they total `full checkpoint size / DELTA_DIVISOR` bytes. A higher limit would use more
+/// disk space and slow down recovery. A lower limit would cause more full checkpoints.
 const DELTA_DIVISOR: u64 = 2;
-/// The maximum number of deltas. This limit is reached first if the deltas are small, for example if the same few keys
-/// are always written. Recovery makes about 1,000 small reads for each delta.
+/// The maximum number of deltas. This limit is reached before the size limit if the deltas are small, for example if
+/// the same few keys are always written. Recovery makes about 1,000 small reads for each delta.
 const MAX_DELTAS: u32 = 32;
 
 /// The state of the checkpoint file. The default value makes the next checkpoint a full one.
@@ -27,9 +27,10 @@ pub(in crate::kvs) struct LastCheckpoint {
     /// How many deltas this process has appended.
     pub(super) deltas: u32,
     /// For each segment number, the offset at which the visible records ended when the last part was started. The
-    /// checkpoint includes the index entries of all records before that offset. The map is empty if an earlier process
-    /// wrote the checkpoint: a delta is impossible then, because the shards have not recorded the removals after that
-    /// checkpoint.
+    /// checkpoint includes the index entries of all records before that offset.
+    ///
+    /// The map is empty if an earlier process wrote the checkpoint. A delta is impossible then, because the shards have
+    /// not recorded the removals after that checkpoint.
     pub(super) ends: BTreeMap<u64, u64>,
 }
 
@@ -46,7 +47,7 @@ impl LastCheckpoint {
             && self.bytes - self.full_bytes < self.full_bytes / DELTA_DIVISOR
     }
 
-    /// For each slot, the offset in its segment from which the records are not in the checkpoint yet.
+    /// For each slot, the offset of the segment's first record that the checkpoint does not cover yet.
     pub(super) fn new_from(&self, segments: &[Covered]) -> Vec<u64> {
         let mut new_from = vec![0; segments.iter().map(|segment| segment.slot as usize + 1).max().unwrap_or(0)];
         for Covered { slot, id, .. } in segments {

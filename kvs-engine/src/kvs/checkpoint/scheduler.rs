@@ -1,17 +1,17 @@
-//! `CheckpointScheduler` decides when the next part of the checkpoint is due.
+//! `CheckpointScheduler` decides when the next part of the checkpoint (a full checkpoint or a delta) is due.
 
 use crate::sync::atomic::{AtomicU64, Ordering};
 
-/// The next part is written only after the log has grown by the size of a full checkpoint divided by this number. So a
-/// large store writes parts less often. That saves work, because writing a part searches the whole index, and adds
-/// little to the time that a large store needs to open.
+/// The next part is due only after the log has grown by at least `full checkpoint size / GROWTH_DIVISOR` bytes. So a
+/// large store writes parts less often. This saves work, because writing a part searches the whole index. The longer
+/// replay adds little to the startup time of a large store.
 pub(super) const GROWTH_DIVISOR: u64 = 2;
 
 #[derive(Debug)]
 pub(in crate::kvs) struct CheckpointScheduler {
     /// The configured growth of the log between two parts, in bytes.
     min_bytes: u64,
-    /// Bytes that were appended or written by compactions since the last part.
+    /// The bytes that appends and compactions have added to the log since the last part.
     grown_bytes: AtomicU64,
     /// The value of `grown_bytes` at which the next part is due.
     due_bytes: AtomicU64,
@@ -42,8 +42,8 @@ impl CheckpointScheduler {
         self.grown_bytes.load(Ordering::Relaxed)
     }
 
-    /// Records a written part, which covers `grown_bytes` of log growth. `full_bytes` is the size of the last full
-    /// checkpoint.
+    /// Records that a part was written. The part covers `grown_bytes` of log growth. `full_bytes` is the size of the
+    /// last full checkpoint.
     pub(super) fn finish(&self, grown_bytes: u64, full_bytes: u64) {
         self.grown_bytes.fetch_sub(grown_bytes, Ordering::Relaxed);
         self.due_bytes.store(self.min_bytes.max(full_bytes / GROWTH_DIVISOR), Ordering::Relaxed);

@@ -19,8 +19,8 @@ pub(super) struct Writer<'a> {
     file: &'a dyn StorageFile,
     sequence: u64,
     entries: u64,
-    /// Bytes that are not written to the file yet. Blocks are buffered because, in a small store, one write for each
-    /// block would be wasteful.
+    /// Bytes that are not written to the file yet. The blocks of a small store are tiny, so one write per block would
+    /// be wasteful.
     buffer: Vec<u8>,
     /// The offset of the buffer in the file.
     offset: u64,

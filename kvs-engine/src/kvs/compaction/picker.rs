@@ -1,7 +1,7 @@
 //! Chooses the segments of a compaction: those with the largest share of reclaimable space, as many as fit into one new
 //! segment.
 //!
-//! Invariant: a segment that is damaged, or too large for the free space, does not stop the compaction of others.
+//! Invariant: if a segment is damaged or too large for the free space, the other segments are still compacted.
 
 use std::time::Duration;
 
@@ -10,12 +10,13 @@ use crate::log::format::header::MAX_HEADER_BYTES;
 use crate::log::segments::segment::Segment;
 use crate::sync::Arc;
 
-/// The inputs of one compaction step total at most this many times the segment size.
+/// One compaction step reads at most `MAX_INPUT_SEGMENTS * segment_bytes` bytes of input.
 const MAX_INPUT_SEGMENTS: u64 = 16;
 /// How long a damaged segment is skipped before it is tried again. Each attempt reports the damage again.
 pub(super) const DAMAGE_RETRY: Duration = Duration::from_mins(1);
 
-/// The sealed segments that are worth compacting, not recently damaged, and whose output fits into `room_bytes`.
+/// Selects each sealed segment that is worth compacting, is not recently damaged, and has at most `room_bytes` bytes to
+/// keep.
 pub(super) fn candidates(mut segments: Vec<Arc<Segment>>, min_percent: u64, room_bytes: u64) -> Vec<Arc<Segment>> {
     segments.retain(|segment| segment.sealed.get().is_some() && is_worth_compacting(segment, min_percent));
     segments.retain(|segment| !is_recently_damaged(segment) && segment.retained_bytes() <= room_bytes);
@@ -34,7 +35,7 @@ pub(super) fn choose(mut candidates: Vec<Arc<Segment>>, segment_bytes: u64) -> V
     candidates
 }
 
-/// Whether at least this percentage of the segment is reclaimable, and at least one byte.
+/// Whether the segment has reclaimable bytes, and they make up at least `min_percent` percent of its records.
 pub(super) fn is_worth_compacting(segment: &Segment, min_percent: u64) -> bool {
     let reclaimable_bytes = segment.reclaimable_bytes();
     reclaimable_bytes > 0 && reclaimable_bytes * 100 >= segment.record_bytes() * min_percent
@@ -46,7 +47,8 @@ pub(super) fn is_recently_damaged(segment: &Segment) -> bool {
 }
 
 /// Whether a damaged segment prevents dropping removals. Such a segment can't be rewritten, so all removals after its
-/// first record must be kept. Rewriting the log would then free nothing, and would be repeated at every check.
+/// first record must be kept. A compaction that tried to drop these removals would free nothing, and the compactor
+/// would repeat it at every check.
 pub(super) fn damage_pins_removals(segments: &[Arc<Segment>]) -> bool {
     let sealed_of = |segment: &Arc<Segment>| segment.sealed.get().copied();
     let kept = segments.iter().filter(|segment| segment.kept_bytes() > 0).filter_map(sealed_of);
@@ -55,7 +57,7 @@ pub(super) fn damage_pins_removals(segments: &[Arc<Segment>]) -> bool {
     damaged.any(|sealed| sealed.may_hold_older(last))
 }
 
-/// Returns how many of the first segments can be compacted together, so that their live records fit into one segment.
+/// Returns how many segments from the start of the list fit into one output segment, counting only the records to keep.
 /// The first segment is always included. The input size is limited too, because the output is a single file and the
 /// size of the kept removals is unknown in advance.
 pub(super) fn fitting(segments: &[Arc<Segment>], segment_bytes: u64) -> usize {

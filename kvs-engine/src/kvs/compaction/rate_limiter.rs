@@ -37,7 +37,7 @@ mod tests {
         let mut limiter = RateLimiter::new();
         let slow = limiter.count(1_000_000, 10_000);
         assert!(slow > Duration::from_secs(90) && slow <= Duration::from_secs(100), "{slow:?}");
-        // A faster step adds only a short delay, and does not reduce the existing one.
+        // A faster step adds only a short delay, and does not shorten the delay of the slow step.
         let fast = limiter.count(1_000_000, 1_000_000);
         assert!(fast > Duration::from_secs(91) && fast <= Duration::from_secs(101), "{fast:?}");
         limiter.cancel_delay();

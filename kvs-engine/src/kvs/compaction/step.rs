@@ -2,7 +2,7 @@
 //! them.
 //!
 //! The copied records keep their sequence numbers, and are rewritten in the shortest JSON form. A step needs a small
-//! read buffer, and 48 bytes of memory for each live record. A crash at each step leaves the following state:
+//! read buffer, and 48 bytes of memory for each live record. The table shows the state after a crash at each point:
 //!
 //! | crash after …                                 | leaves …                                               |
 //! |-----------------------------------------------|--------------------------------------------------------|
@@ -52,7 +52,7 @@ struct Move {
     old: Location,
     /// Where its line begins in the output.
     offset: u64,
-    /// The size that the record counts for in the output's live bytes.
+    /// The number of bytes that the record adds to the output's live bytes.
     bytes: u64,
     /// Whether that line is a batch.
     batch: bool,
@@ -84,7 +84,8 @@ fn output_failed(action: &str, error: std::io::Error) -> Error {
 impl Step<'_> {
     /// Runs one compaction step without a retry; returns the number of bytes read and written.
     pub(super) fn run(&self, inputs: &[Arc<Segment>]) -> Result<(u64, u64)> {
-        // A thread that appended a record up to this sequence updates the index before it releases its shard's lock.
+        // A thread that appended a record up to this sequence updates the index before it releases its shard's lock. So
+        // the index lookups of this step see all these records.
         let known = self.log.commit.appended_sequence();
         let mut inputs = inputs.to_vec();
         inputs.sort_by_key(|segment| segment.sealed.get().map_or(0, |sealed| sealed.first));
@@ -155,7 +156,8 @@ impl Step<'_> {
             }
             let found_bytes: u64 = output.moves[first_move..].iter().map(|moved| moved.old.charge_bytes()).sum();
             if found_bytes < input.live_bytes.load(Ordering::Relaxed) {
-                // Stop: otherwise, the index would refer to a deleted segment.
+                // The index refers to a record that this step did not find. Abort, or the index would refer to a
+                // deleted segment.
                 return Err(corrupt(0, 0, "the index refers to a record that is not there"));
             }
         }
@@ -175,7 +177,7 @@ impl Step<'_> {
             return Ok(());
         }
         let (parts, _) = record::parts(line.payload)?;
-        // The JSON of the elements to keep, sets first, and the index entries of the sets.
+        // Collect the JSON of the mutations to keep (sets before removals), and the index entries of the sets.
         let (mut kept, mut entries, mut removals): (Vec<Cow<'_, [u8]>>, Vec<_>, Vec<_>) = Default::default();
         for Part { key, element } in parts {
             if element.value.is_none() {

@@ -5,7 +5,7 @@
 
 use crate::options::Options;
 
-/// The rate doubles each time the backlog grows by this share of the log, in parts per 1,000.
+/// The rate doubles each time the backlog grows by `log size * DOUBLING_PERMILLE / 1000` bytes.
 const DOUBLING_PERMILLE: u64 = 5;
 /// The rate is doubled at most this many times. After ten doublings, it is higher than the speed of any disk.
 const MAX_DOUBLINGS: u64 = 10;
@@ -28,7 +28,7 @@ pub(in crate::kvs) fn backlog_bytes(
     record_bytes: u64,
     options: &Options,
 ) -> u64 {
-    // Dead records and kept removals are each compared with the threshold on their own, so use the larger of the two.
+    // The threshold applies separately to dead records and to kept removals, so use the larger of the two sizes.
     let max_bytes = reclaimable_bytes.saturating_sub(kept_bytes).max(kept_bytes);
     max_bytes.saturating_sub(threshold_bytes(record_bytes, options))
 }
@@ -77,7 +77,7 @@ mod tests {
             assert_eq!(is_due(reclaimable_bytes, record_bytes, &options), due, "{case}");
             let missing_bytes = missing_bytes(reclaimable_bytes, record_bytes, &options);
             assert_eq!(missing_bytes == 0, due, "{case}");
-            // Each byte that becomes dead is caused by a new record, so the log grows by the same amount.
+            // Only a new record makes old bytes reclaimable, so the log grows by as much as the reclaimable space.
             let is_due_with = |more: u64| is_due(reclaimable_bytes + more, record_bytes + more, &options);
             assert!(!(0..missing_bytes).any(is_due_with), "{case}, and {missing_bytes} are reported as missing");
         }

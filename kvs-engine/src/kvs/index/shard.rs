@@ -1,12 +1,15 @@
-//! Implements `Shard`, one part of the index. A shard is a hash table with open addressing whose entries are sorted by
+//! Implements `Shard`, one part of the index. A shard is an open-addressing hash table that keeps its entries sorted by
 //! hash. The home slot of an entry is the slot at which a search for its hash starts.
 //!
-//! Invariants: no entry is before its home slot, and no empty slot is between an entry and its home; at most 7/8 of the
-//! table are used, so that searches stay short. The table does not wrap around: entries that overflow the last home
-//! slot go into spare slots at the end.
+//! The table does not wrap around: entries that overflow the last home slot go into spare slots at the end.
 //!
-//! Source: ordered hash tables with linear probing (Amble and Knuth, The Computer Journal 17, 1974). Because of the
-//! order, a search for a missing key ends early, and a table grows in one pass from front to back.
+//! Invariants:
+//! * no entry is before its home slot;
+//! * no empty slot is between an entry and its home slot;
+//! * at most 7/8 of the table is used, so that searches stay short.
+//!
+//! Source: ordered hash tables with linear probing (Amble and Knuth, The Computer Journal 17, 1974). Because the
+//! entries are sorted, a search for a missing key ends early, and a table grows in one pass from front to back.
 
 use super::KeyHash;
 use crate::kvs::location::Location;
@@ -19,9 +22,8 @@ const SPARE_SLOTS: usize = 16;
 /// How many slots to prefetch, starting at the home slot. The wanted entry is almost always within this distance, and
 /// the next free slot usually is too.
 const NEAR_SLOTS: usize = 20;
-/// The list of removed hashes can hold this many hashes, plus a quarter of the number of entries in the shard. A full
-/// list is deduplicated, and is dropped if it is still more than half full. The removals between two parts of a
-/// checkpoint usually fit.
+/// The list of removed hashes holds at most `BASE_REMOVALS + entries / 4` hashes. A full list is deduplicated, and is
+/// dropped if it is still more than half full. The removals between two checkpoint writes usually fit into the list.
 const BASE_REMOVALS: usize = 4096;
 
 /// One part of the index.
@@ -97,8 +99,9 @@ impl Shard {
     }
 
     /// Returns the next entries for a scan, sorted by hash and starting at the hash `from`. Also returns the hash at
-    /// which the next call continues, which stays valid if the table grows. The result has at least `least` entries,
-    /// except at the end of the shard, where the returned hash is `None`.
+    /// which the next call continues; that position stays valid if the table grows. The result has at least `least`
+    /// entries. The exception is the end of the shard: there the result may be shorter, and the returned hash is
+    /// `None`.
     pub(crate) fn slice(&self, from: u32, least: usize) -> (Vec<(u32, Location)>, Option<u32>) {
         let mut entries: Vec<(u32, Location)> = Vec::new();
         for (bits, place) in self.entries_from(from) {
@@ -173,7 +176,7 @@ impl Shard {
         let Some(removed) = &mut self.removed else { return };
         removed.push(bits);
         if removed.len() > most {
-            // There may be duplicates, because a few keys are added and removed again and again.
+            // The list has duplicates if the same keys are added and removed repeatedly.
             removed.sort_unstable();
             removed.dedup();
             if removed.len() > most / 2 {
@@ -208,7 +211,7 @@ impl Shard {
             .filter(move |slot| self.hashes[*slot] == bits)
     }
 
-    /// The slot where a search begins: its position in the table is proportional to the hash.
+    /// The home slot of a hash. The slot's position in the table is proportional to the hash.
     fn home(&self, bits: u32) -> usize {
         usize::try_from((u64::from(bits) * self.homes as u64) >> 32).expect("below the table's length")
     }
@@ -229,7 +232,8 @@ impl Shard {
         }
     }
 
-    /// Empties a slot and moves the following entries back by one, unless they would come before their home slot.
+    /// Empties a slot, and shifts the following entries back by one. The shift stops at an empty slot, or at an entry
+    /// that is in its home slot.
     fn remove_slot(&mut self, slot: usize) {
         let mut end = slot + 1;
         while self.hashes.get(end).is_some_and(|bits| *bits != 0 && self.home(*bits) < end) {

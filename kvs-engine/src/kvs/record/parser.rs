@@ -66,7 +66,8 @@ impl<'a> Text<'a> {
     /// Parses the last string of a record. The end of the record gives the end of the string, which saves a search.
     fn last(raw: &'a [u8], is_base64: bool) -> Option<Self> {
         let special = memchr::memchr2(b'"', b'\\', raw).map(|place| raw[place]);
-        // `to_bytes` detects a quotation mark after an escape.
+        // Only the first quotation mark or backslash is checked here. If an unescaped quotation mark follows a
+        // backslash later in the string, `to_bytes` reports the error.
         (special != Some(b'"')).then(|| Self::of(raw, is_base64, special.is_some()))
     }
 
@@ -164,8 +165,9 @@ fn number(rest: &[u8]) -> Option<(u64, &[u8])> {
     (number.to_string().as_bytes() == digits).then_some((number, &behind[1..]))
 }
 
-/// Parses a field's name up to the quotation mark before its value; returns whether the value is base64, and the bytes
-/// from the value on. The lengths are const generics, so that the comparisons are inlined instead of calling `memcmp`.
+/// Parses a field's name, including the opening quotation mark of its value. Returns whether the value is base64, and
+/// the remaining bytes. The lengths are const generics, so that the comparisons are inlined instead of calling
+/// `memcmp`.
 fn field<'a, const P: usize, const B: usize>(
     rest: &'a [u8],
     plain: &[u8; P],
@@ -177,7 +179,7 @@ fn field<'a, const P: usize, const B: usize>(
     }
 }
 
-/// Takes the value of a set, which must be followed by `end`; returns it with the bytes after `end`.
+/// Parses the value of a set, which must be followed by `end`. Returns the value and the bytes after `end`.
 fn value<'a, const E: usize>(
     body: &'a [u8],
     is_base64: bool,

@@ -1,8 +1,10 @@
 //! `WriteBuffer` holds the queued lines and the lines that are being written, together with the waiters for these
 //! lines. It does no I/O.
 //!
-//! Invariants: chunks are contiguous and in order; every waiter is in either `waiters` or `batch_waiters`; a waiter in
-//! `batch_waiters` depends only on records up to the end of the group that is being written.
+//! Invariants:
+//! * chunks are contiguous and in order;
+//! * every waiter is in either `waiters` or `batch_waiters`;
+//! * a waiter in `batch_waiters` depends only on records up to the end of the group that is being written.
 
 use std::time::{Duration, Instant};
 
@@ -199,8 +201,8 @@ impl<W> WriteBuffer<W> {
         if is_ok && batch.to_sync.is_some() {
             self.synced_sequence.fetch_max(batch.last_sequence, Ordering::Relaxed);
         }
-        // Reuse the largest buffer: growing a new one for each group costs as much as filling it. `into_inner` succeeds
-        // because readers of the group hold this lock.
+        // Reuse the largest buffer: growing a new one for each group costs as much as filling it. `into_inner`
+        // succeeds, because readers access the chunks only under the buffer's lock, which this thread holds.
         let chunks = Arc::into_inner(batch.chunks).unwrap_or_default();
         let largest = chunks.into_iter().map(|chunk| chunk.bytes).max_by_key(Vec::capacity);
         if let Some(mut bytes) = largest.filter(|bytes| bytes.capacity() <= MAX_SPARE_BYTES) {

@@ -1,12 +1,12 @@
 //! `CommitPolicy` decides how long a group of records grows before it is written and fsynced.
 //!
-//! New records queue while a group is committed. If the next commit began immediately, the clients that just received a
-//! response would send their next requests to a busy disk. Two groups would then alternate, and every client would wait
-//! for two fsyncs. So the next group waits briefly for the requests of these clients. This wait is called the commit
-//! delay.
+//! New records wait in a queue while a group is being committed. If the next commit began immediately, the clients that
+//! just received a response would send their next requests to a busy disk. Two groups would then alternate, and every
+//! client would wait for two fsyncs. So the next group waits briefly for the requests of these clients. This wait is
+//! called the commit delay.
 //!
-//! Invariants: a group is delayed at most once, and for at most half the duration of the last commit. If the delays
-//! bring no further writes, most groups are not delayed.
+//! Invariants: a group is delayed at most once, and for at most half the duration of the last commit. If no further
+//! records arrive during the delays, most groups skip the delay.
 
 use std::time::Duration;
 
@@ -16,19 +16,20 @@ const LARGE_RECORDS: u64 = 64;
 /// Once this many bytes are queued, they are written even if no commit was requested. Such a group keeps the disk busy,
 /// so it has no commit delay.
 pub(super) const LARGE_BYTES: usize = 64 * 1024;
-/// The limit for queued, unwritten bytes. Above it, appends wait for the disk, which limits memory. The concurrency
-/// model tests write little data, so they use a limit that one long record exceeds.
+/// The limit for queued, unwritten bytes. Above the limit, appends wait for the disk, so the queue's memory is bounded.
+/// The concurrency model tests write little data, so their limit is small enough for one long record to exceed it.
 const MAX_QUEUED_BYTES: usize = if cfg!(shuttle) { 1024 } else { 64 * 1024 * 1024 };
 /// A group with this many records is not delayed. The cost of its fsync is already spread over many records, and
 /// waiting for more clients would take about as long as another fsync.
 const ENOUGH_RECORDS: u64 = 16;
-/// If the last group took less time than this, the next group is not delayed, because suspending and waking a thread
-/// alone would take as long as the delay. The concurrency model tests have no clock, so any group may wait there.
+/// If the last commit took less time than this, the next group is not delayed. The delay would be no longer than the
+/// time needed to suspend and wake a thread. The concurrency model tests have no clock, so they use zero, which lets
+/// any group wait.
 const SHORTEST_COMMIT: Duration = Duration::from_micros(if cfg!(shuttle) { 0 } else { 100 });
 /// The longest that a group waits, however slow the disk is.
 const LONGEST_WAIT: Duration = Duration::from_millis(2);
-/// Even if delays keep bringing no further records, one group in 2^`MOST_MISSES` is delayed, to detect when delays help
-/// again.
+/// Even if no records arrive during repeated delays, one group in 2^`MOST_MISSES` is still delayed. This probe detects
+/// when delays help again.
 const MOST_MISSES: u32 = 6;
 
 /// The delay before a group is written.
@@ -72,7 +73,8 @@ impl CommitPolicy {
         records >= awaited || bytes >= LARGE_BYTES
     }
 
-    /// Records that a group of `records` records was completed in `took`, while `queued` others arrived.
+    /// Records a finished commit. Its group had `records` records and needed the time `took`; `queued` new records
+    /// arrived meanwhile.
     pub(super) fn record_commit(&mut self, records: u64, queued: u64, took: Duration) {
         self.expected = (records + queued).min(ENOUGH_RECORDS);
         self.took = took;
@@ -95,9 +97,10 @@ impl CommitPolicy {
         Some(Delay::Wait { records: expected, time: (self.took / 2).min(LONGEST_WAIT) })
     }
 
-    /// Records the result of a wait for `missing` records, of which `arrived` arrived. A wait counts as successful if
-    /// three quarters arrived. Clients that write without waiting for responses deliver only about half of the missing
-    /// records, because the wait lasts half as long as an fsync. Waiting for such clients does not help.
+    /// Records the result of a wait: `missing` records were expected, and `arrived` records came. The wait counts as
+    /// successful if at least three quarters of the missing records came. Clients that write without waiting for
+    /// responses deliver only about half of the missing records, because the wait lasts half as long as an fsync.
+    /// Waiting for such clients does not help.
     pub(super) fn record_wait(&mut self, missing: u64, arrived: u64) {
         if arrived * 4 >= missing * 3 {
             self.misses = self.misses.saturating_sub(1);
@@ -148,7 +151,7 @@ mod tests {
     #[test]
     fn few_groups_wait_if_clients_do_not_write_again() {
         let mut policy = CommitPolicy::default();
-        // Returns how many of `groups` groups wait. Each waits for one record, of which `arrived` arrive.
+        // Returns how many of `groups` groups wait. Each group waits for one more record, and `arrived` records arrive.
         let mut waits = |groups: u32, arrived: u64| {
             let has_waited = |_: &u32| {
                 policy.record_commit(1, 1, TOOK);

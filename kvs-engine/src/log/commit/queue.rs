@@ -37,7 +37,7 @@ impl<W> CommitQueue<W> {
 
     /// Asks the commit thread to write the queued lines.
     pub(super) fn request_commit(&self, buffer: &mut WriteBuffer<W>) {
-        // While the thread waits for more records, wake it only once: when enough records or bytes are queued.
+        // While the commit thread waits for more records, wake it only once: when enough records or bytes are queued.
         let (records, bytes) = (buffer.queued_records(), buffer.queued_bytes);
         let is_complete =
             buffer.requests.awaited_records.is_some_and(|awaited| CommitPolicy::is_enough(records, bytes, awaited));
@@ -46,13 +46,13 @@ impl<W> CommitQueue<W> {
         }
         buffer.requests.commit = true;
         buffer.requests.awaited_records = None;
-        // If a group is being written, its thread checks the request when the group has ended.
+        // If a group is being written, the thread that writes it checks for this request afterwards.
         if !buffer.is_committing() {
             self.wake(buffer);
         }
     }
 
-    /// Wakes the commit thread if it is waiting: `notify_one` costs a system call even if no thread waits.
+    /// Wakes the commit thread, but only if it is waiting: `notify_one` costs a system call even if no thread waits.
     pub(super) fn wake(&self, buffer: &WriteBuffer<W>) {
         if buffer.requests.is_thread_waiting {
             self.work.notify_one();
@@ -61,7 +61,7 @@ impl<W> CommitQueue<W> {
 
     /// Wakes the threads that wait for the end of a group, and the commit thread if it has more work.
     pub(super) fn wake_after_group(&self, buffer: &WriteBuffer<W>) {
-        // Usually no thread waits here, and the system call of `notify_all` would delay the responses.
+        // Skip `notify_all` if no thread waits, which is the usual case. Its system call would delay the responses.
         if buffer.requests.group_waiters > 0 {
             self.group_ended.notify_all();
         }

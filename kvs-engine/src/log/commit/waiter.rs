@@ -7,7 +7,7 @@ use crate::error::Result;
 
 /// A callback that is notified when a line is durable.
 pub(crate) trait Waiter: Send + 'static {
-    /// Called once: with `Ok` when the line is durable, or with the error that prevents it.
+    /// Called once: with `Ok` when the line is durable, or with an error if the line can't be made durable.
     fn notify(self, result: Result<()>);
 }
 

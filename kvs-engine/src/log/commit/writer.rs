@@ -1,5 +1,5 @@
-//! `GroupWriter` does the I/O of a commit. It writes one group to the segment files, fsyncs them, and reports both
-//! steps to the observer.
+//! `GroupWriter` does the I/O of a commit. It writes one group to the segment files, fsyncs them, and reports the
+//! duration and size of both steps to the `Observer` from the options.
 //!
 //! Invariants: an fsync is never retried; after an error, the content of the files is unknown, so the caller must
 //! poison the log.
@@ -30,8 +30,8 @@ impl GroupWriter {
         Self { storage, observer, syncs: AtomicU64::new(0), group_bytes: AtomicU64::new(0) }
     }
 
-    /// Writes a group, and fsyncs if the group requires it. `started` is the current time. The error is the
-    /// reason for poisoning the log.
+    /// Writes a group, and fsyncs the files if `batch.to_sync` is set. `started` is the current time. On failure,
+    /// returns a message, with which the caller poisons the log.
     pub(super) fn write(&self, batch: &CommitBatch, space: &SpaceManager, started: Instant) -> Result<(), String> {
         for chunk in batch.chunks.iter() {
             let write = || write_all_at(chunk.segment.file.as_ref(), &chunk.bytes, chunk.offset);

@@ -1,6 +1,7 @@
 //! Reads single framed lines from files, and encodes the JSON lines of headers, manifests, checkpoints and backups.
 //!
-//! Invariant: a length field is not verified when it is read, so no read or allocation goes beyond the end of the file.
+//! Invariant: no read or allocation goes beyond the end of the file. This limit is needed because a line's length field
+//! is used before its checksum is verified.
 
 use std::io;
 use std::path::Path;

@@ -16,7 +16,7 @@
 //! ```
 //!
 //! Numbers are hexadecimal in lower case. Upper case is refused, because flipping bit 5 of a letter changes only its
-//! case.
+//! case. Such damage in the checksum field would otherwise go undetected.
 //!
 //! Invariants: no line with a flipped bit is accepted; the position of a line's newline agrees with the length in its
 //! prefix.
@@ -81,8 +81,8 @@ pub(crate) fn out_of_order(sequence: u64, expected: u64) -> String {
     format!("found sequence {sequence} instead of {expected}")
 }
 
-/// Appends one line. `durable_sequence` is the highest durable sequence; the line stores its distance to `sequence` as
-/// the lag.
+/// Appends one line. `durable_sequence` is the highest durable sequence; the line stores `sequence - durable_sequence`
+/// as the lag.
 pub(crate) fn append_line(buffer: &mut Vec<u8>, sequence: u64, durable_sequence: u64, payload: &[u8]) {
     debug_assert!(!payload.contains(&b'\n'), "serde_json escapes newlines");
     let lag = u16::try_from(sequence.saturating_sub(durable_sequence)).unwrap_or(LAG_UNKNOWN);
@@ -125,10 +125,11 @@ pub(crate) fn read_line(bytes: &[u8]) -> Result<Line<'_>, Defect> {
     Ok(Line { sequence, lag, payload: &bytes[PREFIX_BYTES..end] })
 }
 
-/// Reads the line at the beginning of `bytes`. This variant is for searches that try many offsets after damage. A
-/// payload never contains a newline or a zero byte, so the checksum is computed only if the first such byte is where
-/// the prefix says that the line ends. This keeps the search linear in the number of bytes, even if the length fields
-/// are wrong.
+/// Reads the line at the beginning of `bytes`. This variant is for searches that try many offsets after damage.
+///
+/// A payload never contains a newline or a zero byte. So this function finds the first such byte, and computes the
+/// checksum only if that position matches the length in the prefix. This keeps the search linear in the number of
+/// bytes, even if the length fields are wrong.
 pub(crate) fn find_line(bytes: &[u8]) -> Option<Line<'_>> {
     let end = announced_bytes(bytes)?;
     let stop = PREFIX_BYTES + memchr::memchr2(b'\n', 0, &bytes[PREFIX_BYTES..])?;
@@ -174,7 +175,7 @@ fn get_hex(digits: [u8; 8]) -> Option<u32> {
     let text = u64::from_be_bytes(digits);
     // A letter has bit 6 set, and its value is 9 more than its low four bits.
     let values = ((text & (15 * ONES)) + 9 * (text >> 6 & ONES)) & (15 * ONES);
-    // The text is valid if writing the values gives the same text.
+    // The text is valid if encoding the values as hexadecimal digits reproduces the text.
     let letters = (values + 6 * ONES) >> 4 & ONES;
     if values + u64::from(b'0') * ONES + u64::from(b'a' - b'0' - 10) * letters != text {
         return None;

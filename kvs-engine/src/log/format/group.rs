@@ -1,10 +1,11 @@
 //! Encodes and tracks groups, which are lines that take effect atomically. The first line of a group is called its
 //! announcement, and says how many lines follow.
 //!
-//! One line with many mutations would be atomic as well, but to read one of them, a reader would have to read, check
+//! One line with many mutations would be atomic as well. But to get one mutation, a reader would have to read, verify
 //! and search the whole line.
 //!
-//! Invariants: a group is in one segment; if a log ends before the last line of a group, the whole group is cut off.
+//! Invariants: a group is in one segment; if a log ends before the last line of a group, recovery discards the whole
+//! group.
 
 const BEFORE_LINES: &[u8] = br#"{"group":{"lines":"#;
 const AFTER_LINES: &[u8] = b"}}";

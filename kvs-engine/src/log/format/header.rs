@@ -41,7 +41,7 @@ pub(crate) fn is_of_another(bytes: &[u8], log: &str) -> bool {
     log_of(bytes).is_some_and(|named| named != log)
 }
 
-/// What the first bytes contain in a file that has the name of a segment.
+/// Classifies the first bytes of a file that is named like a segment.
 pub(crate) enum Beginning {
     /// A valid header.
     Header {

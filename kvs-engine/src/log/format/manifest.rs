@@ -19,7 +19,7 @@ use crate::storage::{Storage, is_not_regular_file, read_all, remove_if_exists, w
 /// The manifest's name in the directory.
 pub(crate) const MANIFEST_NAME: &str = "MANIFEST";
 pub(crate) const NEW_MANIFEST_NAME: &str = "MANIFEST.new";
-/// The length of a log ID. Every segment begins with the ID, so an ID of unlimited length would leave no room for
+/// The length of a log ID. The length is fixed, because every segment begins with the ID and must still have room for
 /// records.
 const LOG_DIGITS: usize = 32;
 
@@ -108,8 +108,8 @@ impl Sealed {
     }
 }
 
-/// Whether a file of this name is created only after the manifest. If such a file exists without a manifest, the
-/// manifest was lost, and the directory is not a new one.
+/// Whether a file of this name is created only after the manifest. If a directory has such a file but no manifest, it
+/// is an existing log whose manifest was lost.
 pub(crate) fn needs_manifest(name: &str) -> bool {
     id_of(name).is_some() || name == BACKUP_NAME || ballast::has_name(name)
 }
@@ -234,7 +234,7 @@ impl Manifest {
     /// Whether the segment with this number can still be the one that the checkpoint refers to. `sealed_bytes` is its
     /// length according to the checkpoint.
     ///
-    /// A segment number can be reused after newer checkpoints have dropped it. If the new segment received appends, the
+    /// A segment number can be reused once newer checkpoints stop listing it. If the new segment received appends, the
     /// reuse is harmless: its records are newer than the checkpoint, so recovery reads them anyway. If the new segment
     /// is the output of a compaction, its length differs from `sealed_bytes`, which reveals the reuse.
     pub(crate) fn matches_checkpoint(&self, id: u64, sealed_bytes: Option<u64>) -> bool {
@@ -266,8 +266,8 @@ impl Manifest {
         file.sync_data()
     }
 
-    /// Whether the directory's `MANIFEST` file contains this manifest. Compares the bytes, because every change creates
-    /// a new file.
+    /// Whether the directory's `MANIFEST` file contains this manifest. Compares the contents instead of the file's
+    /// identity, because every change creates a new file.
     pub(crate) fn is_current(&self, storage: &dyn Storage) -> bool {
         let line = self.to_line();
         let found = storage.open_to_read(MANIFEST_NAME).and_then(|file| {
@@ -277,8 +277,8 @@ impl Manifest {
         found.unwrap_or_else(|error| error.kind() != io::ErrorKind::NotFound)
     }
 
-    /// Renames `MANIFEST.new` to `MANIFEST` and makes the rename durable. The directory is fsynced before the rename as
-    /// well: otherwise, a crash could keep the new manifest's name and lose the name of a listed segment.
+    /// Renames `MANIFEST.new` to `MANIFEST` and makes the rename durable. Also fsyncs the directory before the rename.
+    /// Otherwise, a crash could keep the new manifest but lose the directory entry of a listed segment.
     ///
     /// # Errors
     /// I/O errors. After an error, the directory may have the old or the new manifest, and the caller must allow for
@@ -289,7 +289,8 @@ impl Manifest {
         storage.sync_folder()
     }
 
-    /// Replaces the directory's manifest by this one, durably. If the disk is full, releases the ballast file to do so.
+    /// Replaces the directory's manifest by this one, durably. If the disk is full, releases the ballast file to make
+    /// room.
     ///
     /// # Errors
     /// I/O errors; the directory has the old manifest or this one.

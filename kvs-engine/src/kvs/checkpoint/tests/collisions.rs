@@ -1,7 +1,7 @@
 //! Tests that the store distinguishes two keys with the same hash.
 //!
-//! With a random secret, one pair of keys in 10^12 collides. Here a checkpoint sets the secret, and the tests use two
-//! keys that collide under it.
+//! With a random hash key, one pair of keys in 10^12 collides. So the tests set a fixed hash key (`SECRET`) through a
+//! checkpoint, and use two keys that collide under it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use crate::log::recovery::test_manifest;
 use crate::storage::MemoryStorage;
 use crate::{Condition, Entries, KvStore, KvsEngine, Mutation, Options, Scan};
 
-/// With this secret, both keys have the same hash.
+/// With this hash key, both `KEYS` have the same hash.
 const SECRET: HashKey = HashKey([0; 16]);
 const KEYS: [&str; 2] = ["key-1827710", "key-2292433"];
 
@@ -66,7 +66,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// Applies a step to the store and to a map, and compares the results.
+/// Applies a step to the store and to the model, and compares the results.
 fn take(store: &KvStore, model: &mut Model, step: &Step, value: Vec<u8>) {
     match *step {
         Step::SetIf(key, condition) => {
@@ -108,7 +108,7 @@ fn take(store: &KvStore, model: &mut Model, step: &Step, value: Vec<u8>) {
     }
 }
 
-/// Applies all steps, and compares the store with the map after each one.
+/// Applies all steps, and compares the store with the model after each step.
 fn run_steps(steps: &[Step]) {
     let mut disk = MemoryStorage::new();
     put_secret(&disk);
@@ -153,8 +153,8 @@ proptest! {
     }
 }
 
-/// The keys of this batch have different hashes, so they are in one line. If the store is reopened with a secret under
-/// which the keys collide, one index entry would refer to both keys.
+/// The keys of this batch have different hashes, so they are in one line. If the store were reopened with a hash key
+/// that makes them collide, one index entry would refer to both keys.
 #[test]
 fn a_collision_within_a_line_replaces_the_hash_key() {
     let disk = MemoryStorage::new();

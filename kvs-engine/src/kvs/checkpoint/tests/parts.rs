@@ -58,7 +58,7 @@ fn a_torn_or_damaged_delta_is_ignored() {
     };
     let old = (3, [vec![100], vec![200], vec![300]]);
     assert_eq!(says(), (5, [vec![100], vec![400], vec![]]));
-    // Each step reads all parts, so the short version skips most of them.
+    // Each iteration reads the whole checkpoint, so the short version of the test tries only every 23rd position.
     let step = if std::env::var("KVS_TORTURE").is_ok_and(|value| value == "full") { 1 } else { 23 };
     for bit in (first_bytes * 8..bytes * 8).step_by(step) {
         storage.flip_bit(CHECKPOINT_NAME, bit);

@@ -1,5 +1,5 @@
-//! Tests how a checkpoint's slots are mapped to segments, and how segments that are missing from the checkpoint get
-//! their slots.
+//! Tests how recovery maps a checkpoint's slots to segments, and how it assigns slots to segments that the checkpoint
+//! does not list.
 
 use std::sync::Arc;
 
@@ -101,12 +101,12 @@ fn a_duplicate_segment_makes_a_checkpoint_unusable() {
     let listed = |slot| Covered { slot, id: 2, sealed_bytes: Some(bytes), kept_bytes: 0 };
     writer.finish(vec![listed(0), listed(1)]).unwrap();
     storage.rename("other", CHECKPOINT_NAME).unwrap();
-    // An entry with the first slot would refer to a segment that does not exist.
+    // If recovery accepted this checkpoint, the entry with slot 0 would refer to a segment that does not exist.
     let store = KvStore::open_storage(Arc::new(storage), Options::default()).unwrap();
     assert_eq!(store.get("new").unwrap(), Some("new".into()));
 }
 
-/// This happens if an old checkpoint is restored after a compaction has reused one of its segment numbers.
+/// Simulates restoring an old checkpoint after a compaction has reused one of the checkpoint's segment numbers.
 #[test]
 fn a_reused_segment_number_makes_a_checkpoint_unusable() {
     for sealed_bytes in [None, Some(7)] {
@@ -117,7 +117,8 @@ fn a_reused_segment_number_makes_a_checkpoint_unusable() {
     }
 }
 
-/// A checkpoint with valid checksums and invalid numbers: the store must open without it, work, and open again.
+/// A checkpoint with valid checksums and invalid numbers: the store must ignore the checkpoint, serve requests and
+/// reopen.
 #[test]
 fn out_of_range_numbers_make_a_checkpoint_unusable() {
     // Use the correct length, because a wrong length would make the checkpoint unusable by itself.

@@ -1,11 +1,11 @@
-//! Tests a shard against a simple model. The tests check the order of the entries after every step, and the list of
-//! recorded removals.
+//! Tests a shard against a simple model. The tests check the list of recorded removals, and check the order of the
+//! entries after every step.
 
 use super::*;
 use proptest::prelude::*;
 
-/// Returns one of only eight hashes, so that there are many collisions and long runs, some of them at the end of the
-/// table.
+/// Returns one of only eight hashes. This causes many collisions and long runs of entries, including runs at the end of
+/// the table.
 fn crowded(number: u64) -> KeyHash {
     KeyHash { shard: 0, bits: u32::try_from(number % 8).unwrap() * 613_566_756 + 1 }
 }
