@@ -199,8 +199,8 @@ const SERVERS: &[Fault] = &[
         begin: |server| {
             server.fault("create");
             overwrite(server, 20);
-            // Keep writing, because more reclaimable space makes the engine retry a failed compaction. The retries back
-            // off to as much as a minute, which would slow down this test.
+            // Keep writing, so that compaction stays due. The engine retries a failed compaction with a backoff of up
+            // to a minute, and a delay that long would slow down this test.
             Box::new(Background::with_values(server.addr, Wire::JsonLines, 50_000, vec![paced_sets(20.0)]))
         },
     },
