@@ -1,4 +1,4 @@
-//! Formats and parses the termination message, which is the line in which a server reports why it exits with an error.
+//! Formats and parses the termination message: one line that reports why a server exited with an error.
 //!
 //! The server writes the line to its termination log before it exits. Kubernetes stores the line in the pod's status,
 //! and the operator converts it to a condition.
@@ -13,7 +13,8 @@ use std::fmt;
 use crate::words::words;
 
 /// Maximum length of a termination message, in bytes. Kubernetes truncates longer ones. All containers of a pod,
-/// including init containers, share 12 KiB equally, so with four or more containers the limit is lower.
+/// including init containers, share 12 KiB equally. With four or more containers, Kubernetes therefore truncates
+/// earlier.
 pub const TERMINATION_MESSAGE_LIMIT_BYTES: usize = 4096;
 
 /// Parts of the error messages with which the operating system reports a full volume.
@@ -29,7 +30,8 @@ words! {
         Poisoned => "poisoned",
         /// The data directory belongs to another store. The administrator must give each store its own volume.
         ForeignVolume => "foreignVolume",
-        /// The data directory was written by another engine. The administrator must configure that engine.
+        /// The data directory was written by another engine. The administrator must configure the engine that wrote the
+        /// data.
         WrongEngine => "wrongEngine",
         /// The backup to restore is damaged. The administrator must choose another one.
         BackupDamaged => "backupDamaged",

@@ -21,8 +21,8 @@ impl<'de> Deserialize<'de> for Base64 {
     }
 }
 
-/// A visitor that accepts only a string, without copying it. The fields are a description of the expected input, and
-/// the function that converts the string or returns an error message.
+/// A serde visitor that accepts only a string, without copying it. The first field describes the expected input. The
+/// second field is a function that converts the string or returns an error message.
 pub(crate) struct StrVisitor<F>(pub(crate) &'static str, pub(crate) F);
 
 impl<T, F: FnOnce(&str) -> Result<T, String>> Visitor<'_> for StrVisitor<F> {
@@ -76,7 +76,7 @@ pub(crate) fn is_plain(bytes: &[u8]) -> bool {
     needs_no_escape(bytes) && std::str::from_utf8(bytes).is_ok()
 }
 
-/// Checks all bytes without an early exit, so that the compiler can use vector instructions.
+/// Whether no byte needs a JSON escape. The loop has no early exit, so that the compiler can vectorize it.
 fn needs_no_escape(bytes: &[u8]) -> bool {
     !bytes.iter().fold(false, |found, byte| found | (*byte < b' ') | (*byte == b'"') | (*byte == b'\\'))
 }

@@ -1,7 +1,7 @@
 //! Provides the macro `words!`, which declares enums whose variants have one fixed name in JSON, YAML and text.
 
-/// Declares an enum with a name for each variant, and a list of all variants. A variant after `else` represents all
-/// unknown names; it is not in the list.
+/// Declares an enum with a name for each variant, and a list of all variants. A variant after `else` is the fallback
+/// for unknown names, and is left out of the list.
 macro_rules! words {
     (
         $(#[$outer:meta])* $type:ident {

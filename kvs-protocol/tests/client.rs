@@ -32,8 +32,7 @@ fn get(number: usize) -> Request {
 
 #[tokio::test]
 async fn a_pipeline_larger_than_the_buffers_does_not_deadlock() {
-    // Each direction has a buffer of 64 bytes: a client that reads only after it has sent everything would wait
-    // forever.
+    // Each direction buffers only 64 bytes, so the test deadlocks unless the client reads while it sends.
     let (ours, theirs) = tokio::io::duplex(64);
     let server = tokio::spawn(echo(theirs, 10_001));
     let mut client = Client::new(ours);

@@ -1,5 +1,5 @@
-//! The crate's integration tests, with one module for each subject. They form a single program, so that it is linked
-//! only once.
+//! The crate's integration tests, with one module for each subject. The modules form a single test binary, so that the
+//! linker runs only once.
 
 mod client;
 mod wire;

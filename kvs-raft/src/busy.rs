@@ -1,5 +1,5 @@
-//! Tracks which keys have writes in progress. A read of such a key is ordered in the log after these writes, so a
-//! client that pipelines requests reads its own writes.
+//! Tracks which keys have writes in progress. A read of such a key goes through the Raft log, behind those writes. A
+//! client that pipelines requests therefore reads its own writes.
 
 use std::hash::{DefaultHasher, Hasher as _};
 use std::sync::Arc;
@@ -60,7 +60,7 @@ impl BusyKeys {
     }
 }
 
-/// Keeps the key of an operation busy until it is dropped.
+/// Keeps the key of an operation busy until this guard is dropped.
 #[derive(Debug)]
 pub(crate) struct BusyGuard {
     keys: BusyKeys,

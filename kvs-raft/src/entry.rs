@@ -1,6 +1,6 @@
 //! Encodes and decodes the entries of the Raft log, as one line of JSON each. A line is `{"term":3,"write":{…}}`,
-//! `{"term":3,"members":{…}}`, or `{"term":3}` for the first entry of a leader. The index of an entry is its sequence
-//! in the log, minus one.
+//! `{"term":3,"members":{…}}`, or `{"term":3}` for the first entry of a leader. The Raft index of an entry is
+//! `sequence - 1`, where `sequence` is its number in the `FramedLog`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

@@ -1,8 +1,8 @@
 //! Founds (bootstraps) the group. The founder is the member that has data, or the first member if no member has data.
-//! It starts as the only voter, and then adds the other members.
+//! The founder starts as the only voter, and then adds the other members.
 //!
-//! Invariant: a group is founded only when every configured member responds, has the same list, and belongs to no
-//! group.
+//! Invariant: a group is founded only when every configured member responds, has the same member list, and belongs to
+//! no group.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -21,7 +21,7 @@ pub(crate) async fn found(node: &Node) -> Result<(), String> {
     for address in &node.own.members {
         let hello = node.request_hello(address).await?;
         if hello.has_group {
-            // The leader of that group will add this member, unless the group has lost its majority.
+            // A group already exists. Its leader will add this member, unless the group has lost its majority.
             if node.hello().has_data {
                 return Err(format!(
                     "{address} belongs to another group; if that group is lost, empty its data directory"

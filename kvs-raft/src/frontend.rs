@@ -1,5 +1,5 @@
-//! Accepts operations from client threads. Each operation is either queued for the Raft thread or, for a read on the
-//! leader, served directly from the local store.
+//! Accepts operations from client threads. The leader serves most reads directly from its local store. All other
+//! operations are queued for the Raft thread.
 
 use std::sync::Arc;
 
@@ -34,7 +34,7 @@ impl Frontend {
 
     /// Submits an operation. The leader reads a key directly from its store if no write of the key is in progress. All
     /// other operations are queued. A read of `POSITION_KEY` is always queued, because every write changes that key. If
-    /// its disk is full, the leader refuses operations that need more space.
+    /// the leader's disk is full, the leader refuses operations that need more space.
     pub(crate) fn enqueue(self: &Arc<Self>, operation: Operation, completion: Completion) {
         if self.store.local.failure().is_some() {
             return completion.complete(Err(Error::NoLeader));
@@ -59,7 +59,7 @@ impl Frontend {
 
     fn confirm_later(&self, read: DirectRead) {
         if let Err(error @ Error::Corruption { .. }) = read.result {
-            // This member exits. The client can retry on the next leader, which has an intact value.
+            // The local value is damaged, so this member exits. The client can retry on the next leader.
             self.store.local.fail(error);
             return read.completion.complete(Err(Error::NoLeader));
         }

@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::machine::random;
 
-/// The id of a group: a list of random numbers, separated by spaces. A new group has one number. A group that is
-/// founded by `recover` appends a number to the id of the group that it replaces.
+/// The id of a group: a list of random numbers, separated by spaces. A new group has one number. After `recover`, the
+/// new group's id is the old group's id with one more number appended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct GroupId(pub(crate) String);
 

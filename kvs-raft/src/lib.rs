@@ -1,5 +1,4 @@
-//! Replicates a store across several members with Raft, so that the store survives the loss of a minority of its
-//! members.
+//! Replicates a store across several members with Raft, so that the store survives the loss of a minority of them.
 //!
 //! [`ReplicatedStore`] implements the engine interface. Every member accepts every request, and forwards it to the
 //! leader. The leader appends the request to the log of all members. When a majority has fsynced the entry, each member

@@ -32,7 +32,7 @@ pub(crate) struct Metadata {
     /// The last entry that was removed from the log: its term and its index.
     purged: Option<(u64, u64)>,
     /// Whether the next start must replace the data with a snapshot from the leader. The flag is stored on disk,
-    /// because a start reads only part of the data and might not detect the damage again.
+    /// because the member reads only part of its data at startup and might not detect the corruption again.
     #[serde(default)]
     pub(crate) needs_rebuild: bool,
     /// The group that the member left with `recover`.
@@ -76,7 +76,7 @@ pub(crate) struct LocalState {
 }
 
 impl LocalState {
-    /// Reads the file, or creates it with a new node id.
+    /// Reads `member.json`, or creates it with a new node id.
     ///
     /// # Errors
     /// I/O errors, and `InvalidData` if the file is damaged.
@@ -124,7 +124,7 @@ impl LocalState {
         let _ = self.failure.set(error);
     }
 
-    /// Requests that the next start replaces the data, provided that the other members have a majority.
+    /// Sets `needs_rebuild`. At its next start, this member replaces its data if the other members have a majority.
     pub(crate) fn request_rebuild(&self) {
         if self.metadata().needs_rebuild {
             return;
@@ -137,8 +137,7 @@ impl LocalState {
         }
     }
 
-    /// Returns the result of a read from the store or the log unchanged. Calls [`fail`](Self::fail) if the result
-    /// reports corruption.
+    /// Calls [`fail`](Self::fail) if a read from the store or the log reports corruption. Returns `result` unchanged.
     pub(crate) fn fail_on_corruption<T>(&self, result: kvs_engine::Result<T>) -> kvs_engine::Result<T> {
         if let Err(error @ Error::Corruption { .. }) = &result {
             self.fail(error.clone());

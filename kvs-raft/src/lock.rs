@@ -1,4 +1,4 @@
-//! Locks a mutex even if a thread panicked while holding it, so that a stopping member still completes its operations.
+//! Locks a mutex and ignores poisoning, so that a stopping member still completes its operations after a panic.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

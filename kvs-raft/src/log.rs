@@ -1,5 +1,5 @@
 //! Stores a member's Raft log on disk in a [`FramedLog`], and caches the newest entries in memory. Raft indexes start
-//! at 0 and the sequences of a `FramedLog` start at 1, so an entry's sequence is its index plus one.
+//! at 0 and the sequences of a `FramedLog` start at 1, so `sequence = index + 1`.
 //!
 //! Invariant: an entry and a vote are durable before they are reported to openraft.
 
@@ -127,8 +127,8 @@ impl RaftLog {
         (start.max(purged_end).max(self.log.first_sequence() - 1), end.min(self.log.last_sequence()))
     }
 
-    /// Appends a line, and retries while the disk is full. The other members continue, and this member catches up
-    /// later.
+    /// Appends a line, and retries while the disk is full. Meanwhile the group continues without this member, which
+    /// catches up later.
     async fn append_line(&self, line: &[u8]) -> io::Result<u64> {
         loop {
             match self.log.enqueue(line) {
@@ -228,8 +228,8 @@ impl RaftLogStorage<Types> for RaftLog {
     }
 
     async fn purge(&mut self, last: LogId) -> io::Result<()> {
-        // Record the purge before deleting the entries. After a crash between the two steps, the next start then finds
-        // that the entries are missing on purpose.
+        // Record the purge before deleting the entries. Otherwise, after a crash between the two steps, the deleted
+        // entries would look like lost data.
         self.local.change(|metadata| metadata.set_purged(&last))?;
         self.log.purge_before(last.index() + 2).map_err(io::Error::other)
     }

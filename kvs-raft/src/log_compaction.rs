@@ -24,8 +24,8 @@ pub(crate) async fn compact_log(node: Arc<Node>) {
     loop {
         sleep(CHECK_INTERVAL).await;
         let appended = initial_bytes + node.frontend.log.stats().appended_bytes;
-        // Keep more entries while a member receives a snapshot, because it needs all entries that follow the snapshot.
-        // Always limit the log to a quarter of the free space, so that the store has space to grow.
+        // Keep more entries while a member receives a snapshot, because that member needs all later entries. Compact at
+        // the latest after `free space / 4` appended bytes, so that the store has space to grow.
         let limit = if member_needs_snapshot(&node) { MAX_LOG_BYTES } else { LOG_BYTES };
         let limit = limit.min(node.own.local.free_bytes() / 4).max(1);
         if appended - appended_at_last_compaction < limit {
@@ -56,7 +56,7 @@ pub(crate) async fn purge_first_entries(node: &Node) -> Result<(), String> {
     done.map_err(|error| error.to_string())
 }
 
-/// Whether a member lacks purged entries, and so needs a snapshot.
+/// Whether any member needs a snapshot, because entries that it lacks were already purged.
 fn member_needs_snapshot(node: &Node) -> bool {
     let metrics = node.raft.metrics();
     let metrics = metrics.borrow_watched();

@@ -1,7 +1,7 @@
 //! Opens the store, the log and the listener of a member, before the member joins its group.
 //!
-//! Invariant: a member without a vote belongs to no group, and its log is deleted at the start. A member therefore
-//! leaves its group with one atomic write of `member.json`.
+//! Invariant: a member without a stored Raft vote belongs to no group, and deletes its log at startup. A member
+//! therefore leaves its group with one atomic write of `member.json`.
 
 use std::fs;
 use std::io;
@@ -30,8 +30,9 @@ pub struct Group {
     pub members: Vec<String>,
     /// The address of this member.
     pub own: String,
-    /// The secrets that authenticate the members, of at least 32 bytes each. A member uses the first secret, and
-    /// accepts all of them. Without a secret, every client that can reach the addresses can change the data.
+    /// The secrets that authenticate the members, of at least 32 bytes each. A member proves its own identity with the
+    /// first secret, and accepts any of the secrets from other members. Without a secret, every client that can reach
+    /// the addresses can change the data.
     pub secrets: Vec<Vec<u8>>,
     /// Whether the store already exists. If true and no member has data, the first member fails instead of creating an
     /// empty store.
@@ -46,7 +47,7 @@ pub(crate) struct Member {
 }
 
 impl Member {
-    /// Opens the data. Damaged data is deleted if the other members can replace it.
+    /// Opens the member's files. Deletes damaged data if the other members can replace it.
     ///
     /// # Errors
     /// As [`KvStore::open_with`](kvs_engine::KvStore::open_with), and I/O errors if the address can't be used.
@@ -115,8 +116,8 @@ fn log_options(options: &Options) -> LogOptions {
         // Allow the largest possible entries, because the JSON text of a value can be several times as long as the
         // value.
         payload_bytes: HIGHEST_MAX_PAYLOAD_BYTES,
-        // Let the log use the reserved disk space, so that clients can still remove keys when the disk is full. The
-        // leader refuses all other writes in that state.
+        // Let the log use the reserved disk space, so that clients can still remove keys when the disk is full. While
+        // its disk is full, the leader refuses writes that need more space.
         uses_reserve: true,
         ..LogOptions::default()
     }

@@ -1,10 +1,10 @@
 //! Changes the membership of the group step by step, until it matches the configured list of members.
 //!
 //! Invariants:
-//! * addresses are added and removed only when a majority of the voters has the same list and no responding member has
-//!   another list. An outdated list on one member therefore changes nothing;
+//! * the leader adds or removes addresses only if a majority of the voters responds, and every responding member has
+//!   the leader's member list. An outdated list on one member therefore changes nothing;
 //! * new members become voters together, when all of them have caught up. A group that grows from one voter to three
-//!   therefore never has two.
+//!   therefore never has exactly two voters.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use crate::peers::Hello;
 use crate::tasks::sleep;
 use crate::types::Membership;
 
-/// How often the members are compared with the configuration.
+/// How often the membership is compared with the configured member list.
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The [`Hello`] of each member that responds, by address.
@@ -94,8 +94,8 @@ async fn take_next_step(node: &Node) -> Result<(), String> {
     let members = metrics.membership_config.membership();
     let hellos = request_all_hellos(node, members).await;
     let agreed = check_lists(&node.own.members, members, &hellos);
-    // If the members are configured with different lists, the voters' addresses stay unchanged. A member that lost its
-    // disk is still replaced.
+    // If the members are configured with different lists, the voters' addresses stay unchanged. As an exception, a
+    // member that lost its disk is still replaced at the same address.
     let addresses = if agreed.is_ok() { node.own.members.clone() } else { voter_addresses(members) };
     let mut wanted = BTreeMap::new();
     for address in &addresses {
@@ -130,7 +130,7 @@ fn voter_addresses(members: &Membership) -> Vec<String> {
     members.voter_ids().filter_map(|voter| Some(members.get_node(&voter)?.addr.clone())).collect()
 }
 
-/// Checks that a majority of the voters has this list, and that no responding member has another list.
+/// Checks that a majority of the voters responds, and that every responding member is configured with `list`.
 fn check_lists(list: &[String], members: &Membership, hellos: &Hellos) -> Result<(), String> {
     if let Some((address, _)) = hellos.iter().find(|(_, hello)| hello.members != list) {
         return Err(format!("{address} has another list of members; the members change when all have the same one"));
@@ -154,8 +154,8 @@ fn check_data(node: &Node, address: &str, hello: &Hello) -> Result<(), String> {
 async fn apply_step(node: &Node, step: Step, members: &Membership) -> Result<(), String> {
     let has_purged = node.own.local.metadata().purged().is_some();
     match step {
-        // The store can have data from before the founding, which is not in the log. A purge forces the leader to send
-        // a snapshot to new members.
+        // Data that the store had before the group was founded is not in the log. Purging the log forces the leader to
+        // send a snapshot to new members.
         Step::AddLearner(..) if !has_purged => purge_first_entries(node).await,
         Step::AddLearner(member, address) => {
             tracing::info!(member, address, "adding a new member as a learner");

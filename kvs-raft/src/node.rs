@@ -36,7 +36,7 @@ pub(crate) struct Node {
     pub(crate) forwarded: Arc<()>,
 }
 
-/// The leader of the group: this member (`Here`), another member (`There`), or none that this member can use.
+/// The leader of the group: this member (`Here`), another member (`There`), or no usable leader.
 pub(crate) enum Leader {
     Here,
     There { node: u64, address: String },
@@ -196,7 +196,7 @@ impl Node {
     }
 
     /// Completes direct reads, after a majority has confirmed that this member is still the leader. If the confirmation
-    /// fails, a read of an unchanged key is retried through the log.
+    /// fails, retries each read through the log, unless its key was written in the meantime.
     pub(crate) async fn confirm_reads(self: Arc<Self>) {
         while let Some(reads) = self.frontend.queue.next_reads().await {
             let confirmed = timeout(CONFIRM_TIMEOUT, self.raft.get_read_linearizer(ReadPolicy::ReadIndex)).await;

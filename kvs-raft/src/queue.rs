@@ -67,8 +67,8 @@ impl PendingBatch {
     }
 }
 
-/// A batch that was proposed or forwarded. Either the response or the timeout takes the batch and completes it,
-/// whichever comes first.
+/// A batch that was proposed or forwarded. The response handler and the timeout check both hold this handle. The first
+/// of them to call `take` completes the batch.
 #[derive(Debug, Clone)]
 pub(crate) struct SentBatch(Arc<Mutex<Option<PendingBatch>>>);
 
@@ -79,8 +79,8 @@ impl SentBatch {
     }
 }
 
-/// The result of a read from the leader's store that bypassed the log. It may be returned once a majority confirms that
-/// this member is still the leader of `term`.
+/// The result of a read that bypassed the log and used the leader's store. The client may get the result once a
+/// majority confirms that this member is still the leader of `term`.
 pub(crate) struct DirectRead {
     pub(crate) term: u64,
     pub(crate) key: Vec<u8>,
@@ -88,7 +88,7 @@ pub(crate) struct DirectRead {
     pub(crate) write_count: u64,
     pub(crate) result: Result<Outcome>,
     pub(crate) completion: Completion,
-    /// Counts this read as unconfirmed until it is dropped.
+    /// The read counts as unconfirmed until this `Arc` is dropped.
     pub(crate) unconfirmed: Arc<()>,
 }
 

@@ -1,4 +1,4 @@
-//! Rebuilds a member from the leader's data. This is needed if the member's data is damaged, or if its disk can't hold
+//! Rebuilds a member from the leader's data. A member needs a rebuild if its data is damaged, or if its disk can't hold
 //! both a snapshot and the outdated store. The member deletes its files, joins as a new member, and receives a snapshot
 //! from the leader.
 //!

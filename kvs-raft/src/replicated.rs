@@ -87,8 +87,8 @@ impl ReplicatedStore {
         !is_leaving && frontend.is_ready(&metrics.borrow_watched())
     }
 
-    /// Waits until this member has applied the earlier writes: all acknowledged writes, and all writes submitted to
-    /// this member.
+    /// Waits until this member has applied every write that was acknowledged, or was submitted to this member, before
+    /// the call.
     fn catch_up(&self) -> Result<()> {
         let (sender, receiver) = mpsc::channel();
         let read = Operation::Get { key: POSITION_KEY.to_vec() };
@@ -98,8 +98,8 @@ impl ReplicatedStore {
         let position: Position = serde_json::from_slice(&position)
             .map_err(|error| Error::io("reading the leader's position", io::Error::from(error)))?;
         let begin = Instant::now();
-        // Wait for the entry after `position` too. That entry contains the read, and may also contain writes that were
-        // submitted before the read.
+        // Wait for the entry after `position` too. That entry contains the read of `POSITION_KEY`, and may also contain
+        // earlier writes from the same batch.
         while self.shared.frontend.leadership.applied_index() <= position.index {
             if begin.elapsed() > CATCH_UP_TIMEOUT {
                 return Err(Error::NoLeader);

@@ -29,8 +29,8 @@ const SEEDS_IN_FULL: u64 = 500;
 const CLIENTS: usize = 4;
 /// The rounds of faults in one history.
 const ROUNDS: usize = 6;
-/// The clients switch to another key after this many operations, which bounds the search of the linearizability
-/// checker.
+/// The clients switch to another key after this many operations. A short history per key bounds the search of the
+/// linearizability checker.
 const OPERATIONS_PER_KEY: u64 = 40;
 const ADD_ONE: kvs_engine::Action = kvs_engine::Action::Add { by: 1 };
 
@@ -159,8 +159,8 @@ impl History {
                 servers.start(machine).await;
             }
             if random_below(2) == 0 {
-                // Inject at most one of these three faults per round, because two of them could destroy a majority. The
-                // faults in `FAULTS` are then injected while the group is still recovering.
+                // Inject at most one of the three faults below per round, because two together could destroy a
+                // majority. The faults in `FAULTS` are then injected while the group is still recovering.
                 servers.wait_until_stable().await;
                 let faults = [Fault::MemberListChange, Fault::LostDisk, Fault::Damage];
                 self.inject(servers, faults[random_below(if servers.listed.get() > 1 { 3 } else { 1 })]).await;

@@ -1,5 +1,5 @@
-//! Builds snapshots. A snapshot is a copy of the store for a member that needs entries which were already purged from
-//! the log.
+//! Builds snapshots. A snapshot is a copy of the store. A member needs a snapshot if the leader has already purged log
+//! entries that the member lacks.
 //!
 //! The store is copied only when a member needs the snapshot. The copy may therefore be newer than the metadata of the
 //! snapshot. The receiver skips the entries that the copy already contains.
@@ -47,7 +47,7 @@ impl Snapshot {
     }
 }
 
-/// Fsyncs the store before the log is purged.
+/// Builds a snapshot without copying data. It only fsyncs the store, so that the log can then be purged safely.
 pub(crate) struct Builder {
     pub(crate) store: Arc<CurrentStore>,
     pub(crate) meta: SnapshotMetaOf<Types>,

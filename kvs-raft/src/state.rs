@@ -1,7 +1,8 @@
 //! Implements the Raft state machine, which applies committed entries to the store.
 //!
 //! Invariants:
-//! * an entry and its position are written atomically, so no entry is applied twice or skipped;
+//! * the changes of an entry and the new `Position` are written to the store atomically, so no entry is applied twice
+//!   or skipped;
 //! * the effect of an entry depends only on the earlier entries, so all members have the same data;
 //! * a full disk delays an entry, but never fails it.
 
@@ -56,8 +57,8 @@ struct StoredMembers {
 pub(crate) struct State {
     store: Arc<CurrentStore>,
     position: Option<Position>,
-    /// The last entry that openraft passed to this state machine, and the membership at that entry. After a snapshot is
-    /// installed, `position` can be ahead of this entry, because the data of a snapshot can be newer than its metadata.
+    /// The last entry that openraft passed to this state machine, and the membership at that entry. The data of a
+    /// snapshot can be newer than its metadata, so `position` can be ahead of this entry after a snapshot is installed.
     meta: SnapshotMetaOf<Types>,
     leadership: Arc<Leadership>,
 }
@@ -109,7 +110,7 @@ impl State {
             self.meta.last_membership = StoredMembership::new(Some(entry.log_id), members.clone());
         }
         if self.position.is_some_and(|position| index <= position.index) {
-            // The store already contains this entry, because its snapshot was newer than the snapshot's metadata.
+            // The store already contains this entry, because it came from a snapshot with data newer than its metadata.
             self.leadership.record_applied(term, index);
             return Ok(Results::default());
         }

@@ -64,7 +64,8 @@ pub(crate) fn is_voter(members: &Membership, node: u64) -> bool {
 }
 
 impl Status {
-    /// `has_leader` is whether a majority can reach the leader. `last_entry` is this member's last log entry.
+    /// Builds the status. `has_leader` tells whether a majority can reach the leader. `last_entry` is this member's
+    /// last log entry.
     pub(crate) fn new(metrics: &Metrics, has_leader: bool, last_entry: Option<LogId>) -> Self {
         let metrics = metrics.borrow_watched();
         let members = metrics.membership_config.membership();

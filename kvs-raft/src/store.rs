@@ -25,7 +25,7 @@ pub(crate) fn random_store_name() -> String {
     format!("{STORE_PREFIX}{:013x}", random())
 }
 
-/// The open store, with the paths and options for opening its replacement.
+/// The open store, with the paths and options that are needed to open a received snapshot in its place.
 pub(crate) struct CurrentStore {
     current: ArcSwap<KvStore>,
     /// The data directory, which contains the original store.
@@ -62,7 +62,7 @@ impl CurrentStore {
         self.current.load()
     }
 
-    /// The id of the group in the store; `None` if the store has no id or can't be read.
+    /// Reads the group id from the store; `None` if the id is missing or can't be read.
     pub(crate) fn group(&self) -> Option<GroupId> {
         let id = self.local.fail_on_corruption(self.get().get(GROUP_KEY)).ok()??;
         Some(GroupId(String::from_utf8_lossy(&id).into_owned()))

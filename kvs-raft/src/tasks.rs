@@ -16,7 +16,7 @@ pub(crate) async fn sleep(duration: Duration) {
 }
 
 /// # Errors
-/// `TimedOut` if the work takes longer than the limit.
+/// `TimedOut` if the work takes longer than `limit`.
 pub(crate) async fn timeout<T>(limit: Duration, work: impl Future<Output = T> + Send) -> io::Result<T> {
     Runtime::timeout(limit, work).await.map_err(|_| io::ErrorKind::TimedOut.into())
 }

@@ -67,7 +67,7 @@ impl Proposal {
     }
 
     /// # Errors
-    /// `InvalidData` if a newer version has written the entry.
+    /// `InvalidData` if the entry can't be decoded, for example because a newer server version wrote it.
     pub(crate) fn batch(&self) -> io::Result<Batch<Operation>> {
         Ok(serde_json::from_str(self.0.get())?)
     }

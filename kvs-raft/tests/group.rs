@@ -102,7 +102,7 @@ impl Members {
             if self.leader() == number {
                 return;
             }
-            // The member with the longest log wins the election, so make the third member miss a write.
+            // The member with the longest log wins the election. So make `other`, the rival of `number`, miss a write.
             let leader = self.leader();
             let other = (0..3).find(|other| ![leader, number].contains(other)).unwrap_or(leader);
             if other != leader && leader != number {

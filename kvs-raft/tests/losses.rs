@@ -1,4 +1,4 @@
-//! Members whose data is damaged, and groups that lose most or all of their disks.
+//! Tests members whose data is damaged, and groups that lose most or all of their disks.
 
 use std::fs;
 use std::os::unix::fs::FileExt as _;

@@ -3,9 +3,10 @@
 //!
 //! Invariants:
 //! * [`needed_role`] matches every verb, so a new verb does not compile without a role; access is denied by default;
-//! * a client that has not authenticated, or whose token was revoked, may use only `auth`, `ping` and RESP commands
-//!   that do not access the store, such as ECHO. The server limits the size and number of its requests, its time to
-//!   authenticate, and its failed attempts;
+//! * an unauthenticated client may use only `auth`, `ping` and RESP commands that do not access the store, such as
+//!   ECHO. A client whose token was revoked counts as unauthenticated;
+//! * the server limits an unauthenticated client's request size, pending requests, time to authenticate, and failed
+//!   attempts;
 //! * tokens are compared in constant time, and never appear in errors, log lines or metrics;
 //! * a change of the tokens applies to open sessions.
 
@@ -35,7 +36,7 @@ const fn needed_role(verb: VerbName) -> Option<Role> {
         VerbName::Get | VerbName::Exists | VerbName::Length | VerbName::Ttl => Some(Role::Read),
         VerbName::Scan | VerbName::Count | VerbName::Info => Some(Role::Read),
         VerbName::Add | VerbName::Expire => Some(Role::Write),
-        // A backup also contains overwritten and removed values, and keeps the disk busy for a long time.
+        // A backup needs the role `write`, because it exposes overwritten and removed values and keeps the disk busy.
         VerbName::Set | VerbName::Take | VerbName::Remove | VerbName::Batch | VerbName::Clear | VerbName::Backup => {
             Some(Role::Write)
         }
@@ -95,7 +96,7 @@ pub(crate) struct Session {
 }
 
 impl Session {
-    /// A session for a client whose certificate has these names; `None` without a certificate.
+    /// Creates the session of a client. `certificate_names` is `None` if the client has no certificate.
     pub(crate) fn new(access: Arc<Access>, certificate_names: Option<Vec<String>>) -> Arc<Self> {
         Arc::new(Self {
             access,

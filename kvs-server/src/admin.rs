@@ -1,8 +1,10 @@
 //! Serves the admin port over HTTP/1.1: `/livez`, `/readyz`, `/metrics`, `/status` and `/version`.
 //!
-//! Invariants: the admin port has its own thread and runtime, so it responds while all other threads are busy; it reads
-//! a request head of limited size and never changes state; at the connection limit, a new connection replaces the
-//! oldest. Without that rule, silent clients could make the probes fail, and Kubernetes would restart a healthy server.
+//! Invariants:
+//! * the admin port has its own thread and runtime, so it responds while all other threads are busy;
+//! * a request never changes the server's state, and its HTTP head has a size limit;
+//! * at the connection limit, a new connection replaces the oldest one. Otherwise idle clients could make the probes
+//!   fail, and Kubernetes would restart a healthy server.
 
 mod status;
 
@@ -46,8 +48,8 @@ impl Admin {
     }
 }
 
-/// Accepts connections. At the limit, a new connection replaces the oldest one: probes are short, so the oldest client
-/// is most likely stalled.
+/// Accepts connections. At `MAX_ADMIN_CONNECTIONS`, a new connection replaces the oldest one. Probes are short, so the
+/// oldest client is most likely stalled.
 async fn serve(listener: TcpListener, state: Arc<AdminState>) {
     let mut clients: VecDeque<AbortHandle> = VecDeque::new();
     loop {

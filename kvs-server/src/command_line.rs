@@ -42,7 +42,7 @@ impl CommandLine {
 
     fn matches() -> Result<ArgMatches, clap::Error> {
         // Commands ignore the environment variables of server settings, because `kvs-client` uses some of the same
-        // names with other values. For example, its `KVS_ADDR` can be a host name.
+        // names with other values. For example, `KVS_ADDR` can be a host name for `kvs-client`.
         let for_commands = Self::command().mut_args(|argument| argument.env(None::<&str>));
         match without_empty_variables(for_commands).try_get_matches() {
             Ok(matches) if matches.subcommand_name().is_some() => Ok(matches),

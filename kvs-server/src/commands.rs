@@ -1,8 +1,10 @@
 //! Defines and runs the commands of `kvs-server`, such as `verify` and `backup`, which work on a store that no server
 //! has open.
 //!
-//! Invariants: without a command the program serves; a command never changes a directory that a server has open,
-//! because the engine's lock prevents it; standard output contains only the result, so it can be piped.
+//! Invariants:
+//! * without a command, the program starts the server;
+//! * the engine's lock prevents a command from changing a store that a server has open;
+//! * standard output contains only the result, so it can be piped.
 
 mod backup;
 mod batch;

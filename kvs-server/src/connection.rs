@@ -4,8 +4,9 @@
 //!
 //! A *turn* is the time for which a connection runs without yielding its thread to other connections.
 //!
-//! Invariants: requests reach the engine, and responses reach the client, in the order in which the requests were read;
-//! a turn is limited in time and in bytes.
+//! Invariants:
+//! * requests reach the engine in the order in which they were read, and responses reach the client in the same order;
+//! * a turn ends after `TURN_TIME`, or after `TURN_BYTES` of values.
 
 mod buffers;
 pub(crate) mod client;
@@ -106,8 +107,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             }
             has_more = self.process_requests(now);
             if has_more && self.buffers.writer.output.is_empty() && self.buffers.may_accept_request() {
-                // Starts the next pass at once: the pipeline has room again, and requests that are already in the input
-                // buffer cause no new event.
+                // The pipeline has room again, so start the next pass at once. No event would wake the loop for
+                // requests that are already in the input buffer.
                 continue;
             }
             if let Some(reason) = self.intake.close_reason().filter(|_| !has_more && !self.buffers.owes_responses()) {
@@ -141,13 +142,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         }
     }
 
-    /// Decodes requests, runs them, and encodes the completed responses. Returns `true` if a limit was reached and more
-    /// input is waiting.
+    /// Decodes requests, runs them, and encodes the completed responses. Returns `true` if decoding stopped at a limit
+    /// while more input is waiting.
     fn process_requests(&mut self, now: Instant) -> bool {
         let has_input = self.buffers.reader.pending_bytes() > 0;
         let has_more = self.intake.accept_requests(&mut self.buffers, self.transport.socket(), now);
-        // The activity is also reported before the requests run. With the pool `inline` they run on this thread, and
-        // the metrics must show them if the engine hangs.
+        // The activity is also reported before the requests run. With the pool `inline`, the requests run on this
+        // thread. If the engine hangs, the report at the end of this function is never reached.
         self.report_activity(now);
         let has_worked = self.dispatcher.run_requests(&mut self.buffers, now) || has_input;
         let room_bytes = self.buffers.output_room_bytes();

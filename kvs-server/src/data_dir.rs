@@ -1,5 +1,5 @@
 //! Chooses the data directory and its engine, before the store is opened or any file is written. The submodules manage
-//! the server's own small files in that directory.
+//! the server's own small files in that directory, monitor its volume, and restore or replace the directory.
 //!
 //! Invariant: the server refuses to start if it would create an empty store next to the data of another engine.
 
@@ -47,8 +47,8 @@ impl DataDir {
             Some(path) => Self::named(path.clone(), settings.engine)?,
             None => Self::in_parent(Path::new("."), settings.engine)?,
         };
-        // A member must not start without replication. Its data could lack the newest writes of its group, and the
-        // group would never receive the writes that it accepts alone.
+        // A member must not start without replication. Its data could lack the group's newest writes, and its own new
+        // writes would never reach the group.
         if settings.replication.is_none() && directory.path.join(MEMBER_FILE).exists() {
             return Err(ServerError::Configuration(format!(
                 "{} belongs to a member of a replicated store; start it with --replication-members, and \

@@ -115,7 +115,7 @@ impl ServerError {
         Self::Io { context: context.into(), source }
     }
 
-    /// The cause that the operator uses to decide what to do.
+    /// The cause for the termination message. The Kubernetes operator chooses its reaction by this cause.
     #[must_use]
     pub fn cause(&self) -> TerminationCause {
         match self {

@@ -1,7 +1,9 @@
 //! Runs each request by converting it to an operation of the engine. No other module makes this conversion for clients.
 //!
-//! Invariants: the match covers every verb, so the compiler reports a missing one; `access` authorizes a request before
-//! any part of it runs; only [slow](Handler::is_slow) requests wait for the disk, and they run on separate threads.
+//! Invariants:
+//! * the `match` in `Handler::handle` covers every verb, so the compiler reports a missing one;
+//! * `access` authorizes a request before any part of it runs;
+//! * only [slow](Handler::is_slow) requests wait for the disk, and they run on separate threads.
 
 mod all_keys;
 mod backup_stream;
@@ -120,8 +122,8 @@ impl Handler {
             }
             return responses.finish(number, Reply::Refused(refusal));
         }
-        // Memory is reserved before the value is read. The request can't be refused afterwards: the engine may hold the
-        // value until a commit, and a value that was removed from the store must reach the client.
+        // Reserve memory before reading the value, because the request can't be refused after the read. The engine may
+        // hold the value until a commit, and a value that the request has removed must reach the client.
         if reads_value(&verb) {
             let bytes = self.result_bytes_at_most(&verb);
             // `exists` and `length` hold the value only briefly, so they run even without a reservation.

@@ -1,8 +1,10 @@
 //! Implements the server of Aryavarth KVS, which serves a store to clients over TCP.
 //!
-//! A request passes through these modules: `listener` accepts the client if the connection limit allows it,
-//! `connection` decodes requests and passes them to the [`pool`], `handler` converts each one to an operation of the
-//! engine, `responses` keeps the replies in order, and `connection` writes them.
+//! A request passes through these modules:
+//! * `listener` accepts the client, if the connection limit allows it;
+//! * `connection` decodes the request and passes it to the [`pool`];
+//! * `handler` converts the request to an operation of the engine;
+//! * `responses` keeps the replies in order, and `connection` writes them.
 //!
 //! `server` starts and stops everything, and `settings` has its configuration. `data_dir` manages the server's own
 //! files in the data directory. `metrics`, `admin` and `diagnostics` provide the metrics, the health checks and the

@@ -41,20 +41,20 @@ pub const MAX_PIPELINE_BYTES: usize = 1024 * 1024;
 /// limit is still accepted.
 pub const MAX_OUTPUT_BYTES: usize = 1024 * 1024;
 /// Maximum input that a connection buffers while its unread responses exceed [`MAX_OUTPUT_BYTES`], in bytes. Many
-/// clients write a whole pipeline before they read the first response. When this buffer is full, the requests run, and
-/// their responses may grow up to [`UNREAD_SHARE`].
+/// clients write a whole pipeline before they read the first response. When this buffer is full, the server runs the
+/// buffered requests. Their responses may then grow to the size that [`UNREAD_SHARE`] defines.
 pub const READ_AHEAD_BYTES: usize = 4 * 1024 * 1024;
-/// While a client continues to send requests, its unread responses may use `limits.inFlightBytes` divided by this
-/// number. Above that size, the server stops reading from the connection. If the client then reads nothing for
+/// While a client continues to send requests, its unread responses may use `limits.inFlightBytes / UNREAD_SHARE` bytes.
+/// Above that size, the server stops reading from the connection. If the client then reads nothing for
 /// [`UNTAKEN_DEADLINE`], the connection is closed with an error.
 pub const UNREAD_SHARE: usize = 4;
 /// After a connection has written this many bytes of values, it yields its thread to other connections. The value that
-/// crosses this limit is still sent. Reading, encoding and sending this much takes a few hundred microseconds, in which
-/// the thread serves no other client.
+/// crosses this limit is still sent. Reading, encoding and sending this many bytes blocks the thread's other clients
+/// for a few hundred microseconds.
 pub const TURN_BYTES: usize = 128 * 1024;
-/// Time after which a connection or a job yields its thread. [`TURN_BYTES`] is not enough, because empty lines and
-/// requests such as `exists` take time without producing values. A request that has begun is completed. The time is
-/// enough for a whole pipeline of sets, so that they share an fsync.
+/// Time after which a connection or a job yields its thread. [`TURN_BYTES`] alone is not enough, because empty lines
+/// and requests such as `exists` take time without producing values. A running request is never interrupted. A whole
+/// pipeline of `set` requests fits into this time, so the requests share an fsync.
 pub const TURN_TIME: Duration = Duration::from_millis(10);
 /// The next part of a backup waits while the connection has more bytes of unread output than this.
 pub const STREAM_OUTPUT_BYTES: usize = 128 * 1024;
@@ -63,22 +63,21 @@ pub const STREAM_OUTPUT_BYTES: usize = 128 * 1024;
 pub const STREAM_PARTS: usize = 4;
 /// Maximum number of concurrent backups. Each one needs a thread, and reads the whole store.
 pub const MAX_BACKUPS: usize = 1;
-/// A `clear` that arrives within this time after the start of another one waits for it, because parallel tests often
-/// clear at the same moment. A later `clear` is refused at once: its client could time out and set new keys, which the
-/// delayed `clear` would then remove.
+/// If a second `clear` arrives within this time after the first one began, it waits for the first one. Parallel tests
+/// often clear at the same moment. A later `clear` is refused at once: its client could time out and set new keys,
+/// which the delayed `clear` would then remove.
 pub const CLEARS_TOGETHER: Duration = Duration::from_millis(100);
-/// How long a `clear` waits for a running one before it is refused, counted from the start of the running one. Without
-/// this limit, retries would occupy all [`SLOW_THREADS`], and remove keys that other clients set meanwhile.
+/// A waiting `clear` is refused once the running `clear` has taken this long. Without this limit, retried `clear`
+/// requests would occupy all [`SLOW_THREADS`], and remove keys that other clients set meanwhile.
 pub const CLEAR_PATIENCE: Duration = Duration::from_secs(1);
-/// The number of threads for requests that scan the store (`scan`, `count`, `clear`). They may wait for the disk,
-/// unlike the threads of the pool and those for sockets. There are two, so that one long scan does not delay all
-/// others.
+/// The number of threads for requests that scan the store (`scan`, `count`, `clear`). Unlike the pool's threads and the
+/// socket threads, these threads may wait for the disk. With two threads, one long scan does not delay all other scans.
 pub const SLOW_THREADS: u32 = 2;
 /// Maximum number of jobs that wait for one of the [`SLOW_THREADS`], at most one per connection. Beyond this, requests
 /// fail with the error `busy`.
 pub const SLOW_QUEUE_JOBS: usize = 1024;
-/// Maximum total size of the keys in one page of the RESP command SCAN, in bytes. The limit bounds the time for
-/// matching the pattern, which takes one step per byte while the response is encoded.
+/// Maximum total size of the keys in one page of the RESP command SCAN, in bytes. The server matches the keys against
+/// the pattern while it encodes the response. Matching takes one step per byte, so this limit bounds its time.
 pub const NUMBERED_PAGE_BYTES: usize = 64 * 1024;
 /// Maximum size of the result of the RESP command KEYS, in bytes: tens of thousands of keys. Larger stores need SCAN.
 pub const KEYS_BYTES: usize = 4 * 1024 * 1024;
@@ -91,25 +90,26 @@ pub const MAX_NUMBERED_CURSORS: usize = 1024;
 /// stay below this allowance.
 pub const CONNECTION_ALLOWANCE_BYTES: usize = 16 * 1024;
 /// Replaces [`MAX_PIPELINE_BYTES`] while the memory pool is full. About 30 small requests fit, and their responses
-/// share one write to the socket. With a write for each response, 200 clients that read nothing would occupy a core.
+/// share one write to the socket. If each response needed its own write, 200 stalled readers would occupy a CPU core.
 pub(crate) const FULL_POOL_PIPELINE_BYTES: usize = CONNECTION_ALLOWANCE_BYTES / 2;
 /// Memory that all connections together may use beyond their allowances, in bytes. This memory is called the *bytes in
 /// flight*. The value is a quarter of a small pod's memory.
 pub const MIN_IN_FLIGHT_BYTES: usize = 64 * 1024 * 1024;
-/// Reservations up to this size, in bytes, may exceed the limit of bytes in flight by a quarter. So small requests run
-/// even if a few clients that read nothing have used up the memory.
+/// Reservations up to this size, in bytes, may fill the memory pool to `1.25 * limits.inFlightBytes`. Small requests
+/// therefore run even if a few stalled readers have exhausted the pool.
 pub const SMALL_SHARE_BYTES: usize = 64 * 1024;
 /// The limit of bytes in flight must be large enough for this many requests of the maximum size.
 const IN_FLIGHT_FRAMES: usize = 2;
 
-/// Maximum time between the first and the last byte of a request, plus one second for each [`SLOWEST_RATE_BYTES`] of
-/// it.
+/// Maximum time between the first and the last byte of a request. The server adds `request size / SLOWEST_RATE_BYTES`
+/// seconds.
 pub const FRAME_DEADLINE: Duration = Duration::from_secs(10);
-/// Maximum time for a client to read completed responses, plus one second for each [`SLOWEST_RATE_BYTES`] of them. The
-/// time is long, because some programs send a pipeline, do something else for a while, and then read.
+/// Maximum time for a client to read completed responses. The server adds `unread bytes / SLOWEST_RATE_BYTES` seconds.
+/// The deadline is long, because some programs send a pipeline, do something else for a while, and then read.
 pub const WRITE_DEADLINE: Duration = Duration::from_secs(300);
-/// The shorter write deadline under memory pressure. It applies to a client that has reached [`UNREAD_SHARE`]. While
-/// the memory pool is nearly full, it also applies to every client that uses memory from the pool.
+/// The shorter write deadline under memory pressure. It applies in two cases:
+/// * the client's unread responses have reached the size that [`UNREAD_SHARE`] defines;
+/// * the memory pool is nearly full, and the client uses memory from the pool.
 pub const UNTAKEN_DEADLINE: Duration = Duration::from_secs(10);
 /// How often a connection with unread responses checks how many bytes are in flight.
 pub const UNTAKEN_RETRY: Duration = Duration::from_secs(1);
@@ -118,12 +118,12 @@ pub const UNTAKEN_RETRY: Duration = Duration::from_secs(1);
 pub const READ_AHEAD_RETRY: Duration = UNTAKEN_RETRY;
 /// Minimum rate for long requests and responses, in bytes per second. A slower client could occupy memory forever.
 pub const SLOWEST_RATE_BYTES: usize = 256 * 1024;
-/// A client that sends no request for this long is disconnected. Zero disables the limit: connection pools keep idle
-/// connections, and fail when they use a closed one.
+/// A client that sends no request for this long is disconnected. Zero disables the limit. Zero is the default, because
+/// connection pools keep idle connections and fail when they use a closed one.
 pub const IDLE_DEADLINE: Duration = Duration::ZERO;
 /// The timer duration that is used if the idle limit is disabled. Tokio's timers have a maximum of two years.
 const NO_IDLE_DEADLINE: Duration = Duration::from_secs(365 * 24 * 3600);
-/// Idle time after which a client may be disconnected for a new client, if the connection limit is reached.
+/// At the connection limit, the server may disconnect a client that has been idle this long, to admit a new client.
 pub const IDLE_WHEN_FULL: Duration = Duration::from_secs(300);
 /// TCP keepalive: the idle time before the first probe. It is shorter than the idle timeouts of common load balancers
 /// and NAT gateways.
@@ -142,20 +142,20 @@ pub const IN_FLIGHT_RETRY: Duration = Duration::from_millis(20);
 pub const QUEUE_DEADLINE: Duration = Duration::from_millis(200);
 /// How often a connection retries to queue its job until [`QUEUE_DEADLINE`]. A full queue drains in about this time.
 pub const QUEUE_RETRY: Duration = Duration::from_millis(50);
-/// How long the server reads from a connection after its last response, because closing a socket with unread input
-/// resets the connection, and the client could lose that response.
+/// How long the server reads from a connection after its last response. Closing a socket with unread input would reset
+/// the connection, and the client could lose that response.
 pub const LINGER_DEADLINE: Duration = Duration::from_millis(500);
 /// Maximum input that is discarded during [`LINGER_DEADLINE`], in bytes.
 pub const LINGER_BYTES: usize = 16 * 1024 * 1024;
 
-/// The first delay after a failed `accept`, for example because all file descriptors are in use. It doubles up to the
-/// maximum.
+/// The first delay after a failed `accept`, for example because all file descriptors are in use. The delay doubles
+/// after each failure, up to `ACCEPT_RETRY_LAST`.
 pub const ACCEPT_RETRY_FIRST: Duration = Duration::from_millis(10);
 /// The maximum delay after a failed `accept`. After the cause is gone, a new client is served within twice this time,
 /// because the listen backlog is served first.
 pub const ACCEPT_RETRY_LAST: Duration = Duration::from_millis(500);
 
-/// How long a shutdown waits for pending requests. Kubernetes allows 30 s, and closing the engine takes part of them.
+/// How long a shutdown waits for pending requests. Kubernetes' grace period of 30 s must also cover closing the engine.
 pub const DRAIN_DEADLINE: Duration = Duration::from_secs(15);
 /// How long a shutdown waits for threads that are still in a system call.
 pub const RUNTIME_END_DEADLINE: Duration = Duration::from_secs(1);
@@ -184,8 +184,8 @@ pub const HANDSHAKE_DEADLINE: Duration = Duration::from_secs(10);
 pub const TLS_UNREAD_BYTES: usize = 24 * 1024;
 /// Maximum size of the encrypted responses that wait for a connection's socket, in bytes. This is one TLS record.
 pub const TLS_BUFFER_BYTES: usize = 16 * 1024;
-/// How often certificate and token files are checked. A change is applied only after two checks have seen it, so that a
-/// pair of files is not loaded while only one of them is replaced.
+/// How often certificate and token files are checked. The server applies a change only after two checks have found it.
+/// Otherwise the server could load a new certificate together with the old key.
 pub const FILE_CHECK: Duration = Duration::from_millis(500);
 /// Maximum size of a configuration, certificate or token file, in bytes.
 pub const MAX_FILE_BYTES: u64 = 1024 * 1024;
@@ -195,8 +195,8 @@ pub const MAX_FILE_BYTES: u64 = 1024 * 1024;
 pub const SLOW_REQUEST: Duration = Duration::from_millis(50);
 
 /// Maximum size of the log lines that wait to be written, in bytes: a few thousand lines. Beyond this, lines are
-/// dropped, because a log that is not read would otherwise use all memory. The batch that is being written can take the
-/// same amount in addition.
+/// dropped, because a log that is not read would otherwise use all memory. The lines that are being written do not
+/// count, and can take the same amount of memory again.
 pub const LOG_BACKLOG_BYTES: usize = 1024 * 1024;
 /// How long the exit of the program waits until the log is written.
 pub const LOG_END_DEADLINE: Duration = Duration::from_secs(1);

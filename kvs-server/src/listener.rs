@@ -1,8 +1,9 @@
 //! Accepts clients on the client port, and starts a task for each connection.
 //!
-//! Invariants: idle connections do not keep other clients out. At the connection limit, `Connections` closes an idle
-//! one; if none is idle, one accepted client waits for a slot, and all others wait in the listen backlog. A failed
-//! accept is retried.
+//! Invariants:
+//! * idle connections do not keep other clients out. At the connection limit, `Connections` closes an idle connection;
+//! * if no connection is idle, one accepted client waits for a slot, and all other clients wait in the listen backlog;
+//! * a failed `accept` is retried.
 
 mod connections;
 

@@ -1,5 +1,5 @@
-//! Defines the sequence of responses to `backup`. Each file is sent as its name, followed by its data in chunks. The
-//! last part has the totals and a checksum.
+//! Defines the sequence of responses to `backup`. For each file, the server sends the name and then the data in chunks.
+//! The last part has the totals and a checksum.
 //!
 //! Invariants: a backup without its last part is incomplete and must not be used.
 
@@ -33,7 +33,7 @@ pub struct BackupEnd {
 }
 
 impl BackupPart {
-    /// Appends the object.
+    /// Appends this part to `out` as a JSON object.
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
         match self {
             Self::File(name) => text::write_serialized(out, "file", name),

@@ -21,9 +21,9 @@ pub struct Page {
 pub struct Entry {
     /// The key.
     pub key: Vec<u8>,
-    /// Its value, if the request asked for values.
+    /// The value, if the request asked for values.
     pub value: Option<Vec<u8>>,
-    /// When it expires, in milliseconds since 1970; `None` if it never does.
+    /// When the key expires, in milliseconds since 1970; `None` if it never does.
     pub expires_at_ms: Option<u64>,
 }
 
@@ -34,7 +34,7 @@ impl Page {
         self.entries.iter().map(|entry| entry.key.len() + entry.value.as_ref().map_or(0, Vec::len)).sum()
     }
 
-    /// Appends the object.
+    /// Appends the page to `out` as a JSON object.
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(b"{\"entries\":[");
         for (index, entry) in self.entries.iter().enumerate() {
@@ -53,11 +53,11 @@ impl Page {
 }
 
 impl Entry {
-    /// Decodes an entry on a line of its own, such as `{"key":"k","value":"v"}`. This is also the object of a `set`
-    /// without a condition.
+    /// Decodes an entry on a line of its own, such as `{"key":"k","value":"v"}`. The arguments of an unconditional
+    /// `set` have the same format.
     ///
     /// # Errors
-    /// The mistake in the line.
+    /// Returns a message that describes why the line is invalid.
     pub fn decode(line: &[u8]) -> Result<Self, String> {
         let has_options = || "an entry has no `if`, no `old` and no `ttlMs`".to_owned();
         match decode_set(line)? {
@@ -72,7 +72,7 @@ impl Entry {
         }
     }
 
-    /// Appends the object without a line end.
+    /// Appends the entry to `out` as a JSON object, without a line break.
     pub fn encode(&self, out: &mut Vec<u8>) {
         out.push(b'{');
         text::write_field(out, "key", &self.key);

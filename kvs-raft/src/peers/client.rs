@@ -1,7 +1,7 @@
 //! Sends the messages of openraft to another member: appends, votes, snapshots and leadership transfers.
 //!
-//! Invariants: the node id is checked on connecting, because another node may have taken over the address. Every
-//! failure is reported as "unreachable", so that openraft backs off before it retries.
+//! Invariants: the client checks the peer's node id when it connects, because another node may have taken over the
+//! address. Every failure is reported as "unreachable", so that openraft backs off before it retries.
 
 use std::collections::VecDeque;
 use std::future::Future;
@@ -174,8 +174,8 @@ struct Appends<'a, S> {
     connection: Option<Connection>,
     /// The field of the [`Peer`] to which the connection returns.
     idle_connection: &'a mut Option<Connection>,
-    /// One item for each append that waits for its response. An item has the id of the preceding entry, and the id of
-    /// the last entry.
+    /// One item for each append that waits for its response. An item is
+    /// `(id of the entry before the append, id of the append's last entry)`.
     sent: VecDeque<(Option<LogId>, Option<LogId>)>,
 }
 

@@ -1,6 +1,6 @@
 //! Forwards the operations of this member's clients to the leader, and completes them with the leader's responses.
 //!
-//! Invariant: a batch whose response is lost is sent again only if it is read-only.
+//! Invariant: if the response to a batch is lost, the forwarder resends the batch only if the batch is read-only.
 
 use std::collections::VecDeque;
 use std::io;
@@ -29,8 +29,8 @@ struct Submit<'a> {
 
 /// Timeout for writing a batch to the leader.
 const TIMEOUT: Duration = Duration::from_secs(1);
-/// Timeout for a TCP acknowledgement from the leader, and for the responses of a replaced leader. A network partition
-/// can be detected only by this timeout.
+/// Timeout for a TCP acknowledgement from the leader. It also limits the wait for outstanding responses after the
+/// leader has changed. A network partition can be detected only by this timeout.
 const NETWORK_TIMEOUT: Duration = Duration::from_millis(800);
 
 /// Sends batches to the current leader, and reconnects when the leader changes.
@@ -64,8 +64,9 @@ struct InFlight {
 }
 
 impl InFlight {
-    /// Marks the connection as broken, and requeues refused and read-only batches. All other batches fail with
-    /// `OutcomeUnknown`. Returns whether this call or an earlier call has requeued a batch.
+    /// Marks the connection as broken. If `were_refused` is set, requeues all batches. Otherwise requeues the read-only
+    /// batches, and fails the rest with `OutcomeUnknown`. Returns whether this call or an earlier call has requeued a
+    /// batch.
     fn abort(&mut self, were_refused: bool) -> bool {
         self.is_broken = true;
         for batch in self.batches.drain(..).filter_map(|sent| sent.take()) {
@@ -171,8 +172,8 @@ async fn receive_all(mut reader: Reader, replaced: impl Future<Output = ()>, in_
             () = &mut replaced => Err(io::ErrorKind::TimedOut.into()),
         };
         let Ok(Response::Submit(results)) = response else {
-            // Any other response means that the peer is not the leader. It has applied neither this batch nor the later
-            // batches.
+            // Any other response means that the peer is not the leader. The peer has not applied this batch or any
+            // later batch.
             in_flight.locked().abort(response.is_ok());
             return;
         };

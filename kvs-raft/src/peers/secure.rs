@@ -1,8 +1,8 @@
 //! Encrypts and authenticates the connections between members, if the members are configured with a shared secret.
 //!
-//! Each connection uses TLS 1.3 with self-signed certificates. Each end then proves that it has a secret: it sends an
-//! HMAC of keying material that is exported from this TLS session (channel binding). A man in the middle can therefore
-//! neither read the traffic nor impersonate a member, and no certificate has to be issued, distributed or renewed.
+//! Each connection uses TLS 1.3 with self-signed certificates. Each end then proves that it has the shared secret by
+//! sending an HMAC of the TLS session's exported keying material (channel binding). A man in the middle therefore can't
+//! read the traffic or impersonate a member. No certificate has to be issued, distributed or renewed.
 
 use std::io;
 use std::sync::Arc;
@@ -31,7 +31,7 @@ impl<T: AsyncRead + AsyncWrite + Send + Sync + Unpin> Link for T {}
 pub(crate) struct Security(Option<Arc<Shared>>);
 
 struct Shared {
-    /// This member uses the first secret, and accepts all of them.
+    /// This member creates its proof with the first secret, and accepts a proof made with any of the secrets.
     secrets: Vec<hmac::Key>,
     connector: TlsConnector,
     acceptor: TlsAcceptor,
@@ -118,7 +118,7 @@ impl Shared {
     }
 }
 
-/// Accepts every certificate, because the secret authenticates the other end.
+/// Accepts every certificate, because the members' shared secret authenticates the other end.
 #[derive(Debug)]
 struct AnyCertificate(Arc<CryptoProvider>);
 

@@ -1,4 +1,4 @@
-//! Serves the requests of other members.
+//! Accepts TCP connections from other members, and serves their requests.
 //!
 //! Invariant: the requests of one connection start in order, and their responses are sent in order.
 
@@ -144,8 +144,8 @@ fn submit(texts: &[Box<RawValue>], node: &Node) -> Result<ResponseFuture, String
     }))
 }
 
-/// Collects the results of forwarded operations. Each completion holds the collector, so the collector is dropped after
-/// the last result, and then sends all results.
+/// Collects the results of forwarded operations. Each completion holds a reference to the collector. When the last
+/// reference is dropped, the collector sends all results.
 struct ResultCollector {
     results: Mutex<Vec<WireResult>>,
     sender: Option<oneshot::Sender<Vec<WireResult>>>,

@@ -68,7 +68,7 @@ pub(super) async fn receive_files(
         let cause = format!("a copy of the store needs {bytes} bytes, and {free_bytes} are free");
         let error = || io::Error::new(io::ErrorKind::StorageFull, cause.as_str());
         if store.group().is_some() {
-            // The next start deletes the outdated store, which frees space for the snapshot.
+            // A rebuild deletes the outdated store at the next start, and so frees space for the snapshot.
             store.local.request_rebuild();
         }
         store.local.fail(Error::io("catching up with the leader", error()));

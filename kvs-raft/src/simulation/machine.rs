@@ -181,7 +181,7 @@ pub(crate) fn random() -> u64 {
     })
 }
 
-/// Waits for a random time of up to `usual_us` microseconds. In 1 % of the calls, the limit is 100 times higher.
+/// Waits for a random time of up to `usual_us` microseconds. In 1 % of the calls, waits up to `100 * usual_us`.
 async fn delay(usual_us: u64) {
     let max_us = if random().is_multiple_of(100) { 100 * usual_us } else { usual_us };
     SimRuntime::sleep(Duration::from_micros(1 + random() % max_us)).await;

@@ -149,7 +149,7 @@ impl Servers {
         Some(server)
     }
 
-    /// Removes all applied entries from the log of a member, so that members that lag need a copy of the store.
+    /// Removes all applied entries from the log of a member, so that lagging members need a snapshot.
     pub(super) fn compact_log(&self, machine: usize) {
         let Some(Server { process, node, .. }) = self.server(machine) else { return };
         drop(spawn(process.run(async move {
@@ -186,7 +186,7 @@ impl Servers {
         self.listed_nodes().all(|node| node.frontend.is_ready(&node.raft.metrics().borrow_watched()))
     }
 
-    /// Starts all servers with the current list, and waits until the listed members are the voters.
+    /// Starts all servers with the current member list, and waits until the listed members are the voters.
     pub(super) async fn wait_until_stable(&self) {
         for machine in 0..MACHINES {
             if self.server(machine).is_some_and(|server| server.node.own.members != self.list()) {

@@ -17,7 +17,7 @@ use crate::error::ServerError;
 use crate::settings::Settings;
 use crate::settings::files::{file_error, read_file, text_of};
 
-/// Maximum number of entries in a file, because each authentication attempt compares all of them.
+/// Maximum number of entries in the token file. A limit is needed because each authentication attempt scans them all.
 const MAX_ENTRIES: usize = 1024;
 /// The longest token, in bytes.
 const MAX_TOKEN_BYTES: usize = 1024;
@@ -107,7 +107,7 @@ impl Credentials {
             .map_err(|cause| file_error("auth-tokens", path, cause))
     }
 
-    /// Parses the file's text. A file with a single word is one token with the role `write`.
+    /// Parses the file's text. If the text is a single word, that word is the only token and has the role `write`.
     ///
     /// # Errors
     /// Returns a message that describes the mistake and its position, without quoting the file.
@@ -204,8 +204,8 @@ pub(super) fn role_of_rank(rank: u8) -> Option<Role> {
     [None, Some(Role::Read), Some(Role::Write)][usize::from(rank)]
 }
 
-/// Whether the word is an empty YAML document, which a template produces if its values are missing. Such a word must
-/// not become a token, because it is easy to guess.
+/// Whether `word` parses as an empty YAML document. A template produces such a document if its values are missing. Such
+/// a word must not become a token, because it is easy to guess.
 fn is_empty_document(word: &str) -> bool {
     use serde_yaml::Value;
     match serde_yaml::from_str(word) {

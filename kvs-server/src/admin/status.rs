@@ -41,7 +41,8 @@ impl AdminState {
         self.open.get().and_then(OpenState::figures).unwrap_or_default()
     }
 
-    /// A missing file that the next start needs. The file is reported only while the server is in the state `Ready`.
+    /// A file that has disappeared from the data directory but is needed at the next start. Returns `None` unless the
+    /// server is in the state `Ready`.
     fn missing_file(&self) -> Option<PathBuf> {
         let open = self.open.get().filter(|_| self.health.state() == State::Ready)?;
         open.volume.state().missing.into_iter().next()

@@ -67,8 +67,8 @@ impl DataDirArguments {
         DataDir::choose(&Settings::from_config(config)?)
     }
 
-    /// Opens the store. A store of the engine `kvs` that is opened to read has no file created, changed or removed.
-    /// `client_command` is the equivalent command of `kvs-client`, for a store that a server has open.
+    /// Opens the store. With `Mode::Read`, the engine `kvs` does not create, change or remove any file. If a server has
+    /// the store open, the error suggests `client_command`, the equivalent command of `kvs-client`.
     pub(super) fn open(self, mode: Mode, client_command: Option<&'static str>) -> Result<Arc<dyn Store>, ServerError> {
         let data_dir = self.choose_store()?;
         if mode == Mode::Write && data_dir.is_backup() {

@@ -70,8 +70,8 @@ impl Deadlines {
         // The client has no deadline while it only waits for the engine, which is the usual case.
         let has_deadline = is_unread || !buffers.owes_responses() || self.authenticate_by.is_some();
         let deadline = has_deadline.then(|| self.next(intake, buffers).0);
-        // The use of the memory pool can change without waking this connection, so the connection checks the pool
-        // periodically.
+        // The write deadline depends on how full the memory pool is. A change of the pool does not wake this
+        // connection, so the connection polls the pool.
         let depends_on_pool = is_unread && (buffers.memory.is_beyond_allowance() || buffers.is_memory_short());
         let check_pool_at = depends_on_pool.then(|| clock::now() + UNTAKEN_RETRY);
         let retry_read_at = intake.starved_since().map(|_| clock::now() + IN_FLIGHT_RETRY);
@@ -85,7 +85,7 @@ impl Deadlines {
         self.timer.as_mut().poll(context)
     }
 
-    /// The deadline for the client's next action, and the reason to close the connection after it.
+    /// The deadline for the client's next action, and the close reason that applies if the client misses the deadline.
     fn next(&self, intake: &Intake, buffers: &Buffers) -> (Instant, CloseReason) {
         let limits = &self.client.limits;
         let read_by = buffers.writer.output.deadline(stalled_reader::write_deadline(&self.client, buffers));

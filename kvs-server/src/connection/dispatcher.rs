@@ -50,8 +50,8 @@ impl Dispatcher {
             self.backoff = None;
             return true;
         }
-        // The error `busy` is sent only after retries. A client that gets it immediately resends its requests at once,
-        // and refusing them costs as much as running them.
+        // Retry until `QUEUE_DEADLINE` before sending the error `busy`. A client resends refused requests at once, and
+        // refusing a request costs as much as running it.
         let now = Instant::now();
         let since = self.backoff.map_or(now, |(since, _)| since);
         let gives_up = now >= since + QUEUE_DEADLINE;

@@ -1,5 +1,5 @@
-//! Serves `get` requests on a fast path if the pool is `inline`: durable values are copied from the engine directly
-//! into the output, without a job or the response queue.
+//! Serves `get` requests on a fast path if the thread pool is `inline`. The fast path copies durable values from the
+//! engine directly into the output, without a job or the response queue.
 //!
 //! Invariant: a get takes the fast path only if no earlier request is pending, so responses stay in order.
 
@@ -11,8 +11,8 @@ use crate::diagnostics::slowlog::Times;
 use crate::handler::{PREFETCHED_REQUESTS, key_batch};
 use crate::limits::TURN_TIME;
 
-/// Writes the responses to the `get` requests that come first among the waiting requests. All other requests, and gets
-/// that fail, are left to a job. Returns `false` if the connection's turn is over.
+/// Serves the consecutive `get` requests at the front of the waiting requests. All other requests, and gets that fail,
+/// are left to a job. Returns `false` if the connection's turn is over.
 pub(super) fn serve_gets(client: &Client, buffers: &mut Buffers, now: Instant) -> bool {
     let may_begin = client.shared.pool.is_inline()
         && buffers.pipeline.are_all_waiting()
@@ -42,7 +42,7 @@ pub(super) fn serve_gets(client: &Client, buffers: &mut Buffers, now: Instant) -
                 has_room = !writer.is_turn_over() && writer.output.unread().len() < max_output_bytes;
                 has_room
             });
-            // The time is limited as well as the bytes, because even a short value can need a slow disk read.
+            // A turn also has a time limit, because even a short value can need a slow disk read.
             has_room &= count < PREFETCHED_REQUESTS || now.elapsed() < TURN_TIME;
             if count < PREFETCHED_REQUESTS || done < wanted || !has_room {
                 break;

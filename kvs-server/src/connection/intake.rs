@@ -18,8 +18,8 @@ use super::reader::Received;
 use crate::operation::OperationName;
 use crate::responses::pending::ResponseFormat;
 
-/// If more than this many bytes of input wait, the thread commits its writes before it decodes the input. Decoding that
-/// much input would delay the commit for too long.
+/// If the undecoded input exceeds this size in bytes, the thread commits its writes before it decodes the input.
+/// Decoding that much input would delay the commit for too long.
 const COMMIT_FIRST_BYTES: usize = 256 * 1024;
 
 /// What a connection does with new input.
@@ -42,7 +42,7 @@ pub(super) struct Intake {
     /// When the current incomplete request began to arrive. It is `None` while the server does not read, because the
     /// client then can't send the rest.
     request_began: Option<Instant>,
-    /// Since when the memory pool has had no room for the client's large request.
+    /// When the client's large request began to wait for room in the memory pool.
     starved_since: Option<Instant>,
 }
 
@@ -124,8 +124,8 @@ impl Intake {
         Input::Pause
     }
 
-    /// Decodes requests from the received input, as far as the limits allow. Returns `true` if a limit was reached and
-    /// more input is waiting.
+    /// Decodes requests from the received input, as far as the limits allow. Returns `true` if decoding stopped at a
+    /// limit while more input is waiting.
     pub(super) fn accept_requests(&mut self, buffers: &mut Buffers, socket: Option<&TcpStream>, now: Instant) -> bool {
         let decoder = || {
             let addresses = socket.and_then(|socket| socket.peer_addr().ok().zip(socket.local_addr().ok()));
@@ -159,7 +159,7 @@ impl Intake {
     }
 
     fn decode(&mut self, buffers: &mut Buffers, now: Instant) -> bool {
-        // Requests that arrived before the client closed its side, or before the server shuts down, still run.
+        // Requests that have already arrived still run after the client closes its side, and during a shutdown.
         while matches!(self.close_reason, None | Some(CloseReason::Client | CloseReason::Drain)) {
             if !buffers.may_accept_request() {
                 self.request_began = None;

@@ -1,7 +1,7 @@
 //! Runs the waiting requests of one connection as a `Job`, on a thread that the pool chooses.
 //!
-//! Invariant: when a job ends, each request that it has begun gets a reply, and the other requests return to the
-//! connection. This also holds if the job is refused or panics.
+//! Invariant: each request that a job has begun gets a reply. When the job ends, the remaining requests return to the
+//! connection. Both rules also hold if the pool refuses the job or the job panics.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -21,8 +21,8 @@ pub(super) struct Job {
     handler: Arc<Handler>,
     session: Arc<Session>,
     responses: Arc<ResponseQueue>,
-    /// Whether the job runs on a thread that serves sockets. In that case, its writes are committed when that thread
-    /// has nothing else to do.
+    /// Whether the job runs on a thread that serves sockets. Such a thread commits the job's writes when it becomes
+    /// idle.
     is_inline: bool,
     waiting: WaitingRequests,
     /// The number of the request that is running.
@@ -58,7 +58,7 @@ impl Job {
             if self.handler.is_slow(&verb) {
                 return self.run_slowly(number, verb);
             }
-            // The response to a `set` has no value, so a `set` skips the check for room, which takes a lock.
+            // The response to a `set` has no value, so a `set` skips `has_room`, which takes a lock.
             let has_value = !matches!(verb, Verb::Set { .. });
             self.do_request(number, verb);
             if self.waiting.is_empty() || has_value && !self.responses.has_room() {

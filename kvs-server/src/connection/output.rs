@@ -1,8 +1,9 @@
 //! Buffers the encoded responses that the client has not read yet, and runs the clock for the write deadline.
 //!
-//! Invariants: the buffer shrinks as the client reads, even if it never becomes empty; the clock restarts only when the
-//! client has read all bytes that were unread when the clock started. So a client can't avoid the deadline by reading
-//! single bytes.
+//! Invariants:
+//! * the buffer shrinks as the client reads, even if the buffer never becomes empty;
+//! * the clock covers the bytes that were unread at its start, and restarts only after the client has read them all. A
+//!   client therefore can't avoid the deadline by reading single bytes.
 
 use std::time::{Duration, Instant};
 
@@ -13,8 +14,8 @@ const KEPT_BYTES: usize = 64 * 1024;
 /// Above this length, in bytes, the buffer grows in fixed steps. Doubling could take twice the memory that one
 /// connection may use.
 const LONG_BYTES: usize = 1024 * 1024;
-/// The capacity after all spare memory is freed, in bytes. This capacity plus the input buffer is less than the memory
-/// that a connection may use without a reservation.
+/// The capacity after all spare memory is freed, in bytes. Together with the input buffer, this capacity stays below
+/// `CONNECTION_ALLOWANCE_BYTES`, so it needs no reservation.
 const SMALL_BYTES: usize = 8 * 1024;
 
 /// The buffer of encoded responses that wait to be sent.
@@ -31,7 +32,7 @@ pub(super) struct Output {
 #[derive(Debug)]
 struct Clock {
     since: Instant,
-    /// When the client last read something, or when the clock started if the client has read nothing since.
+    /// The time of the client's last read or of the clock's start, whichever is later.
     read_at: Instant,
     /// How many of the `total` bytes the client has not read yet.
     rest: usize,
@@ -111,7 +112,7 @@ impl Output {
         self.clock.as_ref().map(|clock| clock.since + write_deadline + transfer_time(clock.total))
     }
 
-    /// Since when the client has read nothing.
+    /// When the client stopped reading; `None` while the clock is not running.
     pub(super) fn unread_since(&self) -> Option<Instant> {
         self.clock.as_ref().map(|clock| clock.read_at)
     }

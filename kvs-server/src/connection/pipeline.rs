@@ -1,5 +1,5 @@
-//! Tracks the pending requests of a connection and their memory, without a lock. A request passes through two queues:
-//! it waits here until it begins, and then stays in the [`ResponseQueue`] until its response is written.
+//! Tracks the pending requests of a connection and their memory, without a lock. A request passes through two queues.
+//! It stays in `Pipeline::waiting` until it begins, and then in the [`ResponseQueue`] until its response is written.
 //!
 //! Invariant: a connection has at most one job. The job borrows the waiting requests, and returns those that it has not
 //! begun. No other request begins meanwhile.
@@ -26,7 +26,7 @@ const SPARE_REQUESTS: usize = 32;
 pub(super) struct Pipeline {
     pub(super) waiting: WaitingRequests,
     pub(super) responses: Arc<ResponseQueue>,
-    /// Set while a job has borrowed the waiting requests: the operation and the arrival time of the first of them.
+    /// The operation and arrival time of the first request that a job has borrowed; `None` if there is no job.
     lent: Option<(OperationName, Instant)>,
     /// The number of pending requests in both queues and in the job.
     len: usize,
@@ -129,7 +129,8 @@ impl Pipeline {
         self.are_all_waiting() || self.responses.has_room()
     }
 
-    /// Whether a job has ended, a response can be written (`may_write`), or a request can begin (`may_start_job`).
+    /// Whether a job has ended, a response is ready, or a request can begin. A ready response counts only if
+    /// `may_write` is set, and a request that needs a job counts only if `may_start_job` is set.
     pub(super) fn has_work(&self, may_write: bool, may_start_job: bool) -> bool {
         let is_in_progress = self.lent.is_some() || !self.are_all_waiting();
         self.is_first_refused()
@@ -137,8 +138,8 @@ impl Pipeline {
             || is_in_progress && self.responses.has_work(may_write)
     }
 
-    /// Whether the last pending request is a backup. A backup runs on its own thread, so later requests would overtake
-    /// it.
+    /// Whether the last pending request is a backup. The connection then accepts no more requests, because they would
+    /// overtake the backup, which runs on its own thread.
     pub(super) fn ends_with_backup(&self) -> bool {
         self.last_is_backup && !self.is_empty()
     }

@@ -72,8 +72,8 @@ impl RequestReader {
     }
 
     fn next_line(&mut self, is_authenticated: bool) -> Option<Received> {
-        // The beginning of the line is checked before the line is complete. The end of the line may never arrive, and
-        // the response must not depend on how the bytes are split into packets.
+        // Check the beginning of the line without waiting for its end, which may never arrive. The response also must
+        // not depend on how the bytes are split into packets.
         if is_not_an_object(self.frames.pending()) {
             let message = "the line is not a JSON object: it does not begin with `{`; the connection is closed";
             return Some(self.unreadable(ErrorCode::Malformed, message.to_owned()));
@@ -135,7 +135,8 @@ impl RequestReader {
             }
             Err(error) => return Some(self.unreadable(ErrorCode::Malformed, error.to_string())),
         };
-        // A command with many keys is decoded into one request per key. The last of these requests consumes its bytes.
+        // A command with many keys is decoded into one request per key. Only the last of these requests consumes the
+        // command's bytes, so the command is counted once.
         self.received += u64::from(taken_bytes > 0 && !matches!(what, What::Nothing));
         self.queued_bytes = decoder.queued_bytes();
         self.frames.consume(taken_bytes);
@@ -152,8 +153,8 @@ impl RequestReader {
         })
     }
 
-    /// Discards the commands that are queued since `MULTI`, if they use more than a connection's allowance. `EXEC` will
-    /// return an error.
+    /// Discards the commands that are queued since `MULTI`, if they use more than `CONNECTION_ALLOWANCE_BYTES`. `EXEC`
+    /// will return an error.
     pub(super) fn abandon_large_transaction(&mut self) {
         if self.queued_bytes > CONNECTION_ALLOWANCE_BYTES
             && let Some(decoder) = &mut self.resp
@@ -206,8 +207,8 @@ impl RequestReader {
         self.pending_bytes() >= READ_AHEAD_BYTES
     }
 
-    /// Lets the input buffer grow to hold many requests that are read ahead. Otherwise it grows only for a single long
-    /// request.
+    /// Lets the input buffer grow to `READ_AHEAD_BYTES`, so that it can hold many requests. Without this call, the
+    /// buffer grows only for a single long request.
     pub(super) fn read_ahead(&mut self) {
         self.frames.set_limit(READ_AHEAD_BYTES);
     }

@@ -9,7 +9,8 @@ use super::buffers::Buffers;
 use super::client::Client;
 use crate::limits::UNTAKEN_DEADLINE;
 
-/// How long the client may take to read responses. The time is shorter while other clients need the memory.
+/// How long the client may take to read responses. The deadline is at most `UNTAKEN_DEADLINE` while the memory pool is
+/// nearly full and this client uses memory from the pool.
 pub(super) fn write_deadline(client: &Client, buffers: &Buffers) -> Duration {
     let blocks_others = buffers.memory.is_beyond_allowance() && buffers.is_memory_short();
     if blocks_others { client.limits.write_deadline.min(UNTAKEN_DEADLINE) } else { client.limits.write_deadline }
@@ -43,8 +44,8 @@ pub(super) fn report_overflow(client: &Client, socket: Option<&TcpStream>) -> Wi
 
 /// Makes the socket discard its unsent responses when it is closed, and logs that the write deadline has expired.
 pub(super) fn abandon_responses(client: &Client, buffers: &Buffers, socket: Option<&TcpStream>) {
-    // Otherwise the kernel would retransmit the responses for minutes. If this call fails, the socket has already
-    // failed and has no buffer.
+    // Without zero linger, the kernel would retransmit the responses for minutes. If this call fails, the socket has
+    // already failed and has no buffer.
     let _ = socket.map(TcpStream::set_zero_linger);
     let Some(times) = client.shared.unread_closed.count() else { return };
     let is_shortened = write_deadline(client, buffers) < client.limits.write_deadline;

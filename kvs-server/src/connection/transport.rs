@@ -31,8 +31,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Transport<S> {
         (self.socket)(&self.stream)
     }
 
-    /// Writes a part of `bytes` and returns the number of bytes written. If `bytes` is empty, flushes the stream,
-    /// because TLS may still buffer earlier data; the result is then pending or an error.
+    /// Writes a part of `bytes` and returns the number of bytes written. If `bytes` is empty, flushes the stream
+    /// instead, because TLS may still buffer earlier data. A flush returns `Poll::Pending` or an error.
     pub(super) fn poll_write(&mut self, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         if bytes.is_empty() {
             ready!(Pin::new(&mut self.stream).poll_flush(context))?;
@@ -50,8 +50,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Transport<S> {
         Pin::new(&mut self.stream).poll_read(context, &mut space).map_ok(|()| space.filled().len())
     }
 
-    /// Closes the stream so that the client receives the last response. Discards further input for a while: closing a
-    /// socket with unread input resets the connection, and the client would lose the response.
+    /// Closes the stream so that the client receives the last response. Discards further input for up to
+    /// `LINGER_DEADLINE`. Closing a socket with unread input would reset the connection, and the client would lose the
+    /// response.
     pub(super) async fn close(&mut self, reason: CloseReason, write_deadline: Duration) {
         // TLS may have to write a last record, which the client must read.
         let shutdown = tokio::time::timeout(write_deadline, self.stream.shutdown()).await;
@@ -59,8 +60,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Transport<S> {
             return;
         }
         let discard = async {
-            // The buffer is on the heap, because an array would be part of the connection's future, and so take memory
-            // in every open connection.
+            // The buffer is on the heap. An array would be part of the connection's future, and would take memory in
+            // every open connection.
             let mut discarded = vec![0; DISCARD_BYTES];
             let mut total = 0;
             while total < LINGER_BYTES

@@ -105,8 +105,8 @@ impl ResponseWriter {
         }
     }
 
-    /// Writes the next part of a backup, when the part is ready and the output has room. Each part is authorized,
-    /// because a backup can take hours, and the token can be revoked meanwhile.
+    /// Writes the next part of a backup, when the part is ready and the output has room. Checks the client's permission
+    /// for each part, because the token can be revoked during a backup that takes hours.
     pub(super) fn poll_backup(&mut self, context: &mut Context<'_>, pipeline: &mut Pipeline) -> Poll<()> {
         let has_room = self.output.unread().len() < STREAM_OUTPUT_BYTES;
         let Some(backup) = self.backup.as_mut().filter(|_| has_room) else { return Poll::Pending };
@@ -139,8 +139,8 @@ impl ResponseWriter {
     }
 
     /// Whether the connection must be closed because a write of a Redis client has an unknown outcome. Redis has no
-    /// error for this case: its clients expect the connection to end before the response, and many then retry. So that
-    /// response and all later ones are not written.
+    /// error for this case. Its clients expect the connection to end before the response, and many then retry. The
+    /// writer therefore drops the response to that write and all later responses.
     pub(super) fn has_unknown_outcome(&self) -> bool {
         self.has_unknown_outcome
     }

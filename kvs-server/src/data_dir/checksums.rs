@@ -13,8 +13,8 @@ use crate::error::ServerError;
 /// Size of the buffer for reading files, in bytes.
 const CHUNK_BYTES: usize = 1024 * 1024;
 
-/// Checks every listed file of a backup. `sha256` is the expected SHA-256 of the checksum file. Without it, the
-/// checksum file may be missing.
+/// Checks every listed file of a backup. `sha256` is the expected SHA-256 of the checksum file. If `sha256` is `None`,
+/// a missing checksum file is not an error.
 pub(super) fn verify(backup: &Path, sha256: Option<&str>) -> Result<(), ServerError> {
     let path = with_suffix(backup, CHECKSUMS_SUFFIX);
     let damaged = |file: &Path, reason: &str| ServerError::DamagedBackup { file: file.into(), reason: reason.into() };

@@ -5,8 +5,10 @@
 //! identity.json  {"version":1,"engine":"kvs","store":"default/quickstart","storeId":"..32 hex..","nodeId":"..32 hex.."}
 //! ```
 //!
-//! Invariants: the ids are random and never change, so that a volume is recognized in any pod; the file is replaced
-//! atomically (write, fsync, rename, fsync of the directory), and only while this process has the engine's lock.
+//! Invariants:
+//! * the ids are random and never change, so that a volume is recognized in any pod;
+//! * the file is replaced atomically (write, fsync, rename, fsync of the directory), and only while this process has
+//!   the engine's lock.
 
 use std::fs::File;
 use std::io::{self, Read as _};

@@ -1,6 +1,6 @@
-//! Records when and why a server of this data directory last exited because its engine failed. The failed process exits
-//! within a second, usually before the next scrape. So it writes a small file, and the next process exports the failure
-//! as a metric.
+//! Records the time and the cause of the last engine failure in the data directory. The failed process exits within a
+//! second, usually before Prometheus scrapes it again. The process therefore writes a small file, and the next process
+//! exports the failure as a metric.
 //!
 //! ```text
 //! last-failure.json  {"atS":1700000000,"cause":"..."}

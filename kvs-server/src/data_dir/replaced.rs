@@ -1,8 +1,10 @@
 //! Replaces a damaged data directory by the repaired one.
 //!
-//! Invariants: the data directory exists under its name at every moment, because a server that starts without it would
-//! create an empty store; the damaged data is kept completely; if a repair is interrupted, the next run completes it.
-//! Therefore the two directories swap their names in one system call.
+//! Invariants:
+//! * the data directory exists at every moment, because a server that starts without it would create an empty store.
+//!   The damaged and the repaired directory therefore swap their names in one system call;
+//! * all damaged data is kept;
+//! * if a repair is interrupted, the next run completes it.
 //!
 //! | crash after …                          | `DATA` is    | `DATA.repairing` is                                |
 //! |----------------------------------------|--------------|----------------------------------------------------|

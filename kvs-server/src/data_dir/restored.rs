@@ -1,8 +1,10 @@
 //! Creates a data directory from a backup. The restore can be interrupted at any time and repeated.
 //!
-//! Invariants: the data directory gets its name only after every byte in it was checked; existing data is never
-//! changed; a directory that was restored from the same backup is recognized, so that a restarted container does
-//! nothing.
+//! Invariants:
+//! * the restore fills a scratch directory, and renames it to the data directory (`DATA`) after checking every byte;
+//! * existing data is never changed;
+//! * a marker file, the *note* `restored.json`, names the backup. A second restore from the same backup, for example in
+//!   a restarted container, finds the note and does nothing.
 //!
 //! | crash after …                                 | leaves …                                                  |
 //! |-----------------------------------------------|-----------------------------------------------------------|
@@ -10,9 +12,9 @@
 //! | `restored.json` is written in it              | the same                                                  |
 //! | it is renamed                                 | `DATA`, with the note that names the backup               |
 //!
-//! If `DATA` exists, it may be the root of a volume, which can't be replaced by another directory. Then the backup is
-//! restored into a subdirectory. When the subdirectory is complete, its files are moved into `DATA`: first the log
-//! files, then the manifest.
+//! An existing `DATA` is an exception: it may be the root of a volume, which a rename can't replace. The scratch
+//! directory is then a subdirectory of `DATA`. When the subdirectory is complete, its files are moved into `DATA`:
+//! first the log files, then the manifest.
 //!
 //! | crash after …                                 | leaves …                                                  |
 //! |-----------------------------------------------|-----------------------------------------------------------|
@@ -112,10 +114,10 @@ impl RestoreRequest<'_> {
         let _lock = if target_exists { Some(lock_directory(self.to)?) } else { None };
         clear(&scratch)?;
         if target_exists {
-            // An earlier run, at a time when the data directory did not exist, may have left `DATA.restoring`, which
-            // can be as large as the backup. Removing it is best effort.
+            // If an earlier run found no data directory, it may have left `DATA.restoring` behind. That directory can
+            // be as large as the backup. Removing it is best effort.
             let _ = clear(&sibling);
-            // The files get the owner of this directory, even if the command runs as root.
+            // The restored files get the owner of the data directory, even if the command runs as root.
             create_directory(&scratch, self.to).map_err(failed("cannot create", &scratch))?;
         }
         let restored = self.fill(&scratch, id).inspect_err(|_| {
@@ -163,8 +165,8 @@ impl RestoreRequest<'_> {
         })
     }
 
-    /// Refuses a data directory that contains anything except a lock, a file system's own directory, and the remains of
-    /// an interrupted restore.
+    /// Refuses a data directory that is not empty. Ignores `LOCK`, `lost+found` and the remains of an interrupted
+    /// restore.
     fn check_target(&self) -> Result<(), ServerError> {
         let names = if_exists(names_in(self.to)).map_err(failed("cannot list", self.to))?.unwrap_or_default();
         let is_foreign =
@@ -184,8 +186,8 @@ impl RestoreRequest<'_> {
         if let Some(name) = names.iter().find(|name| self.to.join(name).exists()) {
             return Err(self.not_empty(name));
         }
-        // Log files are moved first, because their names begin with digits. In any other order, a crash could leave a
-        // directory without log files, which would open as an empty store.
+        // Move the log files first; their names begin with digits, so they sort first. In any other order, a crash
+        // could leave a directory without log files, which would open as an empty store.
         names.sort_unstable();
         names.sort_by_key(|name| LAST_NAMES.iter().position(|last| name == last));
         for name in &names {

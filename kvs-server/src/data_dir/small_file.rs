@@ -31,12 +31,12 @@ pub(super) fn write_json(directory: &Path, name: &str, value: &impl Serialize) -
     sync_directory(directory)
 }
 
-/// Makes the names in a directory durable.
+/// Fsyncs a directory, so that its entries are durable.
 pub(super) fn sync_directory(directory: &Path) -> io::Result<()> {
     File::open(directory)?.sync_all()
 }
 
-/// Makes the name of a directory durable.
+/// Fsyncs the parent of `directory`, so that the entry for `directory` is durable.
 pub(super) fn sync_parent(directory: &Path) -> io::Result<()> {
     sync_directory(directory.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new(".")))
 }

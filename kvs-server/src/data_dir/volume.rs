@@ -2,8 +2,8 @@
 //! removes or replaces files in it.
 //!
 //! Invariants:
-//! * reading the last result never blocks. A separate thread queries the file system, because a call can block for as
-//!   long as a network file system is unreachable, and Kubernetes would restart a server whose probes block;
+//! * reading the last result never blocks. A separate thread queries the file system, because a query can hang while a
+//!   network file system is unreachable. If the probes hung too, Kubernetes would restart the server;
 //! * files that the engine itself removes are never reported; see [`KvsEngine::missing_files`](kvs_engine::KvsEngine).
 
 use std::fs::{File, Metadata};
@@ -37,8 +37,8 @@ pub(crate) struct VolumeState {
     pub(crate) capacity_bytes: u64,
     /// Free space of the file system, in bytes; zero if unknown.
     pub(crate) available_bytes: u64,
-    /// Files that the next start needs and that another program removed, replaced or truncated. This can also be the
-    /// data directory itself.
+    /// Files that another program removed, replaced or truncated, although the next start needs them. The list can
+    /// include the data directory itself.
     pub(crate) missing: Vec<PathBuf>,
 }
 
@@ -51,7 +51,8 @@ pub(crate) struct Volume {
 }
 
 impl Volume {
-    /// Queries the file system now, and then every second on a separate thread. The server listens on `addr`.
+    /// Queries the file system now, and then every second on a separate thread. `addr` is the server's address, for the
+    /// `kvs-client` command that the log suggests if a file is missing.
     pub(crate) fn watch(
         data_dir: DataDir,
         identity: Option<Identity>,
@@ -147,8 +148,8 @@ impl WatchedDataDir {
     }
 }
 
-/// Whether the identity file still contains this identity. If only the identity file is missing, this function rewrites
-/// it, because otherwise the next start would give the existing data a new identity.
+/// Whether the identity file still contains this identity. Recreates the identity file if it is the only missing file.
+/// Otherwise the next start would give the existing data a new identity.
 fn is_in_place(identity: &Identity, directory: &Path, has_all_data: bool) -> bool {
     match Identity::read(directory) {
         Ok(None) if has_all_data && identity.write(directory).is_ok() => {
@@ -157,7 +158,7 @@ fn is_in_place(identity: &Identity, directory: &Path, has_all_data: bool) -> boo
             true
         }
         Ok(found) => found.as_ref() == Some(identity),
-        // Any other error may be temporary.
+        // Only a damaged file counts as changed, because any other error may be temporary.
         Err(error) => error.exit_code() != EXIT_DAMAGED,
     }
 }

@@ -10,8 +10,8 @@ const SHORTEST: Duration = Duration::from_millis(100);
 
 /// Sleeps repeatedly, and records by how much each sleep was too long.
 pub(crate) async fn measure(delays: Histogram) {
-    // The sleeps have different lengths, up to twice the shortest. Linux assigns the CPU quota of a pod every 100 ms,
-    // so sleeps of a fixed length could fall into step with that period and miss the throttling.
+    // The sleeps vary between `SHORTEST` and `2 * SHORTEST`. Linux refills the CPU quota of a pod every 100 ms. Sleeps
+    // of a fixed length could synchronize with that period and miss the throttling.
     for turn in (0..100).cycle() {
         let sleep = SHORTEST + Duration::from_millis(turn * 37 % 100);
         let began = Instant::now();

@@ -1,7 +1,7 @@
 //! Keeps the latest slow requests in memory, each with a breakdown of its latency.
 //!
 //! Invariants:
-//! * the slow log contains no key and no value, because users who may read metrics can read the slow log and copy it
+//! * the slow log contains no key and no value, because any user with access to the metrics can read it and copy it
 //!   into tickets;
 //! * the slow log has at most `ENTRIES` requests, and the oldest one is removed first;
 //! * the text of an entry is generated only when a user reads the slow log, because under overload all requests are
@@ -34,11 +34,11 @@ const ENTRIES: usize = 128;
 pub(crate) struct Times {
     pub(crate) began: Instant,
     pub(crate) ended: Instant,
-    /// The duration of the fsync of its commit group; `None` if it needed no commit.
+    /// The duration of the fsync of the request's commit group; `None` if the request needed no commit.
     pub(crate) sync: Option<Duration>,
 }
 
-/// The latency breakdown of a request, in microseconds. The table above defines the parts.
+/// The latency breakdown of a request, in microseconds. The table in the module documentation defines the parts.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Latency {
     took_us: u64,

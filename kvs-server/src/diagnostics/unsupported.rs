@@ -23,7 +23,7 @@ impl UnsupportedCommands {
         self.scripts.lock().is_ok_and(|mut logged| logged.len() < MAX_SCRIPTS && logged.insert(script.clone()))
     }
 
-    /// Logs a refused command or script with the client's library, if the client has sent its name.
+    /// Logs the first use of an unsupported command or script. Includes the name of the client's library, if known.
     pub(crate) fn note(&self, missing: Missing, library: &[u8], connection: u64) {
         if self.is_new(&missing) {
             let Missing { command, script } = missing;

@@ -1,9 +1,11 @@
 //! Streams backups to clients. The engine writes the backup into a [`Storage`] that sends each file as a sequence of
 //! parts.
 //!
-//! Invariants: a streamed backup passes the same checks as a backup on disk; at most [`STREAM_PARTS`] parts wait in a
-//! channel, so a slow client delays only the thread of its own backup; after the client has disconnected, the thread
-//! exits at the next part.
+//! Invariants:
+//! * a streamed backup passes the same checks as a backup on disk;
+//! * each backup runs on its own thread, and at most [`STREAM_PARTS`] parts wait in its channel. A slow client
+//!   therefore delays only that thread;
+//! * after the client has disconnected, the thread exits at the next part.
 
 use std::collections::HashMap;
 use std::io;
@@ -42,8 +44,8 @@ pub(super) fn begin(store: &Arc<dyn Store>, slots: &Arc<Semaphore>) -> Result<Ba
 
 /// The error for a request that finds all slots taken: `busy`, or `not_supported` if the engine has no backups.
 fn refusal(store: &dyn Store) -> WireError {
-    // Tests whether the engine supports backups without making one. The target is locked, so an engine that supports
-    // backups fails at once.
+    // Tests whether the engine supports backups without making one. The target is already locked, so an engine with
+    // backup support fails at once, but not with `NotSupported`.
     let target = MemoryStorage::new();
     let _taken = target.lock();
     match store.backup_into(&target, &[]) {
@@ -77,7 +79,8 @@ struct StreamStorage {
 /// The state of the stream.
 struct Stream {
     sender: Sender<Part>,
-    /// Files that are sent when they are renamed to their final name. These are manifests, which are short.
+    /// Files that are held in memory until the engine renames them to their final name. These files are short
+    /// manifests.
     staged: HashMap<String, Vec<u8>>,
     files: u64,
     bytes: u64,

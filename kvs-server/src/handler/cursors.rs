@@ -1,7 +1,9 @@
 //! Maps the engine's scan cursors to numbers, because Redis clients expect numeric cursors.
 //!
-//! Invariants: a cursor of the engine that is already a number is not stored; of all other cursors, the last
-//! [`MAX_NUMBERED_CURSORS`] are stored; an expired number is refused and never reused.
+//! Invariants:
+//! * if the engine's cursor is already a number, the client gets that number and nothing is stored;
+//! * the server stores the newest [`MAX_NUMBERED_CURSORS`] non-numeric cursors, and older ones expire;
+//! * the number of an expired cursor is refused and never reused.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
@@ -19,7 +21,7 @@ pub(crate) struct Cursors {
 
 #[derive(Default)]
 struct Known {
-    /// How many cursors have expired. The oldest stored cursor has the number that follows the expired ones.
+    /// How many cursors have expired. The oldest stored cursor has the number `expired + 1`.
     expired: u64,
     cursors: VecDeque<Cursor>,
 }
@@ -39,8 +41,8 @@ impl Cursors {
         known.expired + known.cursors.len() as u64
     }
 
-    /// The stored cursor with the number in `text`. Any other number becomes a numeric cursor, which the engine
-    /// validates.
+    /// Converts the number in `text` to a cursor. If no stored cursor has this number, returns a numeric cursor, which
+    /// the engine validates.
     pub(crate) fn parse(&self, text: &str) -> Result<Cursor, Error> {
         let number: u64 = text.parse().map_err(|_| Error::WrongCursor)?;
         let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);

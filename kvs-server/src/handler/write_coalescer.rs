@@ -3,8 +3,11 @@
 //!
 //! If each write requested its own commit, the first one would start an fsync that the others miss.
 //!
-//! Invariant: a commit is requested at the earliest of these points: the thread goes idle; the first write has waited
-//! for [`LONGEST_WAIT`]; a long operation begins; a job on a pool thread ends.
+//! Invariant: the thread requests a commit as soon as one of these events occurs:
+//! * the thread goes idle;
+//! * the oldest uncommitted write has waited for [`LONGEST_WAIT`];
+//! * a long operation begins;
+//! * a job on a pool thread ends.
 
 use std::cell::Cell;
 use std::sync::{Arc, OnceLock, Weak};
@@ -14,8 +17,9 @@ use kvs_engine::{Completion, Operation};
 
 use crate::store::Store;
 
-/// The maximum time that a write waits for its commit while its thread serves other clients. Each fsync takes CPU time
-/// from all clients: with 50 readers and 8 writers, a wait of 0.25 ms made reads 10 % slower and writes no faster.
+/// The maximum time that a write waits for its commit while its thread serves other clients. A shorter wait causes more
+/// fsyncs, which take CPU time from all clients. With 50 readers and 8 writers, a wait of 0.25 ms made reads 10 %
+/// slower and writes no faster.
 const LONGEST_WAIT: Duration = Duration::from_millis(1);
 
 thread_local! {

@@ -40,8 +40,8 @@ impl AsyncWrite for StalledClient {
     }
 }
 
-/// A client that sends nothing and accepts all output, but whose flush never completes, like a TLS connection whose
-/// last record has no room in the socket's buffer.
+/// A client that sends nothing and accepts all output, but never completes a flush. A TLS connection behaves like this
+/// if its last record does not fit into the socket's buffer.
 struct NeverFlushes;
 
 impl AsyncRead for NeverFlushes {
@@ -69,8 +69,8 @@ fn connection_over<S: AsyncRead + AsyncWrite + Unpin>(stream: S, write_deadline:
     connection_of(&server_with(limits, None), stream)
 }
 
-/// If an incomplete request did not count as activity, a client whose first request is long would be evicted while the
-/// value arrives, and again at each retry.
+/// A long first request takes time to arrive. If it did not count as activity, the listener would evict the client
+/// during the transfer, and again at each retry.
 #[tokio::test]
 async fn incomplete_first_request_counts_as_activity() {
     let (mut client, stream) = tokio::io::duplex(1024);
@@ -86,13 +86,11 @@ async fn incomplete_first_request_counts_as_activity() {
     }
 }
 
-/// Responses that wait for the disk can leave no room for more requests, and then the server does not read from the
-/// client.
+/// Responses that wait for an fsync can fill the response queue. The server then stops reading from the client.
 #[tokio::test]
 async fn frame_deadline_pauses_while_the_server_does_not_read() {
     const LINE: Duration = Duration::from_secs(1);
-    // The fsync takes a little longer than the deadline of a line. After a much longer delay, the server would treat
-    // itself as suspended.
+    // The fsync outlasts the frame deadline, so the connection would time out if the deadline kept running.
     let engine = CountingEngine { sync_delay: LINE + Duration::from_millis(100), ..CountingEngine::default() };
     // Two of these values together are as large as `TURN_BYTES`.
     engine.memory.set("long", "v".repeat(TURN_BYTES / 2)).unwrap();
@@ -149,7 +147,7 @@ async fn idle_clients_stay_connected_unless_a_limit_is_set() {
     assert_eq!(connection.check_deadlines(Instant::now()), Some(CloseReason::Timeout));
 }
 
-/// Some requests take long in a large store, and a client must learn the result of its write.
+/// Some requests take long in a large store. Closing the connection would hide the result of a write from the client.
 #[tokio::test]
 async fn a_client_that_waits_for_a_response_is_not_idle() {
     const IDLE: Duration = Duration::from_millis(50);

@@ -112,7 +112,7 @@ async fn requests_behind_slow_gets_are_logged_as_queued() {
     assert!(us(get, "indexUs") >= 50_000 && us(set, "queueUs") >= 50_000, "{log}");
 }
 
-/// Responses wait for a client that pauses. The server's metrics must not count the pause as a slow server.
+/// If a client pauses, its responses wait. The metrics must not count that wait as server latency.
 #[tokio::test]
 async fn request_duration_excludes_client_stalls() {
     const GETS: usize = 20;
@@ -135,7 +135,7 @@ async fn request_duration_excludes_client_stalls() {
         text.lines().find_map(|line| line.strip_prefix(&series)).unwrap().parse::<f64>().unwrap()
     };
     assert_eq!(figure("count"), GETS as f64);
-    // Nearly all requests waited for as long as the client paused.
+    // Nearly all requests waited for the whole pause. If the pause counted, the sum would be about `REST * GETS`.
     assert!(figure("sum") < REST.as_secs_f64() * GETS as f64 / 2.0, "{} s", figure("sum"));
 }
 

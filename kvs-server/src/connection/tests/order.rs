@@ -22,7 +22,7 @@ async fn get_does_not_overtake_an_earlier_error_response() {
     assert_eq!(responses.next_line().await.unwrap().unwrap(), "{\"ok\":null,\"id\":2}");
 }
 
-/// A client that sends no request after the backup also gets the complete response.
+/// The backup must arrive completely, whether or not another request follows it.
 #[tokio::test]
 async fn backup_is_sent_completely_before_later_responses() {
     let server = server_of(CountingEngine::default(), Limits::for_values(1024), None);

@@ -25,7 +25,8 @@ async fn turns_of_other_tasks(server: &Server, requests: &str) -> usize {
     turns
 }
 
-/// Large values take long to read and to send, and here the client always reads them at once.
+/// Large values take long to read and to send. Writes to this client never block, so the connection must yield by
+/// itself.
 #[tokio::test]
 async fn gets_of_large_values_let_other_connections_proceed() {
     const GETS: usize = 40;
