@@ -210,7 +210,7 @@ impl Action {
 }
 
 impl Operation {
-    /// The size of its keys and values, in bytes.
+    /// The size of the operation's keys and values, in bytes.
     #[must_use]
     pub fn payload_bytes(&self) -> usize {
         let bytes_of = |key: &[u8], value: Option<&[u8]>| key.len() + value.map_or(0, <[u8]>::len);
@@ -329,7 +329,7 @@ pub enum Outcome {
     ExpiresAt(Option<u64>),
     /// For [`Operation::Transaction`]: the result of each operation.
     All(Vec<Result<Outcome>>),
-    /// For every other operation: the operation succeeded. With [`SyncPolicy::Always`](crate::SyncPolicy::Always), it
-    /// is also durable.
+    /// For every other operation: the operation succeeded. With [`SyncPolicy::Always`](crate::SyncPolicy::Always), its
+    /// changes are also durable.
     Done,
 }

@@ -12,12 +12,12 @@ pub(crate) fn threads() -> usize {
     if cfg!(shuttle) { 1 } else { available_parallelism().map_or(1, |count| count.get().min(MAX_THREADS)) }
 }
 
-/// Distributes the numbers below `count` to this many threads, including the caller's. Each thread calls `work` once,
-/// with an iterator that returns its numbers. If one thread fails, the others get no more numbers. If the system can't
-/// start all threads, fewer do the work.
+/// Distributes the task numbers `0..count` to `threads` threads, including the calling thread. Each thread calls `work`
+/// once, with an iterator over that thread's task numbers. If one thread fails, the others get no more numbers. If the
+/// system can't start all threads, fewer do the work.
 ///
 /// # Errors
-/// The error of the first thread that failed.
+/// The error of a failed thread. If several threads fail, the calling thread's error takes priority.
 pub(crate) fn share<E: Send>(
     count: usize,
     threads: usize,

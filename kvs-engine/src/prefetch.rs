@@ -2,8 +2,8 @@
 //!
 //! Besides `storage/real/map.rs`, this is the only unsafe code of the engine. With a million records in the page cache,
 //! a get spent a third of its time waiting for the index slot and then for the record. Prefetching for some dozens of
-//! keys at a time removes most of that wait. Reading a byte instead would not help: the lock operations between two
-//! keys serialize reads, but not prefetches.
+//! keys at a time removes most of that wait. An ordinary load in place of the prefetch would not help. The engine takes
+//! locks between two keys, and lock operations wait for earlier loads but not for prefetches.
 //!
 //! Invariants: only the speed changes; CPUs other than x86-64 do not prefetch.
 

@@ -24,7 +24,7 @@ use crate::limits::{self, DEFAULT_PAGE_BYTES, DEFAULT_PAGE_KEYS, MAX_PAGE_BYTES,
 pub struct Scan {
     /// The prefix of the keys; empty for all keys.
     pub prefix: Vec<u8>,
-    /// The end of the previous page; `None` starts the scan.
+    /// The cursor that the previous page returned; `None` starts the scan.
     pub after: Option<Cursor>,
     /// The maximum number of entries, up to [`MAX_PAGE_KEYS`]; 0 counts as 1.
     pub max_keys: usize,
@@ -52,14 +52,14 @@ impl Default for Scan {
 pub struct Entry {
     /// The key.
     pub key: Vec<u8>,
-    /// Its value, if values were requested.
+    /// The key's value, if values were requested.
     pub value: Option<Vec<u8>>,
     /// When the key expires, in milliseconds since 1970; `None` if it never does.
     pub expires_at: Option<u64>,
 }
 
-/// One page of a scan. It may be empty without being the last one, because at most [`MAX_PAGE_RECORDS`] records are
-/// read for a page.
+/// One page of a scan. An empty page does not mean that the scan is complete, because the engine reads at most
+/// [`MAX_PAGE_RECORDS`] records for a page.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Page {
     /// The entries, in no order.
@@ -75,12 +75,12 @@ pub struct Cursor(Vec<u8>);
 
 /// The first byte of a cursor with a key, for engines with sorted keys.
 const AFTER_KEY: u8 = b'k';
-/// The first byte of a cursor with a position in the order of hashes, for `kvs`.
+/// The first byte of a cursor with a hash, for the `kvs` engine, which scans in hash order.
 const AT_HASH: u8 = b'h';
 /// The first byte of a cursor that was restored from the result of [`Cursor::to_number`].
 const AT_NUMBER: u8 = b'n';
 /// The number of low bits of a numeric cursor that hold the shard and the hash. The higher bits hold part of the
-/// index's fingerprint.
+/// fingerprint that identifies the index.
 const POSITION_BITS: u32 = 40;
 /// The bits of the fingerprint that fit into a numeric cursor. The cursor is limited to 53 bits, because some Redis
 /// clients store it as a JavaScript number and would round a larger value.
@@ -162,15 +162,16 @@ impl FromStr for Cursor {
 }
 
 impl Scan {
-    /// Checks the limits of the page; returns the cursor.
+    /// Checks `max_keys` and `max_bytes` against their limits; returns the cursor in `after`.
     pub(crate) fn checked(&self) -> Result<Option<&Cursor>> {
         limits::check("page keys", self.max_keys, MAX_PAGE_KEYS)?;
         limits::check("page", self.max_bytes, MAX_PAGE_BYTES)?;
         Ok(self.after.as_ref())
     }
 
-    /// Where a page begins for engines with sorted keys: after the cursor's key, but not before the prefix, because the
-    /// previous page may have had another prefix. Also checks the limits.
+    /// Checks the page limits, and returns where the page begins in an engine with sorted keys. The page usually begins
+    /// after the cursor's key. If that key sorts before the prefix, the page begins at the prefix: the previous page
+    /// may have used another prefix.
     pub(crate) fn start_bound(&self) -> Result<Bound<Vec<u8>>> {
         let after = self.checked()?.map(Cursor::key).transpose()?.filter(|key| **key >= *self.prefix);
         Ok(after.map_or_else(|| Bound::Included(self.prefix.clone()), |key| Bound::Excluded(key.to_vec())))
@@ -191,8 +192,8 @@ impl<'a> PageBuilder<'a> {
         Self { scan, entries: Vec::new(), bytes: 0, records: 0 }
     }
 
-    /// Adds entries that must be on the same page, and counts `records` as read. Returns `false` and adds none if the
-    /// page must end before them.
+    /// Adds entries that must be on the same page, and counts `records` as read. If the page is full, adds nothing and
+    /// returns `false`. The first entries of a page may exceed `max_keys` and `max_bytes`.
     pub(crate) fn push_group(&mut self, records: usize, entries: Vec<Entry>) -> bool {
         let bytes_of = |entry: &Entry| entry.key.len() + entry.value.as_ref().map_or(0, Vec::len);
         let bytes = entries.iter().map(bytes_of).sum::<usize>();

@@ -1,26 +1,26 @@
 //! `SledEngine` implements [`KvsEngine`] on top of the `sled` crate.
 //!
-//! The invariants of the trait apply. sled alone does not guarantee durability, so a write is applied to sled at once,
-//! but its result is queued. A committer thread flushes sled, fsyncs sled's files, and then returns the results that
-//! were queued before the flush. If a read sees a write that is not durable yet, the result of the read is queued as
-//! well.
+//! The invariants of the trait apply, but sled alone does not guarantee durability. So the engine applies a write to
+//! sled at once, and queues the result. A committer thread flushes sled, fsyncs sled's files, and then returns the
+//! results that were queued before the flush. If a read sees a write that is not durable yet, the result of the read is
+//! queued as well.
 //!
 //! # What sled does and does not guarantee
 //! * sled's `flush` does not do a full fsync. A power loss can still lose data in the disk's cache, a change of the
 //!   file size, and the separate files (blobs) in which sled stores large values. So the engine fsyncs sled's files
-//!   through its own file handles, on which the kernel also reports write errors.
+//!   through separate file handles. The kernel reports write errors on these handles too.
 //! * sled buffers writes in user space. So with the policies [`Interval`](crate::SyncPolicy::Interval) and
 //!   [`Os`](crate::SyncPolicy::Os), the engine still calls sled's `flush` before it acknowledges a write, and skips
 //!   only the fsync. This ensures that a crash of the process loses no acknowledged write.
-//! * sled's background thread writes, collects garbage and fsyncs twice a second, whatever the policy. When that thread
-//!   moves a page of more than 128 KiB (values of several KiB and more), the copy becomes durable only when the engine
-//!   fsyncs the next write, or when the kernel writes its cache. A power loss in between can lose that page.
+//! * sled's background thread writes, collects garbage and fsyncs twice a second, whatever the policy. That thread may
+//!   move a page of more than 128 KiB; values of several KiB produce such pages. The moved copy becomes durable only
+//!   with the engine's next fsync or the kernel's writeback. A power loss before then can lose the page.
 //! * sled does not distinguish a torn tail from earlier damage, and may silently truncate unreadable data. The `kvs`
-//!   engine distinguishes them and refuses to open damaged data.
+//!   engine distinguishes the two cases and refuses to open damaged data.
 //! * A full disk or any other failed write poisons the store, so reads fail too. The `kvs` engine still serves reads on
 //!   a full disk.
 //! * Keys are not counted, because counting would read the whole store, including the values, each time the store is
-//!   opened. sled does not report reclaimable bytes and compactions. So its statistics are
+//!   opened. sled does not report reclaimable bytes and compactions. So this engine's statistics are
 //!   [partial](Stats::is_partial).
 //! * sled needs more disk space and memory than the size of the data, and its format may change between versions.
 //! * sled does its own file I/O, so the fault injection tests do not cover it.
@@ -68,8 +68,8 @@ struct Inner {
     /// shard's lock.
     database: Arc<RwLock<Option<Database>>>,
     queue: Arc<Queue>,
-    /// The directory and the files in it that have fixed names. The engine keeps them open to detect if another program
-    /// removes them.
+    /// The data directory and, in `named_files`, sled's files with fixed names. The engine keeps them open to detect if
+    /// another program removes them.
     storage: RealStorage,
     named_files: Vec<NamedFile>,
     /// The committer thread; `None` after it was joined. Locked while joining, so that a second `close` waits too.
@@ -107,7 +107,7 @@ impl SledEngine {
         dir.join("db").is_file() && dir.join("blobs").is_dir()
     }
 
-    /// Opens a store. `barrier` is called after sled has opened its files.
+    /// Opens a store. After sled has opened its files, calls `barrier` to create the `Barrier` that fsyncs them.
     fn open_with_barrier(
         dir: &Path,
         options: Options,

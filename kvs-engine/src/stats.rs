@@ -1,6 +1,6 @@
 //! Defines `Stats`, the statistics of an engine, and `Observer`, which receives an engine's events.
 //!
-//! The engine uses no metrics library: the server exports these as Prometheus metrics.
+//! The engine uses no metrics library: the server exports the statistics and events as Prometheus metrics.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
@@ -28,8 +28,8 @@ pub struct Stats {
     pub disk_bytes: u64,
     /// Number of log files.
     pub segments: u64,
-    /// Number of log files in which a compaction has found damage, or that it could not read, since the store was
-    /// opened. They are not rewritten until a later compaction can read them completely, or the store is repaired.
+    /// Number of log files that a compaction has found damaged or unreadable since the store was opened. These files
+    /// are not rewritten until a later compaction can read them completely, or the store is repaired.
     pub damaged_segments: u64,
     /// Memory of the index, in bytes.
     pub index_bytes: u64,
@@ -47,7 +47,7 @@ pub struct Stats {
     pub compaction_failures: u64,
     /// Whether a compaction is running.
     pub compacting: bool,
-    /// The number of reclaimable bytes above the threshold at which a compaction starts.
+    /// The amount by which the reclaimable space exceeds the compaction threshold, in bytes.
     pub compaction_backlog_bytes: u64,
     /// How long compactions have waited because of their rate limit, in microseconds.
     pub compaction_throttled_us: u64,
@@ -108,7 +108,7 @@ pub(crate) fn observe(observer: &dyn Observer, event: impl FnOnce(&dyn Observer)
     }
 }
 
-/// A duration in the unit of [`Stats`].
+/// Converts a duration to microseconds, the unit of durations in [`Stats`].
 pub(crate) fn microseconds(time: Duration) -> u64 {
     u64::try_from(time.as_micros()).unwrap_or(u64::MAX)
 }

@@ -96,13 +96,13 @@ pub trait Storage: Send + Sync + 'static {
     /// I/O errors.
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
 
-    /// Removes a file's name. Programs that have opened the file can still read it.
+    /// Unlinks a file. Programs that have opened the file can still read it.
     ///
     /// # Errors
     /// I/O errors.
     fn remove(&self, name: &str) -> io::Result<()>;
 
-    /// Makes all changes of names in the directory durable.
+    /// Fsyncs the directory, which makes all earlier creations, renames and removals durable.
     ///
     /// # Errors
     /// I/O errors; after an error, it is unknown which changes are durable.
@@ -117,8 +117,8 @@ pub trait Storage: Send + Sync + 'static {
     fn path(&self, name: &str) -> PathBuf;
 }
 
-/// A file's bytes, mapped into memory. Copy them first and verify the copy, because another program could change the
-/// mapped bytes.
+/// A file's bytes, mapped into memory. Copy the bytes before use and verify the copy, because another program could
+/// change the mapped bytes.
 pub type Mapped = Box<dyn AsRef<[u8]> + Send + Sync>;
 
 /// An open file. All methods take `&self`: positions are explicit, and the engine orders its own writes.
@@ -149,7 +149,7 @@ pub trait StorageFile: Send + Sync + 'static {
     fn begin_reading(&self) {}
 
     /// Makes the file system overwrite the file's blocks in place, so that overwriting needs no new space. Call it only
-    /// for an empty file. The call has no effect on file systems that always overwrite in place, or that can't do so.
+    /// for an empty file. The call has no effect on file systems that always overwrite in place, or that never can.
     fn write_in_place(&self) {}
 
     /// Reserves space for the first `bytes` bytes, and makes the file at least that long. Unwritten parts read as zero.
@@ -167,8 +167,7 @@ pub trait StorageFile: Send + Sync + 'static {
         None
     }
 
-    /// Copies the content of this file to an empty one as a reflink: both share their blocks until one of them is
-    /// written.
+    /// Copies this file to an empty file as a reflink. The two files share their blocks until either file is written.
     ///
     /// # Errors
     /// `Unsupported`, and other I/O errors.
@@ -202,8 +201,8 @@ pub trait StorageFile: Send + Sync + 'static {
     fn set_length(&self, bytes: u64) -> io::Result<()>;
 }
 
-/// How often an interrupted call is repeated. Signals are rare, and a file that always returns this error must not
-/// block a thread forever.
+/// How often an interrupted call is repeated. Signals are rare, so the limit only stops a file that always returns
+/// `Interrupted` from blocking a thread forever.
 const MAX_INTERRUPTIONS: u32 = 100;
 
 /// Runs a file operation, and retries it if a signal interrupts it.
@@ -220,7 +219,7 @@ fn uninterrupted<T>(mut call: impl FnMut() -> io::Result<T>) -> io::Result<T> {
 /// Fills `buffer` from `offset`.
 ///
 /// # Errors
-/// `UnexpectedEof` if the file ends before that, and other I/O errors.
+/// `UnexpectedEof` if the file ends before `buffer` is full, and other I/O errors.
 pub(crate) fn read_exact_at(file: &dyn StorageFile, mut buffer: &mut [u8], mut offset: u64) -> io::Result<()> {
     while !buffer.is_empty() {
         let count = uninterrupted(|| file.read_at(buffer, offset))?;
@@ -269,7 +268,7 @@ pub(crate) fn remove_if_exists(storage: &dyn Storage, name: &str) -> io::Result<
     }
 }
 
-/// The unit that a disk writes atomically, in bytes. The missing part of a torn write is a multiple of it.
+/// The unit that a disk writes atomically, in bytes. A torn write loses only whole sectors.
 pub(crate) const SECTOR_BYTES: usize = 512;
 
 /// Whether all bytes are zero.

@@ -62,8 +62,8 @@ impl<C: Service> Handle<C> {
         }
         self.core.stop();
         for thread in threads.drain(..) {
-            // A completion may drop the last handle on one of these threads, which can't join itself. It ends after the
-            // completion.
+            // A completion may drop the last handle on one of these threads, which can't join itself. That thread exits
+            // after the completion returns.
             if thread.thread().id() != thread::current().id() && thread.join().is_err() {
                 tracing::error!("a thread of the log panicked");
             }

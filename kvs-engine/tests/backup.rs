@@ -155,8 +155,8 @@ fn source_never_overwrites_linked_segments() {
     assert!(contents(&KvStore::open_with(&restored, options()).unwrap()) == wanted);
 }
 
-/// A store opened from a linked backup shares files with the source. Either store may still read a file after it has
-/// deleted its own link. So a store must never overwrite such a file, even when that store holds the last link.
+/// A store opened from a linked backup shares files with the source. Either store may still read a file after unlinking
+/// it. So a store must never overwrite such a file, even when that store holds the last link.
 #[test]
 fn formerly_shared_file_is_never_overwritten() {
     for source_is_deleted in [true, false] {
@@ -194,8 +194,8 @@ fn formerly_shared_file_is_never_overwritten() {
     }
 }
 
-/// A store that is closed during a backup keeps its directory locked until the backup ends: another process could
-/// change files that the backup still has to read.
+/// If a store is closed during a backup, its directory stays locked until the backup ends. Otherwise, another process
+/// could change files that the backup still has to read.
 #[test]
 fn running_backup_keeps_the_source_directory_locked() {
     let disk = MemoryStorage::new();

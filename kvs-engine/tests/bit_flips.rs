@@ -1,9 +1,9 @@
 //! Flips every single bit of every file of a small store, and opens the store: no wrong data may be returned, and
 //! damage must be reported with file, offset and sequence.
 //!
-//! After a clean shutdown, every flip in a record is corruption. It is reported by opening the store, by reading the
-//! record, or by verifying the store, because recovery skips the records that a checkpoint covers. Recovery ignores a
-//! damaged checkpoint and reads the log instead.
+//! After a clean shutdown, every flip in a record is corruption. Opening the store may not report the flip, because
+//! recovery skips the records that a checkpoint covers. Reading the record or verifying the store then reports it.
+//! Recovery ignores a damaged checkpoint and reads the log instead.
 //!
 //! After kill -9, a damaged complete line is corruption too. If a bit flips in the zeros after the last record,
 //! recovery truncates the file and counts the bytes as torn. `src/log/tests/every_bit.rs` tests only the segment
@@ -29,8 +29,8 @@ const PREFIX_BYTES: usize = 40;
 /// Bytes appended to the store that is shut down cleanly. A compaction runs after the first third.
 const BYTES: u64 = 1_000;
 const BYTES_IN_FULL: u64 = 104 * 1024;
-/// Each flip requires reading the whole store. So the long version (`KVS_TORTURE=full`) flips every bit only in every
-/// `WHOLE_LINES`th line, and every `BIT_STEP`th bit in the other lines.
+/// Each flip requires reading the whole store. So the long version (`KVS_TORTURE=full`) flips all bits of only one line
+/// in `WHOLE_LINES`. In the other lines, it flips one bit in `BIT_STEP`.
 const WHOLE_LINES: usize = 8;
 const BIT_STEP: usize = 31;
 /// The short version flips every `TAIL_STEP`th bit of the zeros after the log. `src/log/tests/every_bit.rs` flips all
@@ -224,7 +224,7 @@ fn flip_and_check(disk: &MemoryStorage, name: &str, bit: usize, line: &Range<usi
 #[test]
 fn recovery_after_kill_truncates_only_an_unterminated_line() {
     let (live, store, model) = example(if is_full() { 16 * 1024 } else { BYTES });
-    // Wait for the files that the store prepares in the background, because the disk is read only once.
+    // Wait for the files that the store prepares in the background, because the test copies the disk only once.
     wait_until("the next segment is prepared", || store.stats().segments > 1);
     let disk = live.after_kill();
     assert!(reported(&disk, &model, "nothing flipped").is_none());

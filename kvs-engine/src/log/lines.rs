@@ -2,7 +2,8 @@
 //! memory.
 //!
 //! Invariants: a line is returned only if its checksum is right and its sequence is the next one; the size of a read is
-//! bounded, even if a length field is damaged. The output of a compaction has gaps, so its sequences are not checked.
+//! bounded, even if a length field is damaged. The exception is the output of a compaction: its sequences have gaps, so
+//! they are not checked.
 
 use super::Log;
 use super::commit::Waiter;

@@ -12,7 +12,7 @@ pub(crate) mod scan;
 
 pub(crate) use directory::read_or_create;
 
-/// The manifest of a store's directory, which gets a new log if it is empty.
+/// Reads the manifest of a store's directory. Creates a new log if the directory is empty.
 #[cfg(test)]
 pub(crate) fn test_manifest(storage: &dyn crate::storage::Storage) -> super::format::manifest::Manifest {
     read_or_create(storage, super::format::manifest::Holds::Records).unwrap()

@@ -126,9 +126,9 @@ impl SegmentManager {
         next.segments.sort_by_key(|entry| entry.id);
         next.generation += 1;
         next.stage(self.storage.as_ref()).map_err(|error| self.failure("writing the manifest", &error))?;
-        // From here on, it is unknown which manifest a crash would leave. So any failure poisons the log, even a full
-        // disk. The exception: if another program removed the staged manifest, the previous manifest is still the
-        // current one.
+        // From here on, it is unknown which manifest a crash would leave. So any failure poisons the log, even a
+        // failure caused by a full disk. The exception: if another program removed the staged manifest, the previous
+        // manifest is still the current one.
         Manifest::commit(self.storage.as_ref()).map_err(|error| match error.kind() {
             io::ErrorKind::NotFound if !next.is_current(self.storage.as_ref()) => {
                 self.failure("replacing the manifest", &error)
@@ -142,12 +142,12 @@ impl SegmentManager {
         Ok(())
     }
 
-    /// Whether the log may have sets that expire.
+    /// Whether the log may contain set records with an expiry time.
     pub(crate) fn may_have_expiry(&self) -> bool {
         self.has_expiry.load(Ordering::Acquire)
     }
 
-    /// Raises the format version before the first set that expires is appended.
+    /// Raises the format version before the log appends its first set record with an expiry time.
     ///
     /// # Errors
     /// As [`change_manifest`](Self::change_manifest).
@@ -163,7 +163,8 @@ impl SegmentManager {
     /// poisons the log.
     pub(super) fn failure(&self, context: &str, error: &io::Error) -> Error {
         // `NotFound` means that another program is removing the data directory. The open files may become the last copy
-        // of the data, so reads and backups must still work.
+        // of the data. Treat the error as a full disk instead of poisoning the log, so that reads and backups still
+        // work.
         let is_last_copy = error.kind() == io::ErrorKind::NotFound;
         let transient = Error::transient(error).or_else(|| is_last_copy.then_some(Error::NoSpace));
         transient.unwrap_or_else(|| Error::Poisoned { reason: format!("{context} failed: {error}") })
@@ -215,8 +216,8 @@ impl SegmentManager {
         self.change_table(|table| segments.iter().for_each(|segment| table.remove(segment)));
     }
 
-    /// Deletes a new segment after `error` prevented listing it. After [`Error::Poisoned`] the file stays, because the
-    /// manifest on disk may list it.
+    /// Deletes a new segment that could not be added to the manifest because of `error`. The exception is
+    /// [`Error::Poisoned`]: the file then stays, because the manifest on disk may list it.
     pub(crate) fn discard(&self, segment: &Segment, error: &Error) {
         if !matches!(error, Error::Poisoned { .. }) {
             self.delete(segment);

@@ -25,8 +25,8 @@ pub(crate) enum Purpose {
 pub(super) enum SpaceState {
     /// All writes are accepted.
     Available,
-    /// Writes that make the data larger are refused, because there was no space, or no file descriptor, for the ballast
-    /// or the next segment.
+    /// Writes that make the data larger are refused. The log lacked disk space or a file descriptor for the ballast or
+    /// the next segment.
     GrowthRefused(Error),
     /// All writes are refused, except removals that still fit into the active segment.
     AllRefused(Error),
@@ -42,7 +42,7 @@ pub(crate) struct SpaceManager {
     ballast_bytes: AtomicU64,
     /// This lock is the last in the lock order (rank 4), and is never held across I/O.
     state: Mutex<SpaceState>,
-    /// Whether `state` accepts all writes, so that a write needs no lock. Set under the lock.
+    /// Whether `state` is `Available`. A write checks this flag to avoid locking `state`. Set while `state` is locked.
     is_available: AtomicBool,
     /// Rate-limits the warning that a compaction uses the ballast: on a full disk, every compaction uses it.
     loan_warnings: LogThrottle,
@@ -116,13 +116,14 @@ impl SpaceManager {
     pub(crate) fn missing_bytes(&self) -> u64 {
         match *self.state.locked() {
             SpaceState::Available => return 0,
-            // Any freed space lets some removals succeed, and these make more space reclaimable.
+            // Any freed space lets some removals succeed, and those removals make more space reclaimable.
             SpaceState::AllRefused(_) => return 1,
             SpaceState::GrowthRefused(_) => {}
         }
         // Wait for a thread that is reserving space: its attempt may fill the volume temporarily.
         let _guard = self.lock();
-        // A new segment needs as much space as the output of a compaction: both come with a new manifest.
+        // Writes need the full ballast and a new segment. `for_compactions` is also the space for that segment, because
+        // it covers one segment and a new manifest.
         let wanted_bytes = self.sizes.sum().saturating_sub(self.ballast_bytes()) + self.sizes.for_compactions;
         wanted_bytes.saturating_sub(self.storage.free_bytes())
     }
@@ -174,8 +175,8 @@ impl SpaceGuard<'_> {
         })
     }
 
-    /// Releases the part of the ballast that is for removals. Returns the size for the next segment: half of that part,
-    /// because other files, such as a growing checkpoint, may take the rest.
+    /// Releases the part of the ballast that is for removals. Returns the size for the next segment, which is
+    /// `for_removals / 2`. Other files, such as a growing checkpoint, may take the other half.
     pub(super) fn release_for_removals(&self) -> std::io::Result<u64> {
         let Sizes { for_compactions, for_removals } = self.space.sizes;
         if *self.is_lent || self.space.ballast_bytes() < for_compactions {

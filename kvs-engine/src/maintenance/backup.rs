@@ -2,11 +2,11 @@
 //! requests.
 //!
 //! A backup has every mutation that was acknowledged before the call, and may have some later ones. A batch is included
-//! completely or not at all. Its files are copies, which share their blocks with the source if the file system has
-//! reflinks. [`KvStore::backup_linked`](crate::KvStore::backup_linked) makes hard links to sealed segments instead,
-//! because those files never change. The last segment is copied, because the next opening may append to it. Every byte
-//! is read and verified during the backup, so that damage is found while the source still exists. `BACKUP` lists every
-//! file with its checksum.
+//! completely or not at all. The backup's files are copies. If the file system supports reflinks, the copies share
+//! their blocks with the source. [`KvStore::backup_linked`](crate::KvStore::backup_linked) makes hard links to sealed
+//! segments instead, because those files never change. The exception is the last segment: it is always copied, because
+//! a store may append to it after the next open. Every byte is read and verified during the backup, so that damage is
+//! found while the source still exists. The file `BACKUP` lists every file with its checksum.
 //!
 //! Invariants: the manifest is written last, so that an incomplete backup can't be opened; a file that the backup
 //! shares with its source is never written again.

@@ -4,11 +4,12 @@
 //! The damaged directory is never changed, because it may be the user's only copy.
 //!
 //! As in recovery, the intact record with the highest sequence determines the state of a key. So if the newest record
-//! of a key is damaged, the previous record applies: an older value or a removed key reappears. For each damaged range,
-//! [`Loss`] lists the effect on the keys that are still legible in it, and whether other keys may be affected.
+//! of a key is damaged, the previous record applies: an older value or a removed key reappears. Each damaged range has
+//! a [`Loss`], which lists the effect on every key that is still legible in the range. It also says whether other keys
+//! may be affected.
 //!
-//! If one of several lines of a batch is damaged, the batch is saved in part, because its other lines are intact
-//! records.
+//! A batch can span several lines. If one of them is damaged, the repair still saves the intact lines, so the batch is
+//! saved only in part.
 //!
 //! Invariants: every record with a valid checksum is used, except those in a torn tail, which were never acknowledged;
 //! the result has no data that was not in the store.
@@ -129,8 +130,8 @@ pub fn plan_storage(storage: Arc<dyn Storage>) -> Result<Plan> {
     })
 }
 
-/// The segment size for the new store. It is small because the new store may share a volume with the damaged one, and
-/// the volume rarely has space for a second set of preallocated segments and ballast.
+/// The segment size for the new store. The size is small because the new store may share a volume with the damaged one.
+/// That volume rarely has space for a second set of preallocated segments and ballast.
 fn segment_bytes_beside(log_bytes: u64) -> u64 {
     (log_bytes / FEWEST_SEGMENTS).clamp(SMALLEST_SEGMENT_BYTES, Options::default().segment_bytes)
 }
@@ -161,8 +162,8 @@ impl Plan {
         self.salvage.entries(self.storage.as_ref(), &mut show)
     }
 
-    /// Deletes the ballast file of the damaged directory. It holds no data, and a repaired copy on the same volume
-    /// needs its space.
+    /// Deletes the ballast file of the damaged directory. The ballast holds no data, and a repaired copy on the same
+    /// volume needs the space.
     pub fn release_ballast(&self) {
         ballast::release(self.storage.as_ref());
     }
@@ -227,7 +228,7 @@ mod tests {
             sealed_through: durable,
             segments: (1..=durable).map(|id| SegmentEntry { id, sealed: Some(sealed(id)) }).collect(),
         };
-        // All of these files are missing.
+        // Every segment file that the manifest lists is missing.
         let storage = MemoryStorage::new();
         manifest.write(&storage).unwrap();
         let plan = plan_storage(Arc::new(storage)).unwrap();

@@ -1,11 +1,11 @@
 //! Implements the committer thread, which makes groups of writes durable and then returns their queued results.
 //!
 //! Invariants:
-//! * a result is queued only after its operation was applied to sled, so the flush and the fsync of a group cover
-//!   everything that is queued when the group is taken;
+//! * a result is queued only after its operation was applied to sled. So once the committer has taken a group, the next
+//!   flush and fsync cover every operation in the group;
 //! * the results of a group are returned only after the flush and the fsync have succeeded, in the order in which they
 //!   were queued;
-//! * after the first failure, nothing is acknowledged, fsynced or flushed any more: a failed fsync may have discarded
+//! * after the first failure, nothing is acknowledged, fsynced or flushed any more. A failed fsync may have discarded
 //!   data that it could not write, so a later successful fsync proves nothing.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -89,7 +89,8 @@ impl Queue {
         group.generation
     }
 
-    /// Queues a result without an operation. The returned slot is filled after all results that are queued now.
+    /// Queues a marker, which is a result without an operation. The committer fills the returned slot after it has
+    /// delivered all earlier results.
     pub(super) fn push_marker(&self, queued: &Queued) -> Arc<Slot<Outcome>> {
         let (completion, slot) = Completion::awaited();
         self.push(completion, Ok(Outcome::Done), queued);
@@ -146,7 +147,7 @@ pub(super) struct Committer {
 /// Acknowledged writes that are not fsynced yet (policies `Interval` and `Os`).
 #[derive(Default)]
 pub(super) struct Unsynced {
-    /// When the first of them was acknowledged.
+    /// When the oldest of these writes was acknowledged.
     since: Option<Instant>,
     records: u64,
     bytes: u64,
@@ -155,8 +156,8 @@ pub(super) struct Unsynced {
 impl Committer {
     /// Commits groups until the queue is closed.
     pub(super) fn run(mut self) {
-        // A panic in sled or in an observer must not leave callers waiting. It poisons the store, and the loop
-        // continues in order to return errors to later callers.
+        // A panic in sled or in an observer must not leave callers waiting. After a panic, poison the store and keep
+        // looping, so that later callers get errors.
         while let Err(panic) = catch_unwind(AssertUnwindSafe(|| while self.commit_group() {})) {
             self.queue.set_poison(format!("the committer panicked: {}", panic_message(&*panic)));
         }
@@ -182,8 +183,8 @@ impl Committer {
         !group.closing
     }
 
-    /// When acknowledged writes must be fsynced at the latest; `None` if there are none, or if the interval is
-    /// practically infinite.
+    /// The deadline for fsyncing the acknowledged writes. `None` if no write waits for an fsync, or if the sync
+    /// interval is practically infinite.
     fn deadline(&self) -> Option<Instant> {
         match self.policy {
             SyncPolicy::Always | SyncPolicy::Os => None,

@@ -1,9 +1,10 @@
 //! `Database` applies operations to sled. Other threads see the effect at once, so the results of writes wait for the
 //! next fsync. The result of a read that saw such a write waits for that fsync too.
 //!
-//! Invariants: a writer holds the lock of its key's shard from before the change is visible until its result is queued
-//! and the key is marked as pending; a reader checks the shard after it has read the value, or holds the lock during
-//! the read.
+//! Invariants:
+//! * a writer locks its key's shard in `PendingKeys` before it changes the key. It unlocks the shard only after it has
+//!   queued the result and marked the key as pending;
+//! * a reader either checks the shard after reading the value, or holds the shard's lock during the read.
 
 use std::ops::Bound;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -24,8 +25,8 @@ use crate::operation::{Operation, Outcome};
 use crate::options::Options;
 use crate::scan::{Page, PageBuilder, Scan};
 
-/// The name of the tree with the expiry times. Older versions of this program ignore the tree, so keys never expire
-/// there.
+/// The name of the tree with the expiry times. Older versions of this program ignore the tree, so they never expire
+/// keys.
 const EXPIRY_TREE: &str = "expiry";
 
 /// The resources of an open store, which are released when it is closed.
@@ -70,7 +71,8 @@ impl Database {
         }
     }
 
-    /// Reads a page. The caller must wait for a marker in the queue before it returns the page.
+    /// Reads a page. The page may show writes that are not durable yet. So the caller must call `Queue::push_marker`
+    /// and wait for the marker before returning the page.
     pub(super) fn scan(&self, scan: &Scan, begin: Bound<Vec<u8>>) -> Result<Page> {
         self.queue.check()?;
         let mut range = self.db.range((begin, Bound::Unbounded));
@@ -81,8 +83,8 @@ impl Database {
         let entries = std::iter::from_fn(|| self.guarded(|| range.next().transpose()).transpose());
         let entries = entries.filter_map(|entry| entry.and_then(with_expiry).transpose());
         let page = PageBuilder::new(scan).fill_from_sorted(entries)?;
-        // A writer holds its key's lock from before its change is visible until its result is queued. So once every
-        // lock has been free, all writes that the page depends on are queued before the marker.
+        // A writer keeps its key's shard locked while it changes the key and queues the result. So lock and unlock each
+        // shard once. All writes that the page depends on are then queued ahead of the caller's marker.
         self.pending.wait_for_writers();
         Ok(page)
     }
@@ -101,9 +103,9 @@ impl Database {
 
     /// The value of a key that never expires, and whether the key has a change that is not durable.
     ///
-    /// Reads the value first, and locks the shard afterwards. A writer holds that lock from before its change is
-    /// visible until it has marked the key as pending. So if this read saw a change, either the key is marked as
-    /// pending or the change is durable.
+    /// Reads the value first, and locks the shard afterwards. A writer keeps the shard locked while it changes the key
+    /// and marks the key as pending. So if this read saw a change, either the key is marked as pending or the change is
+    /// durable.
     pub(super) fn read(&self, key: &[u8]) -> Result<(Option<IVec>, bool)> {
         let value = self.guarded(|| self.db.get(key))?;
         let hash = self.pending.hash(key);
@@ -149,8 +151,8 @@ impl Database {
         Ok(self.held(key)?.filter(|held| !held.is_expired(self.options.clock.now())))
     }
 
-    /// The value and expiry of a key, even if it has expired. If any key can expire, the caller must hold the lock of
-    /// its shard.
+    /// The value and expiry of a key, even if it has expired. If the store has keys that expire, the caller must hold
+    /// the lock of this key's shard.
     fn held(&self, key: &[u8]) -> Result<Option<Held>> {
         let Some(value) = self.guarded(|| self.db.get(key))? else { return Ok(None) };
         let time = if self.has_expiry() { self.guarded(|| self.expiry.get(key))? } else { None };

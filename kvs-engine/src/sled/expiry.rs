@@ -1,7 +1,7 @@
 //! Removes expired keys in the background, to free their space. Readers do not depend on this removal.
 //!
-//! sled keeps the expiry times in a tree of their own, by key. A thread scans this tree repeatedly. The thread pauses
-//! between scans, so that scanning takes about 5 % of its time, or 25 % while it finds expired keys.
+//! The engine stores the expiry time of each key in a separate sled tree. A thread scans this tree repeatedly. The
+//! thread pauses between scans, so that scanning takes about 5 % of its time, or 25 % while it finds expired keys.
 
 use std::sync::{PoisonError, RwLock};
 use std::thread;
@@ -13,17 +13,17 @@ use crate::operation::Operation;
 
 /// The shortest pause after the whole tree was read.
 const PAUSE: Duration = Duration::from_secs(1);
-/// After a scan that found no expired key, the thread pauses for at least this many times the duration of the scan.
+/// After a scan that found no expired key, the thread pauses for at least `scan duration * PAUSE_FACTOR`.
 const PAUSE_FACTOR: u32 = 20;
-/// Replaces `PAUSE_FACTOR` after a scan that removed keys. Removing a key takes sled several times as long as reading
-/// it, however many keys are removed together.
+/// Replaces `PAUSE_FACTOR` after a scan that removed keys. sled removes a key several times more slowly than it reads
+/// one, even if keys are removed in batches.
 const REMOVAL_PAUSE_FACTOR: u32 = 3;
 /// The time limit of one scan. Closing the store waits for a scan in progress.
 const MAX_SCAN_TIME: Duration = Duration::from_millis(100);
 /// How many keys are removed together.
 const KEYS_AT_ONCE: usize = 100;
 
-/// The loop of the thread. Ends after the store is closed or poisoned.
+/// The main loop of the expiry thread. Ends after the store is closed or poisoned.
 pub(super) fn run(database: &RwLock<Option<Database>>) {
     let (mut pause, mut begin) = (PAUSE, None);
     loop {
@@ -38,11 +38,11 @@ pub(super) fn run(database: &RwLock<Option<Database>>) {
     }
 }
 
-/// Removes expired keys from `begin` on, and sets `begin` to the key at which to continue, or to `None` at the end of
-/// the tree. Returns whether a key had expired. Does not wait until the removals are durable.
+/// Removes expired keys, starting at `begin`. Sets `begin` to the key where the next scan continues, or to `None` at
+/// the end of the tree. Returns whether any key had expired. Does not wait until the removals are durable.
 fn remove_expired(database: &Database, begin: &mut Option<Vec<u8>>) -> bool {
-    // A read removes an expired key. A fatal error poisons the store; after any other error, the next scan finds the
-    // keys again.
+    // Reading an expired key removes it, so only reads are submitted. A fatal error poisons the store; after any other
+    // error, the next scan finds the keys again.
     let remove = |reads| drop(database.apply(Operation::all(reads), &mut Some(Completion::call(drop))));
     let (began, now) = (Instant::now(), database.options.clock.now());
     let (mut reads, mut has_expired) = (Vec::new(), false);

@@ -8,8 +8,8 @@
 //! <dir>/snap.X     a snapshot that speeds up the next opening; recreated from `db` if it is missing
 //! ```
 //!
-//! Invariants: after [`Barrier::prepare`], sled's flush and [`Barrier::sync`], in this order, everything that was
-//! applied before is on stable storage. Blobs are fsynced first, because `db` refers to them.
+//! Invariants: three calls make all earlier writes durable: first [`Barrier::prepare`], then sled's flush, then
+//! [`Barrier::sync`]. Blobs are fsynced first, because `db` refers to them.
 
 use std::collections::HashMap;
 use std::fs::{self, File};
@@ -22,9 +22,9 @@ use crate::directory::sorted_names;
 use crate::error::{Error, Result};
 use crate::storage::{RealStorage, Storage as _, StorageFile, give_to_owner};
 
-/// sled is assumed to have finished writing a file or directory this long after its last modification. The modification
-/// time has a low resolution (up to 10 ms on Linux, 2 s on old file systems), and a blob is written by two or three
-/// calls.
+/// If a file or directory has not been modified for this long, the engine assumes that sled has finished writing it.
+/// The modification time has a low resolution (up to 10 ms on Linux, 2 s on old file systems), and a blob is written by
+/// two or three calls.
 const COMPLETE_AFTER: Duration = Duration::from_secs(60);
 
 /// Fsyncs the data that sled's flush has written. The tests use barriers that block or fail.
@@ -45,8 +45,8 @@ pub(super) fn refuse_other_engine(storage: &RealStorage) -> Result<()> {
     Err(Error::WrongFolder { folder: storage.path(""), reason })
 }
 
-/// Deletes incomplete snapshots. sled would treat such a snapshot as complete and refuse to open; without it, sled
-/// creates a new one from its log. The directory's lock must be held.
+/// Deletes incomplete snapshots. sled would treat such a snapshot as complete and then refuse to open the store. If the
+/// snapshot is missing, sled rebuilds it from the log. The directory's lock must be held.
 pub(super) fn remove_unfinished_snapshots(storage: &RealStorage) -> Result<()> {
     for name in sorted_names(storage)?.iter().filter(|name| name.starts_with("snap.") && name.ends_with(".generating"))
     {
@@ -60,7 +60,8 @@ pub(super) fn remove_unfinished_snapshots(storage: &RealStorage) -> Result<()> {
 /// An open file and its name.
 pub(super) type NamedFile = (&'static str, Arc<dyn StorageFile>);
 
-/// Opens the files that sled keeps under fixed names while it is open. Blobs are created and deleted all the time.
+/// Opens the files that sled keeps under fixed names while it is open. Blobs are excluded, because sled creates and
+/// deletes them all the time.
 pub(super) fn open_named(storage: &RealStorage) -> Result<Vec<NamedFile>> {
     let files = ["conf", "db"].into_iter().map(|name| Ok((name, storage.open_to_read(name)?)));
     let failed = |error| Error::io(format!("cannot open the files of {}", storage.path("").display()), error);
@@ -72,12 +73,12 @@ pub(super) fn open_named(storage: &RealStorage) -> Result<Vec<NamedFile>> {
 pub(super) struct Files {
     db: File,
     blobs: PathBuf,
-    /// The blobs at the last check, with the length up to which each is durable. A blob is written only once, from
-    /// front to back, so an unchanged length means no new data.
+    /// The blobs that the last `prepare` call found, and the durable length of each blob. A blob is written only once,
+    /// from front to back, so an unchanged length means no new data.
     durable_blobs: HashMap<i64, Blob>,
-    /// The modification time of the blob directory at the last check; `None` before the first one.
+    /// The modification time of the blob directory at the last `prepare` call; `None` before the first call.
     last_modified: Option<SystemTime>,
-    /// Whether the next check can be skipped if the directory is unchanged.
+    /// Whether `prepare` may skip checking the blobs if the blob directory is unchanged.
     is_idle: bool,
 }
 
@@ -164,8 +165,8 @@ fn sync_blob(path: &Path, durable_bytes: u64, now: SystemTime) -> io::Result<Blo
     Ok(Blob { durable_bytes: metadata.len(), complete: is_complete(metadata.modified()?, now) })
 }
 
-/// Whether a modification time is old enough that no write is in progress. A time in the future, after the clock was
-/// set back, does not count.
+/// Whether a modification time is old enough that no write is in progress. Returns `false` for a time in the future,
+/// which can occur after the clock was set back.
 fn is_complete(modified: SystemTime, now: SystemTime) -> bool {
     now.duration_since(modified).is_ok_and(|age| age > COMPLETE_AFTER)
 }

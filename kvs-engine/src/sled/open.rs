@@ -10,7 +10,7 @@ use crate::error::{Error, Result};
 
 /// How long to wait for sled's own file lock. Threads of sled can hold it briefly after a store was closed.
 const SLED_LOCK_TIMEOUT: Duration = Duration::from_secs(2);
-/// How often to retry within that time.
+/// The pause between attempts to take sled's file lock.
 const SLED_LOCK_RETRY: Duration = Duration::from_millis(20);
 
 /// Opens sled's own files with a page cache of this size. The directory's lock must be held.
@@ -32,8 +32,8 @@ pub(super) fn open_sled(dir: &Path, cache_bytes: u64) -> Result<::sled::Db> {
     }
 }
 
-/// Whether sled found its file locked. Only the message shows this; version 0.34 is final, so the message will not
-/// change.
+/// Whether sled found its file locked. Only the error message identifies this case. sled 0.34 is final, so the message
+/// will not change.
 fn is_lock_failure(error: &::sled::Error) -> bool {
     matches!(error, ::sled::Error::Io(error) if error.to_string().contains("could not acquire lock"))
 }

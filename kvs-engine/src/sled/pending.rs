@@ -1,10 +1,10 @@
 //! `PendingKeys` tracks the keys of writes that are not durable yet.
 //!
-//! Invariants: if a reader saw a change, it finds the key here until the change is durable. Two keys can share a hash,
-//! so a key may be found for longer than necessary; the reader's result then waits for one more fsync.
+//! Invariants: once a reader can see a change, the key is pending until the change is durable. Two keys can share a
+//! hash, so a key may appear pending for longer than necessary. The reader's result then waits for one more fsync.
 //!
-//! At most two groups are not durable at a time: the one that the committer fsyncs, and the one that forms meanwhile.
-//! So each shard has two sets of hashes, and old entries need no cleanup.
+//! At most two commit groups are pending at a time: the group that the committer is fsyncing, and the next group, which
+//! is collecting writes. So each shard has two sets of hashes, and old entries need no cleanup.
 
 use std::collections::HashSet;
 use std::hash::{BuildHasher, RandomState};
@@ -72,13 +72,14 @@ impl Locked<'_> {
 }
 
 impl Shard {
-    /// Records that the newest change of a key belongs to group `generation`, which never decreases from call to call.
+    /// Records that the newest change of a key belongs to group `generation`. Callers must never pass a lower
+    /// `generation` than in an earlier call.
     pub(super) fn mark(&mut self, hash: u64, generation: u64) {
         if generation > self.generation {
             std::mem::swap(&mut self.current, &mut self.previous);
             self.current.clear();
             if generation > self.generation + 1 {
-                // A whole group passed without a write in this shard, so the previous hashes are durable.
+                // The hashes in `previous` are at least two groups old, so their writes are durable.
                 self.previous.clear();
             }
             self.generation = generation;

@@ -33,8 +33,8 @@ impl Barrier for Gate {
     }
 }
 
-/// A store with a gate, and the test's ends of its channels. `results` is dropped before the engine, whose last fsync
-/// must succeed.
+/// A store with a `Gate`, and the test's ends of the gate's channels. `results` is dropped before the engine, so that
+/// the engine's last fsync succeeds.
 struct Gated {
     results: Sender<io::Result<()>>,
     reached: Receiver<()>,
@@ -195,7 +195,7 @@ fn policy_interval_acknowledges_at_once_and_fsyncs_in_the_background() {
     }
 }
 
-/// The interval begins with the first unsynced write, whatever follows it.
+/// The sync interval begins with the first unsynced write. Later writes do not restart it.
 #[test]
 fn policy_interval_fsyncs_under_continuous_writes() {
     let store = Gated::new(SyncPolicy::Interval(WATCH));

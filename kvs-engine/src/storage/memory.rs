@@ -1,13 +1,13 @@
 //! `MemoryStorage` simulates a directory in memory. It can lose unsynced changes, as a disk does when the power fails.
 //!
 //! Invariants after a crash:
-//! * each 512-byte sector of a file has one of the contents that it had since the last fsync of the file, independently
-//!   of other sectors. So writes are lost, reordered and torn;
+//! * each 512-byte sector holds one of its versions since the file's last fsync, chosen independently of other sectors.
+//!   So writes can be lost, reordered or torn;
 //! * the length of a file is one that it had since its last fsync;
 //! * each creation, rename or removal since the last fsync of the directory is kept or lost, independently of other
 //!   names. Changes of one name keep their order;
-//! * fsynced data is kept. The bytes of a failed fsync are not durable even after a later successful fsync, because the
-//!   operating system has marked them as clean.
+//! * fsynced data is kept. A failed fsync marks the written bytes as clean, so a later successful fsync does not make
+//!   them durable.
 
 mod content;
 
@@ -26,8 +26,8 @@ const EIO: i32 = 5;
 /// A directory in memory. Clones share the same directory.
 #[derive(Clone, Default)]
 pub struct MemoryStorage {
-    /// Taken before the lock of a file. Every change of a file holds it, so that a crash state is consistent across
-    /// files.
+    /// This lock is taken before the lock of a file. It is held during every change of a file, so that a crash state is
+    /// consistent across files.
     directory: Arc<Mutex<Directory>>,
 }
 
@@ -46,7 +46,7 @@ struct Directory {
     is_locked: bool,
     /// The limit for the total length of all files; `None` for no limit.
     capacity_bytes: Option<u64>,
-    /// The number of successful fsyncs of files before one fails; `None` if none fails.
+    /// How many more file fsyncs succeed before the injected failure; `None` if no failure is scheduled.
     syncs_until_failure: Option<u64>,
 }
 
@@ -99,16 +99,17 @@ impl MemoryStorage {
         self.directory.locked().syncs_until_failure = Some(syncs);
     }
 
-    /// Whether the failure of [`fail_sync_after`](Self::fail_sync_after) has not happened yet.
+    /// Whether a failure that [`fail_sync_after`](Self::fail_sync_after) scheduled is still pending.
     #[must_use]
     pub fn awaits_failing_sync(&self) -> bool {
         self.directory.locked().syncs_until_failure.is_some()
     }
 
     /// A possible state of the directory after a power loss at this moment. `keep` decides which unsynced changes
-    /// reached the disk. It is called for each unsynced change of a name, oldest first, unless the change depends on a
-    /// lost one. For each file, it is called for the unsynced lengths, and for the unsynced contents of each sector,
-    /// newest first, until it returns `true`. So `|| true` keeps everything, and `|| false` nothing.
+    /// reached the disk. `|| true` keeps every change, and `|| false` loses every change. `keep` is called:
+    /// * for each unsynced directory change, oldest first, unless the change depends on a lost change;
+    /// * for the unsynced lengths of each file, newest first, until `keep` returns `true`;
+    /// * for the unsynced versions of each sector, newest first, until `keep` returns `true`.
     #[must_use]
     pub fn after_power_loss(&self, mut keep: impl FnMut() -> bool) -> Self {
         let directory = self.directory.locked();

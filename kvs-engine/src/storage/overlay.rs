@@ -1,10 +1,10 @@
 //! `Overlay` is a copy-on-write view of a directory, which keeps every change in memory.
 //!
-//! Opening a store recovers it: the torn end is cut off, and the manifest and the first segment are written. With this
-//! storage, the same code opens a closed or crashed store without changing its directory.
+//! Opening a store runs recovery, which cuts off a torn tail and writes the manifest and the first segment. With an
+//! `Overlay`, the same recovery code can open a closed or crashed store without changing the directory on disk.
 //!
-//! The first change of a file copies it into memory. Opening a store changes the unsealed segments, but not the sealed
-//! ones.
+//! The overlay copies a file into memory when the file is first changed. Opening a store changes the unsealed segments,
+//! but not the sealed ones.
 
 use std::collections::HashMap;
 use std::io::{self, Read as _};

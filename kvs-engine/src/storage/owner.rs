@@ -3,8 +3,8 @@
 //! Root may run a command, or a server, on the data directory of a service user. The files that root creates there get
 //! the owner and group of the directory, because the service could not open them otherwise.
 //!
-//! Invariant: only files that this process has just created change their owner. This is a security rule: the
-//! directory's owner could have placed a link there that points to a file of another user.
+//! Invariant: only files that this process has just created change their owner. This is a security rule: an existing
+//! name could be a link to another user's file, placed there by the directory's owner.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write as _};
@@ -35,8 +35,8 @@ pub(super) fn inherit_owner(created: &File, directory: &File) {
     }
 }
 
-/// Recursively sets the owner and group of root's files in a directory to those of the directory. Needed for sled,
-/// which creates its own files.
+/// Recursively gives each root-owned file in a directory the owner and group of that directory. Needed for sled, which
+/// creates its own files.
 ///
 /// # Errors
 /// I/O errors.
@@ -67,7 +67,7 @@ pub(crate) fn give_to_owner(directory: &File) -> io::Result<()> {
 }
 
 /// The directory from which a new directory in `parent` inherits its owner. This is usually `parent`. If root owns
-/// `parent`, as with `/var/lib`, it is `source`: the directory whose data is copied.
+/// `parent`, as with `/var/lib`, the owner comes from `source`, the directory whose data is copied.
 pub(super) fn owner_for_new<'a>(parent: &'a Path, source: Option<&'a Path>) -> &'a Path {
     let is_of_root = parent.metadata().is_ok_and(|found| found.uid() == 0);
     source.filter(|source| is_of_root && source.is_dir()).unwrap_or(parent)

@@ -92,8 +92,9 @@ fn create_durably(dir: &Path, source: Option<&Path>) -> io::Result<()> {
     let parent = parent_of(dir);
     if dir.is_dir() {
         if std::fs::read_dir(dir).is_ok_and(|mut files| files.next().is_none()) {
-            // A crash may have interrupted its creation before its name was durable. If this process can't open the
-            // parent, another user created the directory and is responsible for its durability.
+            // The directory is empty, so a process may have created it and crashed before fsyncing the parent. Ignore
+            // errors: if this process can't open the parent, another user created the directory and must make it
+            // durable.
             let _ = File::open(parent).and_then(|parent| parent.sync_all());
         }
         return Ok(());
@@ -118,7 +119,7 @@ impl Storage for RealStorage {
     fn lock(&self) -> io::Result<Option<Box<dyn Send + Sync>>> {
         check_file_in(&self.handle, LOCK_NAME.as_ref())?;
         let file = self.create_file(LOCK_NAME, OFlags::WRONLY).or_else(|error| match error.kind() {
-            // If the file was deleted meanwhile, this creates it.
+            // `CREATE` covers the case that the lock file was deleted meanwhile.
             io::ErrorKind::AlreadyExists => self.open_file(LOCK_NAME, OFlags::CREATE | OFlags::WRONLY),
             _ => Err(error),
         })?;
@@ -228,7 +229,7 @@ impl StorageFile for File {
     }
 
     fn write_in_place(&self) {
-        // Only btrfs supports this flag; other file systems return an error.
+        // Only btrfs supports `NOCOW`; other file systems return an error.
         let _ = ioctl_getflags(self).and_then(|flags| ioctl_setflags(self, flags | IFlags::NOCOW));
     }
 
@@ -246,7 +247,7 @@ impl StorageFile for File {
 
     fn reflink_to(&self, target: BorrowedFd<'_>) -> io::Result<()> {
         let cloned = ioctl_ficlone(target, self).or_else(|error| match error {
-            // btrfs supports reflinks only between files with the same value of this flag.
+            // btrfs supports reflinks only between files with the same `NOCOW` setting.
             Errno::INVAL => {
                 let mut flags = ioctl_getflags(target)?;
                 flags.set(IFlags::NOCOW, ioctl_getflags(self)?.contains(IFlags::NOCOW));

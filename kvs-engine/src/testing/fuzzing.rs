@@ -19,8 +19,8 @@ pub fn line(sequence: u64, durable_sequence: u64, payload: &[u8]) -> Vec<u8> {
     line
 }
 
-/// Converts a record, which may be in the short form of compactions, to the form that appends write; `None` if the
-/// payload is not a record.
+/// Converts a record to the long form that an append writes. The input may be in the short form that a compaction
+/// writes. Returns `None` if the payload is not a record.
 #[must_use]
 pub fn canonical(payload: &[u8]) -> Option<Vec<u8>> {
     let write = |(key, value, expires_at): &Written| {
@@ -41,14 +41,16 @@ fn written(element: &Element<'_>) -> Option<Written> {
     Some((element.key.to_bytes().ok()?.into_owned(), value, element.expires_at))
 }
 
-/// The shard of a key in an index with this secret, and its hash in the shard.
+/// Hashes a key as the index does, with `secret` as the key of the hash function. Returns the shard and the hash within
+/// the shard.
 #[must_use]
 pub fn hash(secret: [u8; 16], key: &[u8]) -> (usize, u32) {
     let hash = Index::new(HashKey(secret)).hash(key);
     (hash.shard, hash.bits)
 }
 
-/// The block of a checkpoint with these entries: hashes and locations as in memory, sorted by hash.
+/// Encodes index entries as a checkpoint block. Each entry is a hash and a location in their in-memory form. The
+/// entries must be sorted by hash.
 #[must_use]
 pub fn block(entries: &[(u32, u64)]) -> Vec<u8> {
     checkpoint::block_of(entries)

@@ -1,5 +1,5 @@
-//! Records the operations of concurrent callers on keys, and decides whether one order of atomic operations explains
-//! the results.
+//! Records the operations of concurrent callers on keys, and checks that the history is linearizable: some sequential
+//! order of the operations must explain the results.
 //!
 //! The search is that of Wing and Gong ("Testing and verifying concurrent objects", 1993), with Lowe's cache of visited
 //! configurations. Keys are checked one by one, because linearizability is compositional. If a batch changes several
@@ -84,7 +84,8 @@ pub(crate) fn is_explained(events: &[Event]) -> bool {
     search(events, 0, &Values::new(), &mut HashSet::new())
 }
 
-/// Whether the events that are not in `done` can follow a state with these values.
+/// Whether some order of the remaining events explains their results, starting from `values`. `done` is a bit mask of
+/// the events that are already ordered.
 fn search<'a>(events: &'a [Event], done: u128, values: &Values<'a>, seen: &mut HashSet<(u128, Values<'a>)>) -> bool {
     assert!(events.len() < 128, "a history must fit a 128-bit mask");
     let open = || events.iter().enumerate().filter(|(index, _)| done >> index & 1 == 0);
@@ -99,7 +100,8 @@ fn search<'a>(events: &'a [Event], done: u128, values: &Values<'a>, seen: &mut H
     // Try optional events last, because each of them doubles the search space.
     let ready = |optional| open().filter(move |(_, event)| event.optional == optional && event.called < first_response);
     ready(false).chain(ready(true)).any(|(index, event)| {
-        // An operation that a crash interrupted can't take effect after a call that followed the crash.
+        // If `event` was called after a crash, the operations that the crash interrupted can't take effect later. So
+        // mark them as done.
         let too_late = open().filter(|(_, other)| other.optional && other.answered < event.called);
         let done = too_late.fold(done | 1 << index, |done, (index, _)| done | 1 << index);
         let mut next = values.clone();

@@ -31,9 +31,9 @@ pub(crate) fn closing_twice_succeeds<F: Fixture>() {
     engine.close().unwrap();
 }
 
-/// Threads submit operations while the store is closed. Each operation must return exactly one result: its normal
-/// result, or an error because the store is closing. After a thread gets this error, all its later operations must fail
-/// with the same error.
+/// Threads submit operations while another thread closes the store. Each operation must return exactly one result: its
+/// normal result, or an error because the store is closing. After a thread gets this error, all its later operations
+/// must fail with the same error.
 pub(crate) fn every_operation_completes_once_during_close<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open();
@@ -45,7 +45,8 @@ pub(crate) fn every_operation_completes_once_during_close<F: Fixture>() {
                 scope.spawn(move || {
                     let mut pipeline = Pipeline::new(&engine);
                     let mut operations = 0;
-                    // Submit until the store is closed. The limit keeps the test fast on a slow disk.
+                    // Submit until the store is closed. The cap on the number of operations keeps the test fast on a
+                    // slow disk.
                     while !closed.load(Ordering::Relaxed) {
                         if operations == 20_000 {
                             thread::yield_now();

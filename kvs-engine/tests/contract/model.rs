@@ -14,7 +14,8 @@ use proptest::test_runner::{Config, TestCaseError, TestRunner};
 use crate::contract::fixture::Fixture;
 use crate::contract::pipeline::Pipeline;
 
-/// Number of sequences for each engine. Each opens its own store, so more would make the suite slow on a slow disk.
+/// Number of sequences for each engine. Each sequence opens its own store, so more sequences would make the suite slow
+/// on a slow disk.
 const SEQUENCES: u32 = 40;
 
 /// The value and the expiry time of each key.
@@ -149,7 +150,7 @@ fn apply_one(map: &mut Map, now: u64, operation: Operation) -> Option<Outcome> {
     Some(Outcome::Done)
 }
 
-/// Applies an operation that [`update`] generated to the model.
+/// Applies an operation from [`update`] to the model.
 fn apply_update(map: &mut Map, key: Vec<u8>, action: Action) -> Option<Outcome> {
     let old = map.get(&key).cloned();
     let (value, expires_at) = old.clone().unwrap_or_default();

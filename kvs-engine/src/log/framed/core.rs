@@ -103,8 +103,8 @@ impl Core {
 
     pub(super) fn when_durable(&self, sequence: u64, listener: Listener) -> Result<()> {
         let number = self.waiters.register(sequence, listener)?;
-        // The sequence may have become durable before the waiter was registered. Check that under the buffer's lock: if
-        // the sequence is not visible yet, its notification is certain to come later.
+        // The sequence may have become durable before the waiter was registered. Check for this case under the write
+        // buffer's lock. If the sequence is not visible yet, its notification is certain to come later.
         if sequence <= self.log.commit.visible_sequence_now() {
             self.waiters.notify_one(number);
         }
@@ -118,8 +118,8 @@ impl Core {
         let mut entries = Vec::new();
         let mut bytes = 0;
         let mut next = from;
-        // The last sequence to return, and the index's `end_changes` when the read began. The read stops if the end
-        // changes.
+        // `seen` holds the last sequence to return and the initial value of `index.end_changes`. The read stops if a
+        // truncation or a full purge changes `end_changes`.
         let mut seen = None;
         loop {
             let (start, through) = {

@@ -6,8 +6,8 @@ use crate::options::{Options, SyncPolicy};
 use crate::stats::{NoObserver, Observer};
 use crate::sync::Arc;
 
-/// The smallest and the largest segment, in bytes. The smallest has room for a header and a few entries. Recovery must
-/// be able to keep the largest in memory.
+/// The allowed segment sizes, in bytes. The minimum leaves room for a header and a few entries. The maximum exists
+/// because recovery must hold a whole segment in memory.
 const SEGMENT_BYTES: std::ops::RangeInclusive<u64> = 4 * 1024..=1024 * 1024 * 1024;
 
 /// Options for opening a [`FramedLog`](crate::log::FramedLog).
@@ -15,14 +15,14 @@ const SEGMENT_BYTES: std::ops::RangeInclusive<u64> = 4 * 1024..=1024 * 1024 * 10
 pub struct LogOptions {
     /// When an entry counts as durable; default [`SyncPolicy::Always`].
     pub sync: SyncPolicy,
-    /// The size of one file of the log, in bytes; default 8 MiB, at least 4 KiB, at most 1 GiB. A longer entry gets a
-    /// file of its own. Purging deletes whole files, and a truncation copies at most one.
+    /// The size of one file of the log, in bytes; default 8 MiB, at least 4 KiB, at most 1 GiB. An entry that exceeds
+    /// this size gets its own file. A purge deletes whole files, and a truncation copies at most one file.
     pub segment_bytes: u64,
     /// The longest payload, in bytes; default 32 MiB, at most 512 MiB.
     pub payload_bytes: usize,
-    /// Whether entries may use the space that is reserved for a full disk; default `false`. If you set this option,
-    /// then while [`is_read_only`](crate::log::FramedLog::is_read_only) is true, you must append only entries that lead
-    /// to freeing space.
+    /// Whether entries may use the space that is reserved for a full disk; default `false`. With this option, the
+    /// caller must check [`is_read_only`](crate::log::FramedLog::is_read_only). While the log is read-only, append only
+    /// entries that help to free space.
     pub uses_reserve: bool,
     /// Receives events about writes and fsyncs.
     pub observer: Arc<dyn Observer>,

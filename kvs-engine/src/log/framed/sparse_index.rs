@@ -1,6 +1,6 @@
-//! `SparseIndex` finds log entries by their sequence. For each segment of a [`FramedLog`](crate::log::FramedLog) it
-//! stores the position of the first line and of one line every few kilobytes, so that a read begins near the entry that
-//! it needs.
+//! `SparseIndex` finds log entries by their sequence. For each segment of a [`FramedLog`](crate::log::FramedLog), the
+//! index stores the position of the first line and of one line every few kilobytes. A read can therefore begin near the
+//! requested entry.
 //!
 //! Invariants: segments and positions ascend by sequence; an entry is indexed before its sequence is visible to other
 //! threads, because [`SparseIndex::add`] runs under the lock that assigns sequences.
@@ -28,7 +28,7 @@ impl SegmentIndex {
         Self { segment, entries: vec![first] }
     }
 
-    /// The sequence of its first line.
+    /// The sequence of the segment's first line.
     fn first(&self) -> u64 {
         self.entries[0].sequence
     }
@@ -60,7 +60,7 @@ pub(super) struct SparseIndex {
     segments: VecDeque<SegmentIndex>,
     /// The sequence of the next entry.
     pub(super) next_sequence: u64,
-    /// Number of truncations and full purges. A read that spans several segments uses it to detect them.
+    /// Number of truncations and full purges. A read that spans several segments stops if this counter changes.
     pub(super) end_changes: u64,
 }
 

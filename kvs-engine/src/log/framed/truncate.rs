@@ -1,11 +1,13 @@
 //! Removes entries from a [`FramedLog`](super::FramedLog). A truncation removes the newest entries, and a purge removes
 //! the oldest entries by deleting whole segments.
 //!
-//! A truncation takes effect in one step. The remaining lines of the truncated segment are copied to a new segment, and
-//! a single manifest change lists the copy instead of that segment and all later ones. No existing segment is modified,
-//! so a crash leaves either the old log or the new one. Also, no listed file has a line after the new end. Such a line
-//! could reappear as an entry. Its prefix could also mark removed sequences as durable, and recovery would then report
-//! them as missing.
+//! A truncation takes effect in one step. It copies the remaining lines of the truncated segment to a new segment. A
+//! single manifest change then replaces the truncated segment and all later segments with the copy. No existing segment
+//! is modified, so a crash leaves either the old log or the new one.
+//!
+//! Copying also ensures that no listed file has a line after the new end. Such a line could reappear as an entry. The
+//! line's prefix could also mark removed sequences as durable, and recovery would then report those sequences as
+//! missing.
 //!
 //! | crash after …                             | leaves …                        | next open …                     |
 //! |-------------------------------------------|---------------------------------|---------------------------------|
@@ -17,7 +19,7 @@
 //! | the directory is fsynced                  | the new manifest, the old files | opens the new log, deletes them |
 //! | some of the old files are deleted         | the new manifest, old files     | opens the new log, deletes them |
 //!
-//! A purge has only the last three steps of the table. Both operations pause the segment thread, so that the list of
+//! A purge has only the last four steps of the table. Both operations pause the segment thread, so that the list of
 //! segments does not change meanwhile.
 
 use super::core::Core;
@@ -35,8 +37,8 @@ use crate::sync::{Arc, Lock as _};
 
 /// The size of the writes that fill the copy, in bytes.
 const WRITE_BYTES: usize = 256 * 1024;
-/// The highest sequence that a log can be purged up to. It leaves half of the range for further entries: recovery
-/// refuses sequences above `MAX_NUMBER`.
+/// The highest sequence that a log can be purged up to. Recovery refuses sequences above `MAX_NUMBER`, so this limit
+/// leaves half of the valid range for further entries.
 const MAX_FIRST: u64 = MAX_NUMBER / 2;
 
 /// The new end of the log.
@@ -67,9 +69,9 @@ fn block_appends(core: &Core) -> Result<AppendBlock<'_, EntryWaiter>> {
 /// Removes every entry after `after`, durably.
 ///
 /// # Errors
-/// [`Error::NotInLog`] if this would remove entries before the first one, [`Error::NoSpace`], [`Error::TooManyFiles`],
-/// [`Error::Corruption`] and I/O errors: the log is unchanged. [`Error::Poisoned`]: the next open finds the old log or
-/// the new one.
+/// * [`Error::NotInLog`] if the truncation would begin before the first entry. The log is unchanged.
+/// * [`Error::NoSpace`], [`Error::TooManyFiles`], [`Error::Corruption`] and I/O errors. The log is unchanged.
+/// * [`Error::Poisoned`]. The next open finds either the old log or the new one.
 pub(super) fn truncate(core: &Core, after: u64) -> Result<()> {
     let (_maintenance, _poison_on_panic) =
         (core.log.maintenance.locked(), core.log.commit.or_poison("truncating the log"));
@@ -88,11 +90,11 @@ pub(super) fn truncate(core: &Core, after: u64) -> Result<()> {
     move_end(core, &NewEnd { removed_from: start.first.sequence, kept, next_sequence: after + 1 })
 }
 
-/// Removes every sealed segment whose entries are all below `before`. If that includes the last entry, removes
-/// everything, and the next entry has the sequence `before`.
+/// Removes every sealed segment whose entries are all below `before`. If the log's last entry is also below `before`,
+/// removes all entries, and the next entry gets the sequence `before`.
 ///
 /// # Errors
-/// As [`truncate`]; [`Error::NotInLog`] for a sequence that no log reaches.
+/// As [`truncate`]; [`Error::NotInLog`] if `before` exceeds `MAX_FIRST`.
 pub(super) fn purge(core: &Core, before: u64) -> Result<()> {
     let (_maintenance, _poison_on_panic) =
         (core.log.maintenance.locked(), core.log.commit.or_poison("purging the log"));
@@ -116,7 +118,7 @@ pub(super) fn purge(core: &Core, before: u64) -> Result<()> {
         }
     }
     match core.log.seal_retired() {
-        // Purge the segments that are sealed already, which frees space.
+        // Continue on a full disk: purging the segments that are already sealed frees space.
         Err(Error::NoSpace) => {}
         sealed => sealed?,
     }
@@ -150,9 +152,9 @@ fn copy_failed(error: std::io::Error) -> Error {
 /// Creates a segment with room for the lines to keep. The manifest does not list it yet.
 fn create_end(core: &Core, end: &NewEnd, room_bytes: u64) -> Result<Arc<Segment>> {
     let kept_bytes = end.kept.as_ref().map_or(0, |(_, first, stop)| stop.offset - first.offset);
-    // Allow for the longest possible header, because the segment's number is not known yet. The capacity never exceeds
-    // the maximum file size: at least one line is removed, and a line is longer than the difference between two
-    // headers.
+    // Allow for the longest possible header, because the segment's number is not known yet. The capacity still stays
+    // within the maximum file size. The copy omits at least one line, and that saves more bytes than a longer header
+    // adds.
     let capacity = room_bytes.max(header_line(core.log.segments.log(), MAX_NUMBER).len() as u64 + kept_bytes);
     core.log.segments.create(capacity, Preallocation::Zeros).map_err(copy_failed)
 }
@@ -187,8 +189,8 @@ fn commit_end(core: &Core, end: &NewEnd, active: Unsealed, copied: Option<Segmen
     let durable = end.next_sequence - 1;
     core.log.checked(core.log.segments.change_manifest(Some(&active.segment), |manifest| {
         manifest.segments.retain(|entry| kept.contains(&entry.id));
-        // The first unsealed segment begins after `sealed_through`: that is the new segment, unless an earlier segment
-        // is still unsealed.
+        // The first unsealed segment must begin right after `sealed_through`. The new segment is the first unsealed
+        // one, unless an earlier segment still waits for sealing.
         manifest.sealed_through = match end.removed_from {
             0 => durable,
             removed_from => manifest.sealed_through.min(removed_from - 1),

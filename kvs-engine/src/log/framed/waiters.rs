@@ -1,5 +1,5 @@
-//! `DurabilityWaiters` runs callbacks when entries are durable, for threads that appended an entry and for callers that
-//! wait for a sequence.
+//! `DurabilityWaiters` runs callbacks when entries become durable. A callback belongs either to an appended entry or to
+//! a caller that waits for a sequence.
 //!
 //! Invariants: every callback is called exactly once. If the entry can't become durable, the callback gets
 //! [`Error::Closed`] or the cause of the failure. No lock is held during a callback.
@@ -13,7 +13,7 @@ use crate::sync::{Arc, Condvar, Lock as _, Mutex, PoisonError};
 /// The limit for callbacks that wait for sequences: each callback takes memory until its sequence is durable.
 const MAX_SEQUENCE_WAITERS: usize = 100_000;
 
-/// Receives a sequence when its entry is durable, or the error that prevents it.
+/// Receives the sequence of an entry once the entry is durable, or an error if the entry can't become durable.
 pub(super) type Listener = Box<dyn FnOnce(Result<u64>) + Send>;
 
 /// The waiter for one appended entry.
@@ -85,9 +85,10 @@ struct Registry {
 }
 
 impl DurabilityWaiters {
-    /// Registers a waiter for a sequence; returns the number of the waiter. Afterwards, the caller must check under the
-    /// write buffer's lock whether the sequence is durable already, and if so call [`notify_one`](Self::notify_one):
-    /// the notification may have been sent before the registration.
+    /// Registers a waiter for a sequence; returns the number of the waiter.
+    ///
+    /// The sequence may have become durable before the registration. So the caller must then check the sequence under
+    /// the write buffer's lock, and call [`notify_one`](Self::notify_one) if it is already durable.
     ///
     /// # Errors
     /// [`Error::TooLarge`] if too many callers wait; the error that was set when the log was closed or poisoned.
@@ -108,7 +109,7 @@ impl DurabilityWaiters {
         self.notify_where(|waiter| waiter.number == number, &Ok(()));
     }
 
-    /// Notifies the waiters for all sequences up to this one.
+    /// Notifies the waiters for all sequences up to `sequence`. If `result` is an error, notifies every waiter.
     pub(super) fn notify(&self, sequence: u64, result: &Result<()>) {
         self.notify_where(|waiter| result.is_err() || waiter.sequence <= sequence, result);
     }

@@ -1,7 +1,7 @@
 //! Chooses the segment in which an opened log continues, and seals the other unsealed segments.
 //!
-//! Invariant: the new manifest is durable before anything is appended, and before a file is deleted that the old
-//! manifest lists.
+//! Invariant: the new manifest is durable before anything is appended, and before any file in the old manifest is
+//! deleted.
 
 use std::io;
 
@@ -27,8 +27,8 @@ pub(super) fn begin(
 ) -> Result<Unsealed> {
     let failed = |error| Error::io("preparing the log for appends", error);
     manifest.durable = manifest.durable.max(last_sequence(manifest, &open));
-    // Append to the last segment that has records. Any later segments were preallocated but never used. So a process
-    // that is killed repeatedly does not leave a small segment each time.
+    // Append to the last segment that has records, so that repeated crashes do not each leave a small segment. Any
+    // later segments were preallocated but never used.
     let last_used = open.iter().rposition(|open| !open.scan.records.is_empty()).unwrap_or(0);
     let last_used = (!open.is_empty()).then(|| open.remove(last_used));
     let mut empty = Vec::new();
@@ -61,8 +61,8 @@ pub(super) fn begin(
     for segment in empty {
         opening.storage.remove(&name_of(segment.id)).map_err(failed)?;
     }
-    // Extend the segment that `unseal_last` chose only after the manifest is written: while the manifest lists the file
-    // as sealed, the file must end with its last record.
+    // If `unseal_last` chose a segment, extend its file only after writing the manifest. As long as the manifest lists
+    // the file as sealed, the file must end with its last record.
     if active.segment.sealed.get().is_some() {
         let reopened = Arc::new(active.segment.reopen(opening.storage, segment_bytes).map_err(failed)?);
         opening.table.insert_at(active.segment.slot(), Arc::clone(&reopened));
@@ -71,7 +71,7 @@ pub(super) fn begin(
     Ok(active)
 }
 
-/// Creates the first segment for appends. If the disk is full, the segment gets no room for records: the store can
+/// Creates the first segment for appends. If the disk is full, the segment gets no room for records. The store can then
 /// still be read, and the running log keeps checking for space.
 fn create_first(storage: &dyn Storage, log: &str, next_id: &AtomicU64, segment_bytes: u64) -> io::Result<Segment> {
     let create = |capacity| Segment::create_next(storage, log, next_id, capacity, Preallocation::Zeros);
@@ -81,7 +81,7 @@ fn create_first(storage: &dyn Storage, log: &str, next_id: &AtomicU64, segment_b
     }
 }
 
-/// After a clean shutdown, marks the last segment as unsealed in the manifest if it is less than half full. The log
+/// After a clean shutdown, unseals the last segment in the manifest if that segment is less than half full. The log
 /// continues in that segment, so that many restarts do not create many small files.
 fn unseal_last(manifest: &mut Manifest, segment_bytes: u64) -> Option<(u64, Sealed)> {
     let is_last = |sealed: Sealed| sealed.compacted_at.is_none() && sealed.last == manifest.durable;

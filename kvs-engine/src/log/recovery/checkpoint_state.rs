@@ -23,10 +23,10 @@ pub(crate) struct CheckpointState {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Covered {
-    /// The slot by which the checkpoint refers to it.
+    /// The slot by which the checkpoint refers to the segment.
     pub(crate) slot: u32,
     pub(crate) id: u64,
-    /// Its length if it was sealed; `None` if it was not.
+    /// The segment's length in bytes; `None` if the segment was not sealed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) sealed_bytes: Option<u64>,
     /// The size in bytes of the removal records that a compaction could not drop.

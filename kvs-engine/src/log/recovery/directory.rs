@@ -1,4 +1,4 @@
-//! Reads the manifest of a log that is opened, or creates one for a new log. Deletes orphaned files.
+//! Reads the manifest when a log is opened, or creates the manifest for a new log. Deletes orphaned files.
 //!
 //! Invariants: a new log is never created in a directory that may have lost its manifest; a file is never deleted while
 //! a crash could restore a manifest that lists it.
@@ -36,8 +36,8 @@ pub(crate) fn read_or_create(storage: &dyn Storage, holds: Holds) -> Result<Mani
 }
 
 /// Deletes files that the manifest does not list. Fails without deleting if such a file proves that the manifest is
-/// outdated or from another store. Returns a number above those of all existing segments of this log. `last` is the
-/// last sequence in the listed segments.
+/// outdated or from another store. Returns a segment number that is higher than any existing segment number of this
+/// log. `last` is the last sequence in the listed segments.
 pub(super) fn remove_orphans(storage: &dyn Storage, manifest: &Manifest, last: u64) -> Result<u64> {
     let failed = |error| Error::io("deleting orphaned files", error);
     let mut highest = manifest.segments.iter().map(|entry| entry.id).max().unwrap_or(0);
@@ -46,8 +46,8 @@ pub(super) fn remove_orphans(storage: &dyn Storage, manifest: &Manifest, last: u
         match id_of(&name).filter(|id| !manifest.lists(*id)) {
             Some(id) => match orphans::classify(storage, manifest, id, last)? {
                 Orphan::Deletable => {
-                    // Ignore very high numbers, which only a user can have given to a file. Numbering new segments from
-                    // there would soon reach the limit.
+                    // Ignore very high numbers: only a user can have named a file that way. Numbering new segments from
+                    // there would soon reach `MAX_NUMBER`.
                     highest = if id <= MAX_NUMBER / 2 { highest.max(id) } else { highest };
                     deletable.push(name);
                 }
@@ -68,7 +68,8 @@ pub(super) fn remove_orphans(storage: &dyn Storage, manifest: &Manifest, last: u
         }
     }
     if !deletable.is_empty() {
-        // The name of the current manifest may not be durable yet, and the previous manifest lists these files.
+        // Fsync the directory first. Otherwise, a crash could restore the previous manifest, which may list these
+        // files.
         storage.sync_folder().map_err(failed)?;
     }
     deletable.iter().try_for_each(|name| storage.remove(name)).map_err(failed)?;

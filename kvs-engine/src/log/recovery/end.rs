@@ -69,8 +69,8 @@ fn visit_open(opening: &Opening<'_>, open: &Open) -> Result<()> {
 }
 
 /// Rewrites and fsyncs all records that may not be durable. After a failed fsync, the operating system may return
-/// cached bytes that never reached the disk. It has marked these bytes as clean, so an fsync alone would not write
-/// them.
+/// cached bytes that never reached the disk. The operating system has marked these bytes as clean, so an fsync alone
+/// would not write them.
 fn write_again(opening: &Opening<'_>, open: &Open, durable: u64) -> Result<()> {
     let first = open.scan.records.iter().find(|found| found.sequence > durable).map(|found| found.offset);
     let from = first.unwrap_or(open.scan.end_offset);

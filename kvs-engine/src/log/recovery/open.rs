@@ -1,9 +1,11 @@
 //! Runs the steps of opening a log: reads the segments, cuts off a torn tail, deletes orphaned files, and prepares a
 //! segment for appends.
 //!
-//! Invariants after `open` returns: every acknowledged record that the checkpoint lacks was passed to `visit`, or an
-//! error names the damaged record; every record that was passed to `visit` is durable; records that were cut off cannot
-//! reappear.
+//! Invariants after `open` returns:
+//! * `visit` has received every acknowledged record that the checkpoint does not cover, or an error names the damaged
+//!   record;
+//! * every record that `visit` received is durable;
+//! * records that were cut off cannot reappear.
 
 use super::begin::begin;
 use super::checkpoint_state::CheckpointState;
@@ -25,8 +27,8 @@ use crate::sync::atomic::AtomicU64;
 use crate::sync::{Arc, Mutex};
 
 /// Opens the log of a directory; returns it with the number of torn bytes that were cut off. `visit` is called with
-/// every record that `known` does not cover. With one reader, the segments come in the order of their numbers; with
-/// several, in any order. Records of unsealed segments always come last.
+/// every record that the checkpoint `known` does not cover. One reader thread visits the segments in the order of their
+/// numbers, but several reader threads visit them in any order. Records of unsealed segments always come last.
 ///
 /// # Errors
 /// [`Error::Corruption`], [`Error::WrongFolder`], errors of `visit`, and I/O errors.

@@ -1,10 +1,10 @@
 //! Classifies orphans, which are segment files that the manifest does not list. Most orphans are left by a crash, and
 //! recovery deletes those. But if a user restored an older manifest, or the manifest of another store, the orphans
-//! contain the data. And a user's own file, `20260131.log` for example, can have the name of a segment.
+//! contain the data. An orphan can also be a user's own file that is named like a segment, such as `20260131.log`.
 //!
-//! Invariants: never delete a file that may hold the only copy of a record, or that this log did not create. A file
-//! that a crash left has no records, or only records that a compaction copied and that listed segments have too. So
-//! none of its records comes after the end of the log.
+//! Invariants: never delete a file that may hold the only copy of a record, or that this log did not create. An orphan
+//! from a crash is either empty or holds only records that a compaction copied, which also exist in listed segments. So
+//! such an orphan has no record after the end of the log.
 
 use std::io;
 
@@ -46,10 +46,9 @@ pub(crate) fn classify(storage: &dyn Storage, manifest: &Manifest, id: u64, last
         }
     };
     if log != manifest.log {
-        // A file of another log is ignored, unless the manifest is new, which means that it has no segments and no
-        // durable sequence. A user may have put such a manifest there to replace a lost one, and then the file holds
-        // the real data. A store whose keys were all removed does not count as new, because its durable sequence is
-        // above zero.
+        // Ignore a file of another log. The exception is a new manifest, with no segments and no durable sequence. A
+        // user may have replaced a lost manifest with a new one, and then the file holds the real data. A store whose
+        // keys were all removed does not count as new, because its durable sequence is above zero.
         if !manifest.segments.is_empty() || manifest.durable > 0 {
             return Ok(Orphan::Foreign);
         }
@@ -59,7 +58,7 @@ pub(crate) fn classify(storage: &dyn Storage, manifest: &Manifest, id: u64, last
         );
         return Ok(Orphan::Data(reason));
     }
-    // A truncation of a standalone log leaves segments with records after the new end.
+    // Only a store is checked. In a standalone log, a truncation can leave orphans with records after the new end.
     if manifest.holds == Holds::Records && first > last {
         let reason = format!("it is an older manifest: it does not list {name}, which has later records");
         return Ok(Orphan::Data(reason));
@@ -67,9 +66,10 @@ pub(crate) fn classify(storage: &dyn Storage, manifest: &Manifest, id: u64, last
     Ok(Orphan::Deletable)
 }
 
-/// Whether the log is complete without this unreadable file. Records after the end of a log are in a segment with a
-/// higher number than all listed ones, so a file with a lower number was replaced. A dangling symbolic link, which
-/// gives `NotFound`, is not needed either, because the engine never creates symbolic links.
+/// Whether the log is complete without this unreadable file. That is true in two cases:
+/// * The file's number is lower than that of the last listed segment. Records after the end of the log would be in a
+///   segment with a higher number.
+/// * The error is `NotFound`, so the file is a dangling symbolic link. The engine never creates symbolic links.
 fn is_obsolete(manifest: &Manifest, id: u64, error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::NotFound || manifest.segments.last().is_some_and(|last| id < last.id)
 }

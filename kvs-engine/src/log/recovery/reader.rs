@@ -1,5 +1,5 @@
-//! Reads the segments of a log that is opened. A sealed segment must be complete to its last byte; `end.rs` decides
-//! where the unsealed segments end.
+//! Reads the segment files while a log is being opened. A sealed segment must be complete to its last byte; `end.rs`
+//! decides where the unsealed segments end.
 
 use std::io;
 
@@ -55,8 +55,8 @@ impl Opening<'_> {
     fn open_segments(&mut self, manifest: &Manifest) -> Result<Vec<Arc<Segment>>> {
         let open = |id| Segment::open(self.storage, &manifest.log, id).map(Arc::new);
         let segments: Vec<_> = manifest.segments.iter().map(|entry| open(entry.id)).collect::<Result<_>>()?;
-        // Insert the checkpoint's segments first, because they need their previous slots. Other segments may have lower
-        // numbers: a segment can be listed long after its number was assigned.
+        // Insert the checkpoint's segments first, because they need their previous slots. Inserting in numeric order is
+        // not enough: a segment that was listed after the checkpoint may have received its number much earlier.
         for segment in &segments {
             if let Some(known) = self.known.segments.get(&segment.id) {
                 self.table.insert_at(known.slot, Arc::clone(segment));
@@ -108,8 +108,8 @@ impl Opening<'_> {
                 segments.try_for_each(|(segment, sealed)| self.visit_sealed(segment, *sealed, &mut bytes))
             })
         };
-        // Parallel readers may report a consequence of damage in another segment. So after an error, read again with
-        // one reader, which finds where the damage begins.
+        // With parallel readers, an error in one segment may be caused by damage in another. So after an error, read
+        // again with a single reader to find where the damage begins.
         read(readers).or_else(|error| if readers == 1 { Err(error) } else { read(1).and(Err(error)) })
     }
 

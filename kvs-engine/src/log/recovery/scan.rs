@@ -1,16 +1,16 @@
 //! Classifies the end of a log after a crash: clean, a torn write, or corruption of acknowledged data.
 //!
-//! The first of the following rules that matches decides. `expected` is the sequence that should come next after the
-//! last valid line. D is the highest sequence that was durable according to the manifest or any valid line, including
-//! lines after the damage.
+//! Recovery applies the first matching rule below. `expected` is the sequence that should come next after the last
+//! valid line. `durable` is the highest sequence that the manifest or any valid line marks as durable, including lines
+//! after the damage.
 //! 1. Only zeros follow, in this segment and in all later ones: the log ends here.
-//! 2. `expected` is at most D: **corruption**, acknowledged data is damaged.
+//! 2. `expected <= durable`: **corruption**, because acknowledged data is damaged.
 //! 3. The next line is invalid although all its sectors were written, or the file ends within a line or a group:
 //!    **corruption**. A torn write leaves zeros, never a wrong byte or a shorter file.
 //! 4. Otherwise it is a **torn tail**, which was never acknowledged: it is cut off, with all later bytes.
 //!
-//! If the last lines of a group are missing, the whole group is torn. It is cut off where it begins, unless its first
-//! line was durable (rule 2).
+//! If the last lines of a group are missing, the whole group is torn. Recovery cuts the log at the start of the group,
+//! unless the group's first line was durable (rule 2).
 
 use serde::de::IgnoredAny;
 
@@ -19,8 +19,8 @@ use crate::log::format::group::Unfinished;
 use crate::log::format::manifest::Sealed;
 use crate::storage::{SECTOR_BYTES, is_zero};
 
-/// When searching for a valid line after damage, at most this many candidates that end at the same newline are
-/// verified. A valid line is missed only after this many consecutive damaged newlines.
+/// The search for a valid line after damage verifies at most this many candidate lines per newline. The search can miss
+/// a valid line only after this many consecutive damaged newlines.
 const MAX_TRIES: usize = 64;
 
 /// One record in the bytes of a segment.
@@ -84,8 +84,8 @@ impl Scan {
         Sealed { bytes: self.end_offset as u64, records: self.records.len() as u64, first, last, compacted_at: None }
     }
 
-    /// Classifies the end of the lines by the rules at the top of this file; `None` if they end cleanly. `durable` is
-    /// D. `is_first` is true for the first unsealed segment.
+    /// Classifies the end of the lines by the rules at the top of this file; `None` if they end cleanly. Those rules
+    /// also define `durable`. `is_first` is true for the first unsealed segment.
     pub(crate) fn verdict(&self, bytes: &[u8], is_first: bool, durable: u64) -> Option<Verdict> {
         let (offset, expected) =
             self.unfinished.map_or((self.end_offset, self.expected), |group| (group.offset, group.sequence));
@@ -99,8 +99,9 @@ impl Scan {
             // After a torn write, at least one preallocated zero byte follows the unfinished group. If no byte follows,
             // the file was truncated.
             End::Clean => self.end_offset == bytes.len(),
-            // If the segment's first line has an unexpected sequence, the cause may be that the end of the previous
-            // segment is torn. The first unsealed segment follows a sealed one, whose end can't be torn.
+            // An unexpected sequence is corruption, except in a segment's first line, where a torn end of the previous
+            // segment can explain it. The exception does not apply to the first unsealed segment, because the segment
+            // before it is sealed and can't be torn.
             End::OutOfOrder => is_first || self.end_offset != self.start,
             End::Damaged(_) => is_whole_line(&bytes[self.end_offset..], self.end_offset),
         };
@@ -178,10 +179,10 @@ pub(crate) fn is_whole_line(rest: &[u8], offset: usize) -> bool {
 
 /// The highest sequence that was durable according to any valid line in `rest`.
 ///
-/// If a torn write lost some sectors, the bytes after them may be the middle of a record, and a client may have stored
-/// a value that looks like a log line. So a line that follows zeros counts only if its payload is valid JSON. A line
-/// inside a value never has such a payload: the payload would begin within a string and run to the end of the record,
-/// so it has an odd number of quotes. A line that follows a newline always counts.
+/// If a torn write lost some sectors, the bytes after them may be the middle of a record. The value in that record
+/// comes from a client, and may look like a log line. So a line that follows zeros counts only if its payload is valid
+/// JSON. A line inside a value never passes this check. Its payload would begin within a string and run to the end of
+/// the record, and so would have an odd number of quotes. A line that follows a newline always counts.
 fn durable_after_damage(rest: &[u8]) -> u64 {
     let mut durable = 0;
     let mut offset = 0;
@@ -266,8 +267,8 @@ mod tests {
         assert_eq!(scan.durable, 2, "according to the third line");
     }
 
-    /// If such a value counted as a line, a client could write a value that prevents the store from opening after a
-    /// power loss.
+    /// A log line that is quoted in a value must not count as a line. Otherwise, a client could write a value that
+    /// prevents the store from opening after a power loss.
     #[test]
     fn a_torn_value_that_quotes_a_line_is_torn() {
         let mut quoted = Vec::new();
@@ -285,7 +286,7 @@ mod tests {
         bytes.resize(8 * SECTOR_BYTES, 0);
         let torn = scan(&bytes, 0, Some(1));
         assert_eq!(torn.verdict(&bytes, true, torn.durable), Some(Verdict::Torn { offset: start, expected: 2 }));
-        // A real line after it is still found.
+        // A real line after the torn record is still found.
         bytes.truncate(end);
         frame::append_line(&mut bytes, 3, 2, br#"{"rm":{"key":"a"}}"#);
         assert_eq!(scan(&bytes, 0, Some(1)).durable, 2);

@@ -11,7 +11,8 @@ use crate::log::segments::preallocation;
 use crate::storage::{Storage, StorageFile, is_not_regular_file};
 use crate::sync::Arc;
 
-/// The name of the ballast file. It is part of the stored format, although removals use the file as well.
+/// The name of the ballast file. The name mentions only compactions, although removals use the file too. It can't
+/// change, because it is part of the stored format.
 const NAME: &str = "RESERVE.compaction";
 /// The name of a second ballast file, which older versions of this program created for removals. Recovery deletes that
 /// file.
@@ -22,7 +23,7 @@ const MAX_REMOVAL_BYTES: u64 = 1024 * 1024;
 /// The sizes of the two parts of the ballast, in bytes.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Sizes {
-    /// The part for compactions. It has room for an output of one segment's size, the output's header and a new
+    /// The part for compactions. It has room for one segment of compaction output, including the header, and for a new
     /// manifest.
     pub(crate) for_compactions: u64,
     pub(crate) for_removals: u64,
@@ -49,8 +50,8 @@ pub(crate) fn has_name(name: &str) -> bool {
 /// The length of the file, in bytes; 0 if it is missing or can't be opened.
 ///
 /// # Errors
-/// Fails if the ballast's name is taken by something other than a regular file, such as a directory. The log could
-/// never create the ballast then, so a user must move that entry away.
+/// Fails if the ballast's name is taken by something other than a regular file, such as a directory. The log can't
+/// create the ballast until a user moves that directory entry away.
 pub(crate) fn length(storage: &dyn Storage) -> io::Result<u64> {
     match storage.open_to_read(NAME).and_then(|file| file.length()) {
         Err(error) if is_not_regular_file(&error) => Err(error),

@@ -1,8 +1,8 @@
 //! Finds files that another program removed, replaced or truncated while the log has them open.
 //!
-//! Invariant: a file that the log itself deletes is never reported. The log deletes a file only after a manifest that
-//! does not list the file is durable, and never lists a segment number again. So the files are checked first and the
-//! manifest afterwards: if the manifest still lists a missing file, another program deleted that file.
+//! Invariant: a file that the log itself deletes is never reported. The log removes a file from the durable manifest
+//! before deleting the file, and never reuses a segment number. So this module checks the files first and the manifest
+//! afterwards. If the manifest still lists a missing file, another program deleted that file.
 
 use std::path::PathBuf;
 
@@ -14,8 +14,8 @@ use crate::storage::{Storage, length_by_name};
 use crate::sync::Lock as _;
 use crate::sync::atomic::Ordering;
 
-/// The files that the next open needs and that are missing, replaced or truncated. Files that give an I/O error are not
-/// included.
+/// Returns the missing, replaced or truncated files among those that the next open needs. Skips a file if checking it
+/// fails with an I/O error.
 pub(crate) fn missing_files(segments: &SegmentManager, is_active: impl Fn(u64) -> bool) -> Vec<PathBuf> {
     let storage = segments.storage.as_ref();
     let mut missing = segments.all();
@@ -30,7 +30,7 @@ pub(crate) fn missing_files(segments: &SegmentManager, is_active: impl Fn(u64) -
 }
 
 fn is_in_place(storage: &dyn Storage, segment: &Segment, is_active: impl Fn(u64) -> bool) -> bool {
-    // Read `written` before the length, so that the length of an intact file is never smaller.
+    // Read `written` before the length, so that an intact file is never shorter than `visible`.
     let visible = segment.written.load(Ordering::Acquire);
     match length_by_name(storage, &name_of(segment.id), segment.file.as_ref()) {
         Ok(Some(length)) => {
@@ -40,7 +40,8 @@ fn is_in_place(storage: &dyn Storage, segment: &Segment, is_active: impl Fn(u64)
             if length < visible || lacks_zeros() {
                 segment.truncated.store(true, Ordering::Relaxed);
             }
-            // The flag stays set: the next write makes the file longer again, with zeros in place of the lost records.
+            // `truncated` stays set, because the next write hides the truncation: it extends the file again, with zeros
+            // in place of the lost records.
             !segment.truncated.load(Ordering::Relaxed)
         }
         Ok(None) => false,

@@ -8,8 +8,8 @@ use crate::storage::{StorageFile, reserve_all, write_all_at};
 
 /// The size of one write of zeros, in bytes.
 const FILL_BYTES: usize = 1024 * 1024;
-/// For groups of at least this many bytes, `Reserved` is used instead of `Zeros`. At this size, writing a group takes
-/// as long as the metadata update that `Reserved` adds to each fsync.
+/// If the average commit group has at least this many bytes, the log uses `Reserved` instead of `Zeros`. At this size,
+/// writing a group takes as long as the metadata update that `Reserved` adds to each fsync.
 const LARGE_GROUP_BYTES: u64 = 64 * 1024;
 
 /// How the space of a new segment is reserved before its first record.

@@ -1,10 +1,16 @@
-//! Reuses the file of a compacted segment for the output of the next compaction, because creating, filling and deleting
-//! a file costs the disk more than overwriting one.
+//! Reuses the file of a compacted segment for the output of the next compaction. Overwriting a file costs the disk less
+//! than creating, filling and deleting one.
 //!
-//! Invariant: a file is overwritten only if no reader can see it. That requires four things: the durable manifest does
-//! not list the file, no reader or memory map uses it, this process created it, and no backup has linked it. A link
-//! count of one is not enough: a process that opened a backup as a store may still read a file whose other name was
-//! removed. After a crash, the file has its old or its new name, and the manifest lists neither.
+//! Invariant: a file is overwritten only if no reader can see it. All of these conditions must hold:
+//! * the durable manifest does not list the file;
+//! * no reader or memory map uses the file;
+//! * this process created the file;
+//! * no backup has linked the file.
+//!
+//! A link count of one is not enough. A process that opened a backup as a store may have unlinked the file and still be
+//! reading it.
+//!
+//! After a crash, the file has its old or its new name, and the manifest lists neither.
 
 use std::io;
 
@@ -24,7 +30,7 @@ pub(super) fn reuse(storage: &dyn Storage, log: &str, mut old: Arc<Segment>, id:
         return None;
     }
     let file = Arc::clone(&old.file);
-    // This also drops the memory map, which must not show changing bytes.
+    // Dropping the segment also unmaps the file, which must not be overwritten while it is mapped.
     drop(old);
     Segment::over(file, log, id).inspect_err(|_| drop(storage.remove(&name_of(id)))).ok()
 }

@@ -44,7 +44,8 @@ pub(crate) struct Segment {
     pub(crate) live_bytes: AtomicU64,
     /// See [`kept_bytes`](Self::kept_bytes).
     pub(crate) kept_bytes: AtomicU64,
-    /// A lower bound for the expiry times of its keys, in milliseconds since 1970; `u64::MAX` if no key expires.
+    /// A lower bound for the expiry times of the segment's keys, in milliseconds since 1970; `u64::MAX` if no key
+    /// expires.
     pub(crate) first_expiry: AtomicU64,
     /// When a compaction last found the segment damaged or unreadable. Such a segment is left unchanged, so that it can
     /// be verified and repaired. The lock is never held across I/O or with another lock.
@@ -61,7 +62,7 @@ pub(crate) struct Segment {
     mapped: OnceLock<Option<Mapped>>,
 }
 
-/// A segment that is not sealed yet: the prepared one, the active one, or a full one that waits for sealing.
+/// A segment that is not sealed yet. It is either prepared for later appends, active, or full and waiting to be sealed.
 #[derive(Debug, Clone)]
 pub(crate) struct Unsealed {
     pub(crate) segment: Arc<Segment>,
@@ -91,7 +92,7 @@ impl std::fmt::Debug for Segment {
 
 impl Segment {
     /// Creates, fills and fsyncs the file of a new segment with room for `capacity` bytes, header included. The file's
-    /// name becomes durable with the next fsync of the directory, which is the first step of replacing the manifest.
+    /// name becomes durable with the next fsync of the directory. Replacing the manifest begins with such an fsync.
     ///
     /// # Errors
     /// I/O errors; the new file is deleted if possible.
@@ -209,12 +210,12 @@ impl Segment {
         }
     }
 
-    /// The path of its file, for messages.
+    /// The path of the segment's file, for messages.
     pub(crate) fn path(&self, storage: &dyn Storage) -> PathBuf {
         storage.path(&name_of(self.id))
     }
 
-    /// The error for damage at an offset of its file.
+    /// The error for damage at an offset in the segment's file.
     pub(crate) fn corruption(
         &self,
         storage: &dyn Storage,
@@ -225,7 +226,7 @@ impl Segment {
         Error::Corruption { file: self.path(storage), offset, sequence, reason: reason.into() }
     }
 
-    /// The error for a failed read at an offset of its file.
+    /// The error for a failed read at an offset in the segment's file.
     pub(crate) fn read_failed(&self, storage: &dyn Storage, offset: u64, error: io::Error) -> Error {
         Error::io(format!("reading {} at byte {offset}", self.path(storage).display()), error)
     }
@@ -250,7 +251,7 @@ impl Segment {
         self.own.load(Ordering::Acquire)
     }
 
-    /// Its slot in the table of segments.
+    /// The segment's slot in the segment table.
     pub(crate) fn slot(&self) -> u32 {
         self.slot.load(Ordering::Relaxed)
     }
@@ -273,8 +274,8 @@ impl Segment {
         self.live_bytes.load(Ordering::Relaxed) < self.record_bytes() || self.kept_bytes() > 0
     }
 
-    /// The size in bytes of the removal records that a compaction kept in this segment, because another segment may
-    /// still have an older value of the removed key.
+    /// The size in bytes of the removal records that a compaction kept in this segment. A compaction keeps such a
+    /// record if another segment may still have an older value of the removed key.
     pub(crate) fn kept_bytes(&self) -> u64 {
         self.kept_bytes.load(Ordering::Relaxed)
     }

@@ -1,9 +1,9 @@
 //! `Snapshot` captures the segments of the log at one moment, for a backup or a verification.
 //!
-//! Invariants: a snapshot has every record that was appended before it was taken, and if it has a later record, it also
-//! has all records before that one. The order of steps ensures this: flush the log, read the manifest, then read the
-//! ends of the unsealed segments from last to first. A segment in the snapshot stays readable, even after a compaction
-//! has deleted its name.
+//! Invariants: a snapshot has every record that was appended before the snapshot was taken. It may have later records
+//! too, but without gaps. The order of steps ensures this: flush the log, read the manifest, then read the ends of the
+//! unsealed segments from last to first. A segment in the snapshot stays readable, even after a compaction has unlinked
+//! the file.
 
 use super::SegmentManager;
 use super::segment::Segment;
@@ -43,9 +43,9 @@ impl Snapshot {
         };
         let mut parts: Vec<Part> = manifest.segments.iter().rev().map(part).collect();
         parts.reverse();
-        // A compaction may have dropped removals up to `manifest.durable` between the flush and reading the manifest. A
-        // store that is opened from the backup must assign higher sequences than that. Otherwise, its compactions could
-        // drop a new removal while an older value of the key still exists.
+        // After the flush and before the manifest was read, a compaction may have dropped removal records up to
+        // `manifest.durable`. A store that is opened from the backup must assign sequences above `manifest.durable`.
+        // Otherwise, its compactions could drop a new removal while an older value of the key still exists.
         Self { last_sequence: last_sequence.max(manifest.durable), manifest, parts }
     }
 }

@@ -1,5 +1,5 @@
-//! `SegmentSupply` provides the next segment for appends, and collects the full ones for sealing. One thread prepares
-//! and seals them ([`Log::run_segments`](crate::log::Log::run_segments)).
+//! `SegmentSupply` provides the next segment for appends, and collects the full ones for sealing. The segment thread
+//! prepares and seals the segments ([`Log::run_segments`](crate::log::Log::run_segments)).
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -42,11 +42,11 @@ struct State {
     ready: Option<Unsealed>,
     /// What the waiting appends need from the next segment.
     wanted: Option<Wanted>,
-    /// Number of attempts to prepare a segment, including the current one. `failure` is the error of the last one.
+    /// Number of attempts to prepare a segment, including the current one. `failure` is the error of the last attempt.
     attempts: u64,
     is_attempting: bool,
     failure: Option<Error>,
-    /// The thread should try again, because space may have been freed or time has passed.
+    /// The segment thread should try again, because space may have been freed or time has passed.
     should_retry: bool,
     /// Segments to seal, oldest first.
     retired: VecDeque<Unsealed>,
@@ -105,7 +105,7 @@ impl SegmentSupply {
         }
     }
 
-    /// Waits for the thread's next task; `None` when the log ends.
+    /// Waits for the segment thread's next task; `None` once the log is closed or poisoned.
     pub(crate) fn next_task(&self) -> Option<Task> {
         let mut state = self.state.locked();
         loop {
@@ -130,8 +130,8 @@ impl SegmentSupply {
         }
     }
 
-    /// Records the result of an attempt. If the new segment replaces a prepared one that was too short, that empty
-    /// segment is retired.
+    /// Records the result of an attempt to prepare a segment. The new segment may replace a prepared segment that was
+    /// too small. The replaced segment is empty, and is retired.
     pub(crate) fn prepared(&self, created: Result<Option<Arc<Segment>>>) {
         let mut state = self.state.locked();
         state.is_attempting = false;

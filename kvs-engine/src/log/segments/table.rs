@@ -5,8 +5,8 @@
 use super::segment::Segment;
 use crate::sync::{Arc, StdArc};
 
-/// A free slot is reused only after the table has grown to this many slots. So a stale index entry in a reader never
-/// refers to another segment.
+/// A free slot is reused only after the table has grown to this many slots. This delays reuse, so that a reader with a
+/// stale index entry does not find a different segment in the slot.
 const MIN_SLOTS: usize = 1024;
 
 /// Every segment by its slot. A slot is a small number that the index stores instead of the segment number.
@@ -28,7 +28,8 @@ impl SegmentTable {
         self.slots[slot as usize].as_ref().expect("the index refers only to existing segments")
     }
 
-    /// Assigns a segment the slot that has been free for the longest time, or a new one.
+    /// Assigns a segment the next free slot in round-robin order. Adds a new slot instead if the table has fewer than
+    /// `MIN_SLOTS` slots or is more than half full.
     pub(crate) fn insert(&mut self, segment: Arc<Segment>) {
         let count = self.slots.len();
         let used = self.iter().count();

@@ -1,7 +1,7 @@
 //! Reads the written part of a segment's file, without the zeros after it. The file of an active segment is mostly
 //! zeros, and other programs may have extended it beyond the maximum size.
 //!
-//! Invariant: the result ends with a zero if the file does. Recovery needs this to distinguish a torn write from a
+//! Invariant: the result ends with a zero if the file does. Recovery needs that zero to distinguish a torn write from a
 //! truncated file.
 
 use std::io;
@@ -11,7 +11,7 @@ use crate::storage::{StorageFile, is_zero, read_all, read_exact_at};
 /// How many bytes are read at once while skipping zeros.
 const PIECE_BYTES: u64 = 1024 * 1024;
 
-/// Reads the first `length` bytes of a file up to the last byte that is not zero, plus one zero if more bytes follow.
+/// Reads the first `length` bytes of a file. If they end with zeros, the result keeps only one of those zeros.
 ///
 /// # Errors
 /// As [`read_exact_at`].

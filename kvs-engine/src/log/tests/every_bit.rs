@@ -1,9 +1,9 @@
-//! Flips every single bit of a log of 1 MiB, and checks what the reader of segments reports.
+//! Flips every single bit of a log of 1 MiB, and checks what the segment reader reports.
 //!
 //! The effect of a flipped bit depends on its line and, after a crash, on the bytes that follow the line. So each flip
 //! costs one read of a line, and all eight million flips take seconds. Another test opens the segment again after each
-//! flip. That takes a minute or two for all bits, so its short form flips only some. `tests/bit_flips.rs` opens whole
-//! directories, which are small.
+//! flip. That test takes a minute or two for all bits, so by default it flips only some bits. `tests/bit_flips.rs`
+//! tests whole directories, but with less data.
 
 use crate::error::Error;
 use crate::log::format::frame;
@@ -29,8 +29,8 @@ const SEGMENT_BYTES: u64 = 4 * 1024;
 const SHORT_LINES: usize = 200;
 const SHORT_STEP: usize = 61;
 
-/// Characters with many and with few set bits, in one and in several bytes. Some flips turn them into zeros, newlines
-/// or spaces.
+/// Single-byte and multi-byte characters, some with many set bits and some with few. Some flips turn them into zeros,
+/// newlines or spaces.
 const CHARACTERS: [char; 12] = ['a', 'z', '0', '9', ' ', ' ', '@', 'J', '*', '\u{c0}', '\u{2000}', '\\'];
 
 /// A log with records of many lengths, and the offset of each line.
@@ -68,7 +68,7 @@ fn every_flipped_bit_is_corruption_and_not_a_torn_write() {
             let rest = &bytes[start..];
             // After a clean shutdown, the segment is sealed: a line that can't be read is corruption.
             assert!(frame::read_line(rest).is_err(), "bit {bit} was accepted");
-            // After a crash, the decision depends on the line and the bytes after it.
+            // After a crash, the line and the bytes after it determine whether the line counts as corrupt or torn.
             assert!(
                 scan::is_whole_line(rest, start),
                 "bit {bit}, {} in its line, was classified as torn",
@@ -126,8 +126,7 @@ fn recovery_rejects_a_segment_with_any_flipped_bit() {
     .unwrap();
 }
 
-/// The first byte of the line is at each position of a sector: the decision about a flip must not depend on that
-/// position.
+/// Places the start of a line at every offset within a sector. A flipped bit must count as corruption at every offset.
 #[test]
 fn flipped_bit_is_corruption_at_every_sector_alignment() {
     let mut line = Vec::new();

@@ -1,8 +1,8 @@
 //! Reads and writes the file `BACKUP`, which lists the files of a backup. The file is one line in the log's frame
 //! format. The line's sequence is the last sequence in the backup.
 //!
-//! Invariants: every other file of the backup is listed with its length and checksum, so that a flipped bit, a missing
-//! file and an unknown file are detected; the frame's checksum protects the list itself.
+//! Invariants: `BACKUP` lists every other file of the backup with its length and checksum. So verification detects a
+//! flipped bit, a missing file or an unknown file. The frame's checksum protects the list itself.
 
 use std::io;
 
@@ -94,7 +94,8 @@ impl Contents {
         file.sync_data()
     }
 
-    /// Reads the list of a backup and its size in bytes; `None` if the directory is not a backup.
+    /// Reads the `BACKUP` file, and returns its contents and its size in bytes; `None` if the directory is not a
+    /// backup.
     ///
     /// # Errors
     /// [`Error::Corruption`] if the file is damaged, [`Error::WrongFolder`] if it has an unsupported version, and I/O

@@ -87,7 +87,7 @@ impl<W: Waiter> BackupWriter<'_, W> {
         if sealed.records == 0 {
             return Ok(sealed);
         }
-        // The file is copied if a hard link fails, for example across file systems or after a compaction has deleted
+        // The file is copied if a hard link fails, for example across file systems or after a compaction has unlinked
         // the file.
         if may_link {
             part.segment.share();

@@ -65,7 +65,7 @@ pub fn restore_storage(from: &dyn Storage, to: &dyn Storage) -> Result<Restored>
     })
 }
 
-/// Reads the list of a backup, which must exist.
+/// Reads the `BACKUP` file; fails if that file is missing.
 fn contents_of(storage: &dyn Storage) -> Result<Contents> {
     let reason = "holds no backup of this engine (no file BACKUP); name the directory that `backup` wrote".to_owned();
     let (contents, _) = Contents::read(storage)?.ok_or(Error::WrongFolder { folder: storage.path(""), reason })?;
@@ -94,7 +94,7 @@ fn copy_all(from: &dyn Storage, to: &dyn Storage, contents: &Contents) -> Result
     Ok(Restored { last_sequence: contents.last, files, bytes, records: report.records })
 }
 
-/// Copies one file and makes the copy durable. Fails if the file differs from its entry.
+/// Copies one file and makes the copy durable. Fails if the file differs from its entry in `BACKUP`.
 fn copy(from: &dyn Storage, to: &dyn Storage, entry: &FileEntry, name: &str) -> Result<()> {
     let failed = |error| Error::io(format!("writing {}", to.path(name).display()), error);
     let target = to.create(name).map_err(failed)?;

@@ -1,10 +1,10 @@
-//! Defines the types that report which keys and records a repair loses in one damaged range of a file.
+//! Defines `Loss`, which reports the keys and records that are lost in one damaged range of a file.
 
 use serde::Serialize;
 
 use crate::maintenance::verify::Finding;
 
-/// The effect of a damaged range on one key that is still legible in it.
+/// The effect of a damaged range on one key that can still be read from the damaged bytes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct KeyLoss {
     /// The key as text. A key that is not UTF-8 is shown as `key64:` followed by its base64. The key was read from

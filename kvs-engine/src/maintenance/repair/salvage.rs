@@ -171,11 +171,11 @@ impl Salvage {
             _ => true,
         };
         let found = keys_in(&bytes);
-        // The output of a compaction has gaps, so the sequences in the damaged range are unknown. Only the segment's
-        // highest sequence is known.
+        // The output of a compaction has gaps, so the sequences in the damaged range are unknown. In that case, use the
+        // segment's highest sequence as an upper bound.
         let highest = if last_sequence > 0 { last_sequence } else { sealed.map_or(0, |sealed| sealed.last) };
         let keys = found.iter().map(|(key, removed)| self.key_loss(key, *removed, highest)).collect::<Vec<_>>();
-        // Count the missing sequences from the finding's sequence on, up to the segment's last sequence at most.
+        // Count the missing sequences, starting at `finding.sequence`. Stop at the segment's last sequence.
         let last_here = sealed.map_or(last_sequence, |sealed| last_sequence.min(sealed.last));
         let records = last_here.saturating_sub(finding.sequence) + 1;
         // If the finding has no sequence, the number of lost records is unknown. In that case, trust the key count only
@@ -211,7 +211,8 @@ impl Salvage {
     }
 }
 
-/// Reads a segment file up to the maximum size, without most of the zeros at its end; empty for a dangling link.
+/// Reads at most `MAX_FILE_BYTES` of a segment file, and omits most trailing zeros. Returns no bytes for a dangling
+/// symbolic link.
 fn read_file(storage: &dyn Storage, name: &str) -> Result<Vec<u8>> {
     let read = storage.open_to_read(name).and_then(|file| read_used(file.as_ref(), file.length()?.min(MAX_FILE_BYTES)));
     match read {
@@ -239,9 +240,9 @@ fn torn_from(bytes: &[u8], durable: u64) -> usize {
     }
 }
 
-/// Patterns for finding keys in damaged bytes. Each has the bytes before the key, the bytes after the key, and whether
-/// the record is a removal. The short form of a set comes after a line's prefix, or within a batch. In a set that
-/// expires, the key follows a number.
+/// Patterns for finding keys in damaged bytes. Each pattern has the bytes before the key, the bytes after the key, and
+/// whether the record is a removal. A set record in the short form of compactions either follows a line's prefix or is
+/// part of a batch. In a set record with an expiry time, the key follows a number.
 const AROUND_KEYS: [(&[u8], &[u8], bool); 9] = [
     (br#"{"set":{"key":""#, b"", false),
     (br#"{"set":{"key64":""#, b"", false),
@@ -256,15 +257,15 @@ const AROUND_KEYS: [(&[u8], &[u8], bool); 9] = [
 
 /// The number of keys that damaged bytes contained; `None` if the lines are too damaged to count them.
 fn count_keys(bytes: &[u8]) -> Option<u64> {
-    // A valid line contains neither 0x00 nor 0xff. A sector that reads as all zeros or all ones has lost newlines and
-    // keys as well.
+    // A valid line contains neither 0x00 nor 0xff. These bytes suggest a sector that reads as all zeros or all ones.
+    // Such a sector has lost its newlines and keys, so they can't be counted.
     if memchr::memchr2(0, 0xff, bytes).is_some() {
         return None;
     }
     bytes.split(|byte| *byte == b'\n').filter(|line| !line.is_empty()).map(count_keys_of_line).sum()
 }
 
-/// Whether bytes consist of whole lines, according to their lengths.
+/// Whether `bytes` consists of whole lines, according to the lines' length fields.
 fn are_lines(mut bytes: &[u8]) -> bool {
     while let Some(count) = frame::announced_bytes(bytes).filter(|count| *count <= bytes.len()) {
         bytes = &bytes[count..];
@@ -285,7 +286,7 @@ fn keys_in(bytes: &[u8]) -> Vec<(Vec<u8>, bool)> {
         for place in memchr::memmem::find_iter(bytes, before) {
             let text = Text::first(&bytes[place + before.len()..], before.ends_with(br#"64":""#));
             let Some((text, _)) = text.filter(|(_, rest)| rest.starts_with(after)) else { continue };
-            // Decode it as JSON even without escapes, to reject damaged bytes that are not a valid string.
+            // Decode the key as JSON even without escapes, to reject damaged bytes that are not a valid string.
             let text = if let Text::Plain(raw) = text { Text::Escaped(raw) } else { text };
             found.extend(text.to_bytes().ok().map(|key| (key.into_owned(), removed)));
             if found.len() == MAX_KEYS_OF_A_LOSS {

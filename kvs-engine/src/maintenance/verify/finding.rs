@@ -42,7 +42,8 @@ impl Report {
         }
     }
 
-    /// Turns [`Error::Corruption`] into a finding of this kind, and returns `None` in that case. Returns other errors.
+    /// Turns [`Error::Corruption`] into a finding of this kind, and returns `None` in that case. Other errors are
+    /// returned unchanged.
     pub(crate) fn catch<T>(&mut self, kind: FindingKind, result: Result<T>) -> Result<Option<T>> {
         let Err(Error::Corruption { file, reason, .. }) = result else { return result.map(Some) };
         self.add(Finding::of(kind, file, reason));

@@ -1,8 +1,7 @@
 //! Verifies an open store while reads and writes go on.
 //!
 //! Invariants: only immutable bytes are checked. A sealed segment is checked completely, and an unsealed segment up to
-//! its last durable record. A segment stays readable while it is in use, even after a compaction has deleted its file's
-//! name.
+//! its last durable record. A segment stays readable while it is in use, even after a compaction has unlinked the file.
 
 use super::finding::Report;
 use super::read_manifest;

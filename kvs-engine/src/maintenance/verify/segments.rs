@@ -147,7 +147,7 @@ fn check_lines(path: &Path, bytes: &[u8], start: usize, mut expected: Option<u64
                 let end = scan::next_line(bytes, offset + 1).unwrap_or(bytes.len());
                 report.add(finding(FindingKind::DamagedRecord, defect.reason()).at(offset..end, expected.unwrap_or(0)));
                 offset = end;
-                // It is unknown how many records were damaged, so continue with the sequence of the next one.
+                // It is unknown how many records were damaged, so continue with the sequence of the next valid line.
                 expected = expected.and_then(|_| frame::read_line(bytes.get(end..)?).ok().map(|line| line.sequence));
                 continue;
             }
@@ -197,8 +197,8 @@ fn check_open(storage: &dyn Storage, manifest: &Manifest, open: &[Open], report:
             let found = Finding::of(FindingKind::TornTail, path, "an incomplete write, interrupted by a crash");
             report.add(found.at(offset..scan.used_end, expected));
         }
-        // The bytes after the damage are checked on their own, without an expected sequence: a torn end can't be
-        // distinguished from damage there.
+        // Check the bytes after the damage separately, without an expected sequence. In those bytes, a torn tail can't
+        // be distinguished from further damage.
         Verdict::Corrupt(reason) => {
             let next = scan::next_line(bytes, scan.end_offset + 1).unwrap_or(scan.used_end);
             report.add(Finding::of(FindingKind::DamagedRecord, path, reason).at(scan.end_offset..next, scan.expected));

@@ -94,7 +94,8 @@ impl Content {
         }
     }
 
-    /// The contents of each sector that may or may not be on the disk, oldest first, with the number of the edit.
+    /// For each sector, the versions that may or may not be on the disk, oldest first. Each version has the number of
+    /// the edit that wrote it.
     fn versions(&self) -> BTreeMap<usize, Vec<(usize, &[u8])>> {
         let mut versions: BTreeMap<usize, Vec<(usize, &[u8])>> = BTreeMap::new();
         let doubtful = self.doubtful.iter().map(|(sector, bytes)| (0, *sector, bytes));

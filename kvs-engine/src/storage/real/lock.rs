@@ -54,7 +54,7 @@ mod tests {
         let storage = RealStorage::create(dir.path()).unwrap();
         let file =
             OpenOptions::new().create(true).truncate(false).write(true).open(dir.path().join(LOCK_NAME)).unwrap();
-        // A child process has such a copy until it calls `exec`.
+        // Simulate a forked child process, which holds a copy of the file descriptor until it calls `exec`.
         let _copy = file.try_clone().unwrap();
         let lock = lock(&Arc::new(File::open(dir.path()).unwrap()), Some(file)).unwrap().unwrap();
         assert!(storage.lock().unwrap().is_none(), "the directory is locked");

@@ -1,18 +1,18 @@
 //! Maps a file into memory, so that reading cached bytes is a copy instead of a system call.
 //!
-//! Besides `prefetch.rs`, this is the only unsafe code of the engine. Measured on two million records in the page
-//! cache, a read of 250 bytes takes about 1 us as `pread`, most of it in the kernel. With a copy from the map, a whole
-//! get takes 0.9 us instead of 1.5 us.
+//! Besides `prefetch.rs`, this is the only unsafe code of the engine. With two million records in the page cache, a
+//! `pread` of 250 bytes takes about 1 us, mostly in the kernel. A whole get takes 0.9 us with the memory map and 1.5 us
+//! with `pread`.
 //!
 //! Invariants:
 //! * a file is neither truncated nor written while it is mapped. The log maps sealed segments only, and never truncates
-//!   them. It overwrites only a file that it created, that no backup shares, and whose map was closed with its last
-//!   reader (`log/segments/reuse.rs`). Other processes do not write the file either: the directory is locked, and every
-//!   store treats files that a backup shares as read-only;
+//!   them. The log overwrites a file only if this process created it, no backup shares it, and its last reader has
+//!   unmapped it (`log/segments/reuse.rs`). Other processes do not write the file either: the directory is locked, and
+//!   every store treats files that a backup shares as read-only;
 //! * no reference to mapped bytes is kept while they are checked: callers copy them, and check the copy.
 //!
-//! The disadvantage: if the disk can't read a page, SIGBUS ends the process, where `pread` returns an error. This loses
-//! no acknowledged data, and the next start reports the unreadable file.
+//! The disadvantage: if the disk can't read a page, SIGBUS ends the process, whereas `pread` would return an error. The
+//! crash loses no acknowledged data, and the next start reports the unreadable file.
 
 use std::fs::File;
 use std::io;

@@ -1,8 +1,9 @@
 //! `FaultyStorage` wraps another storage and injects errors for tests. It makes one chosen call fail, and optionally
 //! all later calls too.
 //!
-//! Invariants: calls are counted over all files, in their order, so that a test can repeat a workload and make each
-//! call fail in turn; a failing call has no effect, except for a short write, which writes half.
+//! Invariants:
+//! * one counter numbers the calls on all files, so that a test can repeat a workload and make each call fail in turn;
+//! * a failing call has no effect. The exception is a short write, which writes half of its bytes.
 
 use std::io;
 use std::os::fd::BorrowedFd;
@@ -20,7 +21,7 @@ const MAX_RECORDED: usize = 1_000;
 pub enum FaultKind {
     /// The call fails with this error number.
     Errno(i32),
-    /// A write, or a counted read, transfers only half of its bytes. Other calls succeed.
+    /// A write transfers only half of its bytes. So does a read, if the storage counts reads. Other calls succeed.
     ShortWrite,
 }
 

@@ -1,8 +1,8 @@
 //! Provides a mutex and a condition variable for the concurrency model tests, which have no clock.
 //!
 //! Invariants: a short wait is a poll, and times out whenever the scheduler chooses; a long wait never times out. The
-//! engine's long waits have time limits only as a safeguard, for example against a lost wake-up. So the model reports a
-//! lost wake-up as a deadlock.
+//! engine's long waits have time limits only as a safeguard, for example against a lost wake-up. The model omits that
+//! safeguard, so a lost wake-up shows as a deadlock.
 
 use std::ops::{Deref, DerefMut};
 use std::sync::{LockResult, PoisonError};
@@ -13,7 +13,7 @@ use shuttle::{sync, thread};
 /// Waits up to this duration are polls.
 const LONGEST_POLL: Duration = Duration::from_millis(100);
 
-/// The model's mutex. Its guard has a reference to it, so that a wait can release and lock it again.
+/// The model's mutex. The guard refers to the mutex, so that a wait can unlock the mutex and lock it again.
 #[derive(Debug, Default)]
 pub(crate) struct Mutex<T>(sync::Mutex<T>);
 
