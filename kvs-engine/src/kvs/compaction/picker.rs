@@ -30,7 +30,8 @@ pub(super) fn choose(mut candidates: Vec<Arc<Segment>>, segment_bytes: u64) -> V
         return vec![Arc::clone(damaged)];
     }
     let share = |segment: &Segment| segment.reclaimable_bytes() * 1000 / segment.record_bytes().max(1);
-    candidates.sort_by_key(|segment| std::cmp::Reverse(share(segment)));
+    // Writers change the shares meanwhile. Read each share only once, because a sort panics if its keys change.
+    candidates.sort_by_cached_key(|segment| std::cmp::Reverse(share(segment)));
     candidates.truncate(fitting(&candidates, segment_bytes));
     candidates
 }
@@ -69,4 +70,31 @@ pub(super) fn fitting(segments: &[Arc<Segment>], segment_bytes: u64) -> usize {
         retained_bytes <= segment_bytes && read_bytes <= max_bytes
     });
     count.count().max(1).min(segments.len())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::log::segments::preallocation::Preallocation;
+    use crate::storage::MemoryStorage;
+    use crate::sync::atomic::Ordering;
+
+    #[test]
+    fn segments_are_chosen_while_writers_change_their_live_bytes() {
+        const RECORD_BYTES: u64 = 1_000;
+        let storage = MemoryStorage::new();
+        let create = |id| {
+            let segment = Segment::create(&storage, "log", id, 0, Preallocation::Zeros).unwrap();
+            segment.appended.store(segment.header_bytes + RECORD_BYTES, Ordering::Relaxed);
+            Arc::new(segment)
+        };
+        let segments: Vec<_> = (1..=200).map(create).collect();
+        std::thread::scope(|scope| {
+            let chooser = scope.spawn(|| (0..1_000).all(|_| !choose(segments.clone(), RECORD_BYTES).is_empty()));
+            for (step, segment) in (0..).zip(segments.iter().cycle()).take_while(|_| !chooser.is_finished()) {
+                segment.live_bytes.store(step * 37 % 997, Ordering::Relaxed);
+            }
+            assert!(chooser.join().unwrap());
+        });
+    }
 }
