@@ -43,7 +43,7 @@ pub struct Options {
     /// A compaction starts only when at least this many bytes are reclaimable; default 1 MiB. With [`u64::MAX`],
     /// compactions only run on request.
     pub compaction_threshold_bytes: u64,
-    /// The percentage of the log that must be reclaimable as well before a compaction starts; default 12, so that a
+    /// The percentage of the log that must be reclaimable as well before a compaction starts; default 14, so that a
     /// large log is not rewritten for a few bytes.
     pub compaction_dead_percent: u8,
     /// The size of one file of the log, in bytes; default 8 MiB, at least 4 KiB, at most 256 MiB.
@@ -80,7 +80,7 @@ impl Default for Options {
             limits: Limits::default(),
             sync: SyncPolicy::Always,
             compaction_threshold_bytes: 1024 * 1024,
-            compaction_dead_percent: 12,
+            compaction_dead_percent: 14,
             segment_bytes: 8 * 1024 * 1024,
             compaction_bytes_per_second: 64 * 1024 * 1024,
             checkpoint_bytes: 24 * 1024 * 1024,
