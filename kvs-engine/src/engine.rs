@@ -327,7 +327,8 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     /// ```
     ///
     /// # Errors
-    /// As [`set`](Self::set). After an error, none of the mutations took effect.
+    /// As [`set`](Self::set). After [`Error::Poisoned`](crate::Error::Poisoned), a restart finds all mutations or
+    /// none. After any other error, none of the mutations took effect.
     fn write_batch(&self, mutations: Vec<Mutation>) -> Result<()> {
         self.execute(Operation::Batch(mutations)).map(|_| ())
     }

@@ -189,7 +189,7 @@ impl KvStore {
     /// ```
     ///
     /// # Errors
-    /// As [`set`](KvsEngine::set): none of the operations took effect.
+    /// As [`set`](KvsEngine::set). Unless the store is poisoned, none of the operations took effect.
     pub fn apply(&self, operations: Vec<Operation>, now: u64, limits: Limits) -> Result<Vec<Result<Outcome>>> {
         self.core().check_writable()?;
         self.core().updater.apply(operations, now, limits)
