@@ -7,7 +7,7 @@ use std::str::FromStr;
 
 use tokio::net::TcpStream;
 
-/// The longest host name of the DNS, in bytes.
+/// The maximum length of a DNS host name, in bytes.
 const MAX_HOST_BYTES: usize = 253;
 /// The error for an invalid address.
 const INVALID: &str = "want IP:PORT or HOST:PORT, such as 127.0.0.1:4000, [::1]:4000 or store.example:4000";
@@ -40,8 +40,8 @@ impl FromStr for Address {
             return Ok(Self { host: socket.ip().to_string(), host_and_port: socket.to_string() });
         }
         let is_name = host.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.' | b'_'));
-        // Digits and dots that do not form a valid IP address are a typo, not a host name. This check also rejects an
-        // empty host.
+        // If the host has only digits and dots but is not a valid IP address, treat it as a typo. This check also
+        // rejects an empty host.
         let is_broken_ip = host.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
         if !is_name || is_broken_ip || host.len() > MAX_HOST_BYTES {
             return Err(INVALID);

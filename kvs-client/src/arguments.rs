@@ -185,7 +185,7 @@ mod tests {
         assert_eq!((key.to_str(), value.to_str()), (Some("-1"), Some("-2.5")));
     }
 
-    /// Every flag of every command, with its environment variable as the help shows it.
+    /// A flag's environment variable is either declared to clap or named in the flag's help text.
     #[test]
     fn every_flag_has_an_environment_variable() {
         fn check(command: &clap::Command, seen: &mut usize) {

@@ -32,7 +32,7 @@ use crate::session::Session;
 use existing::CompletedBackup;
 use partial::PartialBackup;
 
-/// Receives a backup.
+/// Runs `backup` and prints the result.
 pub(crate) async fn run(session: &mut Session, flags: BackupFlags, output: Output) -> Result<(), Error> {
     let backup = make(session, &flags).await;
     if let Some(path) = &flags.termination_log {
@@ -47,7 +47,7 @@ pub(crate) async fn run(session: &mut Session, flags: BackupFlags, output: Outpu
     output.report(&text, &json!(backup))
 }
 
-/// Receives a backup or finds an existing one, and then removes the older backups.
+/// Downloads a backup or finds an existing one. Then removes the older backups that `--remove` names.
 async fn make(session: &mut Session, flags: &BackupFlags) -> Result<CompletedBackup, Error> {
     let BackupFlags { directory, remove, .. } = flags;
     if flags.parents {

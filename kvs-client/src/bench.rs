@@ -54,7 +54,7 @@ pub(crate) async fn run(session: &mut Session, flags: BenchFlags, output: Output
     removed
 }
 
-/// Sends one batch after the other, and stops at the first error.
+/// Sends the batches one at a time, and stops at the first error.
 async fn call_all(session: &mut Session, batches: impl Iterator<Item = Verb>) -> Result<(), Error> {
     for batch in batches {
         session.call(batch).await?;

@@ -31,9 +31,9 @@ use crate::retry::Retry;
 
 use port::ForwardedPort;
 
-/// The field manager of this program's changes.
+/// The `fieldManager` name that this program sends with its writes.
 const FIELD_MANAGER: &str = "kubectl-kvs";
-/// The environment variables from which kube reads a proxy if the kubeconfig has none.
+/// The environment variables from which the `kube` crate reads a proxy if the kubeconfig has none.
 const PROXY_VARIABLES: [&str; 2] = ["HTTPS_PROXY", "https_proxy"];
 /// The maximum number of objects in a list.
 const MAX_OBJECTS: u32 = 500;
@@ -61,7 +61,7 @@ impl Cluster {
         namespace: Option<String>,
         timeout: Duration,
     ) -> Result<Self, ClusterError> {
-        // Two dependencies could each install a default TLS provider, so the provider is chosen here. An error means
+        // Choose the TLS provider explicitly, because two dependencies could each install a default. An error means
         // that a provider is already installed.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let unusable = |error: &dyn StdError| ClusterError::Kubeconfig(with_sources(error));
@@ -85,7 +85,7 @@ impl Cluster {
         Ok(Self { client, namespace, timeout })
     }
 
-    /// Another namespace of the same cluster.
+    /// Returns a `Cluster` for another namespace on the same API server.
     pub(crate) fn in_namespace(&self, namespace: &str) -> Self {
         Self { namespace: namespace.to_owned(), ..self.clone() }
     }
@@ -151,8 +151,8 @@ impl Cluster {
         Ok(pods)
     }
 
-    /// Opens a stream to a port of a pod. This can succeed even if the pod has just died, in which case the stream ends
-    /// or fails later.
+    /// Opens a stream to a port of a pod. Opening can succeed even if the pod has just died. The stream then ends or
+    /// fails later.
     pub(crate) async fn forward(&self, pod: &str, port: u16) -> Result<Box<dyn Stream>, ClusterError> {
         let forwarded = self.call(Permission::FORWARD, self.api::<Pod>().portforward(pod, &[port])).await;
         let failed = |cause| ClusterError::Forward { pod: pod.to_owned(), cause };
@@ -166,8 +166,8 @@ impl Cluster {
         Ok(Box::new(ForwardedPort::new(stream, failure.boxed())))
     }
 
-    /// Calls `poll` until it returns a result instead of an intermediate state. On a terminal, prints each new
-    /// intermediate state once.
+    /// Calls `poll` until it returns `Ok(Ok(value))`, or until `limit` expires. `Ok(Err(state))` describes an operation
+    /// that is still in progress. On a terminal, each new `state` is printed once.
     pub(crate) async fn wait_for<T>(
         &self,
         awaited: &str,
@@ -207,7 +207,7 @@ fn remove_needless_proxy(config: &mut Config) {
     }
 }
 
-/// Converts an error of the API server, or of the connection to it.
+/// Converts an API error or a connection error to a `ClusterError`.
 fn from_api(permission: Permission, namespace: &str, error: kube::Error) -> ClusterError {
     let forbidden = |message| ClusterError::Forbidden { permission, place: permission.place(namespace), message };
     let status = match error {
@@ -244,7 +244,8 @@ fn with_sources(error: &dyn StdError) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-/// The selector of a store's pods: from its status, or from the labels that the operator sets.
+/// The label selector for a store's pods. Uses `status.selector` if it is set, and otherwise the labels that the
+/// operator puts on the pods.
 pub(crate) fn selector(store: &Value, name: &str) -> String {
     match store.pointer("/status/selector").and_then(Value::as_str) {
         Some(selector) if !selector.is_empty() => selector.to_owned(),
@@ -284,7 +285,7 @@ impl Condition {
     }
 
     /// Finds a condition by its type. If the condition is missing or describes an older spec, returns a message that
-    /// explains the wait.
+    /// says what the operator has not done yet.
     pub(crate) fn current(store: &Value, name: &str) -> Result<Self, String> {
         match Self::find(store, name) {
             None => Err("the operator has not reported about it yet (is kvs-operator running?)".to_owned()),

@@ -1,4 +1,4 @@
-//! Runs the commands about keys, and `check`: sends their requests and prints the results.
+//! Runs `check` and the commands that read or change keys. Each command sends its requests and prints the results.
 
 mod change;
 
@@ -94,7 +94,8 @@ async fn scan(session: &mut Session, mut scan: Scan, limit: Option<u64>, output:
     Ok(())
 }
 
-/// Parses the changes of `set KEY VALUE rm KEY ...`. Each value is read as for `set`, unless `literal` is set.
+/// Parses the changes of `set KEY VALUE rm KEY ...`. As in the command `set`, the value `-` reads standard input and
+/// `@FILE` reads a file, unless `literal` is true.
 async fn changes_of_words(words: Vec<OsString>, literal: bool, mut input: Input) -> Result<Vec<Change>, Error> {
     let mut words = words.into_iter();
     let mut changes = Vec::new();
@@ -113,7 +114,7 @@ async fn changes_of_words(words: Vec<OsString>, literal: bool, mut input: Input)
     Ok(changes)
 }
 
-/// Parses the changes on standard input: JSON lines in the form of the protocol.
+/// Parses the changes on standard input: one JSON object per line, in the wire protocol's format.
 async fn changes_of_input(input: Input) -> Result<Vec<Change>, Error> {
     let (mut lines, mut batch) = (input.lines()?, BatchInput::default());
     while let Some((_, line)) = lines.next().await? {

@@ -29,7 +29,7 @@ type Receiver = ResponseReceiver<ReadHalf<Box<dyn Stream>>>;
 pub(crate) struct Connection {
     pub(crate) sender: Sender,
     pub(crate) receiver: Receiver,
-    /// The peer's name for errors.
+    /// The peer's name, for use in error messages.
     pub(crate) place: String,
     pub(crate) opened: Instant,
 }
@@ -85,8 +85,8 @@ pub(crate) async fn send_all(sender: &mut Sender, requests: &[Request]) -> io::R
     sender.flush().await
 }
 
-/// The error for a failed TLS handshake. Distinguishes invalid data or an invalid certificate from a broken
-/// stream.
+/// The error for a failed TLS handshake. The error says whether the peer sent invalid data (including an invalid
+/// certificate) or the stream broke.
 fn handshake_error(place: &str, cause: &io::Error) -> Error {
     match cause.kind() {
         _ if is_ca_certificate(cause) => Error::Security(format!(

@@ -29,11 +29,11 @@ pub(crate) enum Error {
     #[error("{0}")]
     Usage(String),
 
-    /// The command needs a key that exists.
+    /// The key does not exist, but the command requires it.
     #[error("Key not found")]
     KeyNotFound,
 
-    /// Some of several keys don't exist.
+    /// The command named several keys, and some of them don't exist.
     #[error("Key not found: {0}")]
     KeysNotFound(String),
 
@@ -158,8 +158,8 @@ pub(crate) fn is_about_data(code: ErrorCode) -> bool {
     matches!(code, TooLarge | InvalidRequest | Malformed | WrongValue | Corruption)
 }
 
-/// Returns advice to append to the server's error message. The advice depends on the client's flags, so the server
-/// can't give it.
+/// Returns advice to append to the server's error message. The server can't give this advice, because the advice is
+/// about the client's flags.
 const fn advice_of(code: ErrorCode) -> &'static str {
     match code {
         ErrorCode::Unauthenticated => "; give the server's token with --token-file FILE",
@@ -175,8 +175,8 @@ mod tests {
 
     use super::*;
 
-    /// Whether an error has a row in the table below. The match is exhaustive, so that a new variant must be
-    /// considered.
+    /// Whether an error has a row in the table below. The match is exhaustive, so a new variant causes a compile error
+    /// here.
     fn has_row(error: &Error) -> bool {
         match error {
             Error::Data(_) | Error::Connect { .. } | Error::Broken { .. } | Error::NotAServer { .. } => true,

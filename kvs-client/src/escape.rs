@@ -1,4 +1,4 @@
-//! Escapes untrusted text for terminals: control characters are shown instead of being sent.
+//! Escapes untrusted text for terminals: control characters are replaced with visible escape sequences.
 //!
 //! Invariant: the result of [`line`] and [`bytes`] is one line without control characters, whatever the input. A
 //! malicious server must not be able to move the cursor, set the window title, or disguise text by changing the
@@ -42,7 +42,8 @@ pub(crate) fn lines(text: &str) -> String {
     shown
 }
 
-/// Escapes any bytes as one unambiguous line: a backslash begins `\n`, `\\`, `\u{..}` or, for invalid UTF-8, `\xNN`.
+/// Escapes arbitrary bytes as one unambiguous line. The escape sequences include `\n`, `\\` and `\u{..}`. Each byte of
+/// invalid UTF-8 becomes `\xNN`.
 pub(crate) fn bytes(bytes: &[u8]) -> String {
     let mut shown = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {
@@ -63,7 +64,8 @@ pub(crate) fn is_harmless(bytes: &[u8]) -> bool {
     std::str::from_utf8(bytes).is_ok_and(|text| lines(text) == text)
 }
 
-/// Escapes JSON. Outside of strings JSON is plain ASCII, so every dangerous character is inside a string.
+/// Escapes dangerous characters in JSON text. Outside of strings JSON is plain ASCII, so every dangerous character is
+/// inside a string.
 pub(crate) fn json(text: &str) -> String {
     if !text.chars().any(is_dangerous) {
         return text.to_owned();

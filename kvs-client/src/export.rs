@@ -45,8 +45,8 @@ pub(crate) async fn run(session: &mut Session, flags: ExportFlags, output: Outpu
         (None, true) => return Err(Error::Usage("--resume needs a file, not standard output".into())),
         (None, false) => (0, None),
     };
-    // Counting the keys with a prefix takes as long as exporting them, so the progress shows a total only if all keys
-    // are exported.
+    // Show a total only when all keys are exported. Counting the keys that match a prefix would take as long as
+    // exporting them.
     let total = if prefix.is_empty() { Some(Scan::new(Vec::new(), false).count(session).await?) } else { None };
     let (mut scan, progress) = (Scan::new(prefix, true), Progress::new("exported", keys, total));
     scan.cursor = cursor;
@@ -70,7 +70,7 @@ struct Export {
     scan: Scan,
     format: FileFormat,
     progress: Progress,
-    /// The number of written keys that expire.
+    /// The number of exported keys that have a TTL.
     expiring: u64,
 }
 
@@ -125,7 +125,7 @@ impl Export {
     }
 }
 
-/// Whether the server rejected a cursor that it issued before a restart.
+/// Whether the server rejected the scan cursor because the server has restarted.
 fn is_stale_cursor(error: &Error) -> bool {
     matches!(error, Error::Refused { error, .. } if error.code == ErrorCode::InvalidRequest)
 }

@@ -19,7 +19,7 @@ pub(crate) fn is_plain_name(name: &str) -> bool {
 
 /// Appends a suffix to the name of a path.
 pub(crate) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
-    // `components` drops the slash that a user may have typed after a directory.
+    // `components` drops a trailing slash, as in `monday/`.
     let mut name: OsString = path.components().as_path().as_os_str().to_owned();
     name.push(suffix);
     PathBuf::from(name)

@@ -8,7 +8,8 @@ use kvs_protocol::{Action, Change, Expected, Verb};
 pub(crate) enum Idempotency {
     /// The request only reads, so it changes nothing.
     ReadOnly,
-    /// Repeating the request has the same result. However, a copy that the server applies late overwrites newer writes.
+    /// Repeating the request has the same result. However, if the server applies a delayed duplicate, that duplicate
+    /// overwrites newer writes.
     Idempotent,
     /// Not idempotent: the result depends on the current state of the store.
     NotIdempotent,

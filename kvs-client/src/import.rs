@@ -4,8 +4,8 @@
 //! Invariants:
 //! * Keys are set in the order of the source, so the last entry for a key wins.
 //! * An entry is counted when it and all earlier entries are stored. Everything before a checkpoint is stored.
-//! * If the server refuses an entry, the error is reported even while the source sends no data. Waiting for the source
-//!   does not count towards `--timeout`.
+//! * If the server refuses an entry, the client reports the error without waiting for more input. Waiting for the
+//!   source does not count towards `--timeout`.
 
 mod csv;
 mod file;
@@ -32,7 +32,7 @@ use queue::{Batches, Origin, Queue};
 use redis::RedisSource;
 
 /// `--resume` rereads the imported part of the input to verify it. If that part is larger than this many bytes, a
-/// message tells the user about the delay. A slow disk reads this much in a second or two.
+/// message tells the user about the delay. A slow disk needs one or two seconds to read this many bytes.
 const SILENT_CHECK_BYTES: u64 = 256 * 1024 * 1024;
 
 /// Imports a file, standard input, or the strings of a Redis server.
@@ -50,8 +50,8 @@ pub(crate) async fn run(session: &mut Session, flags: ImportFlags, output: Outpu
     }
     match &mut import.checkpoint {
         Some(checkpoint) if result.is_ok() => checkpoint.remove()?,
-        // If the checkpoint can't be written, only print that error. The caller must get the error that ended the
-        // import.
+        // If the checkpoint can't be written, only print that error. The caller must get the original error, which
+        // ended the import.
         Some(checkpoint) if checkpoint.state.bytes > 0 => {
             checkpoint.write().unwrap_or_else(|error| print_info(&error.to_string()));
         }
@@ -69,7 +69,7 @@ struct Import {
     name: Option<String>,
     /// The checkpoint; `None` without `--resume`.
     checkpoint: Option<Checkpoint>,
-    /// The number of keys that existed already and kept their values.
+    /// The number of keys that `--if-missing` skipped because they already existed.
     kept: u64,
     progress: Progress,
 }
@@ -106,7 +106,7 @@ impl Import {
         Ok(Self { reader: tokio::spawn(source.read(queue)), name: Some(name), checkpoint, kept: 0, progress })
     }
 
-    /// Stores all entries, up to the first error. Returns the reader's messages.
+    /// Stores all entries, up to the first error. Returns the reader task's messages about skipped entries.
     async fn store_all(&mut self, session: &mut Session, mut batches: Batches) -> Result<Vec<String>, Error> {
         while let Some((requests, origins)) = batches.next().await {
             let mut results = Vec::new();
@@ -133,7 +133,8 @@ impl Import {
     /// If the server refused an entry, adds the entry's line number or key to the error.
     fn about_entry(&self, error: Error, request: &Request, origin: Origin) -> Error {
         let error = match error {
-            // An import may store an entry twice, so an earlier attempt does not matter.
+            // Drop the warning that an earlier attempt may have stored the entry. Storing an entry twice is harmless in
+            // an import.
             Error::AfterSending(refusal) if matches!(*refusal, Error::Refused { .. }) => *refusal,
             error => error,
         };

@@ -2,7 +2,8 @@
 //! lines of text (see `lines`).
 //!
 //! Invariants: the bytes of a value are not changed, and a final newline is kept. Reading never blocks the runtime's
-//! thread, so Ctrl-C keeps working. A value that is too large for any server is refused before all of it is in memory.
+//! thread, so Ctrl-C keeps working. If a value exceeds the largest size that a server can accept, the client stops
+//! reading and refuses the value.
 
 mod lines;
 
@@ -52,7 +53,7 @@ pub(crate) async fn value(argument: OsString, literal: bool, input: &mut Input) 
         [b'@', path @ ..] if !literal => {
             let path = OsStr::from_bytes(path);
             let name = path.to_string_lossy();
-            // A value such as `@name` may be meant as text.
+            // The user may have meant `@name` as literal text, so the error mentions `--literal`.
             let hint = "@FILE reads the value from a file, so add --literal to store the text itself";
             let file = File::open(path).await.map_err(|error| format!("cannot read '{name}': {error}; {hint}"));
             read_bounded(file.map_err(Error::Data)?, &name).await
@@ -61,7 +62,7 @@ pub(crate) async fn value(argument: OsString, literal: bool, input: &mut Input) 
     }
 }
 
-/// The name of standard input for errors.
+/// The name that error messages use for standard input.
 const INPUT_NAME: &str = "standard input";
 
 /// Standard input as a separate file handle, which is read on a blocking thread.
@@ -71,7 +72,7 @@ fn standard_input() -> Result<File, Error> {
     Ok(File::from_std(std::fs::File::from(duplicate)))
 }
 
-/// Opens a file, or standard input if the name is `-`. Also returns the name for errors.
+/// Opens a file, or standard input if the name is `-`. Also returns a name for use in error messages.
 pub(crate) async fn open(path: &Path) -> Result<(File, String), Error> {
     if path == Path::new("-") {
         return Ok((standard_input()?, INPUT_NAME.to_owned()));

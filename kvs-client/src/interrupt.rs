@@ -5,7 +5,7 @@ use crate::error::Error;
 /// Runs `work` until it completes or the user presses Ctrl-C. Every command can be repeated after an interruption.
 pub(crate) async fn interruptible<T>(work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
     tokio::select! {
-        // Poll the work first: most commands complete before a signal handler could be installed.
+        // Poll `work` first, so that it starts without waiting for the signal handler to be installed.
         biased;
         result = work => result,
         Ok(()) = tokio::signal::ctrl_c() => Err(Error::Interrupted),

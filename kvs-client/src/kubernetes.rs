@@ -27,7 +27,8 @@ impl StoreName {
         format!("kubectl --namespace {} {rest}", self.namespace)
     }
 
-    /// A kubectl command for the object that has the store's name, such as `describe kvsstore`.
+    /// Builds `kubectl --namespace NAMESPACE COMMAND NAME` for this store. An example of `command` is
+    /// `describe kvsstore`.
     pub(crate) fn kubectl_on(&self, command: &str) -> String {
         self.kubectl(&format!("{command} {}", self.name))
     }
@@ -154,7 +155,8 @@ pub(crate) enum ClusterError {
     #[error("cannot {permission}: no response from the API server within {} s; check the cluster with `kubectl get nodes`, or raise --timeout", limit.as_secs())]
     Timeout { permission: Permission, limit: Duration },
 
-    /// A Secret for TLS or for the token does not match the store's spec. Flags can replace the Secret.
+    /// A Secret for TLS or for the token does not match the store's spec. The user can pass `--tls-ca` and
+    /// `--token-file` instead.
     #[error("Secret {secret} in namespace {namespace} {cause}; use --tls-ca and --token-file instead of the Secret")]
     Secret { namespace: String, secret: String, cause: String },
 

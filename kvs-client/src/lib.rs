@@ -88,8 +88,8 @@ fn prompt_of(mut words: Vec<OsString>) -> Option<Arguments> {
     if !io::stdin().is_terminal() || !io::stdout().is_terminal() {
         return None;
     }
-    // Insert `repl` directly after the program's name: at the end, it could become the value of an incomplete flag. If
-    // the command line does name a command, `repl` makes it invalid, so no prompt opens.
+    // Insert `repl` directly after the program's name. As the last argument, `repl` could become the value of an
+    // incomplete flag. If the user already named a command, parsing fails and no prompt opens.
     words.insert(words.len().min(1), "repl".into());
     Arguments::parse(words).ok().flatten()
 }

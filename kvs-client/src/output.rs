@@ -60,7 +60,7 @@ impl Output {
         }
     }
 
-    /// Writes a result in the JSON format. Writes nothing in the other formats.
+    /// Writes `object` if the output format is JSON. Otherwise writes nothing.
     pub(crate) fn done(self, object: &Value) -> Result<(), Error> {
         if self == Self::Json { write(&[escape::json(&object.to_string()).as_bytes(), b"\n"]) } else { Ok(()) }
     }
@@ -147,7 +147,7 @@ pub(crate) fn is_redrawable(output: &impl IsTerminal) -> bool {
 }
 
 /// Surrounds lines with the control sequences that turn line wrapping off and on again, so that the lines can be
-/// redrawn. The result is one string, so that an interruption can't leave wrapping turned off.
+/// redrawn. The caller can write the result in one call, so an interruption can't leave wrapping turned off.
 pub(crate) fn without_wrapping(lines: &str) -> String {
     format!("\x1b[?7l{lines}\x1b[?7h")
 }

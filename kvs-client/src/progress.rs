@@ -25,7 +25,7 @@ pub(crate) struct Progress {
     /// The operation in the past tense, such as `imported`.
     verb: &'static str,
     begin: Instant,
-    /// The number of keys in this run.
+    /// The number of keys processed in this run.
     pub(crate) keys: u64,
     /// Whether to draw a bar instead of plain lines.
     pub(crate) has_bar: bool,
@@ -47,7 +47,8 @@ impl Progress {
         Self { verb, begin, keys: 0, has_bar, shown: begin, total, start, done: start }
     }
 
-    /// Counts more keys. `done` is the completed part of the work.
+    /// Adds `keys` to the key count, and updates the display if an update is due. `done` is the completed part of
+    /// `total`.
     pub(crate) fn count(&mut self, keys: u64, done: u64) {
         self.keys += keys;
         self.done = done;

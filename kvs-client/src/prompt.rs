@@ -1,8 +1,8 @@
 //! `repl`: reads commands line by line and runs them over one connection.
 //!
-//! Invariants on a terminal: the async runtime keeps running while the user edits a line, because a forwarded port
-//! needs it. After an error, the prompt continues. Ctrl-C cancels the running command and discards the input that was
-//! typed ahead, but does not end the prompt.
+//! Invariants on a terminal: the async runtime keeps running while the user edits a line, because the runtime drives
+//! the port forwarding. After an error, the prompt continues. Ctrl-C cancels the running command and discards the input
+//! that was typed ahead, but does not end the prompt.
 
 mod completion;
 mod editor;
@@ -38,8 +38,9 @@ use editor::{Editor, Read};
 const QUIT_COMMANDS: [&str; 2] = ["quit", "exit"];
 /// The commands that change the store.
 const CHANGES: [&str; 6] = ["set", "rm", "expire", "add", "clear", "batch"];
-/// If a result can't be written, the prompt stops, and searches the remaining input for skipped changes to report. This
-/// time limit ends the search, because the input may pause or be endless.
+/// How long to search the remaining input for commands that change the store. If the prompt stops because it can't
+/// write a result, it must report such skipped commands. The search needs a time limit, because the input may pause or
+/// never end.
 const LOOKAHEAD_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Reads and runs lines until the input ends.
@@ -118,8 +119,8 @@ impl Prompt {
                 Ok(Break(())) => break,
                 Err(error) => error,
             };
-            // The remaining lines are skipped. A closed output pipe is an error only if one of them would change the
-            // store.
+            // The remaining lines are skipped. A closed output pipe counts as an error only if a skipped line would
+            // have changed the store.
             if timeout(LOOKAHEAD_TIMEOUT, has_change(&mut lines)).await.unwrap_or(false) {
                 self.fail(&Error::Data(format!("{error}; the lines from {} on were not run", number + 1)), self.output);
             } else if !error.is_closed_pipe() {
@@ -130,8 +131,8 @@ impl Prompt {
         self.exit.map_or(Ok(()), |exit| Err(Error::Reported(exit)))
     }
 
-    /// Runs one line, and returns `Break` if it ends the prompt. Errors of the line are printed; only a failure to write
-    /// the output is returned.
+    /// Runs one line, and returns `Break` if it ends the prompt. If the command fails, its error is printed. `Err`
+    /// means that the output could not be written.
     async fn line(&mut self, line: &str, session: &mut Session) -> Result<ControlFlow<()>, Error> {
         let parsed = match words::split(line) {
             Ok(words) if words.is_empty() => Ok(None),

@@ -1,7 +1,7 @@
 //! Saves the progress of an import or export in a checkpoint file beside the data file, so that `--resume` can continue
 //! from that point.
 //!
-//! Invariants: the checkpoint never claims more than was done, and the work after the checkpoint is safe to repeat. The
+//! Invariants: the checkpoint records only completed work, and the work after the checkpoint is safe to repeat. The
 //! checkpoint file is complete or absent, even after a crash. A checkpoint is refused if it belongs to another store or
 //! if the data changed after the checkpoint was written.
 
@@ -25,19 +25,19 @@ const MAX_BYTES: u64 = 1024 * 1024;
 pub(crate) struct State {
     /// `import` or `export`, with all options that must be the same in the next run.
     pub(crate) what: String,
-    /// The name of the store for errors.
+    /// The name of the store, for use in error messages.
     pub(crate) place: String,
-    /// The id of the store, because a name can later refer to another store. `None` for servers that do not report an
-    /// id.
+    /// The id of the store. The name alone is not enough, because it can later refer to another store. `None` for
+    /// servers that do not report an id.
     #[serde(default)]
     pub(crate) store_id: Option<String>,
     /// The completed part of the data file, in bytes.
     pub(crate) bytes: u64,
     /// The completed part of the data file, in lines.
     pub(crate) lines: u64,
-    /// For an import, the CRC-32C of the completed part. Older clients write the field `file` instead. In their export
-    /// checkpoints that field is null, which is accepted. In their import checkpoints it has a different type, so those
-    /// checkpoints are rejected.
+    /// For an import, the CRC-32C of the completed part. Older clients write a field named `file` instead:
+    /// * In an old export checkpoint, `file` is null, so the checkpoint is accepted.
+    /// * In an old import checkpoint, `file` has an incompatible type, so the checkpoint is rejected.
     #[serde(alias = "file")]
     pub(crate) checksum: Option<u32>,
     /// Export: the cursor of the next page.
@@ -57,7 +57,8 @@ impl Checkpoint {
         files::with_suffix(data, ".resume")
     }
 
-    /// Opens the checkpoint that an earlier run left beside a data file, or creates the first one.
+    /// Loads the checkpoint that an earlier run left beside the file `data`. If there is none, returns a checkpoint
+    /// with no progress.
     pub(crate) fn open(data: &Path, what: String, place: String, store_id: Option<String>) -> Result<Self, Error> {
         let path = Self::path_beside(data);
         let first = State { what, place, store_id, bytes: 0, lines: 0, checksum: None, cursor: None };
@@ -73,7 +74,7 @@ impl Checkpoint {
         self.written.elapsed() >= INTERVAL
     }
 
-    /// Replaces the file by the current state.
+    /// Writes the current state to the checkpoint file, atomically.
     pub(crate) fn write(&mut self) -> Result<(), Error> {
         self.written = Instant::now();
         let text = serde_json::to_string(&self.state).expect("numbers and text have a JSON form") + "\n";
@@ -102,7 +103,7 @@ fn read(path: &Path) -> Result<Option<State>, Error> {
     }
 }
 
-/// Accepts `found`, the state of an earlier run, if it has the same command, options and store as `first`.
+/// Checks that the earlier run (`found`) had the same command, options and store as this run (`first`).
 fn check_same_work(path: &Path, found: State, first: State) -> Result<State, Error> {
     let name = path.display();
     let State { what, place, store_id, .. } = first;

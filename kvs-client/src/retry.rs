@@ -16,11 +16,11 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(2);
 /// A deadline, and the pauses before it. Each pause is twice as long as the previous one.
 #[derive(Debug)]
 pub(crate) struct Retry {
-    /// The whole time limit.
+    /// The time limit for all attempts together.
     limit: Duration,
     deadline: Instant,
     pause: Duration,
-    /// The last reason for waiting that was printed.
+    /// The reason that `announce` printed last.
     reason: String,
 }
 
@@ -48,7 +48,7 @@ impl Retry {
         }
     }
 
-    /// Pauses before the next attempt. Returns `false` if the remaining time is too short for one.
+    /// Pauses before the next attempt. Returns `false` if the remaining time is too short for the pause.
     pub(crate) async fn pause(&mut self) -> bool {
         if self.left() <= self.pause {
             return false;

@@ -60,8 +60,8 @@ impl Security {
         self.options_with(Secrets::default(), None)
     }
 
-    /// The connection options for a store whose certificate is for `host`. Flags take precedence over the store's
-    /// Secrets.
+    /// The connection options for a store. `host` is the name that the store's certificate must have. Flags take
+    /// precedence over the store's Secrets.
     pub(crate) fn options_with(&self, secrets: Secrets, host: Option<&str>) -> Result<ConnectOptions, Error> {
         let Self { tls_ca, tls_cert, tls_key, tls_server_name, token_file } = self;
         let token = token_file.as_deref().map(read_token).transpose()?.or(secrets.token);
@@ -100,7 +100,8 @@ pub(crate) fn parse_token(bytes: &[u8]) -> Result<Token, &'static str> {
 }
 
 /// Parses a token from a store's Secret, which holds either a single token or the server's token file. In a token file,
-/// a token with write access is preferred to a read-only one. An entry that has only a SHA-256 can't be used.
+/// a token with write access is preferred to a read-only one. The client can't use an entry that has only the SHA-256
+/// hash of a token.
 pub(crate) fn parse_token_file(bytes: &[u8]) -> Result<Token, &'static str> {
     #[derive(Deserialize)]
     struct File {

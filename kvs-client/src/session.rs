@@ -6,15 +6,15 @@
 //!   connection, because the next response would belong to the cancelled request.
 //! * A request is sent again only if the server refused it, or if it is idempotent. `rm`, `take`, `add` and conditional
 //!   changes are not idempotent.
-//! * A change is not sent again while a server that stopped responding may still apply the first copy. Applied late,
-//!   that copy would overwrite newer writes.
+//! * If a server stops responding, a change is not sent again as long as that server could still apply the original
+//!   request. A late original would overwrite newer writes.
 //! * If a request of a pipeline is sent again, all later requests are sent again too, so that the last write to a key
 //!   wins.
 //! * An error says whether the change may have been applied.
 //!
-//! For a plain address, the client tries to connect only once, so that a wrong address is reported at once. The
-//! exception is a connection that has worked before: the client reopens it. For a store, the client retries until the
-//! time limit, because Kubernetes replaces a pod that died.
+//! For a plain address, the client tries to connect only once, so that a wrong address is reported at once. As an
+//! exception, the client reconnects if a working connection breaks. For a store, the client retries until the time
+//! limit, because Kubernetes replaces a pod that died.
 
 mod failure;
 // The tests need a store as their target.
@@ -42,7 +42,7 @@ const FORWARDED_RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum idle time of a connection that is reused. Firewalls and load balancers drop idle connections after
 /// minutes, often without closing them, and a request on such a connection would wait until the time limit.
 const MAX_IDLE_TIME: Duration = Duration::from_secs(60);
-/// The interval between checks whether a server that stopped responding has been replaced.
+/// How often to check whether an unresponsive server has been replaced.
 const SUCCESSOR_POLL: Duration = Duration::from_millis(500);
 
 /// The server or store that a command connects to.
@@ -69,7 +69,7 @@ pub(crate) struct Session {
 struct Call<'a> {
     requests: &'a [Request],
     idempotency: Idempotency,
-    /// The results of the first requests. Each attempt sends the remaining requests.
+    /// The results received so far, in request order. Each attempt sends the remaining requests.
     results: &'a mut Vec<Answer>,
     /// The time limit, which restarts with each result.
     retry: Retry,
@@ -90,7 +90,7 @@ impl Session {
         Error::NotAServer { place: self.place(), cause: format!("unexpected response to `{verb}`") }
     }
 
-    /// The name of the target for errors.
+    /// The name of the target, for use in error messages.
     pub(crate) fn place(&self) -> String {
         self.connection.as_ref().map_or_else(|| self.target_name(), |connection| connection.place.clone())
     }
@@ -180,14 +180,15 @@ impl Session {
                 _ => Next::GiveUp,
             },
             Error::Cluster(error) if error.is_interruption() => Next::Pause,
-            // An earlier response proves that the cluster and the store's name are correct, so a retry can help.
+            // Retry only if the store has responded before. That response proves that the user named the right cluster
+            // and store.
             Error::Cluster(error) if error.may_be_temporary() && self.last_response.is_some() => Next::Pause,
             _ => Next::GiveUp,
         }
     }
 
-    /// Sends the requests that have no result yet, and receives all their responses. If the server refuses a request,
-    /// returns the first refusal. Otherwise a failure has the connection's error.
+    /// Sends the requests that have no result yet, and receives all their responses. On failure, returns the server's
+    /// first refusal if there is one, and otherwise the connection error.
     async fn attempt(&mut self, call: &mut Call<'_>) -> Result<(), Failure> {
         self.drop_stale_connection(call.idempotency);
         let mut has_worked = self.connection.is_some();
@@ -249,8 +250,8 @@ impl Session {
         Err(Failure { error, effect, has_worked })
     }
 
-    /// Waits until the next response on a connection counts as lost: the time limit has expired, or another pod should
-    /// be tried.
+    /// Returns when the caller should stop waiting for the next response. That happens when the call's time limit
+    /// expires, or when the client should try another pod.
     async fn wait_until_lost(&mut self, place: &str, opened: Instant, call: &Call<'_>) {
         if !self.is_store() || !call.idempotency.is_repeatable() {
             return sleep(call.retry.left()).await;
@@ -274,8 +275,8 @@ impl Session {
     /// Whether the server at `place` has restarted since `moment`. If so, requests that were sent before the restart
     /// can't be applied any more. Returns `false` if that server does not respond, even if another member does.
     async fn has_started_since(&mut self, place: &str, moment: Instant) -> bool {
-        // Measure the elapsed time before sending the request. Then a slow response can't make an old server look as if
-        // it had restarted.
+        // Measure the elapsed time before sending the request. Otherwise, a slow response could make the old server
+        // appear to have restarted.
         let age_s = moment.elapsed().as_secs();
         let Ok(info) = self.info(Some("server")).await else { return false };
         if self.connection.take_if(|connection| connection.place != place).is_some() {
@@ -288,8 +289,8 @@ impl Session {
     /// Drops the connection if the server has closed it or if it was idle for too long, because a request on it could
     /// be lost.
     ///
-    /// The exception is a read from a pod, which reuses a connection however long it was idle. A lost read is retried
-    /// within seconds, and forwarding another port is too slow for tab completion.
+    /// As an exception, a read from a pod reuses the connection regardless of idle time. This is safe, because a lost
+    /// read is retried within seconds. Forwarding a new port would be too slow for tab completion.
     fn drop_stale_connection(&mut self, idempotency: Idempotency) {
         let may_be_idle = idempotency == Idempotency::ReadOnly && self.is_store();
         let is_old = !may_be_idle && self.last_response.is_some_and(|last| last.elapsed() > MAX_IDLE_TIME);
@@ -318,7 +319,7 @@ impl Session {
             .map_err(|error| self.with_hint(error))
     }
 
-    /// Adds a hint about TLS if the connection broke and the target has never responded: a server that requires TLS
+    /// Adds a hint about TLS if the connection broke and the target has never responded. A server that requires TLS
     /// closes a plain connection without an explanation.
     fn with_hint(&self, error: Error) -> Error {
         match (error, &self.target) {

@@ -19,7 +19,7 @@ use crate::idempotency::Idempotency;
 use crate::kubernetes::{ClusterAccess, StoreName};
 use crate::security::Security;
 
-/// A store and the access to its cluster.
+/// A KvsStore, with the settings for reaching its cluster.
 #[derive(Clone)]
 pub(crate) struct Store {
     pub(crate) name: StoreName,
@@ -41,7 +41,7 @@ impl Store {
         }
     }
 
-    /// Connects to a ready pod of the store, for a request of this idempotency.
+    /// Connects to a ready pod of the store. `idempotency` describes the request that the caller will send.
     #[cfg(feature = "kubernetes")]
     pub(crate) async fn connect(&mut self, limit: Duration, idempotency: Idempotency) -> Result<Connection, Error> {
         let cluster = match &self.cluster {

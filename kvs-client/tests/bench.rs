@@ -49,8 +49,8 @@ fn an_open_loop_keeps_its_rate() {
     server.run(["count", "kvs-client/bench/"]).assert_prints("100\n");
 }
 
-/// The server stalls for half a second. A closed loop would record only one slow response, although the stall delays
-/// hundreds of requests.
+/// The server stalls for half a second. A closed-loop benchmark would record only one slow response. The open loop must
+/// record all of the hundreds of requests that the stall delays.
 #[test]
 fn an_open_loop_counts_a_stall_for_every_due_request() {
     let mut requests = 0;
@@ -93,7 +93,8 @@ fn the_text_report_counts_failed_requests() {
         Some(if requests % 2 == 0 { r#"{"ok":null}"# } else { r#"{"error":{"code":"no_space","message":"full"}}"# })
     });
     let addr = addr.to_string();
-    // The fake server fails every odd request. Trigger the first failure here, so that the benchmark's ping succeeds.
+    // The fake server fails the first, third, fifth request and so on. Use up the first failure here, so that the
+    // benchmark's ping succeeds.
     let _ = run(&mut support::client(["set", "k", "v", "--addr", &addr]));
     let flags = ["bench", "--duration", "1", "--warmup", "0", "--reads", "0", "--connections", "1", "--keep"];
     let outcome = run(support::client(flags).args(["--addr", &addr]));

@@ -1,4 +1,4 @@
-//! Tests every exit code that `--help` lists, each with a typical error of a user.
+//! Tests every exit code that `--help` lists, each by making a typical user mistake.
 #![expect(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
 use crate::support;
@@ -61,7 +61,7 @@ fn every_exit_code_is_reached() {
     assert_eq!(listed, [0, 1, 2, 3, 4, 5, 6, 7, 8, 130], "--help lists an exit code that this test does not check");
 }
 
-/// Sends SIGINT as soon as the command has installed its handler.
+/// Sends SIGINT to `child` as soon as `child` has installed a signal handler.
 fn interrupt(child: &Child) {
     // Without the handler, SIGINT would kill the process. /proc/PID/status shows whether a handler is installed.
     until("the handler for Ctrl-C is installed", || {

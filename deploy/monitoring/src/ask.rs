@@ -1,5 +1,5 @@
-//! Runs every query of the dashboards and rules against a Prometheus, over HTTP. Reports the queries that have no
-//! result although the servers are under load.
+//! Runs every query of the dashboards and rules against a Prometheus, over HTTP. The servers are expected to be under
+//! load, so each query that returns no result is reported.
 //!
 //! Invariants: a query that Prometheus refuses is an error. The series that an alert reads must exist on a healthy
 //! store, because otherwise the alert could never fire.
@@ -13,7 +13,7 @@ use crate::rules::{ALERTS, RECORDED, spelled};
 pub struct Asked {
     /// The number of queries.
     pub questions: usize,
-    /// The queries without a result, each with its dashboard or rule.
+    /// The queries that returned no result. Each entry also names the dashboard or rule of its query.
     pub silent: Vec<String>,
 }
 
@@ -78,7 +78,8 @@ pub fn selectors(expression: &str) -> Vec<&str> {
         }
         let is_series = ["kvs_", "kvs:", "process_"].iter().any(|prefix| name.starts_with(prefix)) || name == "up";
         let must_be_absent = ["absent(", "absent_over_time("].iter().any(|word| expression[..begin].ends_with(word));
-        // The test's servers run in pods, so they have no series for processes outside of Kubernetes.
+        // Skip selectors with `pod=""`. They match only processes outside Kubernetes, but all targets in the tests have
+        // a `pod` label.
         let is_of_no_pod = expression[begin..end].contains("pod=\"\"");
         if is_series && !must_be_absent && !is_of_no_pod {
             found.push(&expression[begin..end]);

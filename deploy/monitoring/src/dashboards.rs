@@ -1,4 +1,4 @@
-//! The list of all dashboards, and their checks.
+//! Lists all Grafana dashboards, and checks their panels and queries.
 //!
 //! Invariants:
 //! * A query uses only metrics from the server's and the operator's catalogues.

@@ -1,9 +1,10 @@
-//! All files that are generated from the catalogues, the rules and the dashboards, with their paths in the repository.
+//! Lists the path and content of every generated file. The files are generated from the metric catalogues, the rules
+//! and the dashboards.
 
 use crate::{dashboards, document, rules};
 
 const HEADER: &str = "# Made by deploy/generate; change its source instead.\n";
-/// The chart that installs the rules and dashboards.
+/// The directory of the Helm chart's rule files and dashboards.
 const CHART: &str = "charts/kvs-operator/files";
 
 /// The path and the content of each generated file.

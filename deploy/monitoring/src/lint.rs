@@ -1,5 +1,5 @@
 //! Checks metrics, rules, dashboards and runbooks for mistakes that the compiler can't find. If a check fails,
-//! `kvs-monitoring generate` writes no file, so the check of the generated files fails too.
+//! `kvs-monitoring generate` writes no file. As a result, the check that the generated files are up to date also fails.
 //!
 //! Invariants: each reported problem names its location and its cause. The checks write no files and use no network.
 
@@ -15,11 +15,11 @@ use crate::rules::{ALERTS, Alert, RECORDED};
 const RUNBOOKS: &str = include_str!("../../../docs/runbooks.md");
 /// The parts that the runbook of each alert must have.
 const SECTIONS: [&str; 4] = ["Meaning", "Impact", "Diagnosis", "Mitigation"];
-/// Metrics without a panel or an alert, for manual queries.
+/// Metrics that are meant only for manual queries, and so need no panel or alert.
 const FOR_MANUAL_QUERIES: [&str; 3] =
     ["kvs_config_last_reload_success_timestamp_seconds", "kvs_log_lines_lost_total", "kvs_server_info"];
 
-/// All problems.
+/// Runs all checks and returns the problems that they find.
 #[must_use]
 pub fn problems() -> Vec<String> {
     let mut problems = catalogues();
@@ -31,7 +31,7 @@ pub fn problems() -> Vec<String> {
     problems
 }
 
-/// Every expression, with its dashboard, alert or recording rule.
+/// Every PromQL expression, paired with the name of the dashboard, alert or recording rule that contains it.
 fn expressions() -> Vec<(String, &'static str)> {
     let mut all: Vec<(String, &str)> = Vec::new();
     for dashboard in dashboards::ALL {
@@ -156,7 +156,7 @@ fn alerts() -> Vec<String> {
     problems
 }
 
-/// Problems in the text of the runbooks.
+/// Checks the text of the runbooks and returns the problems.
 fn pages(text: &str) -> Vec<String> {
     let pages: BTreeMap<&str, &str> = text.split("\n## ").skip(1).filter_map(|page| page.split_once('\n')).collect();
     let mut problems = Vec::new();

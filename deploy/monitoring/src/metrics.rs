@@ -49,7 +49,7 @@ pub fn uses(expression: &str, metric: &Metric) -> bool {
     named_in(expression).iter().any(|name| metric.has_series(name))
 }
 
-/// The upper bound of a bucket of a histogram, as it appears in the label `le`.
+/// The upper bound of bucket `number` in the histogram `name`, formatted as in the `le` label.
 ///
 /// # Panics
 /// If the histogram or bucket does not exist. The tests catch such a bug.

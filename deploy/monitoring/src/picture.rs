@@ -1,6 +1,6 @@
 //! Draws a dashboard as SVG: runs its queries on a Prometheus and draws the results.
 //!
-//! Invariants: a picture shows only the results of the queries. Its text is escaped.
+//! Invariants: an image shows only the results of the queries. All text in the image is XML-escaped.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -23,7 +23,7 @@ const POINTS: u32 = 120;
 const MAX_NAMES: usize = 6;
 /// The maximum width of a character in a name, in pixels.
 const LETTER: f64 = 5.1;
-/// The maximum number of steps on a scale.
+/// The maximum number of tick intervals on the value axis.
 const STEPS: u8 = 5;
 /// Colours that are readable on white and distinguishable for people with red-green colour blindness.
 const COLOURS: [&str; 8] = ["#0072b2", "#e69f00", "#009e73", "#cc79a7", "#d55e00", "#56b4e9", "#999999", "#000000"];
@@ -61,7 +61,7 @@ pub fn draw(dashboard: &Dashboard, api: &Api, seconds: u32) -> Result<String, Er
     Ok(svg)
 }
 
-/// Fills the labels of a series into a legend.
+/// Replaces the placeholders in the template `legend` with the label values of `series`.
 fn named(legend: &str, series: &Series) -> String {
     let mut text = legend.to_owned();
     for (name, value) in &series.labels {
@@ -171,7 +171,8 @@ fn draw_times(svg: &mut String, (from, to): (f64, f64)) {
     }
 }
 
-/// The series in legend order. If the legend cannot list all of them, the largest come first.
+/// Orders the series for the legend. If the legend is too small for all series, the series with the highest values come
+/// first.
 fn in_order(found: &[(String, Series)]) -> Vec<&(String, Series)> {
     let most = |(_, series): &(String, Series)| series.points.iter().map(|(_, value)| *value).fold(0.0, f64::max);
     let mut order: Vec<_> = found.iter().collect();
@@ -203,7 +204,7 @@ fn draw_name(svg: &mut String, (place, columns): (usize, usize), name: &str, col
     );
 }
 
-/// Histogram buckets are cumulative, so each row is the difference between two buckets.
+/// Draws a heat map. Histogram buckets are cumulative, so each row shows the difference between two adjacent buckets.
 fn draw_heat_map(svg: &mut String, panel: &Panel, found: &[(String, Series)], times: (f64, f64)) {
     let mut buckets: Vec<(f64, &Series)> = found
         .iter()

@@ -14,14 +14,14 @@ use serde_json::Value;
 
 /// The time limit of a query.
 const RESPONSE_LIMIT: Duration = Duration::from_secs(20);
-/// The time limit for a start, with a margin for a busy machine.
+/// How long to wait for Prometheus to start. Includes a margin for a busy machine.
 const START_LIMIT: Duration = Duration::from_secs(60);
 /// The maximum number of ports to try.
 const MAX_STARTS: u32 = 3;
 /// The message that Prometheus logs if its port is in use.
 const PORT_IS_TAKEN: &str = "address already in use";
 
-/// The reason why a query or a start failed.
+/// The reason why Prometheus failed to start or to run a query.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The program is not installed.
@@ -33,10 +33,10 @@ pub enum Error {
     /// Prometheus did not start. Its log has the cause.
     #[error("Prometheus does not respond: {log}")]
     Start {
-        /// The end of its log.
+        /// The end of the Prometheus log.
         log: String,
     },
-    /// An error of the connection or of a file.
+    /// A network or file operation failed.
     #[error("{0}")]
     Io(#[from] std::io::Error),
     /// Prometheus rejected the query, or sent an unexpected response.
@@ -68,9 +68,9 @@ pub fn tool(program: &'static str) -> Result<PathBuf, Error> {
 pub struct Target {
     /// `kvs-server` or `kvs-operator`.
     pub job: &'static str,
-    /// The name of its pod. A name without an ordinal, such as `orders`, means `orders-0`.
+    /// The name of the target's pod. A name without an ordinal, such as `orders`, means `orders-0`.
     pub pod: String,
-    /// The address of its metrics.
+    /// The address at which the target serves its metrics.
     pub addr: SocketAddr,
 }
 
@@ -78,7 +78,7 @@ pub struct Target {
 #[derive(Debug)]
 pub struct Prometheus {
     child: Child,
-    /// The client for its API.
+    /// The client for the HTTP API of this Prometheus.
     pub api: Api,
 }
 
@@ -141,7 +141,7 @@ impl Prometheus {
 
 impl Drop for Prometheus {
     fn drop(&mut self) {
-        // The caller removes the data with its directory.
+        // Only stop the process. The caller owns the data directory and removes it.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -177,7 +177,7 @@ pub struct Api {
 /// A series with its labels and values. Times are in seconds since 1970.
 #[derive(Debug, Clone)]
 pub struct Series {
-    /// The labels, including the name.
+    /// The labels, including the metric name.
     pub labels: serde_json::Map<String, Value>,
     /// Pairs of time and value.
     pub points: Vec<(f64, f64)>,

@@ -1,9 +1,10 @@
 //! The alert rules, and the generated files for Prometheus.
 //!
 //! Expressions use placeholders:
-//! * `@5m` is a duration, and `#3600` is a number of seconds. Tests divide both by a scale, so that the shipped rules
-//!   fire sooner.
-//! * `%server` is a set of labels (see [`By`]), so that all alerts distinguish targets in the same way.
+//! * `@5m` is a duration, and `#3600` is a number of seconds. Tests divide both by a scale, so that the production
+//!   rules fire sooner in a test.
+//! * `%server` expands to a list of labels (see [`By`]). With these shared lists, all alerts identify a target by the
+//!   same labels.
 //!
 //! For each alert, tests/stories.yaml has input series that make the alert fire and input series that do not.
 
@@ -35,7 +36,7 @@ pub enum Severity {
 }
 
 impl Severity {
-    /// The label's value.
+    /// The value of the `severity` label.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -110,14 +111,15 @@ impl By {
     }
 }
 
-/// Replaces `{target}` in descriptions: the pod, or the address of a server outside Kubernetes.
+/// The template that replaces `{target}` in alert descriptions. The template prints the pod's name or, for a server
+/// outside Kubernetes, the server's address.
 const TARGET: &str =
     "{{ if $labels.pod }}{{ $labels.namespace }}/{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }}";
 
 /// An alert.
 #[derive(Debug, Clone, Copy)]
 pub struct Alert {
-    /// Its name, which is the title of its runbook.
+    /// The name of the alert, which is also the title of its runbook.
     pub name: &'static str,
     /// How soon an administrator must react.
     pub severity: Severity,
@@ -125,7 +127,7 @@ pub struct Alert {
     pub by: By,
     /// The expression, with `@` and `#` for times and `%` for labels.
     pub expression: &'static str,
-    /// How long the expression must hold, such as `5m`.
+    /// The `for` duration, such as `5m`: how long the expression must hold before the alert fires.
     pub wait: &'static str,
     /// The problem, in one sentence.
     pub summary: &'static str,
@@ -138,7 +140,7 @@ pub struct Alert {
 /// A recording rule: the same expression for several ranges.
 #[derive(Debug, Clone, Copy)]
 pub struct Recorded {
-    /// Its name without the range, such as `kvs:requests_failed:ratio_rate`.
+    /// The name of the rule without its range suffix, such as `kvs:requests_failed:ratio_rate`.
     pub name: &'static str,
     /// The expression, with `@RANGE` for the range.
     pub expression: &'static str,
@@ -174,7 +176,7 @@ enum Rule {
     },
 }
 
-/// The file of rules, with every time divided by `scale`.
+/// Generates the Prometheus rule file, with every duration divided by `scale`.
 #[must_use]
 pub fn rule_file(scale: u32) -> String {
     let recordings = RECORDED.iter().flat_map(|recorded| {
@@ -223,7 +225,7 @@ pub fn runbook(alert: &str) -> String {
     format!("{HOME}/{RUNBOOKS}#{}", alert.to_ascii_lowercase())
 }
 
-/// An expression as Prometheus reads it, with its times divided by `scale`.
+/// Expands the placeholders in `expression` to plain PromQL, and divides its durations by `scale`.
 #[must_use]
 pub fn spelled(expression: &str, scale: u32) -> String {
     let mut text = String::new();

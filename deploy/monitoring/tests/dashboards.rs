@@ -1,7 +1,7 @@
 //! Runs every query of the dashboards and every expression of the rules on a real Prometheus. That Prometheus scrapes
-//! an operator's metrics and real servers under load. A query without a result fails the test, unless its panel has
-//! `may_be_empty` or the query is an alert's whole expression. The test also checks the metrics with promtool, counts
-//! the series and measures the duration of scrapes.
+//! an operator's metrics and real servers under load. A query without a result fails the test. The exceptions are the
+//! queries of panels with `may_be_empty`, and the complete expressions of alerts. The test also checks the metrics with
+//! promtool, counts the series and measures the duration of scrapes.
 //!
 //! With `KVS_PICTURES=DIRECTORY`, the test draws the servers' dashboards into that directory after 30 s of load. The
 //! alert tests draw the operator's dashboard, because they run a real operator.
@@ -28,12 +28,12 @@ use serde_json::json;
 use support::{Background, Operator, Server, WAIT_LIMIT, get, say, until};
 use tempfile::tempdir;
 
-/// The maximum number of series of a server.
+/// The maximum number of series that one server may export.
 const MAX_SERIES: usize = 600;
-/// The number of measured scrapes.
+/// The number of scrapes whose duration the test measures.
 const SCRAPES: usize = 100;
 
-/// promtool's findings about a target's metrics.
+/// Checks the metrics in `text` with promtool, and returns promtool's findings.
 fn judge(text: &str) -> String {
     let mut promtool = Command::new(tool("promtool").unwrap())
         .args(["check", "metrics"])
@@ -47,7 +47,7 @@ fn judge(text: &str) -> String {
     format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr))
 }
 
-/// A cache with some stores in each state.
+/// A reflector cache with some stores in each state.
 fn stores() -> reflector::Store<KvsStore> {
     let (reader, mut writer) = reflector::store();
     let states: [(u64, [[&str; 3]; 2]); 4] = [
@@ -91,7 +91,8 @@ fn every_query_has_a_result_and_the_metrics_are_well_formed_under_load() {
     ];
     let mut server = Server::start("orders", None, None, &arguments);
     server.run();
-    // The pictures need a server that replayed data at startup, and a server that refuses clients with wrong tokens.
+    // The dashboard images need a server that replayed data at startup, and a server that refuses clients with wrong
+    // tokens.
     let carts = drawn.is_some().then(|| {
         let load = Background::start(server.addr, Wire::JsonLines, vec![Group::sets(4, 8, 2_000)]);
         std::thread::sleep(Duration::from_secs(2));
@@ -112,7 +113,7 @@ fn every_query_has_a_result_and_the_metrics_are_well_formed_under_load() {
     targets.extend(carts.as_ref().map(Server::target));
     let prometheus = Prometheus::start(directory.path(), &targets, &rule_file(60)).unwrap();
 
-    // Reads, overwrites that make compaction necessary, and some failing requests.
+    // Generate three kinds of load: reads, overwrites (to trigger compaction) and failing requests.
     let load = [
         Background::start(server.addr, Wire::JsonLines, vec![Group::gets(4, 4, 2_000).at(Pace::PerSecond(2_000.0))]),
         Background::start(server.addr, Wire::Resp, vec![Group::sets(4, 8, 2_000).at(Pace::PerSecond(1_000.0))]),

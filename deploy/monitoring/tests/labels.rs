@@ -18,8 +18,8 @@ fn yaml(path: &str) -> Value {
     serde_yaml::from_str(&fs::read_to_string(path).unwrap()).unwrap()
 }
 
-/// The labels that the relabelling rules set, each with its source label or constant. The caller passes the field
-/// names, because they differ between a PodMonitor and prometheus.yaml.
+/// Maps each label that the relabelling rules set to its source, which is another label or a constant. The caller
+/// passes the field names, because they differ between a PodMonitor and prometheus.yaml.
 fn labels(rules: &Value, [source, target]: [&str; 2]) -> BTreeMap<String, String> {
     let label = |rule: &Value| {
         let from = rule[source][0].as_str().or(rule["replacement"].as_str())?;
@@ -28,7 +28,7 @@ fn labels(rules: &Value, [source, target]: [&str; 2]) -> BTreeMap<String, String
     rules.as_sequence().unwrap().iter().filter_map(label).collect()
 }
 
-/// The targets that the rules drop: a label and its values.
+/// The source label and the regex of each `drop` rule.
 fn dropped(rules: &Value, source: &str) -> Vec<[String; 2]> {
     let drops = rules.as_sequence().unwrap().iter().filter(|rule| rule["action"] == "drop");
     drops.map(|rule| [&rule[source][0], &rule["regex"]].map(|word| word.as_str().unwrap().to_owned())).collect()

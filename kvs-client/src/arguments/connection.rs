@@ -70,7 +70,7 @@ impl ConnectionFlags {
         Ok(Target::Store(Box::new(Store::new(store, self.access(variable), self.security.clone()))))
     }
 
-    /// The cluster for commands that don't connect to a server.
+    /// The kubeconfig and context for commands that use only the Kubernetes API.
     pub(crate) fn cluster(&self, variable: impl Fn(&str) -> Option<String>) -> Result<ClusterAccess, Error> {
         if self.addr.is_some() || self.store.is_some() {
             let advice = "this command takes the store as NAME and --namespace, not as --addr or --store";

@@ -173,7 +173,7 @@ impl SetOptions {
     }
 }
 
-/// Parses the number of `add`.
+/// Parses the argument BY of the command `add`.
 fn whole_number(text: &str) -> Result<i64, &'static str> {
     text.parse().map_err(|_| "BY is a whole number of at most 64 bits, such as 5 or -5")
 }

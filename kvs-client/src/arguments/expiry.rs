@@ -3,7 +3,7 @@
 use jiff::{Span, SpanRelativeTo};
 use kvs_protocol::Expiry;
 
-/// The units in which a duration is printed, in milliseconds.
+/// The units for printing a duration, each with its length in milliseconds.
 const UNITS: [(&str, u64); 5] = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000), ("ms", 1)];
 
 /// Parses a duration, or `never`.

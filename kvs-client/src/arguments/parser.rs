@@ -75,8 +75,8 @@ fn command_names(command: &clap::Command, words: &[OsString]) -> String {
     innermost.get_subcommands().map(clap::Command::get_name).collect::<Vec<_>>().join(", ")
 }
 
-/// If the invalid value came from an environment variable, names that variable in the error message instead of the
-/// flag. clap's own message always names the flag.
+/// clap's error message for an invalid value always names the flag. If the value came from an environment variable,
+/// this function replaces the flag with the variable's name.
 fn with_variable(
     line: String,
     error: &clap::Error,
@@ -122,7 +122,8 @@ mod tests {
             ("get k --timeout=x", "--timeout", "KVS_TIMEOUT"),
             ("get k -ox", "--output", "KVS_OUTPUT"),
         ] {
-            // clap reports the same error for an invalid environment variable.
+            // An invalid flag value stands in for an invalid environment variable, because clap reports both with the
+            // same error.
             let error = Arguments::try_parse_from(["kvs-client"].into_iter().chain(line.split(' '))).unwrap_err();
             for (value, named, other) in
                 [(None, flag, variable), (Some("5"), flag, variable), (Some("x"), variable, flag)]

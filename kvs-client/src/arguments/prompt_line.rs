@@ -27,8 +27,8 @@ pub(crate) struct PromptLine {
 }
 
 /// A mark that `parse` puts before a quoted word with a leading hyphen, so that clap does not parse the word as a flag.
-/// Unicode reserves this character for internal use by programs. A typed word that already begins with this character
-/// is marked too, so that removing one mark restores the word.
+/// Unicode reserves this character for internal use by programs. If the user types a word that begins with this
+/// character, `parse` marks that word too. So removing one mark always restores the original word.
 const QUOTED: &str = "\u{fdd0}";
 
 impl PromptLine {
@@ -42,7 +42,8 @@ impl PromptLine {
         });
         let accept_marks = |command: clap::Command| {
             command.mut_args(|argument| {
-                // Only text arguments can have the mark, so the parsers for numbers and times stay unchanged.
+                // Strip the `QUOTED` mark only from positional text arguments. Numbers and times keep their own
+                // parsers.
                 let is_text = argument.get_value_parser().type_id() == TypeId::of::<OsString>();
                 match argument.is_positional() && is_text {
                     true => argument.value_parser(OsStringValueParser::new().map(without_mark)),
@@ -58,7 +59,7 @@ impl PromptLine {
     }
 }
 
-/// Removes the mark from a word.
+/// Removes one leading `QUOTED` mark from `word`.
 fn without_mark(word: OsString) -> OsString {
     match word.as_encoded_bytes().strip_prefix(QUOTED.as_bytes()) {
         Some(typed) => OsString::from_vec(typed.to_vec()),

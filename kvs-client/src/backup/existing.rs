@@ -15,7 +15,7 @@ use super::job::{self, LIST_NAME};
 use crate::error::{Error, cannot_read, cannot_write};
 use crate::files::{self, fsync, ignore_missing, is_plain_name, parent_of, read_at_most, with_suffix};
 
-/// The size of a read, in bytes.
+/// The size of the read buffer for computing checksums, in bytes.
 const CHUNK_BYTES: usize = 1024 * 1024;
 /// The size of the first three fields of a backup's file list (the file `BACKUP`), in bytes.
 const LIST_HEAD_BYTES: u64 = 34;
@@ -33,8 +33,9 @@ pub(super) struct CompletedBackup {
     /// The time at which the backup was made, if it existed before this run.
     #[serde(skip_serializing_if = "Option::is_none")]
     made_at: Option<String>,
-    /// Backups that were kept despite `--remove`. Either they may belong to another store, or this run only reported
-    /// the backup of an earlier KvsBackup.
+    /// The backups that `--remove` names but that were kept, for one of two reasons:
+    /// * The backup may belong to another store.
+    /// * This run made no new backup, and only reported the backup of an earlier KvsBackup.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) kept: Vec<String>,
 }
@@ -79,7 +80,8 @@ pub(super) fn report(directory: &Path) -> Result<BackupReport, Error> {
     })
 }
 
-/// Removes the backup `name` from the directory that also contains the backup `new`. Succeeds if no such backup exists.
+/// Removes the backup `name`, which must have the same parent directory as the backup `new`. A missing backup is not an
+/// error.
 pub(super) fn remove(new: &Path, name: &str) -> Result<(), Error> {
     if !is_plain_name(name) || new.file_name() == Some(name.as_ref()) {
         return Err(Error::Usage(format!("--remove {name}: want the name of another directory beside the backup")));
@@ -100,8 +102,8 @@ pub(super) fn remove(new: &Path, name: &str) -> Result<(), Error> {
     fsync(parent_of(new)).map_err(|error| cannot_write(&old, &error))
 }
 
-/// Whether the backup `name` exists beside the backup `new` and may belong to another store. This is the case if their
-/// store ids differ or either id is missing.
+/// Whether the backup `name` exists beside the backup `new` and may belong to another store. A backup may belong to
+/// another store if its store id differs from `store_id`, or if either id is missing.
 pub(super) fn is_of_another_store(new: &Path, name: &str, store_id: Option<&str>) -> bool {
     let old = parent_of(new).join(name);
     let is_same = store_id.is_some() && job::store_id(&old).as_deref() == store_id;

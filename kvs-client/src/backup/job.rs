@@ -15,15 +15,16 @@ use serde_json::Value;
 
 use crate::files::{parent_of, read_at_most, with_suffix};
 
-/// `true`: if an earlier KvsBackup of the same name made a complete backup, report that backup instead of making a new
-/// one.
+/// If this variable is `true` and an earlier KvsBackup of the same name left a complete backup, the client reports that
+/// backup instead of making a new one.
 pub(super) const REPORT_EXISTING: &str = "KVS_BACKUP_REPORT_EXISTING";
-/// `true`: the store can't be backed up, so only an existing backup can be reported.
+/// The Job sets this variable to `true` if the store can't be backed up. The client can then only report an existing
+/// backup.
 pub(super) const EXISTING_ONLY: &str = "KVS_BACKUP_EXISTING_ONLY";
-/// `true`: `--remove` keeps backups of other stores.
+/// If this variable is `true`, `--remove` keeps backups of other stores.
 pub(super) const SAME_STORE: &str = "KVS_BACKUP_REMOVE_SAME_STORE";
 
-/// The list of files, which each backup contains.
+/// The name of the file that lists all files of a backup.
 pub(super) const LIST_NAME: &str = "BACKUP";
 /// The name of a backup's directory ends with this many digits of the KvsBackup's uid.
 const UID_DIGITS: usize = 8;
@@ -49,7 +50,7 @@ pub(super) fn earlier_backup(directory: &Path) -> Option<PathBuf> {
     backups.max().map(|(_, path)| path)
 }
 
-/// The name of the KvsBackup that made a directory.
+/// Extracts the name of the KvsBackup from the name of its backup directory.
 fn name_of(directory: &Path) -> Option<&str> {
     let (name, uid) = directory.file_name()?.to_str()?.rsplit_once('-')?;
     let is_uid = uid.len() == UID_DIGITS && uid.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
@@ -76,7 +77,8 @@ mod tests {
     fn an_existing_backup_is_found_by_the_name_of_its_kvs_backup() {
         let here = tempfile::tempdir().unwrap();
         let path = |name: &str| here.path().join(name);
-        // The directories below are a backup of another KvsBackup, a backup without a uid, and an incomplete backup.
+        // None of these directories may match. They are two backups of other KvsBackups, a backup without a uid, and an
+        // incomplete backup.
         let others = ["monday-20261201-0a1b2c3d", "sunday-0a1b2c3d", "monday", "monday-0a1b2c3d.partial"];
         for name in others.into_iter().chain(["monday-0a1b2c3d"]) {
             fs::create_dir(path(name)).unwrap();

@@ -16,7 +16,7 @@ use ring::digest::{Context, SHA256, digest};
 use crate::error::{Error, cannot_write};
 use crate::files::{fsync, is_plain_name, parent_of, with_suffix, write_atomically};
 
-/// The lock file of a backup that is in progress. The engine's own lock file has this name too, and is also empty.
+/// The name of the empty lock file in DIR.partial. The engine uses the same name for its own lock file.
 const LOCK_NAME: &str = "LOCK";
 
 /// A backup in progress.

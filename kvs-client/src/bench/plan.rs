@@ -7,9 +7,9 @@ use crate::arguments::BenchFlags;
 
 /// The prefix of the benchmark's keys.
 const PREFIX: &str = "kvs-client/bench/";
-/// The maximum size of a batch that writes the keys before the measurement, in bytes. A value above this size gets its
-/// own batch. Batches are small because a batch is sent as one line, and the server limits a line to about six times
-/// its maximum value size.
+/// The maximum size of a setup batch, in bytes. Setup batches write the keys before the measurement. A value above this
+/// size gets its own batch. Batches must be small, because each batch is sent as one line. The server limits a line to
+/// about `6 * maximum value size`.
 const BATCH_BYTES: usize = 1024 * 1024;
 /// The estimated size of a change without its value, in bytes: the key and the JSON syntax.
 const CHANGE_BYTES: usize = 100;

@@ -10,12 +10,12 @@ use crate::arguments::BenchFlags;
 const QUANTILES: [(&str, f64); 6] =
     [("p50", 0.5), ("p90", 0.9), ("p99", 0.99), ("p99.9", 0.999), ("p99.99", 0.9999), ("max", 1.0)];
 
-/// The series that have requests, with their names.
+/// The rows of the report, `get` and `set`. A row without recorded latencies is omitted.
 fn rows(stats: &Stats) -> impl Iterator<Item = (&'static str, &Series)> {
     [("get", &stats.reads), ("set", &stats.sets)].into_iter().filter(|(_, series)| !series.latency.is_empty())
 }
 
-/// The number of responses per second of the measurement.
+/// The throughput: `responses / measured duration in seconds`.
 fn per_second(flags: &BenchFlags, responses: u64) -> f64 {
     responses as f64 / flags.duration as f64
 }

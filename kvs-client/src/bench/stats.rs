@@ -21,7 +21,7 @@ pub(super) struct Sent {
     pub(super) reads: bool,
 }
 
-/// The results of the reads, or of the sets.
+/// The measurements for one type of request: reads or sets.
 #[derive(Clone)]
 pub(super) struct Series {
     /// The latencies, in nanoseconds: `response time - due time`.
@@ -34,7 +34,7 @@ pub(super) struct Series {
 /// Counts and latencies.
 #[derive(Clone)]
 pub(super) struct Stats {
-    /// The time of the measurement. Requests that were due earlier belong to the warm-up.
+    /// The start and end of the measurement. Requests that were due earlier belong to the warm-up.
     measured: Range<Instant>,
     pub(super) reads: Series,
     pub(super) sets: Series,
@@ -49,7 +49,7 @@ pub(super) struct Stats {
 }
 
 impl Stats {
-    /// Creates counters for a measurement during this time.
+    /// Creates empty counters for a measurement over the time range `measured`.
     pub(super) fn new(measured: Range<Instant>) -> Self {
         let histogram = || Histogram::new_with_bounds(1, HIGHEST_NANOSECONDS, DIGITS).expect("the constants are valid");
         Self {

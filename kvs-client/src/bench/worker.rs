@@ -25,17 +25,17 @@ const OPEN_WINDOW: u32 = 1_024;
 /// A worker busy-waits for this long before a request is due, because the timer can fire up to a millisecond late.
 const TIMER_GRAIN: Duration = Duration::from_millis(2);
 
-/// The load of one connection.
+/// Generates the load on one connection.
 pub(super) struct Worker {
     pub(super) flags: BenchFlags,
     /// The number of the connection, from 0.
     pub(super) number: u64,
-    /// The time of the warm-up and the measurement.
+    /// The time range from the start of the warm-up to the end of the measurement.
     pub(super) time: Range<Instant>,
 }
 
 impl Worker {
-    /// Sends until the time is over, and receives all responses. Returns the number of sent requests.
+    /// Sends requests until `self.time` ends, and receives all responses. Returns the number of sent requests.
     pub(super) async fn run(self, connection: Connection, stats: Rc<RefCell<Stats>>) -> Result<u64, Error> {
         let Connection { mut sender, mut receiver, place, .. } = connection;
         let window = Semaphore::new(if self.flags.rate.is_some() { OPEN_WINDOW } else { self.flags.pipeline } as usize);
@@ -51,7 +51,8 @@ impl Worker {
         result.map(|(sent, ())| sent).map_err(|error| broken(place, &error, "the benchmark was aborted"))
     }
 
-    /// Sends each request when it is due and `window` has room. The request keeps its permit until its response.
+    /// Sends each request when it is due and `window` has room. Each request holds a permit of `window` until its
+    /// response arrives.
     async fn send<'a>(
         &self,
         sender: &mut Sender,
@@ -61,7 +62,7 @@ impl Worker {
         let (mut requests, mut count) = (plan::requests(&self.flags, self.number), 0);
         loop {
             let due = self.due(count);
-            // Requests are buffered until the sender has to wait.
+            // Flush the buffered requests only when this loop is about to wait.
             if window.available_permits() == 0 || due.is_some_and(|due| due > Instant::now()) {
                 sender.flush().await?;
             }
@@ -91,7 +92,7 @@ impl Worker {
     }
 }
 
-/// Waits until `moment`. Busy-waits once at most `TIMER_GRAIN` is left, because tokio's timer is not precise enough.
+/// Waits until `moment`. Busy-waits for the final `TIMER_GRAIN`, because tokio's timer is not precise enough.
 async fn wait_until(moment: Instant) {
     while let Some(left) = moment.checked_duration_since(Instant::now()) {
         if left > TIMER_GRAIN {

@@ -8,12 +8,12 @@ use futures::FutureExt as _;
 use futures::future::{BoxFuture, Fuse};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// A stream with its error channel.
+/// The data stream of a forwarded port, together with the channel on which the API server reports forwarding errors.
 pub(super) struct ForwardedPort<S> {
     stream: S,
     /// Resolves to the error if forwarding fails, and to `None` if the error channel closes without one.
     failure: Fuse<BoxFuture<'static, Option<String>>>,
-    /// The error, which every later read and write returns.
+    /// The forwarding error, once it has arrived. Every later read and write returns this error.
     cause: Option<String>,
 }
 

@@ -13,7 +13,7 @@ use crate::output::{Output, about};
 use crate::scan::Scan;
 use crate::session::Session;
 
-/// Stores a value, if its condition holds.
+/// Runs `set`. With a flag such as `--if-missing`, stores the value only if that condition holds.
 pub(super) async fn set(
     session: &mut Session,
     key: Vec<u8>,
@@ -26,8 +26,8 @@ pub(super) async fn set(
     output.done(&about(&key, "set", true))
 }
 
-/// Applies an update if its condition holds. Otherwise returns an error such as "nothing was stored", where `done` is
-/// the last word.
+/// Applies an update if its condition holds. Otherwise returns the error "nothing was {done}", where `done` is a word
+/// such as "stored".
 async fn update_if(session: &mut Session, update: Update, done: &str) -> Result<(), Error> {
     let cause = match update.condition {
         Expected::Missing => "the key exists already",
@@ -96,7 +96,7 @@ pub(super) async fn ttl(session: &mut Session, key: Vec<u8>, output: Output) -> 
     output.report(&text, &about(&key, "ttlMs", left))
 }
 
-/// Adds to a number, and prints the sum.
+/// Adds `by` to the number that is stored under `key`, and prints the sum.
 pub(super) async fn add(session: &mut Session, key: Vec<u8>, by: i64, output: Output) -> Result<(), Error> {
     let Answer::Number(sum) = update(session, key.clone(), Action::Add { by }).await? else {
         return Err(session.unexpected("add"));

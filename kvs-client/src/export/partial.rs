@@ -13,11 +13,11 @@ use crate::files::{self, rename_new, with_suffix};
 use crate::output::print_info;
 use crate::resume::Checkpoint;
 
-/// The locked file of an incomplete export.
+/// The file of an export in progress, locked against other exports.
 pub(super) struct PartialFile {
     file: File,
     partial: PathBuf,
-    /// The name of the complete file.
+    /// The path that the file gets when the export is complete.
     path: PathBuf,
     /// The checkpoint; `None` without `--resume`.
     checkpoint: Option<Checkpoint>,
@@ -35,8 +35,8 @@ impl PartialFile {
         Ok(Self { file: lock(&partial)?, partial, path: path.to_owned(), checkpoint: None })
     }
 
-    /// Truncates the file to the checkpoint. Returns the number of keys that the file still holds, and the cursor of
-    /// the next page.
+    /// Truncates the file to the length that the checkpoint records. Returns the number of keys that the file still
+    /// holds, and the cursor of the next page.
     pub(super) fn resume(&mut self, checkpoint: Checkpoint) -> Result<(u64, Option<String>), Error> {
         let state = self.checkpoint.insert(checkpoint).state.clone();
         let length = self.file.metadata().map_err(|error| self.failed(&error))?.len();
@@ -61,8 +61,8 @@ impl PartialFile {
         truncated.map(|_| ()).map_err(|error| self.failed(&error))
     }
 
-    /// Appends a page, and writes the checkpoint if it is due. Afterwards the file has `keys` keys, and the next page
-    /// begins at `cursor`.
+    /// Appends a page, and writes the checkpoint if one is due. `keys` is the number of keys in the file, including
+    /// this page. `cursor` is the start of the next page.
     pub(super) fn append(&mut self, page: &[u8], keys: u64, cursor: Option<&str>) -> Result<(), Error> {
         self.file.write_all(page).map_err(|error| self.failed(&error))?;
         let checkpoint = self.checkpoint.as_mut().filter(|checkpoint| checkpoint.is_due());
@@ -105,8 +105,8 @@ fn lock(partial: &Path) -> Result<File, Error> {
         }
         // Retry in two cases:
         // * Another export renamed the file after it was opened here.
-        // * The file is a hard link to a complete export, as a killed older client can leave it. Unlink it, so that the
-        //   complete export is not overwritten.
+        // * The file is a hard link to a complete export, which an older client can leave behind when it is killed.
+        //   Unlink the file, so that the complete export is not overwritten.
         //
         let locked = file.metadata().map_err(failed)?;
         let is_there = fs::metadata(partial).is_ok_and(|there| there.ino() == locked.ino());

@@ -47,7 +47,8 @@ impl Records {
         self.columns.is_none()
     }
 
-    /// Whether the last line ended within a quoted field. Such a field contains at least the newline.
+    /// Whether the last line ended within a quoted field. In that case `self.field` is not empty, because it holds at
+    /// least the newline.
     pub(super) fn is_within_record(&self) -> bool {
         !self.field.is_empty()
     }
@@ -79,7 +80,7 @@ impl Records {
     }
 }
 
-/// The entry of a record.
+/// Converts the fields of a record to an `Entry`.
 fn entry(columns: Columns, mut fields: Vec<Vec<u8>>) -> Result<Entry, String> {
     let count = columns.iter().flatten().count();
     if fields.len() != count {
@@ -96,7 +97,7 @@ fn entry(columns: Columns, mut fields: Vec<Vec<u8>>) -> Result<Entry, String> {
     Ok(Entry { key: decode("key", key)?, value: decode("value", value)?, expiry: Expiry::Never })
 }
 
-/// The index of each column, from the header.
+/// Parses the header record, and returns the index of each column.
 fn columns(fields: &[Vec<u8>]) -> Result<Columns, String> {
     let names: Vec<&[u8]> = fields.iter().map(|field| without_byte_order_mark(field).trim_ascii()).collect();
     let places = COLUMNS.map(|column| names.iter().position(|name| *name == column.as_bytes()));

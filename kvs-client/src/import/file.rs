@@ -29,7 +29,7 @@ impl FileSource {
         Self { lines, records: (format == FileFormat::Csv).then(Records::new), first_line: 0 }
     }
 
-    /// Skips the entries that an earlier run has imported. Returns `false` if they have changed since that run.
+    /// Skips the entries that an earlier run has imported. Returns `false` if that part of the input has changed.
     pub(super) async fn skip_to(&mut self, end: Position) -> Result<bool, Error> {
         while self.records.as_ref().is_some_and(Records::needs_header) && self.read_line().await?.is_some() {}
         self.lines.skip_to(end).await
@@ -109,7 +109,7 @@ mod tests {
         FileSource::new(Lines::new(Cursor::new(text.to_vec()), "input".into()), format)
     }
 
-    /// The entries of a source, and the position after each.
+    /// Reads all entries of `source`. Also returns the input position after each entry.
     async fn read_source(source: FileSource) -> Result<(Vec<Seen>, Vec<Position>), String> {
         let (queue, mut batches) = queue::new(Expected::Anything);
         source.read(queue).await.map_err(|error| error.to_string())?;

@@ -11,7 +11,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use crate::input::Position;
 
 /// The maximum number of entries in a batch. The server is idle between two batches, so large batches keep it busier.
-/// This is several times the server's limit for pending requests.
+/// This maximum is several times the server's limit for pending requests.
 const MAX_ENTRIES: usize = 8 * 1024;
 /// The maximum size of the keys and values in a batch, in bytes. A larger entry gets its own batch.
 const MAX_BYTES: u32 = 8 * 1024 * 1024;
@@ -29,7 +29,7 @@ pub(super) struct Entry {
 pub(super) struct Origin {
     /// The number of the line on which the entry begins.
     pub(super) line: u64,
-    /// The part of the source that is complete once the entry is stored.
+    /// The position at which a resumed import continues once this entry is stored.
     pub(super) end: Position,
 }
 

@@ -35,7 +35,7 @@ pub(super) struct RedisSource {
     connection: RedisConnection,
     /// The pattern of the keys to import.
     pattern: Vec<u8>,
-    /// The number of keys; `None` if only the keys with a prefix are imported.
+    /// The number of keys in the Redis database; `None` if `--prefix` limits the import.
     pub(super) total: Option<u64>,
     /// The number of keys that can't be copied, for each Redis type.
     skipped: BTreeMap<String, u64>,
@@ -171,7 +171,7 @@ async fn log_in(connection: &mut RedisConnection, address: RedisAddress, file: O
     Ok(())
 }
 
-/// The pattern of MATCH for a prefix.
+/// Builds the `SCAN ... MATCH` pattern that selects the keys with `prefix`.
 fn pattern(prefix: &[u8]) -> Vec<u8> {
     let mut pattern = Vec::new();
     for byte in prefix {
@@ -195,7 +195,8 @@ async fn read_strings(connection: &mut RedisConnection, keys: &[&[u8]]) -> Resul
     // Each key has four replies: MULTI, GET, PTTL and EXEC. Only the reply to EXEC contains the results.
     for (key, reply) in keys.iter().zip(replies.into_iter().skip(3).step_by(4)) {
         if let Some([Reply::Bytes(value), Reply::Number(left)]) = reply.into_pair() {
-            // PTTL is negative for a key that never expires. The store refuses a time of zero.
+            // PTTL is negative for a key that never expires. Use at least 1 ms, because the store refuses a TTL of
+            // zero.
             let expiry = u64::try_from(left).map_or(Expiry::Never, |left| Expiry::After(left.max(1)));
             found.push(Entry { key: key.to_vec(), value, expiry });
         }

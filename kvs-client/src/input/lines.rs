@@ -25,7 +25,7 @@ pub(crate) struct Position {
 /// Reads the lines of an input.
 pub(crate) struct Lines {
     reader: BufReader<Box<dyn AsyncRead + Send + Unpin>>,
-    /// The name of the input for errors.
+    /// The name of the input, for use in error messages.
     pub(crate) name: String,
     /// The position after everything that was read.
     pub(crate) position: Position,

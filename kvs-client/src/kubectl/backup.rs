@@ -24,7 +24,7 @@ pub(super) async fn run(
     output: Output,
 ) -> Result<(), Error> {
     let store = &flags.store.name;
-    // Check here that the store exists: the operator would only report that it waits for the store.
+    // Fail early if the store does not exist. Otherwise the operator would keep the KvsBackup waiting for the store.
     cluster.get(STORE, store).await?;
     let name = flags.backup.clone().unwrap_or_else(|| name_at(store, Timestamp::now()));
     cluster.create(BACKUP, &name, spec(flags)).await?;
@@ -70,7 +70,7 @@ fn name_at(store: &str, now: Timestamp) -> String {
     format!("{store}-{time}")
 }
 
-/// The state of a KvsBackup. Each text is a description for the user.
+/// The state of a KvsBackup. The `String` in a variant describes the state to the user.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum State {
     InProgress(String),

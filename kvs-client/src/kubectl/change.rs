@@ -14,9 +14,9 @@ use crate::output::Output;
 
 /// One of the four commands.
 pub(super) struct Change {
-    /// The message when the change is complete.
+    /// The message to print when the change is complete.
     done: &'static str,
-    /// The name of the field, the wanted value, and the field's default.
+    /// The name of the spec field. The command sets the field to `value`. An unset field counts as `default`.
     field: &'static str,
     value: &'static str,
     default: &'static str,

@@ -27,10 +27,11 @@ use crate::kubernetes::{ClusterError, Permission};
 
 /// The time limit for each part except the store itself, so that `doctor` completes within five seconds.
 const PART_LIMIT: Duration = Duration::from_secs(3);
-/// The maximum size of a response from a server's admin port, in bytes. The response to `/metrics` is a tenth of this
-/// size.
+/// The maximum size of a response from a server's admin port, in bytes. This is about ten times the size of a
+/// `/metrics` response.
 const MAX_BYTES: u64 = 4 * 1024 * 1024;
-/// The label of the operator's Deployment, whose name depends on the Helm release. Stores have no Deployment.
+/// The label selector for the operator's Deployment. The Deployment can't be found by name, because its name depends on
+/// the Helm release. The selector matches no store, because stores have no Deployment.
 const DEPLOYMENT_SELECTOR: &str = "app.kubernetes.io/part-of=aryavarth-kvs";
 /// The name of the operator's Lease.
 const LEASE: &str = "kvs-operator";
@@ -64,14 +65,14 @@ pub(super) struct Collected {
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(super) struct Server {
     pub(super) pod: String,
-    /// `/status`.
+    /// The response to `/status`.
     pub(super) status: Value,
-    /// `/metrics`.
+    /// The response to `/metrics`.
     pub(super) metrics: String,
 }
 
 impl Collected {
-    /// Reads all parts.
+    /// Reads the store and all related objects.
     pub(super) async fn read(cluster: &Cluster, name: &str) -> Result<Self, Error> {
         let store = cluster.get(STORE, name).await?;
         let client = || cluster.client.clone();
@@ -102,7 +103,7 @@ impl Collected {
         Ok(Self { now, store, pods, pvcs, events, classes, crd, operators, leases, servers })
     }
 
-    /// Each part, with its file name in a report and its name in a message.
+    /// Returns `(file name in a report, name in messages, part)` for each `Part`.
     pub(super) fn parts(&self) -> [(&'static str, &'static str, &Part); 7] {
         [
             ("pods", "pods", &self.pods),
@@ -129,7 +130,7 @@ fn is_running(pod: &Value) -> bool {
     containers.any(|container| container["name"] == SERVER_CONTAINER && container["state"]["running"].is_object())
 }
 
-/// Reads a part within its time limit.
+/// Runs `work` with the timeout `PART_LIMIT`, and converts an error to a message.
 async fn part<T>(work: impl Future<Output = Result<T, ClusterError>>) -> Result<T, String> {
     match timeout(PART_LIMIT, work).await {
         Ok(result) => result.map_err(|error| error.short()),

@@ -33,7 +33,8 @@ const EDIT: &str = "edit kvsstore";
 pub(super) fn diagnose(collected: &Collected, id: &StoreName) -> Vec<Finding> {
     let store = &collected.store;
     let reported = reported(store, id);
-    // Problems that the operator can't detect come first, because they explain what the operator reports.
+    // Problems that the operator can't detect come first, because they can be the cause of the problems that the
+    // operator reports.
     let mut faults = unreported::find(collected, id, !has_pods(store) && !wants_hibernation(store));
     faults.retain(|fault| reported.iter().all(|known| known.cause != fault.cause));
     faults.extend(reported);
@@ -52,8 +53,11 @@ fn reported(store: &Value, id: &StoreName) -> Vec<Finding> {
     degraded(store, id).into_iter().chain(refused_spec(store, id)).collect()
 }
 
-/// Orders the findings. Faults usually come first. If the operator is not applying the spec, that finding comes first,
-/// because it explains the others.
+/// Orders the findings. `management` holds the findings that explain why the operator is not applying the spec, such as
+/// a stopped operator.
+///
+/// If the pods don't match the requested state (running or hibernated), `management` comes first, because it explains
+/// the other findings. Otherwise `management` comes last.
 fn in_order(store: &Value, id: &StoreName, mut management: Vec<Finding>, faults: Vec<Finding>) -> Vec<Finding> {
     management.extend(paused(store, id));
     let hibernated = Vec::from_iter(hibernated(store, id));
@@ -104,7 +108,8 @@ fn degraded(store: &Value, id: &StoreName) -> Option<Finding> {
         "VolumeFull" | "WrongEngine" | "ConfigurationRefused" | "OutOfMemory" => (reason, id.kubectl_on(EDIT)),
         "CertificateExpired" | "CertificateUnusable" | "CertificateMismatch" => (reason, create_certificate(store, id)),
         "TokenUnusable" => (reason, create_token(store, id)),
-        // The token and the certificate share these reasons. TLSReady describes only the certificate.
+        // These reasons can refer to the token's Secret or to the certificate's Secret. If the condition TLSReady has
+        // the same reason, the problem is the certificate.
         "SecretMissing" | "SecretKeyMissing" => match Condition::find(store, "TLSReady") {
             Some(tls) if tls.reason == reason => {
                 let evidence = format!("condition TLSReady: {}", tls.summary());
@@ -117,8 +122,8 @@ fn degraded(store: &Value, id: &StoreName) -> Option<Finding> {
     Some(Finding::new(cause, &degraded.message, format!("condition Degraded: {}", degraded.summary()), next))
 }
 
-/// The next command for a damaged log. If a majority of the members serves, the damaged member copies their data when
-/// it restarts, and the user only has to watch. Otherwise the log must be repaired.
+/// The next command for a damaged log. If a majority of the members is serving, the user only has to watch: the damaged
+/// member copies the data from the others when it restarts. Otherwise the log must be repaired.
 fn recover(store: &Value, id: &StoreName) -> String {
     let members = store["status"]["members"].as_array().map(Vec::as_slice).unwrap_or_default();
     let serving = members.iter().filter(|member| member["ready"] == true && member["role"].is_string()).count();
@@ -166,15 +171,15 @@ fn not_ready(store: &Value, id: &StoreName) -> Option<Finding> {
     Some(Finding::new("NotReady", description, why, id.plugin("status")))
 }
 
-/// Reads all parts and prints the findings.
+/// Reads the store and its related objects, and prints the findings.
 pub(super) async fn run(cluster: &Cluster, id: &StoreName, output: Output) -> Result<(), Error> {
     let collected = Collected::read(cluster, &id.name).await?;
     let findings = diagnose(&collected, id);
     let text = text(&collected, &findings, id);
     let unknown: Vec<Value> = collected.unknown().iter().map(|(what, why)| json!({"what": what, "why": why})).collect();
     output.report(&text, &json!({"ok": findings.is_empty(), "findings": findings, "notLookedAt": unknown}))?;
-    // A hibernated or paused store also exits with `FOUND`, because scripts use the exit code to check whether the
-    // store serves requests.
+    // For a hibernated or paused store, `doctor` also exits with `FOUND`, because scripts use the exit code to check
+    // whether the store serves requests.
     if findings.is_empty() { Ok(()) } else { Err(Error::Reported(FOUND)) }
 }
 

@@ -1,4 +1,4 @@
-//! `logs`: prints the logs of a store's servers, for the current run and the previous one.
+//! `logs`: prints the logs of a store's servers, from before and after the last container restart.
 //!
 //! Invariants: the logs of one member are in chronological order. A member without a previous run is not an error.
 
@@ -45,7 +45,8 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &LogsFlags) ->
     Ok(())
 }
 
-/// The last lines of the log of a server's current or previous run; `None` if there is no such run.
+/// Reads the last lines of a server's log, from either the current or the previous container. Returns `None` if that
+/// log does not exist.
 pub(super) async fn read(
     cluster: &Cluster,
     pod: &str,
@@ -61,7 +62,7 @@ pub(super) async fn read(
     };
     match cluster.call(READ_LOGS, cluster.api::<Pod>().logs(pod, &parameters)).await {
         Ok(text) => Ok(Some(text)),
-        // There was no such run, or the node has deleted its log.
+        // The requested container never ran, or the node has deleted its log.
         Err(ClusterError::Refused { .. } | ClusterError::NotFound { .. }) => Ok(None),
         Err(error) => Err(error),
     }

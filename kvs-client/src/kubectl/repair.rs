@@ -19,7 +19,7 @@ use crate::escape;
 use crate::kubernetes::{ClusterError, Permission, StoreName};
 use crate::output::{self, Output};
 
-/// The mount path of a member's volume, with the data directory in it.
+/// The mount path of a member's volume. The data directory is on that volume.
 const DATA_MOUNT: &str = "/var/lib/kvs";
 const DATA_DIRECTORY: &str = "/var/lib/kvs/data";
 /// The file from which Kubernetes reads a container's termination message.
@@ -58,7 +58,7 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &RepairFlags, 
             false => format!("nothing was changed; `{repair} --yes` saves it"),
         };
         output.report(&format!("{}\n{advice}", text(&place, &plan)), &object(&place, &plan, None))?;
-        // Damaged data gives the same exit code as in `verify`.
+        // For damaged data, exit with the same code as `kvs-server verify`.
         return if is_sound { Ok(()) } else { Err(Error::Reported(7)) };
     }
     if output != Output::Json {
@@ -155,7 +155,7 @@ async fn run_job(cluster: &Cluster, id: &StoreName, job: Value, limit: Duration)
     let advice = format!("`{describe}` shows details, `{}` tries again", id.plugin("repair"));
     let failed = |cause: &str| ClusterError::WrongState(format!("Job {job} failed: {cause}; {advice}"));
     let poll = async || {
-        // Read the Job first: once it has failed, the status of its pod is final.
+        // Read the Job before its pod. If the Job has already failed, the pod status that is read next is final.
         let has_failed = cluster.call(GET_JOB, jobs.get(&job)).await?.status.and_then(|status| status.failed);
         let pod = cluster.pods(&ours).await?.pop().unwrap_or_default();
         let end = &pod["status"]["containerStatuses"][0]["state"]["terminated"];

@@ -1,7 +1,7 @@
 //! `report`: writes a directory with everything that a maintainer needs to diagnose a store.
 //!
-//! Invariants: no byte of a Secret's value is written (see `redaction.rs`). Parts that could not be read are listed,
-//! and all other parts are complete. The directory is new, and only its owner can read it.
+//! Invariants: no byte of a Secret's value is written (see `redaction.rs`). If some objects or logs can't be read, the
+//! report lists them and still includes everything else. The directory is new, and only its owner can read it.
 
 mod redaction;
 
@@ -140,7 +140,7 @@ impl Report {
         self.write("versions.txt", &versions)
     }
 
-    /// The logs of the store's servers and of the operator.
+    /// Writes the logs of the store's servers and of the operator.
     async fn write_logs(&mut self, cluster: &Cluster, collected: &Collected) -> Result<(), Error> {
         for pod in collected.pods.iter().flatten().map(name_of) {
             self.write_log(&format!("log-{pod}-before.txt"), logs::read(cluster, pod, true, LOG_LINES).await)?;

@@ -1,8 +1,8 @@
 //! Completes commands, flags and the keys of the store when the user presses the tab key at the prompt.
 //!
-//! Invariants: if the store is slow or unreachable, completion gives up after a short time and keeps the line. A
-//! suggested key is quoted so that it is parsed as the same key. Only the common prefix of all matching keys is
-//! inserted.
+//! Invariants: if the store is slow or unreachable, completion times out quickly and leaves the line unchanged.
+//! Suggested keys are quoted, so that the prompt parses them back to the original bytes. Only the common prefix of all
+//! matching keys is inserted.
 
 use std::os::unix::ffi::OsStringExt as _;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ use crate::session::Session;
 /// The maximum number of suggested keys. Together with [`MORE`], this makes 100 suggestions. The editor asks for
 /// confirmation before it lists more than 100.
 const MAX_KEYS: usize = 99;
-/// The last suggestion if there may be more keys. Selecting it leaves the typed word unchanged.
+/// A marker at the end of the suggestions, shown if more keys may match. Selecting it leaves the typed word unchanged.
 const MORE: &str = "...";
 /// A placeholder that is shown before [`MORE`] if no key was found in time. The editor shows a list only if it has at
 /// least two suggestions.
@@ -33,14 +33,15 @@ const NONE_YET: &str = "no key found yet";
 const PAGE_KEYS: u64 = 1_000;
 /// The time limit for a completion, so that the user does not notice a delay.
 const TIMEOUT: Duration = Duration::from_millis(700);
-/// After this time, no further page is requested. This leaves time for the last page to arrive, because a timeout
-/// during a request would drop the connection.
+/// After this time, completion requests no more pages. The rest of `TIMEOUT` lets the last page arrive. A timeout in
+/// the middle of a request would drop the connection.
 const PAGING_TIME: Duration = Duration::from_millis(500);
 
 /// The result of the search for keys.
 pub(super) struct Found {
     keys: Vec<Vec<u8>>,
-    /// Whether the scan completed, so that all matching keys have the common prefix of these keys.
+    /// Whether the scan completed. If so, the common prefix of `keys` is also the common prefix of all matching keys in
+    /// the store.
     is_certain: bool,
     /// Whether some keys were omitted.
     is_truncated: bool,
@@ -60,8 +61,8 @@ pub(super) async fn find_keys(session: &mut Session, prefix: Vec<u8>) -> Found {
         keys.sort_unstable();
         if keys.len() > MAX_KEYS {
             is_truncated = true;
-            // Keep the first keys and the last key. In a sorted list, the first and the last key determine the common
-            // prefix.
+            // Keep the first `MAX_KEYS - 1` keys and the last key. In a sorted list, the first and the last key
+            // determine the common prefix.
             keys.drain(MAX_KEYS - 1..keys.len() - 1);
             if keys[0].get(typed) != keys[MAX_KEYS - 1].get(typed) {
                 // The keys already differ directly after the typed text, so more pages can't change their common
@@ -88,7 +89,7 @@ impl Suggester {
             command.get_arguments().filter_map(|argument| Some(format!("--{}", argument.get_long()?))).collect()
         };
         let line = PromptLine::command();
-        // The flags of the prompt line apply to every command.
+        // Global flags, such as `--output`, apply to every command.
         let with_flags =
             |command: &clap::Command| (command.get_name().to_owned(), [flags(command), flags(&line)].concat());
         let mut commands: Vec<_> = line.get_subcommands().map(with_flags).collect();
@@ -150,7 +151,7 @@ impl Completer for Suggester {
     }
 }
 
-/// A suggestion that is displayed as it is inserted.
+/// A suggestion that displays and inserts the same text.
 fn suggestion(text: String) -> Pair {
     Pair { display: text.clone(), replacement: text }
 }

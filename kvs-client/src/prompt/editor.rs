@@ -19,8 +19,8 @@ use crate::output::print_info;
 
 /// The maximum number of lines in the history.
 const MAX_HISTORY_LINES: usize = 1_000;
-/// A paste counts as complete when no input arrives for this long. The time is longer than the gaps on a slow
-/// connection, but users hardly notice it.
+/// A paste counts as complete when no input arrives for this long. The delay is longer than the gaps between packets on
+/// a slow connection, but too short for users to notice.
 const SILENCE: Timespec = Timespec { tv_sec: 0, tv_nsec: 100_000_000 };
 
 /// The result of reading.
@@ -113,7 +113,7 @@ impl Editor {
     }
 }
 
-/// Discards the terminal's input until no more arrives for the duration of `SILENCE`.
+/// Reads and discards the terminal's input, until the input pauses for `SILENCE`.
 fn discard_pending_input() -> io::Result<()> {
     let terminal = io::stdin();
     let mode = tcgetattr(&terminal)?;

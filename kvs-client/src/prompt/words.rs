@@ -50,11 +50,12 @@ pub(super) fn lines(text: &str) -> Vec<&str> {
     lines
 }
 
-/// Finds the end of the first line in a text; `None` if there is only one line. A newline between quotes does not end
-/// the line, provided that the opening quote begins a word and is closed later. Any other quote may be an apostrophe.
+/// Finds the end of the first line in a text; `None` if there is only one line. A line continues past a newline only
+/// inside a quoted string. For this purpose, a quoted string must start at the beginning of a word and have a closing
+/// quote. Any other quote may be an apostrophe, as in `don't`.
 fn line_end(text: &str) -> Option<usize> {
-    // `quote` is the open quote character and whether it begins a word. `held` is the position of the first newline
-    // inside that quote.
+    // Inside quotes, `quote` is `(quote character, whether the quote began a word)`. `held` is the position of the
+    // first newline inside that quote.
     let (mut quote, mut held) = (None, None);
     let (mut is_escaped, mut is_in_word) = (false, false);
     for (index, character) in text.char_indices() {
@@ -136,7 +137,7 @@ mod tests {
             ("get a", &["get a"][..]),
             ("set a 'b\n\"c' \nrm a\n", &["set a 'b\n\"c' ", "rm a", ""]),
             ("set a \"\\\"\n\"\nrm \\'a\nrm \\\nrm b", &["set a \"\\\"\n\"", "rm \\'a", "rm \\", "rm b"]),
-            // Neither an apostrophe nor an unclosed quote encloses a newline.
+            // After an apostrophe or an unclosed quote, a newline still ends the line.
             ("set a don't\nset b won't", &["set a don't", "set b won't"]),
             ("set a it's\n rm b", &["set a it's", " rm b"]),
             ("set a 'b\nrm c\n\"d", &["set a 'b", "rm c", "\"d"]),

@@ -55,13 +55,13 @@ pub(super) struct History {
 }
 
 impl History {
-    /// Records an attempt that is followed by another one.
+    /// Records a failed attempt that will be retried.
     pub(super) fn record(&mut self, failure: Failure, next: Next) {
         self.may_be_applied |= failure.effect != Effect::Unchanged;
         self.cause_of_pause = (next == Next::Pause).then_some(failure.error);
     }
 
-    /// The error of a call that ends with this attempt.
+    /// Selects the error to report when the final attempt, `last`, has failed.
     pub(super) fn into_error(self, last: Failure) -> Error {
         if last.effect != Effect::Unchanged {
             // This error already says that the change may have been applied.

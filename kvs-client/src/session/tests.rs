@@ -16,7 +16,7 @@ use crate::security::Security;
 use crate::session::{Session, Target};
 use crate::store::Store;
 
-/// Responds to each request with its key. The first response is late.
+/// A fake server that responds to each request with the request's key. The first response is delayed.
 async fn slow_at_first(listener: TcpListener) {
     let mut delay = Duration::from_millis(200);
     loop {
@@ -34,14 +34,14 @@ async fn slow_at_first(listener: TcpListener) {
     }
 }
 
-/// Sends a response after the first bytes, and closes the connection without reading the rest.
+/// A fake server that reads the first bytes of a request, sends `response` and closes the connection.
 async fn refuses(listener: TcpListener, response: &'static [u8]) {
     let (mut stream, _) = listener.accept().await.expect("a listener accepts");
     stream.read_u8().await.expect("a first byte");
     stream.write_all(response).await.expect("the client is there");
 }
 
-/// Responds to one request on each connection, and closes it.
+/// A fake server that responds to one request per connection, and then closes the connection.
 async fn responds_once(listener: TcpListener) {
     loop {
         let (stream, _) = listener.accept().await.expect("a listener accepts");
@@ -52,7 +52,7 @@ async fn responds_once(listener: TcpListener) {
     }
 }
 
-/// A listener, and a target with its address.
+/// Binds a loopback listener. Returns the listener and a `Target` that points to it.
 async fn listen(options: ConnectOptions) -> (TcpListener, Target) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string().parse().unwrap();
@@ -66,12 +66,14 @@ fn with_lost_store() -> Session {
     Session::new(Target::Store(Box::new(store)), Duration::from_secs(60))
 }
 
-/// Whether a session of [`with_lost_store`] failed to open a new connection.
+/// Whether `error` is a kubeconfig error. A session from [`with_lost_store`] returns that error when it tries to open a
+/// new connection.
 fn is_about_kubeconfig(error: &Error) -> bool {
     matches!(error, Error::Cluster(ClusterError::Kubeconfig(_)))
 }
 
-/// Gives a session a connection with a buffer of this size, and returns the server's end.
+/// Gives `session` an in-memory connection that buffers up to `bytes` bytes. Returns the server's end of the
+/// connection.
 async fn connect(session: &mut Session, bytes: usize) -> tokio::io::DuplexStream {
     let (ours, theirs) = tokio::io::duplex(bytes);
     let opened = Connection::open(ours, "b", &ConnectOptions::default(), "b".into()).await;
@@ -180,7 +182,7 @@ async fn a_long_idle_connection_is_not_reused() {
         assert!(is_about_kubeconfig(&error), "a new connection is needed: {error}");
         assert_eq!(theirs.read(&mut [0; 1]).await.unwrap(), 0, "nothing was sent");
     }
-    // At a plain address, a read also uses a new connection, because it is not retried.
+    // At a plain address, even a read needs a new connection, because the client would not retry a lost read.
     let (listener, target) = listen(ConnectOptions::default()).await;
     tokio::spawn(responds_once(listener));
     let (mut session, _silent) = with_one_connection().await;
@@ -205,7 +207,8 @@ async fn the_error_reports_that_an_earlier_attempt_may_have_been_applied() {
     let error = session.call(set()).await.unwrap_err();
     assert!(matches!(&error, Error::AfterSending(error) if is_about_kubeconfig(error)), "{error}");
     assert_eq!(error.exit_code(), 8);
-    // The next two errors have no such warning: the set is never sent, and the get changes nothing.
+    // The next two errors must not warn that a change may have been applied: the set is never sent, and the get changes
+    // nothing.
     let error = session.call(set()).await.unwrap_err();
     assert!(is_about_kubeconfig(&error), "{error}");
     let (mut session, mut theirs) = with_one_connection().await;
@@ -214,8 +217,8 @@ async fn the_error_reports_that_an_earlier_attempt_may_have_been_applied() {
     assert!(is_about_kubeconfig(&error), "{error}");
 }
 
-/// Covers each pod failure that leaves the outcome unknown. The error code proves that there was no retry: a retry
-/// would fail to open a new connection, or would get no response.
+/// Covers each way in which a pod can fail and leave the outcome of a change unknown. The error code proves that there
+/// was no retry: a retry would fail to open a new connection, or would get no response.
 #[tokio::test(start_paused = true)]
 async fn a_change_that_is_not_idempotent_is_sent_only_once_if_its_outcome_is_unknown() {
     let unknown = "{\"error\":{\"code\":\"outcome_unknown\",\"message\":\"words\"}}\n";

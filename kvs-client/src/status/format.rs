@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-/// A JSON value as text; a string has no quotes.
+/// Formats a JSON value as text. Strings are printed without quotes.
 pub(super) fn plain(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }

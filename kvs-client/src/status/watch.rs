@@ -11,9 +11,9 @@
 //!   compaction 2 done   0 failed   idle   backlog 0 B
 //! ```
 //!
-//! Invariants: on a terminal, each update replaces the previous update, so its lines fit into 80 columns and never
-//! wrap. In a pipe or file, the updates are appended. In JSON, each update is one object on one line. Only numbers are
-//! taken from the server's response.
+//! Invariants: on a terminal, each update overwrites the previous update. For that to work, the lines fit into 80
+//! columns and never wrap. In a pipe or file, the updates are appended. In JSON, each update is one object on one line.
+//! Only numbers are taken from the server's response.
 
 use std::time::{Duration, Instant};
 
@@ -148,7 +148,8 @@ fn buckets(info: &Info, field: &str) -> Buckets {
     pairs.iter().filter_map(|pair| Some((pair[0].as_f64().unwrap_or(f64::INFINITY), pair[1].as_u64()?))).collect()
 }
 
-/// The new observations in each bucket. After a restart of the server, its counters start at zero.
+/// Computes `now - before` for each bucket. If the server has restarted in between, its counters were reset, so
+/// `before` counts as zero.
 fn difference(before: &Buckets, now: &Buckets) -> Buckets {
     let has_restarted = before.last().map(|last| last.1) > now.last().map(|last| last.1);
     let was = |index: usize| if has_restarted { 0 } else { before.get(index).map_or(0, |(_, count)| *count) };
@@ -186,7 +187,7 @@ mod tests {
         assert_eq!(difference(&now, &before), before, "the server has restarted");
     }
 
-    /// Figures that the server does not report must not be shown as zero, which would look like data loss.
+    /// If the server does not report a figure, the output must not show zero. A zero would look like data loss.
     #[test]
     fn unreported_figures_are_printed_as_dashes() {
         let snapshot = || {

@@ -15,8 +15,8 @@ use crate::idempotency::Idempotency;
 use crate::kubernetes::{ClusterError, StoreName};
 use crate::security::Security;
 
-/// If a member does not respond within this time, the next member is tried. Kubernetes reports a pod on a failed node
-/// as ready for about 40 seconds.
+/// If a member does not respond within this time, the next member is tried. Readiness alone is not enough: after a node
+/// fails, Kubernetes reports its pods as ready for about 40 more seconds.
 const NEXT_MEMBER_AFTER: Duration = Duration::from_secs(1);
 /// The time limit for the response to a probe. Without this limit, a probe of a pod on a failed node would hang,
 /// because the connection is never closed.
@@ -48,7 +48,8 @@ pub(super) async fn connect(
         }
         Ok(connection)
     };
-    // Earlier attempts continue after the next one has started, because the connection to the cluster may be slow.
+    // Start one attempt per pod, `NEXT_MEMBER_AFTER` apart. Keep the earlier attempts running, because the connection
+    // to the cluster may just be slow.
     let open = &open;
     let attempts = (0..).zip(&ready).map(|(number, pod)| {
         Box::pin(async move {

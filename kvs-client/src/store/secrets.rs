@@ -13,9 +13,9 @@ use crate::security::{Secrets, Security, parse_token_file};
 /// The names of a store's Secrets.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct NamedSecrets {
-    /// The Secret with the certificate.
+    /// The name of the certificate's Secret.
     pub(crate) certificate: Option<String>,
-    /// The Secret with the token, and the token's key in the Secret.
+    /// The name of the token's Secret, and the name of the entry that holds the token.
     pub(crate) token: Option<(String, String)>,
 }
 

@@ -1,9 +1,9 @@
-//! Engine: the log, its fsyncs, compaction, the index and the volume.
+//! The Engine dashboard: the write-ahead log, fsyncs, compaction, the index and the volume.
 
 use super::panel::Scale::{ByteRate, Bytes, Count, Rate, Seconds, Share};
 use super::panel::{Dashboard, Panel, heat_map, lines};
 
-/// The engine and its compaction.
+/// The dashboard for the storage engine and compaction.
 pub(super) const ENGINE: Dashboard = Dashboard {
     name: "engine",
     title: "Aryavarth KVS / Engine and compaction",

@@ -1,9 +1,9 @@
-//! Operator: leadership, reconciles, the state of stores and backups.
+//! The Operator dashboard: leadership, reconciles, the state of stores and backups.
 
 use super::panel::Scale::{Bytes, Count, Rate, Seconds, Share};
 use super::panel::{Dashboard, Panel, lines, number};
 
-/// The operator.
+/// The dashboard for the operator.
 pub(super) const OPERATOR: Dashboard = Dashboard {
     name: "operator",
     title: "Aryavarth KVS / Operator",

@@ -1,4 +1,4 @@
-//! Overview: health, requests, errors, connections and resources of the servers.
+//! The Overview dashboard: health, requests, errors, connections and resources of the servers.
 
 use super::panel::Scale::{ByteRate, Bytes, Count, Rate, Seconds, Share};
 use super::panel::{Dashboard, Panel, lines, number};
@@ -151,7 +151,7 @@ const PANELS: &[Panel] = &[
         &[("count by (version) (kvs_build_info{S})", "{{version}}"), ("sum(kvs_draining{S})", "shutting down")],
         "Which versions are running, and is a server shutting down?",
     ),
-    // Empty for stores with one member.
+    // This panel is empty for a store with only one member.
     Panel {
         may_be_empty: true,
         ..lines(

@@ -1,23 +1,24 @@
-//! `Dashboard` and `Panel`, and their JSON for Grafana.
+//! Defines `Dashboard` and `Panel`, and converts them to Grafana's JSON format.
 
 use serde_json::{Value, json};
 
 /// A dashboard.
 #[derive(Debug, Clone, Copy)]
 pub struct Dashboard {
-    /// The name of its file, and a part of its URL.
+    /// The short name, which appears in the dashboard's file name and URL.
     pub name: &'static str,
-    /// Its title.
+    /// The title that Grafana shows.
     pub title: &'static str,
-    /// Its description, which lists the questions that the dashboard answers.
+    /// A text that lists the questions that the dashboard answers.
     pub description: &'static str,
-    /// The default of the variable `job`.
+    /// The default value of the dashboard variable `job`.
     pub job: &'static str,
     /// The labels that have a dashboard variable, in order from namespace to pod.
     pub labels: &'static [&'static str],
-    /// A metric that all targets have. Its labels provide the values of the variables.
+    /// A metric that every target exports. Grafana reads this metric's labels to list the choices for each dashboard
+    /// variable.
     pub lists: &'static str,
-    /// Its panels, two in a row.
+    /// The panels, which are laid out two per row.
     pub panels: &'static [Panel],
 }
 
@@ -28,7 +29,7 @@ pub enum Look {
     Lines,
     /// One number.
     Number,
-    /// Counts of buckets over time.
+    /// A heat map of histogram buckets over time.
     HeatMap,
 }
 
@@ -45,7 +46,7 @@ pub enum Scale {
     Bytes,
     /// Bytes per second.
     ByteRate,
-    /// Shares from 0 to 1.
+    /// A fraction from 0 to 1.
     Share,
 }
 
@@ -67,17 +68,17 @@ impl Scale {
 /// A panel.
 #[derive(Debug, Clone, Copy)]
 pub struct Panel {
-    /// Its title.
+    /// The title that Grafana shows.
     pub title: &'static str,
-    /// The question that it answers.
+    /// The question that the panel answers.
     pub description: &'static str,
-    /// Its unit.
+    /// The unit of the values.
     pub scale: Scale,
-    /// How its series are shown.
+    /// How the panel shows its series.
     pub look: Look,
-    /// The queries, each with the legend of its series.
+    /// Pairs of a query and its legend template.
     pub queries: &'static [(&'static str, &'static str)],
-    /// Whether a healthy store under load may have no series here.
+    /// Whether the panel may be empty even for a healthy store under load.
     pub may_be_empty: bool,
 }
 
@@ -113,18 +114,19 @@ pub(super) const fn heat_map(
 /// The Prometheus jobs that have dashboards.
 const JOBS: [&str; 2] = ["kvs-operator", "kvs-server"];
 
-/// The range for rates, which Grafana replaces by a duration.
+/// The Grafana variable for the time window of `rate()`. Grafana replaces the variable with a duration.
 pub const RATE_INTERVAL: &str = "$__rate_interval";
 
 impl Dashboard {
-    /// The query as it is written to the file.
+    /// Expands `{S}` and `[R]` in `expression`. The result is the query for the dashboard's JSON file.
     #[must_use]
     pub fn query(&self, expression: &str) -> String {
         let labels: String = self.labels.iter().map(|label| format!(",{label}=~\"${label}\"")).collect();
         expression.replace("{S", &format!("{{job=~\"$job\"{labels}")).replace("[R]", &format!("[{RATE_INTERVAL}]"))
     }
 
-    /// The query as it is sent to Prometheus: it selects all targets and computes rates over `range`.
+    /// Expands `expression` into a query that Prometheus can run without Grafana. The query selects all targets and
+    /// computes rates over `range`.
     #[must_use]
     pub fn filled_in(&self, expression: &str, range: &str) -> String {
         let labels = self
@@ -167,8 +169,8 @@ impl Dashboard {
         serde_json::to_string_pretty(&file).expect("texts have a JSON form") + "\n"
     }
 
-    /// Links to the other dashboards, which Grafana finds by the tag of their job. Only links within the same job keep
-    /// the selected variable values, because the targets of another job have different labels.
+    /// Links to the other dashboards, which Grafana finds by the tag of their job. A link keeps the selected variable
+    /// values only if both dashboards have the same job. The targets of another job have different labels.
     fn links(&self) -> Vec<Value> {
         let link = |job: &str| {
             json!({

@@ -1,9 +1,9 @@
-//! Pool: utilisation of the workers, and how long requests wait for them.
+//! The Pool dashboard: utilisation of the worker threads, and how long requests wait for a worker.
 
 use super::panel::Scale::{Count, Rate, Seconds, Share};
 use super::panel::{Dashboard, Panel, heat_map, lines};
 
-/// The load of the thread pools.
+/// The dashboard for the load on the thread pools.
 pub(super) const POOL: Dashboard = Dashboard {
     name: "pool",
     title: "Aryavarth KVS / Pool load",

@@ -1,4 +1,4 @@
-//! Tests the content of pictures and the format of their numbers.
+//! Tests the content and the number formats of the SVG images.
 
 use super::*;
 

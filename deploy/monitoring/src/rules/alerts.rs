@@ -63,8 +63,8 @@ macro_rules! starts {
     };
 }
 
-/// True if a certificate expires within `$days` and less than `$share` of its lifetime is left. Without `$share`, the
-/// alert would always fire for a short-lived certificate, such as one that is renewed daily.
+/// True if a certificate expires within `$days` and less than `$share` of its lifetime is left. Without the second
+/// condition, the alert would always fire for a short-lived certificate, such as one that is renewed daily.
 macro_rules! certificate_ends {
     ($days:literal, $share:literal) => {
         concat!(
@@ -108,8 +108,9 @@ pub const ALERTS: &[Alert] = &[
         name: "KvsMetricsAbsent",
         severity: Ticket,
         by: Job,
-        // If operators report no running store, no server target is needed; KvsStoreNotReady covers unavailable stores.
-        // Servers outside Kubernetes have no operator, and their targets have no label `kvsstore`.
+        // Missing server targets are normal if the operators report no running store. KvsStoreNotReady covers stores
+        // that are unavailable. Servers outside Kubernetes have no operator, and their targets have no label
+        // `kvsstore`.
         expression: "absent(up{job=\"kvs-server\"}) unless on () \
                      (sum(kvs_operator_stores{state=~\"ready|degraded|paused\"}) == 0) or \
                      absent_over_time(up{job=\"kvs-operator\"}[@1d]) and on () up{job=\"kvs-server\",kvsstore!=\"\"}",
@@ -122,9 +123,12 @@ pub const ALERTS: &[Alert] = &[
         name: "KvsStoreUnwatched",
         severity: Ticket,
         by: Store,
-        // Operators export the number of running stores, but not their names. So the alert has two conditions: a store
-        // has lost its targets, and more stores are unscraped than 6 hours ago. Deleting a store does not raise that
-        // number. A store that is never scraped counts at both times.
+        // Operators export the number of running stores, but not their names. So the alert needs two conditions:
+        // * A store has lost its targets.
+        // * More running stores are unscraped than 6 hours ago.
+        //
+        // Deleting a store meets only the first condition. A store that is never scraped is in both counts, so it does
+        // not affect the comparison.
         expression: concat!(
             "(max by (%store) (max_over_time(up{job=\"kvs-server\",kvsstore!=\"\"}[@6h])) unless max by (%store) \
              (up{job=\"kvs-server\"})) and on () (",
@@ -152,8 +156,7 @@ pub const ALERTS: &[Alert] = &[
         name: "KvsNoLeader",
         severity: Page,
         by: Server,
-        // Requests wait for a leader for longer than an election takes, so a normal election causes no `no_leader`
-        // errors.
+        // A normal election ends before a waiting request times out, so the election causes no `no_leader` errors.
         expression: "sum by (%server) (rate(kvs_request_errors_total{code=\"no_leader\"}[@2m])) > 0",
         wait: "2m",
         summary: "A replicated store has no leader.",
@@ -175,7 +178,7 @@ pub const ALERTS: &[Alert] = &[
         name: "KvsQuorumAtRisk",
         severity: Ticket,
         by: Store,
-        // During a rolling update, a member is missing for less time than `wait`.
+        // A rolling update does not fire the alert, because each member is back before `wait` expires.
         expression: "min by (%store) (kvs_replication_spare_members and kvs_replication_members > 1) == 0",
         wait: "10m",
         summary: "A replicated store stops if it loses another member.",
@@ -249,7 +252,7 @@ pub const ALERTS: &[Alert] = &[
         summary: "Requests hang without a response.",
         description: "A client of {target} has been waiting for more than 30 s for a request that usually takes milliseconds.",
         with: &[
-            // A hanging file system also blocks scrapes, because they read its free space.
+            // A hanging file system also blocks scrapes, because a scrape reads the free disk space.
             "KvsDown",
             "KvsScrapesFailing",
             "KvsNotReady",
@@ -448,8 +451,8 @@ pub const ALERTS: &[Alert] = &[
         name: "KvsCpuSaturated",
         severity: Ticket,
         by: Server,
-        // Request durations start when the server has read the request. With the pool `inline`, only the timer delay
-        // shows how long requests wait to be read.
+        // A request's duration is measured only after the server has read the request. With the `inline` pool, only the
+        // timer delay reveals how long requests wait before they are read.
         expression: "histogram_quantile(0.9, sum by (%server, le) (rate(kvs_timer_delay_seconds_bucket[@5m]))) > 0.05",
         wait: "10m",
         summary: "A server gets too little CPU time.",
@@ -636,8 +639,8 @@ pub const ALERTS: &[Alert] = &[
         name: "KvsOperatorDown",
         severity: Page,
         by: Installation,
-        // Deleted pods have no target, so the alert compares with the targets of the last day. KvsMetricsAbsent covers
-        // installations that never had an operator target.
+        // A deleted pod has no target, so the alert compares the current targets with the targets of the last 24 hours.
+        // KvsMetricsAbsent covers installations that never had an operator target.
         expression: "max by (%installation) (max_over_time(up{job=\"kvs-operator\"}[@1d])) unless max by \
                      (%installation) (up{job=\"kvs-operator\"} == 1)",
         wait: "5m",
@@ -662,7 +665,8 @@ pub const ALERTS: &[Alert] = &[
         by: Installation,
         // An operator that is scraped twice counts once.
         expression: "sum by (%installation) (max by (%operator) (kvs_operator_leader)) > 1",
-        // The former leader and its successor are scraped at different times.
+        // After a failover, two leaders can appear briefly, because the old and the new leader are scraped at different
+        // times.
         wait: "2m",
         summary: "Two operators act as leader.",
         description: "More than one operator in {{ $labels.namespace }} reports that it holds the lease. They may overwrite each other's changes.",
@@ -672,10 +676,10 @@ pub const ALERTS: &[Alert] = &[
         name: "KvsStoreNotReady",
         severity: Page,
         by: StoreOfOperator,
-        // A store without a running pod has no target, so only the operator can report it. The time counts for each
-        // store separately: rolling updates of many stores, one after another, don't add up.
+        // A store without a running pod has no target, so only the operator can report it. The downtime is measured per
+        // store, so consecutive rolling updates of many stores don't add up.
         expression: "max by (%storeOfOperator) (kvs_operator_store_not_ready_seconds) > #600",
-        // Ignores short clock jumps.
+        // The delay keeps a brief clock jump from firing the alert.
         wait: "1m",
         summary: "A store is unavailable.",
         description: "{{ $labels.store_namespace }}/{{ $labels.store }} has not served requests for 10 minutes. Run kubectl describe kvsstore for the reason.",
@@ -704,7 +708,7 @@ pub const ALERTS: &[Alert] = &[
         name: "KvsOperatorReconcileErrors",
         severity: Ticket,
         by: Operator,
-        // A conflict is normal: another program wrote first, and the next attempt reads again.
+        // A conflict is normal: another program wrote first, and the next reconcile rereads the object.
         expression: "sum by (%operator) (rate(kvs_operator_reconcile_errors_total{reason!=\"conflict\"}[@10m])) > 0.01",
         wait: "15m",
         summary: "Reconciles of an operator keep failing.",
@@ -757,7 +761,7 @@ pub const ALERTS: &[Alert] = &[
         severity: Ticket,
         by: Installation,
         expression: "max by (%installation) (kvs_operator_backup_schedules{state=~\"late|refused\"}) > 0",
-        // A schedule is late after two missed runs. The wait gives the second run an hour to complete.
+        // A schedule is late after two missed runs. `wait` gives the second run an hour to complete.
         wait: "1h",
         summary: "The last complete backup of a store is older than its schedule allows.",
         description: "A KvsBackupSchedule managed by the operator in {{ $labels.namespace }} has missed two scheduled times, or its schedule is invalid. Run kubectl get kvsbackupschedules -A to find it.",

@@ -3,8 +3,8 @@
 
 use super::Recorded;
 
-/// The ranges of the burn rates. Each alert combines a long and a short range, so that the alert resolves soon after
-/// the problem ends.
+/// The time ranges over which burn rates are computed. Each alert combines a long and a short range, so that the alert
+/// resolves soon after the problem ends.
 const RANGES: &[&str] = &["5m", "30m", "1h", "6h", "3d"];
 
 /// The long ranges of the alerts. The number of requests is recorded only for these ranges.
@@ -14,14 +14,14 @@ const LONGER: &[&str] = &["1h", "6h", "3d"];
 pub const RECORDED: &[Recorded] = &[
     Recorded {
         name: "kvs:requests_failed:ratio_rate",
-        // Refused requests are errors of the client and don't count.
+        // A refused request is the client's error, so it does not count as failed.
         expression: "sum by (%store) (rate(kvs_requests_total{outcome=\"failed\"}[@RANGE])) / \
                      sum by (%store) (rate(kvs_requests_total[@RANGE]))",
         ranges: RANGES,
     },
     Recorded {
         name: "kvs:requests_slow:ratio_rate",
-        // Only operations on single keys: the duration of scans grows with the size of the store.
+        // Count only operations on single keys, because the duration of a scan grows with the size of the store.
         expression: "1 - sum by (%store) (rate(kvs_request_duration_seconds_bucket{op!~\"scan|other\", \
                      le=\"0.08192\"}[@RANGE])) / sum by (%store) \
                      (rate(kvs_request_duration_seconds_count{op!~\"scan|other\"}[@RANGE]))",

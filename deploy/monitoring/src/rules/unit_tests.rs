@@ -1,7 +1,8 @@
 //! Generates the tests for `promtool test rules` from the test cases ("stories") in tests/stories.yaml.
 //!
-//! Each alert has at least two test cases. In the first, the alert fires with its shipped times, and only related
-//! alerts may fire with it. In the second, the series stay just short of the threshold, and the alert does not fire.
+//! Each alert has at least two test cases. In the first, the alert fires with its production `for` duration, and only
+//! related alerts may fire with it. In the second, the series stay just short of the threshold, and the alert does not
+//! fire.
 
 use std::collections::BTreeMap;
 
@@ -22,13 +23,13 @@ const OPERATOR: &str = r#"job="kvs-operator",namespace="kvs-system",pod="kvs-ope
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Story {
-    /// The title of an additional test case.
+    /// An optional title, which distinguishes several test cases of one alert.
     what: Option<String>,
-    /// The time of the check.
+    /// The time at which promtool evaluates the alert.
     at: String,
-    /// The labels of the alert without its severity; `None` if it must not fire.
+    /// The labels that the firing alert must have, except `severity`. `None` if the alert must not fire.
     fires: Option<BTreeMap<String, String>>,
-    /// The series, with one value a minute in the notation of promtool. `S`, `P` and `O` stand for the labels of a
+    /// The input series in promtool's notation, with one value per minute. `S`, `P` and `O` stand for the labels of a
     /// server, its pod and an operator. `full_series` adds the default series of a healthy installation. To omit a
     /// default series, give it an empty value.
     #[serde(default)]
@@ -72,7 +73,7 @@ struct Firing {
 /// The text of the promtool test file. `rule_file` is the name of the rule file, which must be in the same directory.
 ///
 /// # Panics
-/// If an alert has no stories, or a story has no alert. The tests catch such a bug.
+/// If an alert has fewer than two test cases, or a test case names an unknown alert. The tests catch such a bug.
 #[must_use]
 pub fn unit_tests(rule_file: &'static str) -> String {
     let mut stories: BTreeMap<String, Vec<Story>> = serde_yaml::from_str(STORIES).expect("the stories are YAML");
@@ -104,7 +105,7 @@ fn test(alert: &Alert, story: Story) -> Test {
     Test { name, interval: "1m", input_series: full_series(series), alert_rule_test }
 }
 
-/// A firing alert with these labels.
+/// The result that promtool must see when `alert` fires with `labels`.
 fn firing(alert: &Alert, mut labels: BTreeMap<String, String>) -> Firing {
     // A template inserts nothing for a missing label.
     let label = |name: &str| labels.get(name).map_or("", String::as_str);

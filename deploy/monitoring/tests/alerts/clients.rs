@@ -21,7 +21,7 @@ pub const CLIENTS: &[Fault] = &[
             support::until("all connections are accepted", || {
                 (server.metric("kvs_connections{listener=\"client\"}") >= 100.0).then_some(())
             });
-            // Nearly all allowed descriptors are in use.
+            // Set the file descriptor limit only 6% above the current use.
             let open = server.open_descriptors();
             server.allow_descriptors(open + open * 6 / 100);
             Box::new(idle)
@@ -37,7 +37,8 @@ pub const CLIENTS: &[Fault] = &[
         begin: |server| {
             let half = format!("{{\"set\":{{\"key\":\"k\",\"value\":\"{}", "v".repeat(900_000));
             let mut senders = Vec::new();
-            // Send the incomplete requests one at a time, because a refused request releases its memory.
+            // Add incomplete requests one at a time until the memory is nearly full. Above the limit, the server would
+            // refuse a request and release its memory.
             support::until("incomplete requests fill the memory", || {
                 let mut stream = TcpStream::connect(server.addr).ok()?;
                 stream.set_write_timeout(Some(Duration::from_secs(1))).ok()?;

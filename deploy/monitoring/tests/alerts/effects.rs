@@ -24,7 +24,7 @@ pub fn paced_sets(rate: f64) -> Group {
     Group::sets(2, 1, 100).at(Pace::PerSecond(rate))
 }
 
-/// Overwrites one key repeatedly, writing `times` rounds of 2.5 MB each.
+/// Overwrites one key repeatedly. Writes `times * 2.5` MB in total.
 pub fn overwrite(server: &Server, times: usize) {
     let line = format!("{{\"set\":{{\"key\":\"same\",\"value\":\"{}\"}}}}\n", "v".repeat(50_000));
     for _ in 0..times {
@@ -32,7 +32,7 @@ pub fn overwrite(server: &Server, times: usize) {
     }
 }
 
-/// Repeatedly connects, sends the same line and disconnects, until it is dropped.
+/// A client that repeatedly connects, sends the same line and disconnects. Dropping this value stops the client.
 pub struct Insisting(Arc<AtomicBool>);
 
 impl Insisting {
@@ -60,7 +60,7 @@ impl Drop for Insisting {
     }
 }
 
-/// Repeatedly suspends and resumes a process, until it is dropped.
+/// Repeatedly suspends and resumes a process with signals, until this value is dropped.
 pub struct Hiccups {
     stop: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
@@ -85,12 +85,12 @@ impl Hiccups {
 impl Drop for Hiccups {
     fn drop(&mut self) {
         self.stop.store(true, Ordering::SeqCst);
-        // The thread's last signal resumes the process.
+        // Join the thread. Its last signal resumes the process, so the process does not stay suspended.
         self.thread.take().map(JoinHandle::join);
     }
 }
 
-/// A file that grows until it is dropped: first by several megabytes at once, then steadily.
+/// Grows a file until this value is dropped: first by several megabytes at once, then steadily.
 pub struct Filling(Arc<AtomicBool>);
 
 impl Filling {
@@ -117,7 +117,7 @@ impl Drop for Filling {
     }
 }
 
-/// Finds these bytes in the files of a directory, and flips a bit in them.
+/// Searches the files of `directory` for `bytes`, and flips one bit in the first match.
 pub fn flip_a_bit(directory: &Path, bytes: &[u8]) {
     for entry in fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
@@ -134,7 +134,8 @@ pub fn flip_a_bit(directory: &Path, bytes: &[u8]) {
     panic!("no file in {} contains the bytes", directory.display());
 }
 
-/// Creates a certificate and its key. The certificate expires at midnight on `until`, a day as `date -d` accepts it.
+/// Creates a certificate and its key. The certificate expires at midnight on the day `until`, given in `date -d`
+/// syntax.
 pub fn certificate(directory: &Path, until: &str) -> (PathBuf, PathBuf) {
     let output = Command::new("date").args(["-u", "-d", until, "+%Y %m %d"]).output().unwrap();
     let text = String::from_utf8(output.stdout).unwrap();

@@ -1,7 +1,7 @@
 //! Faults to inject into real servers, and the alerts that each fault must raise.
 //!
-//! Invariants: every alert about a server has a fault, here or in clients.rs. Each fault defines how it ends, and
-//! whether its alerts then resolve.
+//! Invariants: every alert about a server has a fault, here or in clients.rs. Each `Fault` has an `end` function, whose
+//! result says whether the alerts must then resolve.
 
 use std::fs;
 use std::io::Write as _;
@@ -26,7 +26,7 @@ pub struct Fault {
     /// The name of the server that gets this fault.
     pub name: &'static str,
     pub alerts: &'static [&'static str],
-    /// Starts the server in the required environment.
+    /// Starts a server with the flags and files that this fault needs.
     pub server: fn(&Scene) -> Server,
     /// Starts the fault.
     pub begin: fn(&mut Server) -> Effect,
@@ -37,9 +37,9 @@ pub struct Fault {
 /// The files and volumes that the servers of a run use.
 pub struct Scene {
     pub library: PathBuf,
-    /// A small file system that is filled up.
+    /// A small file system for the fault that fills a disk completely.
     pub full: Option<LoopMount>,
-    /// Another file system that is filled up slowly.
+    /// A second file system, for the fault that fills a disk slowly.
     pub filling: Option<LoopMount>,
     pub directory: PathBuf,
 }
@@ -48,7 +48,7 @@ pub fn plain(scene: &Scene, name: &'static str, arguments: &[&str]) -> Server {
     Server::start(name, None, Some(&scene.library), arguments)
 }
 
-/// A server with TLS. Its certificate expires at midnight on `until`, a day as `date -d` accepts it.
+/// A server with TLS. Its certificate expires at midnight on the day `until`, given in `date -d` syntax.
 pub fn with_certificate(scene: &Scene, name: &'static str, until: &str) -> Server {
     let (cert, key) = certificate(&scene.directory, until);
     let (cert, key) = (cert.display().to_string(), key.display().to_string());
@@ -199,8 +199,7 @@ const SERVERS: &[Fault] = &[
         begin: |server| {
             server.fault("create");
             overwrite(server, 20);
-            // Keep writing, so that compaction stays due. The engine retries a failed compaction with a backoff of up
-            // to a minute, and a delay that long would slow down this test.
+            // Keep writing, so that compaction stays due and the engine keeps retrying it.
             Box::new(Background::with_values(server.addr, Wire::JsonLines, 50_000, vec![paced_sets(20.0)]))
         },
     },
@@ -249,7 +248,7 @@ const SERVERS: &[Fault] = &[
             true
         },
         server: |scene| plain(scene, "older", &[]),
-        // This simulates an upgrade that misses a server.
+        // Simulate an upgrade that left one server on another version.
         begin: |server| {
             server.kill();
             server.becomes_another_version();
@@ -353,7 +352,7 @@ const SERVERS: &[Fault] = &[
             for _ in 0..7 {
                 server.kill();
                 server.run();
-                // Wait long enough for several scrapes.
+                // Wait for several scrapes, so that Prometheus records each restart.
                 std::thread::sleep(Duration::from_millis(1100));
             }
             Box::new(())

@@ -1,6 +1,6 @@
-//! Tests the alerts with real faults. A real Prometheus scrapes real servers and evaluates the shipped rules, with all
-//! durations divided by 60. Each fault must raise its expected alerts. Another critical alert may fire only if an
-//! expected alert names it as related. The alerts must resolve after the fault.
+//! Tests the alerts with real faults. A real Prometheus scrapes real servers and evaluates the production rules, with
+//! all durations divided by 60. Each fault must raise its expected alerts. Any other critical alert fails the test,
+//! unless it is related to an expected alert. The alerts must resolve after the fault.
 //!
 //! The short version of the tests runs three faults. The long version, `KVS_TORTURE=full` (make torture-alerts), runs
 //! all faults. `KVS_FAULTS=full-disk,flood` runs only the named faults, for development.
@@ -58,14 +58,14 @@ const NON_SERVER_ALERTS: [&str; 13] = [
 ];
 /// Alerts of replicated stores. members.rs tests them.
 const REPLICATION_ALERTS: [&str; 3] = ["KvsNoLeader", "KvsQuorumAtRisk", "KvsMemberBehind"];
-/// Alerts that fire correctly if the disk of the test machine is nearly full.
+/// Alerts that fire without any injected fault if the test machine's own disk is nearly full.
 const HOST_DISK_ALERTS: [&str; 2] = ["KvsDiskSpaceLow", "KvsDiskWillFill"];
 /// Servers whose data is on a separate volume.
 const OWN_VOLUME: [&str; 2] = ["full-disk", "filling-disk"];
-/// Alerts that fire if scrapes fail, which also happens if the test machine is overloaded.
+/// Alerts about failed scrapes. An overloaded test machine can also raise them.
 const UNREACHABLE: [&str; 4] = ["KvsDown", "KvsScrapesFailing", "KvsOperatorDown", "KvsMetricsAbsent"];
 
-/// Alerts that fire if requests, fsyncs or timers are slow, which also happens if the test machine is overloaded.
+/// Alerts about slow requests, fsyncs or timers. An overloaded test machine can also raise them.
 const SLOW: [&str; 6] = [
     "KvsRequestsHang",
     "KvsLatencyBudgetBurn",
@@ -91,12 +91,13 @@ fn machine_is_too_slow(prometheus: &Prometheus) -> bool {
     !slow.is_empty()
 }
 
-/// The faults of the short version. None needs root, and each is of a different kind.
+/// The faults that the short version of the tests runs. None needs root, and each is of a different kind.
 const SHORT: [&str; 3] = ["slow-disk", "bad-config", "flood"];
-/// Faults whose clients use all CPU time of the machine, and would slow down the servers of other faults.
+/// Faults whose clients saturate the CPUs. These faults run separately, because they would slow down the servers of
+/// other faults.
 const CPU_HEAVY: [&str; 3] = ["saturated", "rejecting", "guessing"];
 
-/// A run: several faults at the same time, and their monitoring.
+/// One test run: several simultaneous faults, and the Prometheus that monitors their servers.
 struct Run<'a> {
     faults: &'a [&'a Fault],
     prometheus: Prometheus,
@@ -105,7 +106,7 @@ struct Run<'a> {
     raised: BTreeMap<(&'static str, &'static str), Duration>,
     /// The server name and alert name of every alert that fired.
     seen: BTreeSet<(String, String)>,
-    /// Warnings that fired although they are unrelated to the fault of their server.
+    /// Warnings that fired on a server but are unrelated to that server's fault.
     strangers: BTreeSet<(String, String)>,
 }
 
@@ -117,7 +118,7 @@ impl Run<'_> {
             let (store, name) = (alert.label("kvsstore").to_owned(), alert.label("alertname").to_owned());
             let has = |fault: &&&Fault| fault.alerts.contains(&name.as_str());
             let of_store = self.faults.iter().find(|fault| fault.name == store);
-            // An alert about all servers has no server name.
+            // An alert about all servers has no `kvsstore` label.
             let fault = if store.is_empty() { self.faults.iter().find(has) } else { of_store };
             if fault.as_ref().is_none_or(|fault| !has(fault)) && self.is_the_machine(&name, &store) {
                 continue;
@@ -146,8 +147,8 @@ impl Run<'_> {
         }
     }
 
-    /// Records the expected alerts that fire while a fault is being set up. Ignores other alerts, because the setup can
-    /// cause them, for example by stopping a server to damage its data.
+    /// Records the expected alerts that fire while a fault is being set up. Ignores other alerts, because the setup
+    /// itself can cause them. For example, one setup stops a server in order to damage its data.
     fn note(&mut self) {
         for alert in self.prometheus.api.firing().unwrap() {
             let (store, name) = (alert.label("kvsstore"), alert.label("alertname"));
@@ -268,7 +269,7 @@ fn run_faults(faults: &[&Fault]) {
     until("the alerts resolve after their faults", || {
         let firing = run.prometheus.api.firing().unwrap();
         let fires = |(name, alert): &(&str, &str)| {
-            // An alert about all servers has no server name.
+            // An alert about all servers has no `kvsstore` label.
             let is_of = |found: &Series| ["", *name].contains(&found.label("kvsstore"));
             firing.iter().any(|found| found.label("alertname") == *alert && is_of(found))
         };
@@ -294,7 +295,8 @@ fn each_fault_raises_its_alerts_and_no_other() {
     run_faults(&faults::all().filter(wanted).collect::<Vec<_>>());
 }
 
-/// These faults use all CPU time, so they need a separate run. That run is slow, so only the long version includes it.
+/// The `CPU_HEAVY` faults saturate the CPUs, so they need a separate run. That run is slow, so only the long version
+/// includes it.
 #[test]
 #[ignore = "slow; make torture-alerts runs it"]
 fn overloading_clients_raise_their_alerts_and_no_other() {
@@ -314,7 +316,7 @@ fn every_alert_has_a_fault() {
     }
 }
 
-/// The time range shown in the picture of the operator's dashboard, in seconds.
+/// The time range shown in the SVG image of the operator's dashboard, in seconds.
 const DRAWN_S: u32 = 150;
 
 /// Tests the operator's alerts with real operators and a failing fake API server. tests/e2e tests the same faults on a
@@ -344,7 +346,8 @@ fn operators_in_trouble_raise_their_alerts_and_no_other() {
                 let name = alert.label("alertname");
                 let is_known = wanted.iter().any(|own| *own == name || company(own).contains(name));
                 let is_page = alert.label("severity") == Severity::Page.as_str();
-                // While the test waits for all alerts to resolve, the alerts of the previous fault may still fire.
+                // If `wanted` is empty, the test is waiting for the previous fault's alerts to resolve. Any alert may
+                // still fire during that wait.
                 assert!(
                     wanted.is_empty()
                         || is_known
@@ -383,7 +386,7 @@ fn operators_in_trouble_raise_their_alerts_and_no_other() {
         expect(&["KvsBackupFailed"]);
         kubernetes.has_failed_backups(&[]);
         expect(&[]);
-        // The newest backup belongs to another store.
+        // The newest backup has a different store ID from the older backups, as if the store had been replaced.
         kubernetes.has_backups_of_stores(&["lost", "lost", "new"]);
         expect(&["KvsBackupStoreReplaced"]);
         kubernetes.has_backups_of_stores(&[]);

@@ -34,8 +34,8 @@ fn failed_members_raise_the_replication_alerts() {
     drop(writes);
 
     killed.kill();
-    // Without a leader, a response takes 2 s, which is the whole range of the scaled rule. Each client pauses for a
-    // different time, so that errors occur continuously.
+    // Without a leader, a request fails only after 2 s, which equals the rate window of the scaled rule. Stagger the
+    // clients with different pauses, so that every window contains an error.
     let reads = (0..8).map(|number| {
         Insisting::start(leader.addr, "{\"get\":{\"key\":\"k\"}}\n", 1, Duration::from_millis(100 * number))
     });

@@ -10,7 +10,7 @@ use kvs_server::{Settings, Stop};
 use crate::before_each::BeforeEach;
 use crate::support::Server;
 
-/// Stops the server when it is dropped.
+/// A guard that stops the server on drop.
 struct Ends(Stop);
 
 impl Drop for Ends {

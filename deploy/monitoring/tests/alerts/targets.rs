@@ -80,7 +80,7 @@ fn a_store_that_loses_its_target_raises_store_unwatched() {
     });
 }
 
-/// A cache with this number of ready stores.
+/// A reflector cache that holds `count` ready stores.
 fn ready_stores(count: usize) -> reflector::Store<KvsStore> {
     let (reader, mut writer) = reflector::store();
     let condition = |kind: &str| {

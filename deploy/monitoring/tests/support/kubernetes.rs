@@ -41,7 +41,7 @@ struct State {
 }
 
 impl Kubernetes {
-    /// Starts an API server without stores that accepts Leases.
+    /// Starts an API server. Initially, the server has no stores and accepts Leases.
     pub fn start() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let addr = listener.local_addr().unwrap();
@@ -117,7 +117,7 @@ impl Kubernetes {
         self.has("kvsbackups", backups);
     }
 
-    /// Replaces all schedules with schedules of the given names that have never created a backup.
+    /// Replaces all schedules with schedules of the given names. The new schedules have never created a backup.
     pub fn has_schedules(&self, names: &[&str]) {
         let mut spec = backup();
         spec["schedule"] = "0 2 * * *".into();
@@ -164,7 +164,7 @@ fn backup() -> Value {
     json!({ "storeRef": { "name": "orders" }, "target": { "persistentVolumeClaim": { "claimName": "backups" } } })
 }
 
-/// An object with this resource version.
+/// A copy of `object` with its resource version set to `version`.
 fn at(object: &Value, version: u64) -> Value {
     let mut object = object.clone();
     object["metadata"]["resourceVersion"] = version.to_string().into();
@@ -258,7 +258,7 @@ impl State {
         (200, lease)
     }
 
-    /// The response to any other request.
+    /// The response to a request that is neither a watch nor about the Lease.
     fn other(&self, method: &str, path: &str) -> (u16, Value) {
         let kind = kind_of(path);
         // A path that ends with "s" names a resource type, so the request is a list. A path that ends with an API
@@ -276,7 +276,7 @@ impl State {
     }
 }
 
-/// A process of the operator that can be restarted.
+/// A restartable operator process.
 pub struct OperatorProcess {
     name: &'static str,
     addr: SocketAddr,

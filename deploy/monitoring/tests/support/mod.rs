@@ -26,7 +26,7 @@ use kvs_operator::metrics::Metrics;
 use rustix::process::{Pid, Resource, Rlimit, Signal, kill_process, prlimit};
 use tempfile::TempDir;
 
-/// The time limit for events that normally happen soon, with a margin for a busy machine.
+/// How long a test waits for an expected event. Includes a large margin for a busy machine.
 pub const WAIT_LIMIT: Duration = Duration::from_secs(120);
 
 /// Prints a line to the terminal, even if the test passes.
@@ -54,8 +54,8 @@ fn program(name: &str) -> PathBuf {
     program
 }
 
-/// An address that stays free until a server starts or restarts on it. The port is below 32768, outside the ephemeral
-/// range, so that no outgoing connection can take it.
+/// Picks an address for a server. The address stays free before the server starts and during restarts. The port is
+/// below 32768, outside the ephemeral range, so that no outgoing connection can take it.
 fn own_address() -> SocketAddr {
     static NEXT: AtomicU16 = AtomicU16::new(0);
     let first = 20_000 + (std::process::id() % 1_000) as u16 * 10;
@@ -63,7 +63,7 @@ fn own_address() -> SocketAddr {
     tries.find(|addr| TcpListener::bind(addr).is_ok()).expect("one of a thousand ports is free")
 }
 
-/// Builds the library that simulates disk faults.
+/// Compiles disk.c into a shared library that simulates disk faults.
 pub fn disk_library(directory: &Path) -> PathBuf {
     let library = directory.join("disk.so");
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/support/disk.c");
@@ -86,7 +86,7 @@ pub struct Server {
     directory: PathBuf,
     data: PathBuf,
     child: Option<Child>,
-    /// Set instead of a child process if the server runs inside the test process.
+    /// The guard of a server that runs inside the test process. `None` if the server is a child process.
     inside: Option<Box<dyn Any + Send>>,
     _scratch: TempDir,
 }
@@ -145,8 +145,8 @@ impl Server {
         server
     }
 
-    /// Makes later starts use a binary that reports another version. That binary is a copy with a patched version
-    /// string of equal length, so that no offsets change.
+    /// Makes later starts use a copy of the binary with a patched version string. The new string has the same length,
+    /// so that no offsets change.
     pub fn becomes_another_version(&mut self) {
         let own = env!("CARGO_PKG_VERSION");
         let (rest, last) = own.split_at(own.len() - 1);
@@ -200,7 +200,7 @@ impl Server {
         &self.data
     }
 
-    /// The value of a metric, found by the beginning of its line.
+    /// Reads `/metrics` and returns the value on the first line that starts with `series`, or 0 if no line does.
     pub fn metric(&self, series: &str) -> f64 {
         let text = get(self.admin_addr, "/metrics").unwrap_or_default();
         let line = text.lines().find_map(|line| line.strip_prefix(series));
@@ -219,7 +219,7 @@ impl Server {
         prlimit(Some(self.pid()), Resource::Nofile, limit).unwrap();
     }
 
-    /// Sets the fault of the disk; see disk.c.
+    /// Sets the simulated disk fault. See disk.c for the values of `text`.
     pub fn fault(&mut self, text: &str) {
         // Replace the file atomically, so that the fault library never reads a partial file during an fsync.
         fs::write(self.directory.join("fault.new"), text).unwrap();
@@ -280,7 +280,7 @@ pub fn get(addr: SocketAddr, path: &str) -> Option<String> {
     text.split_once("\r\n\r\n").map(|(_, body)| body.to_owned())
 }
 
-/// Background load that continues until it is dropped, even after errors.
+/// Background load on a server. The load continues after errors, and stops when this value is dropped.
 pub struct Background {
     stop: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
@@ -291,7 +291,7 @@ impl Background {
         Self::run(addr, wire, None, groups)
     }
 
-    /// Like `start`, with values of this size.
+    /// Like `start`, with values of `value_bytes` bytes.
     pub fn with_values(addr: SocketAddr, wire: Wire, value_bytes: usize, groups: Vec<Group>) -> Self {
         Self::run(addr, wire, Some(value_bytes), groups)
     }
@@ -322,7 +322,7 @@ impl Drop for Background {
     }
 }
 
-/// The metrics of an operator on a separate port, served without a cluster.
+/// A stand-in for an operator. It serves the operator's metrics on its own port and needs no cluster.
 pub struct Operator {
     pub metrics: Arc<Metrics>,
     pub addr: SocketAddr,
@@ -349,7 +349,8 @@ impl Operator {
     }
 }
 
-/// Responds to every request with a text while `is_responding` is true. Returns the address.
+/// Starts an HTTP server and returns its address. While `is_responding` is true, the server responds to every request
+/// with the result of `text`.
 fn serve_text(is_responding: Arc<AtomicBool>, text: impl Fn() -> String + Send + 'static) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = listener.local_addr().unwrap();

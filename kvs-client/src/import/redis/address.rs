@@ -7,7 +7,7 @@ use kvs_protocol::Token;
 use crate::address::Address;
 use crate::error::Error;
 
-/// The port of a URL without one.
+/// The port to use if the URL names no port.
 const DEFAULT_PORT: &str = "6379";
 
 /// A Redis server and how to authenticate there.

@@ -32,7 +32,7 @@ impl Reply {
         if let Self::Bytes(bytes) = self { Some(bytes) } else { None }
     }
 
-    /// The elements of an array of two.
+    /// Returns both elements if the reply is an array of length two.
     pub(super) fn into_pair(self) -> Option<[Self; 2]> {
         if let Self::Array(replies) = self { replies.try_into().ok() } else { None }
     }
@@ -41,7 +41,7 @@ impl Reply {
 /// A connection to a Redis server.
 pub(super) struct RedisConnection {
     stream: BufReader<Box<dyn Stream>>,
-    /// The name of the server for errors.
+    /// The name of the server, for use in error messages.
     place: String,
     limit: Duration,
 }
@@ -84,7 +84,7 @@ impl RedisConnection {
         replies.map_err(|cause: io::Error| Error::Broken { place, cause: cause.to_string(), advice })
     }
 
-    /// Converts an error reply.
+    /// Converts an error reply from Redis to an `Error`.
     pub(super) fn refused(&self, text: &str) -> Error {
         let place = &self.place;
         if ["NOAUTH", "WRONGPASS", "NOPERM"].iter().any(|word| text.starts_with(word)) {
@@ -108,7 +108,7 @@ fn write_command(out: &mut Vec<u8>, words: &[&[u8]]) {
     }
 }
 
-/// Reads a reply that is inside `depth` arrays.
+/// Reads one reply. `depth` is the number of arrays that enclose the reply.
 async fn read_reply(stream: &mut BufReader<impl Stream>, depth: u32) -> io::Result<Reply> {
     let mut line = Vec::new();
     (&mut *stream).take(MAX_LINE_BYTES).read_until(b'\n', &mut line).await?;

@@ -28,7 +28,7 @@ pub(super) fn find(collected: &Collected) -> Option<Finding> {
     };
     let description = "the CRD of KvsStore is older than the operator: fields that it lacks are dropped";
     let text = |field: &str| operator.and_then(|operator| operator["metadata"][field].as_str());
-    // The operator can print its own CRDs.
+    // Suggest getting the CRDs from the running operator, whose `crd` command prints them.
     let print = match (text("namespace"), text("name")) {
         (Some(namespace), Some(name)) => {
             format!("kubectl --namespace {namespace} exec deployment/{name} -- /kvs-operator crd")

@@ -32,7 +32,7 @@ pub(super) fn find(collected: &Collected) -> Option<Finding> {
     Some(Finding::new("StoreUnseen", description, unseen(collected)?, next))
 }
 
-/// The evidence that no operator is running, and the next command.
+/// If no operator is running, returns the evidence and the command that the user should run next.
 fn down(collected: &Collected) -> Option<(String, String)> {
     let is_available = |operator: &Value| operator["status"]["availableReplicas"].as_i64().unwrap_or(0) > 0;
     let renewed = |lease: &Value| -> Option<Timestamp> {

@@ -30,7 +30,7 @@ fn missing_class(collected: &Collected) -> Option<Finding> {
         .then(|| Finding::new("StorageClassMissing", description, evidence, "kubectl get storageclasses".to_owned()))
 }
 
-/// Detects a pod that the API server refuses. Only an event of the StatefulSet has the reason.
+/// Detects a pod that the API server refuses. The reason appears only in an event of the StatefulSet.
 fn refused_pod(collected: &Collected, id: &StoreName) -> Option<Finding> {
     let is_refusal =
         |event: &&Value| event["reason"] == "FailedCreate" && event["involvedObject"]["kind"] == "StatefulSet";

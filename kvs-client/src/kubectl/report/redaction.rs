@@ -1,9 +1,10 @@
 //! `Redaction`: removes secrets from a report.
 //!
 //! Invariants: every text is redacted before it is written. Two kinds of text are removed:
-//! * The values of the store's Secrets: as a whole, as single lines and words, and in base64.
-//! * Text that looks like a secret, because some Secrets may be unreadable. This covers private keys, bearer tokens,
-//!   JSON Web Tokens and the values of environment variables.
+//! * The values of the store's Secrets. This covers each whole value, its individual lines and words, and its base64
+//!   encoding.
+//! * Text that looks like a secret, in case the user has no permission to read a Secret. This covers private keys,
+//!   bearer tokens, JSON Web Tokens and the values of environment variables.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
@@ -12,7 +13,7 @@ use serde_json::Value;
 
 /// The replacement for a secret.
 const REMOVED: &str = "[removed]";
-/// The minimum length of a value that is redacted, in bytes. Shorter values would match all over the report.
+/// The minimum length of a value that is redacted, in bytes. Shorter values would match too much unrelated text.
 const SHORTEST_VALUE_BYTES: usize = 3;
 /// A single line or word of a secret is redacted only if it has at least this many bytes. Shorter words are usually
 /// syntax, such as the field names in a token file.
@@ -59,7 +60,8 @@ impl Redaction {
 pub(super) fn redact_object(object: &mut Value) {
     match object {
         Value::Object(fields) => {
-            // Managed fields are long and don't help a diagnosis. The last applied configuration repeats the object.
+            // Managed fields are long and don't help a diagnosis. The `last-applied-configuration` annotation holds an
+            // unredacted copy of the object.
             fields.remove("managedFields");
             if let Some(Value::Object(annotations)) = fields.get_mut("annotations") {
                 annotations.remove("kubectl.kubernetes.io/last-applied-configuration");
