@@ -1,4 +1,4 @@
-//! `kvs-client import --from-redis`, with a real Redis server.
+//! Tests `kvs-client import --from-redis` against a real Redis server, which runs as a child process.
 #![expect(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
 use crate::support;
@@ -52,7 +52,8 @@ fn strings_are_copied_with_expiry_and_other_types_are_counted() {
     assert_eq!(server.run(["get", "session", "-o", "raw"]).output, [0xff, 0, b'\n']);
     assert!(server.run(["ttl", "session"]).text().starts_with("16m "), "1000 seconds are 16m 40s");
 
-    // A second run copies the changes. With --if-missing, it keeps the existing values.
+    // A second import copies the changes in Redis. With `--if-missing`, the import keeps the values that the store
+    // already has.
     redis.run("SET key/1 newer\nSET another one");
     server.run(["set", "key/2", "written here"]).assert_prints("");
     let messages = import(&server, &["--from-redis", &addr, "--if-missing"]);

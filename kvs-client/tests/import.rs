@@ -1,4 +1,4 @@
-//! `kvs-client import`: tests the stored keys, their order, and the errors.
+//! Tests `kvs-client import`: the stored keys, their order, and the errors.
 #![expect(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
 use crate::support;
@@ -35,7 +35,7 @@ fn value(number: usize) -> Vec<u8> {
     format!("value {number} {}", "x".repeat(number % 400)).into_bytes()
 }
 
-/// Writes a file with this number of JSON lines.
+/// Writes an import file with `keys` JSON lines.
 fn write_lines(file: &Path, keys: usize) {
     let mut text = String::new();
     for number in 0..keys {
@@ -103,7 +103,8 @@ fn lines_are_stored_while_the_pipe_is_open() {
     assert!(String::from_utf8(output.stderr).unwrap().starts_with("imported 3 keys"));
 }
 
-/// Imports from a slow pipe into a server with a short idle timeout. Returns the output.
+/// Runs an import whose standard input is a pipe, which `write` fills slowly. Captures only the exit code and
+/// standard error.
 fn import_slowly(server: &Server, arguments: &[&str], write: impl FnOnce(&mut std::process::ChildStdin)) -> Outcome {
     let mut command = server.client(arguments);
     let mut child = command.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
@@ -207,8 +208,8 @@ fn a_line_is_reported_if_the_server_closes_in_the_middle_of_it() {
         let _ = BufReader::new(&stream).read_line(&mut String::new());
         stream.write_all(b"{\"ok\":null}\n").unwrap();
         if stream.read_exact(&mut vec![0; 64 * 1024]).is_ok() {
-            // Send the line in one write, as a server does. Nagle's algorithm could delay a separate newline, which
-            // would then be lost when the connection closes.
+            // Send the line and its newline in one write, as a server does. Nagle's algorithm could delay a separate
+            // newline until the connection closes, and the newline would be lost.
             let refusal = r#"{"error":{"code":"too_large","message":"a frame is longer than the limit"}}"#;
             stream.write_all(format!("{refusal}\n").as_bytes()).unwrap();
         }
@@ -252,7 +253,8 @@ fn after_a_temporary_refusal_the_rest_is_sent_again_in_order() {
     }
 }
 
-/// Imports one entry into a fake server that rejects the first attempts with these error codes and then succeeds.
+/// Imports one entry into a fake server. The server rejects one attempt with each of `codes`, and then accepts the
+/// entry. Returns the client's exit code and standard error.
 fn import_with_refusals(codes: &'static [&str]) -> (Option<i32>, String) {
     let refusal = |code| &*format!(r#"{{"error":{{"code":"{code}","message":"words"}}}}"#).leak();
     let mut refusals = codes.iter().map(refusal);

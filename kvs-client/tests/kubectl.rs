@@ -1,5 +1,5 @@
-//! Tests `kubectl kvs`: its requests to the API server, its writes and its output. The API server is a small fake; the
-//! tests in tests/e2e use a real API server.
+//! Tests the `kubectl kvs` plugin: the requests that it sends to the API server, the changes that it makes, and its
+//! output. These tests use a small fake API server. The tests in tests/e2e use a real one.
 #![expect(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
 use crate::support;

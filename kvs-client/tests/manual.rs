@@ -50,8 +50,8 @@ fn each_shell_has_a_script_that_names_every_command() {
     run(&mut client(["completion", "nonsense"])).assert_fails(2);
 }
 
-/// Each new shell loads the completion script, so generating the script must work in any directory and with any `KVS_*`
-/// environment variables.
+/// The completion script is generated whenever a shell starts. So generating the script must work in any directory, and
+/// with any `KVS_*` environment variables.
 #[test]
 fn completion_and_man_ignore_invalid_connection_settings() {
     for arguments in [&["completion", "bash"][..], &["man"]] {

@@ -1,4 +1,5 @@
-//! Tests the output of commands in each format, and the sources of values.
+//! Tests the output of commands in each format, and the ways to pass a value: as an argument, in a file or on standard
+//! input.
 #![expect(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
 use crate::support;
@@ -70,7 +71,8 @@ fn binary_values_are_base64_in_json_and_unchanged_in_raw() {
     assert_eq!(found, [json!({"key": "k", "found": true, "value64": "/wAK"})]);
     assert_eq!(server.run(["scan", "--values", "-o", "raw"]).output, b"k\0\xff\0\n\0");
     server.run(["scan", "--values"]).assert_prints("k\t\\xff\\u{0}\\n\n");
-    // The raw format prints nothing for a missing value; `exists` distinguishes it from an empty one.
+    // The raw format prints nothing for a missing key. The `exists` command distinguishes a missing key from an empty
+    // value.
     server.run(["get", "nobody", "-o", "raw"]).assert_prints("");
 }
 
@@ -99,8 +101,8 @@ fn status_watch_shows_the_activity_of_each_interval() {
     server.run(["set", "k", "v"]).assert_prints("");
     let mut watching =
         server.client(["status", "--watch", "--count", "2", "-o", "json"]).stdout(Stdio::piped()).spawn().unwrap();
-    // Write until `status --watch` exits, so that some writes happen between the command's two reads of the server's
-    // counters.
+    // `status --watch` reads the server's counters twice. Keep writing until the command exits, so that some writes
+    // happen between the two reads.
     while watching.try_wait().unwrap().is_none() {
         server.run(["set", "k", "v"]).assert_prints("");
     }

@@ -18,11 +18,11 @@ use support::{Server, figure, is_full};
 const FEW_KEYS: usize = 20_000;
 /// The number of keys with `KVS_TORTURE=full`, which needs a release build.
 const MANY_KEYS: usize = 1_000_000;
-/// The minimum rate of an import, relative to the baseline.
+/// The import must reach at least `baseline rate * LEAST_SHARE`.
 const LEAST_SHARE: f64 = 0.7;
 const VALUE_BYTES: usize = 150;
 
-/// The lines of an import file, or the equivalent requests.
+/// Generates `keys` JSON lines, each wrapped in `before` and `after`. The lines serve as an import file or as requests.
 fn lines(keys: usize, before: &str, after: &str) -> String {
     let value = "v".repeat(VALUE_BYTES);
     let mut text = String::with_capacity(keys * (VALUE_BYTES + 64));

@@ -1,4 +1,4 @@
-//! Runs the commands of the documents in a shell, in this order:
+//! Runs the documentation's example commands in a shell, in this order:
 //! * the first command of README.md;
 //! * the examples of docs/install.md;
 //! * the commands of docs/client.md for a stopped server.
@@ -23,7 +23,7 @@ use support::{Server, poll, programs};
 const README: &str = include_str!("../../README.md");
 const INSTALL: &str = include_str!("../../docs/install.md");
 const COMMANDS: &str = include_str!("../../docs/client.md");
-/// Precedes the output of each command in the shell's output.
+/// A marker that the shell prints before the output of each command.
 const MARK: &str = "next command of the tour";
 
 /// A directory that imitates a checkout with all programs built. Dropping this value stops the server that `make run`
@@ -61,7 +61,8 @@ impl Drop for Checkout {
     }
 }
 
-/// A free address. The port is below 32768, so that no outgoing connection can take it before the server does.
+/// Finds a free address. The port is below the ephemeral range (32768 and up), so no outgoing connection can take the
+/// port before the server binds it.
 fn free_address() -> SocketAddr {
     static TAKEN: AtomicU16 = AtomicU16::new(0);
     let first = 20_000 + u16::try_from(std::process::id() % 10_000).unwrap();
@@ -91,7 +92,7 @@ fn shell(directory: &Path, addr: &str, lines: &str) -> String {
     printed
 }
 
-/// Replaces the names of log files, which differ between stores.
+/// Replaces each log ID (32 hexadecimal digits) with `name`, because the IDs differ between stores.
 fn without_names(text: &str) -> String {
     let quoted: Vec<&str> = text.split('"').collect();
     let is_name = |word: &str| word.len() == 32 && word.bytes().all(|byte| byte.is_ascii_hexdigit());

@@ -46,7 +46,7 @@ impl Certificates {
         self.directory.path().join(name).to_str().unwrap().to_owned()
     }
 
-    /// A server with TLS, and with tokens or client certificates.
+    /// Starts a server with TLS. `more` has additional flags, for tokens or client certificates.
     fn server(&self, data: &Path, more: &[String]) -> Server {
         let flags = ["--tls-cert".into(), self.file("server.crt"), "--tls-key".into(), self.file("server.key")];
         Server::start_with(data, &[&flags, more].concat())
@@ -108,7 +108,8 @@ fn a_token_for_a_server_without_authentication_gives_advice() {
     assert!(line.contains("--token-file") && line.contains("KVS_TOKEN_FILE") && !line.contains(CANARY), "{line}");
 }
 
-/// All users of a machine can read a process's arguments. The user who runs the process can also read its environment.
+/// A token must stay out of a process's arguments, which all users can read. It must also stay out of the environment,
+/// which the process's owner can read.
 #[test]
 fn the_token_is_absent_from_arguments_environment_and_output() {
     let directory = tempfile::tempdir().unwrap();
@@ -209,7 +210,7 @@ fn the_client_presents_its_certificate() {
     outcome.assert_fails_naming(2, &["--tls-cert", "--tls-key"]);
 }
 
-/// A cluster with a store that has this spec.
+/// Starts a fake API server whose KvsStore has `spec`.
 fn cluster(server: &Server, spec: Value, directory: &Path) -> Cluster {
     let cluster = Cluster::start(Some(server.addr));
     cluster.write_kubeconfig(&directory.join("kubeconfig"));
@@ -259,7 +260,7 @@ fn credentials_come_from_the_secrets_of_a_store() {
     cluster.state().forbidden = Some("/secrets/");
     let refused = ask(&["get", "k"]);
     refused.assert_fails_naming(8, &["Secret ", "`get` on secrets"]);
-    // With flags for the CA and the token, the user needs no permission to read the Secrets.
+    // If flags provide the CA and the token, the user needs no permission to read the Secrets.
     let reader = directory.path().join("reader");
     fs::write(&reader, READER).unwrap();
     let (ca, reader) = (certificates.file("ca.crt"), reader.to_str().unwrap());

@@ -1,4 +1,4 @@
-//! Measures the duration of a command from the start to the end of its process, with a local server.
+//! Measures how long a client command takes against a local server, from process start to exit.
 #![expect(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
 mod support;
@@ -13,7 +13,7 @@ const STARTS: usize = 50;
 /// The limit for the median duration of a command. The test checks this limit only in a release build.
 const LONGEST: Duration = Duration::from_millis(15);
 
-/// The median duration of a command.
+/// Runs `command` repeatedly and returns the median duration.
 fn median(command: &mut Command) -> Duration {
     command.stdout(Stdio::null());
     let mut times: Vec<Duration> = (0..STARTS)

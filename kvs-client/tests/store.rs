@@ -14,7 +14,7 @@ use std::thread;
 use support::cluster::{Cluster, STORE, pod, store};
 use support::{Outcome, Server, client, run, until};
 
-/// A store with a ready pod, in a cluster.
+/// A fake cluster that has a KvsStore with one ready pod.
 struct Setup {
     cluster: Cluster,
     server: Option<Server>,
@@ -81,7 +81,8 @@ fn store_and_kubeconfig_come_from_the_environment() {
     assert!(outcome.assert_fails(8).contains("--context"), "{}", outcome.errors);
 }
 
-/// On a machine behind a proxy, `HTTPS_PROXY` is set for all programs, but the proxy can't reach a local cluster.
+/// On a machine behind a proxy, `HTTPS_PROXY` is set for all programs. The client must bypass the proxy for a local
+/// cluster, which the proxy can't reach.
 #[test]
 fn https_proxy_is_ignored_for_a_local_cluster() {
     let setup = Setup::new();

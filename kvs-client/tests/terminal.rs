@@ -11,8 +11,8 @@ use std::sync::mpsc;
 use support::terminal::Terminal;
 use support::{client, fake, programs, run, server, until};
 
-/// The sequence that the prompt sends before it reads a line. It enables bracketed paste, which distinguishes pasted
-/// text from typed text.
+/// The escape sequence that the prompt sends before it reads a line. The sequence enables bracketed paste, which
+/// distinguishes pasted text from typed text.
 const BEGIN_EDITING: &str = "\u{1b}[?2004h";
 
 #[test]
@@ -26,7 +26,7 @@ fn a_prompt_runs_lines_completes_keys_and_keeps_its_history() {
     terminal.press("set greeting 'hello world'\r");
     terminal.press("get greeting\r");
     terminal.wait_for("hello world\r\n", 1);
-    // Without a newline after the output, the prompt would overwrite it.
+    // The client must add a newline after raw output. Otherwise, the prompt would overwrite the output.
     terminal.press("get greeting -o raw\r");
     terminal.wait_for("hello world\r\n", 2);
     terminal.press("get us\t");
@@ -39,13 +39,14 @@ fn a_prompt_runs_lines_completes_keys_and_keeps_its_history() {
     terminal.wait_for("'nonsense'", 1);
     // A leading space keeps a secret out of the history. Ctrl-C discards a line. The arrow key recalls the last line.
     terminal.press(" set secret canary\r");
-    // Wait for the line editor. Until it reads input, Ctrl-C is a signal instead of a key.
+    // Wait until the line editor reads input. Before that, the terminal treats Ctrl-C as a signal instead of a
+    // keystroke.
     terminal.wait_for(BEGIN_EDITING, 8);
     terminal.press("half a line\u{3}");
     terminal.wait_for(BEGIN_EDITING, 9);
     terminal.press("count\r");
     terminal.wait_for("3\r\n", 1);
-    // Ctrl-D also needs the line editor to be reading input.
+    // Wait again, because Ctrl-D also works only while the line editor reads input.
     terminal.wait_for(BEGIN_EDITING, 10);
     terminal.press("\u{4}");
     assert_eq!(terminal.wait().code(), Some(0), "{}", terminal.seen());
@@ -154,7 +155,7 @@ fn many_suggestions_are_truncated_without_a_confirmation() {
     }
 }
 
-/// Without a message, the user would conclude that no key matches.
+/// If completion times out, it must print a message. Otherwise, the user would conclude that no key matches.
 #[test]
 fn completion_reports_that_it_found_no_key_in_time() {
     let (addr, _lines) = fake::respond_to_lines(|line| {
@@ -225,7 +226,7 @@ fn a_non_utf8_line_is_reported_and_the_next_line_runs() {
     let outcome = run(server.client(["repl"]).stdin(fs::File::open(&lines).unwrap()));
     outcome.assert_fails_naming(2, &["UTF-8"]);
     server.run(["get", "a"]).assert_prints("1\n");
-    // The invalid UTF-8 in line 2 must not hide that the `rm` in line 3 was skipped.
+    // Line 2 has invalid UTF-8. The client must still report that it skipped the `rm` in line 3.
     fs::write(&lines, b"count\nget \xff\nrm a\n").unwrap();
     let (reader, writer) = std::io::pipe().unwrap();
     drop(reader);
@@ -278,7 +279,7 @@ fn writes_skipped_after_the_output_closed_are_reported() {
     server.run(["scan"]).assert_prints("b\n");
 }
 
-/// A truncated output must not look complete, even if an earlier line failed.
+/// If output is lost on a full device, the client must report the loss, even if an earlier line has already failed.
 #[test]
 fn a_full_output_device_is_reported_once() {
     let (server, directory) = server();
@@ -354,7 +355,7 @@ fn an_export_to_a_terminal_has_no_bar_or_control_characters() {
     }
 }
 
-/// The message about an interruption also appears below the progress bar.
+/// Like other messages, the message about a restarted export must appear below the progress bar.
 #[test]
 fn messages_during_an_export_appear_below_the_bar() {
     let entries: Vec<String> = (0..16).map(|number| format!("{{\"key\":\"{number}\",\"value\":\"v\"}}")).collect();
@@ -391,7 +392,7 @@ fn messages_during_an_export_appear_below_the_bar() {
 #[test]
 fn status_watch_redraws_in_place() {
     let (server, _data_dir) = server();
-    // The load runs until the test ends, however long the watch takes.
+    // The benchmark generates load until the test ends, however long `status --watch` takes.
     let load = Terminal::start(&mut server.client(["bench", "--duration", "600", "--warmup", "0"]));
     until("the benchmark is in progress", || (server.run(["count"]).text() != "0\n").then_some(()));
     let mut watch = Terminal::start(&mut server.client(["status", "--watch", "--count", "3"]));
@@ -407,7 +408,7 @@ fn status_watch_redraws_in_place() {
     drop(load);
 }
 
-/// Without a terminal, the server's log is JSON, as in all other tests.
+/// The other tests run the server without a terminal, so they cover only its JSON log.
 #[test]
 fn the_server_logs_plain_text_on_a_terminal() {
     let directory = tempfile::tempdir().unwrap();

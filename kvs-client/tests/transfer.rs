@@ -81,7 +81,7 @@ fn many_binary_keys_round_trip_through_jsonl_and_csv() {
     assert_eq!(other.run(arguments("import", &file("first.csv"), &[])).code, Some(0));
     assert_eq!(other.run(arguments("export", &file("last.jsonl"), &[])).code, Some(0));
     other.run(["count"]).assert_prints(&format!("{keys}\n"));
-    // Compare two exports, because both use the same encoding for the same bytes.
+    // Compare the result with another export, because two exports always encode the same bytes in the same way.
     assert_eq!(server.run(arguments("export", &file("same.jsonl"), &[])).code, Some(0));
     assert!(sorted(&file("last.jsonl")) == sorted(&file("same.jsonl")), "something was lost or changed");
 }
@@ -123,8 +123,8 @@ fn two_exports_never_write_into_one_file() {
     drop(other);
     assert_eq!(server.run(arguments("export", &file, &[])).code, Some(0));
     assert_eq!(fs::read_to_string(&file).unwrap(), "{\"key\":\"k\",\"value\":\"v\"}\n");
-    // An older client that is killed just before it finishes can leave the partial file as a hard link to the export.
-    // The next export must not overwrite the linked file.
+    // If an older client is killed just before it finishes, its partial file can remain as a hard link to the finished
+    // export. The next export must not overwrite the finished export through that link.
     let kept = directory.path().join("kept.jsonl");
     fs::rename(&file, &kept).unwrap();
     fs::hard_link(&kept, directory.path().join("all.jsonl.partial")).unwrap();
@@ -152,7 +152,8 @@ fn a_file_created_during_an_export_is_not_replaced() {
     assert_eq!(partial, "{\"key\":\"a\",\"value\":\"1\"}\n");
 }
 
-/// The export writes to its file only once. That write fails, and the export gets the error only after the last key.
+/// This export needs only one write to its file. The write fails, and the export receives the error only after it has
+/// read the last key.
 #[test]
 fn an_export_to_a_full_disk_fails_without_creating_the_file() {
     let (server, directory) = server();
@@ -171,7 +172,7 @@ fn an_export_to_a_full_disk_fails_without_creating_the_file() {
         assert_eq!(outcome.code, Some(7), "{}", outcome.errors);
         assert!(outcome.errors.contains("all.jsonl.partial: File too large"), "{}", outcome.errors);
         assert!(!outcome.errors.contains("all.jsonl: ") && !file.exists(), "{}", outcome.errors);
-        // The partial file is kept only if another run can continue it.
+        // The export keeps its partial file only with `--resume`, so that another run can continue the file.
         assert_eq!(directory.path().join("all.jsonl.partial").exists(), !flags.is_empty(), "{flags:?}");
     }
 }
@@ -221,7 +222,7 @@ fn an_import_resumes_after_the_invalid_line_is_fixed() {
     let outcome = server.run(arguments("import", &file, &["--resume"]));
     assert_eq!(outcome.code, Some(7), "{}", outcome.errors);
     assert!(outcome.errors.contains("keys.csv:4: "), "{}", outcome.errors);
-    // An import does not continue if the imported part of the file has changed or is missing.
+    // An import refuses to resume if the lines that it has already imported were changed or removed.
     for other in ["key,value\na,1\nb,3\nc,3\n", "key,value\na,1\n", ""] {
         fs::write(&file, other).unwrap();
         let outcome = server.run(arguments("import", &file, &["--resume"]));
@@ -347,7 +348,7 @@ fn a_new_export_deletes_the_old_checkpoint() {
     assert!(directory.path().join("all.jsonl.partial").exists() && !checkpoint.exists());
 }
 
-/// After a restart, a server rejects earlier cursors.
+/// After a restart, a server rejects the scan cursors that it issued before the restart.
 #[test]
 fn a_stale_cursor_restarts_a_file_export_and_fails_a_pipe_export() {
     let server = || {
@@ -369,13 +370,14 @@ fn a_stale_cursor_restarts_a_file_export_and_fails_a_pipe_export() {
     assert_eq!(outcome.code, Some(0), "{}", outcome.errors);
     assert!(outcome.errors.contains("restarted"), "{}", outcome.errors);
     assert_eq!(sorted(&file), [r#"{"key":"a","value":"1"}"#, r#"{"key":"b","value":"2"}"#]);
-    // An export into a pipe can't start again.
+    // An export into a pipe fails, because it can't discard its earlier output and restart.
     let outcome = run(&mut support::client(["export", "--addr", &server()]));
     assert_eq!(outcome.code, Some(7), "{}", outcome.errors);
     assert!(outcome.errors.contains("restarted"), "{}", outcome.errors);
 }
 
-/// The lines after a refused line are stored, but the next run must send the refused line again.
+/// The server stores the lines that follow a rejected line. The checkpoint must still stop before the rejected line, so
+/// that the next run sends that line again.
 #[test]
 fn the_checkpoint_never_passes_a_rejected_line() {
     let (server, directory) = server();

@@ -26,8 +26,8 @@ struct Source {
 static SYSTEM: LazyLock<(Instant, AtomicU64)> = LazyLock::new(|| (Instant::now(), AtomicU64::new(0)));
 
 impl Clock {
-    /// A clock that reads the time from a function, for tests. If the function's time goes backwards, the clock stays
-    /// at its highest value.
+    /// Creates a clock for tests that gets the time from `read`. If `read` goes backwards, the clock keeps returning
+    /// the highest time so far.
     pub fn new(read: impl Fn() -> u64 + Send + Sync + 'static) -> Self {
         Self { source: Some(StdArc::new(Source { read: Box::new(read), highest: AtomicU64::new(0) })) }
     }
@@ -46,8 +46,8 @@ impl Clock {
         passed_ms + highest_lead_ms.fetch_max(lead_ms, Ordering::Relaxed).max(lead_ms)
     }
 
-    /// Moves the clock forward to this time, if the clock is behind. The members of a replicated store use this method
-    /// to follow their leader's clock.
+    /// Moves the clock forward to `time` if the clock is behind. The members of a replicated store use this method to
+    /// follow their leader's clock.
     pub fn advance_to(&self, time: u64) {
         match &self.source {
             Some(source) => source.highest.fetch_max(time, Ordering::Relaxed),

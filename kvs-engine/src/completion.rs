@@ -24,7 +24,7 @@ pub struct Completion {
 }
 
 impl Completion {
-    /// Delivers the result to `sink`, together with a token that identifies the operation to `sink`.
+    /// Creates a completion that delivers the result to `sink`. `token` tells the sink which operation has finished.
     #[must_use]
     pub fn new(sink: Arc<dyn Complete>, token: u64) -> Self {
         Self { sink: Some(sink), token }

@@ -54,7 +54,7 @@ impl Draft {
         Self { keys: BTreeMap::new(), replaced: None, limits, now }
     }
 
-    /// Adds the current value of a key, even if it has expired. Call this for each key of the operation.
+    /// Adds a key's current value to the draft, even if the key has expired. Call this for each key of the operation.
     pub(crate) fn add(&mut self, key: &[u8], held: Option<Held>) {
         let is_expired = held.as_ref().is_some_and(|held| held.is_expired(self.now));
         self.keys.insert(key.to_vec(), State { held: held.filter(|_| !is_expired), is_changed: false, is_expired });
@@ -65,8 +65,8 @@ impl Draft {
         self.keys.values().any(|state| state.is_changed)
     }
 
-    /// The keys that the engine must write, in ascending order. The list includes a removal for each expired key, so
-    /// that a key that was reported as missing can't reappear.
+    /// Returns the changes that the engine must write, in ascending key order. The list includes a removal for each
+    /// expired key, so that a key can't reappear after it was reported as missing.
     pub(crate) fn changes(self) -> Vec<Change> {
         let written = self.keys.into_iter().filter(|(_, state)| state.is_changed || state.is_expired);
         written.map(|(key, state)| (key, state.held)).collect()

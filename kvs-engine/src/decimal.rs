@@ -1,11 +1,11 @@
 //! Adds decimal numbers in fixed-point arithmetic, so that 0.1 + 0.2 is exactly 0.3.
 
-/// Digits after the decimal point, as in Redis. Numbers with more digits are rounded.
+/// The number of digits after the decimal point, as in Redis. Numbers with more digits are rounded.
 const DIGITS: u32 = 17;
 const ONE: i128 = 10_i128.pow(DIGITS);
 
-/// The sum of two numbers as text, without trailing zeros; `None` if an operand is not a number, or has more than about
-/// 20 digits before the decimal point.
+/// Returns the sum of two numbers as text, without trailing zeros. Returns `None` if an operand is not a number, or has
+/// more than about 20 digits before the decimal point.
 pub(crate) fn sum(first: &str, second: &str) -> Option<String> {
     let sum = parse(first)?.checked_add(parse(second)?)?;
     let (whole, part) = (sum.unsigned_abs() / ONE.unsigned_abs(), sum.unsigned_abs() % ONE.unsigned_abs());

@@ -1,4 +1,5 @@
-//! Opens and locks a data directory, and checks whether it is empty, has a store, or has an incomplete copy of a store.
+//! Opens and locks a data directory. Also checks whether the directory is empty, holds a store, or holds an incomplete
+//! copy of a store.
 
 use std::path::Path;
 
@@ -20,7 +21,7 @@ pub(crate) fn existing_or_new(dir: &Path) -> Result<RealStorage> {
     RealStorage::create(dir).map_err(|error| Error::io(format!("creating the directory {}", dir.display()), error))
 }
 
-/// Opens a directory for a copy of the data in `source`, and creates it if it is missing.
+/// Opens `dir` as the target for a copy of the data in `source`. Creates `dir` if it is missing.
 pub(crate) fn new_copy_of(source: &Path, dir: &Path) -> Result<RealStorage> {
     RealStorage::create_copy_of(source, dir)
         .map_err(|error| Error::io(format!("creating the directory {}", dir.display()), error))

@@ -48,7 +48,7 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
         self.submit(operation, completion);
     }
 
-    /// Makes the engine write and fsync the [enqueued](Self::enqueue) operations. Returns without waiting for that.
+    /// Makes the engine write and fsync the [enqueued](Self::enqueue) operations. Does not wait for the fsync.
     fn kick(&self) {}
 
     /// Announces that these keys will be read or changed soon, in this order. An engine can then prefetch the data of
@@ -92,8 +92,9 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
         0
     }
 
-    /// A number that changes whenever the value or the expiry of a key changes, for [`Expected::Version`]; 0 if the key
-    /// is missing. Does not wait until the value is durable, so use the number only as a condition.
+    /// Returns the version of a key, for [`Expected::Version`]. The version changes whenever the key's value or expiry
+    /// changes, and is 0 for a missing key. This method does not wait until the value is durable, so use the version
+    /// only in a condition.
     ///
     /// # Errors
     /// As [`get`](Self::get).
@@ -142,7 +143,7 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
         self.flush()
     }
 
-    /// Makes a backup in any [`Storage`], which must be empty, while the store serves requests; see [`crate::backup`].
+    /// Writes a backup to `target` while the store serves requests; see [`crate::backup`]. `target` must be empty.
     /// `also` lists additional files in the data directory that the backup must include, such as files of the server.
     ///
     /// # Errors
@@ -185,8 +186,8 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     /// [`Error::Poisoned`](crate::Error::Poisoned) if the last fsync failed.
     fn close(&self) -> Result<()>;
 
-    /// The error that stopped the engine from acknowledging operations, if there was one. The server exits in that
-    /// case; the library never ends the process.
+    /// The error that stopped the engine from acknowledging operations, if any. The library never ends the process; the
+    /// server exits when it gets such an error.
     fn fatal(&self) -> Option<Error>;
 
     /// Applies one operation and blocks until its result is durable.
@@ -344,7 +345,7 @@ pub struct Entries<E> {
 }
 
 impl<E: KvsEngine> Entries<E> {
-    /// All entries from the position of `scan` on.
+    /// Creates an iterator over all entries, starting at the position of `scan`.
     pub fn new(engine: E, scan: Scan) -> Self {
         Self { engine, scan, page: Vec::new().into_iter(), complete: false }
     }

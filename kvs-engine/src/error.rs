@@ -11,8 +11,8 @@ use rustix::process::geteuid;
 /// The result of an engine's methods.
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// Why an operation failed. Cheap to clone, because a failed fsync returns the same error to every operation of a group
-/// commit.
+/// The reason why an operation failed. An `Error` is cheap to clone, because a failed fsync returns the same error to
+/// every operation of a group commit.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum Error {
     /// The key to remove does not exist. The caller may ignore this error.
@@ -22,12 +22,12 @@ pub enum Error {
     /// A key, value or batch is larger than the engine accepts. The caller must send less.
     #[error("{}", too_large(what, *bytes, *limit_bytes))]
     TooLarge {
-        /// What is too large: `key`, `value`, `batch`, `payload`, or something that is counted, such as `batch
-        /// operations`.
+        /// The name of the item that is too large: `key`, `value`, `batch`, `payload`, or a count such as
+        /// `batch operations`.
         what: &'static str,
         /// The size that exceeded the limit: a number of bytes, or a count if `what` names something that is counted.
         bytes: usize,
-        /// The limit, in the same unit.
+        /// The limit, in the same unit as `bytes`.
         limit_bytes: usize,
     },
 
@@ -59,7 +59,7 @@ pub enum Error {
         file: PathBuf,
         /// Where the damaged record begins, in bytes from the start of the file.
         offset: u64,
-        /// The sequence number of the damaged record, or the next one expected there.
+        /// The sequence number of the damaged record, or the sequence number that was expected at `offset`.
         sequence: u64,
         /// What is wrong.
         reason: String,
@@ -85,7 +85,7 @@ pub enum Error {
     #[error("no space left for the log: free space on the volume or remove keys")]
     NoSpace,
 
-    /// Another process has opened the directory. The caller must stop it or choose another directory.
+    /// Another process has opened the directory. The caller must stop that process or choose another directory.
     #[error("{} is in use by another process; stop it or choose another --data-dir", folder.display())]
     Locked {
         /// The directory that is locked.
@@ -170,7 +170,7 @@ impl Error {
         if is_full(error) { Some(Self::NoSpace) } else { is_out_of_files.then_some(Self::TooManyFiles) }
     }
 
-    /// Corruption of a whole file.
+    /// Creates a corruption error that applies to a whole file instead of one record.
     pub(crate) fn corrupt(file: impl Into<PathBuf>, reason: impl Into<String>) -> Self {
         Self::Corruption { file: file.into(), offset: 0, sequence: 0, reason: reason.into() }
     }

@@ -12,7 +12,7 @@
 //! | [`compaction`] | rewrites the segments with the most reclaimable space |
 //! | [`checkpoint`] | writes the index to disk, so that [`open`] reads only the end of the log |
 //!
-//! A [`response`] waits in the log until the records that it depends on are durable.
+//! The log holds each [`response`] back until the records that the response depends on are durable.
 
 mod background;
 mod batch;

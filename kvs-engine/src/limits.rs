@@ -65,7 +65,7 @@ impl Limits {
         check("key", key.len(), self.key_bytes)
     }
 
-    /// The keys before the first one that is longer than the limit.
+    /// Returns the keys at the start of `keys`, up to the first key that is longer than `key_bytes`.
     pub(crate) fn keys_within<'a, 'k>(&self, keys: &'a [&'k [u8]]) -> &'a [&'k [u8]] {
         let count = keys.iter().take_while(|key| key.len() <= self.key_bytes).count();
         &keys[..count]
@@ -79,7 +79,8 @@ impl Limits {
         check("value", value.len(), self.value_bytes)
     }
 
-    /// Refuses a batch with too many bytes. Any value that can be set by itself must fit into a batch.
+    /// Refuses a batch with too many bytes. The batch limit is always high enough for one key and one value of the
+    /// maximum size.
     pub(crate) fn check_batch(&self, bytes: usize) -> Result<()> {
         check("batch", bytes, MAX_BATCH_BYTES.max(self.key_bytes + self.value_bytes))
     }

@@ -46,7 +46,7 @@ pub(crate) struct Log<W> {
 }
 
 impl<W: Waiter> Log<W> {
-    /// Poisons the log if the error leaves the state on disk unknown.
+    /// Returns `result`. Poisons the log if `result` is an error that leaves the state on disk unknown.
     fn checked<T>(&self, result: Result<T>) -> Result<T> {
         result.map_err(|error| match error {
             Error::Poisoned { reason } => self.commit.poison(reason),
@@ -64,8 +64,8 @@ impl<W: Waiter> Log<W> {
 
     /// The loop of the thread that prepares and seals segments. Ends when the log is closed or poisoned.
     ///
-    /// This thread never takes a lock of the index: an append may hold its key's lock while it waits for a segment from
-    /// this thread.
+    /// This thread must never take an index lock, or it could deadlock. An append may hold a shard's lock while it
+    /// waits for a segment from this thread.
     pub(crate) fn run_segments(&self) {
         let seal_failures = LogThrottle::default();
         while let Some(task) = self.supply.next_task() {
@@ -128,8 +128,8 @@ impl<W: Waiter> Log<W> {
             }
             Some(error) => SpaceState::GrowthRefused(error),
         };
-        // If only an oversized segment for one long line could not be created, do not refuse other writes: there may
-        // still be room for a segment of the usual size.
+        // Update the state, with one exception: the failure affected only an oversized segment for one long line. Other
+        // writes then stay allowed, because there may still be room for a segment of the usual size.
         if ballast.is_err() || created.is_ok() || wanted.for_removal || capacity <= usual_capacity {
             self.space.set_state(state);
         }
@@ -160,12 +160,12 @@ impl<W: Waiter> Log<W> {
     pub(crate) fn seal_active(&self) {
         self.commit.retire_active();
         let _maintenance = self.maintenance.locked();
-        // The segment thread retries and reports a failure.
+        // Ignore the error: the segment thread retries the sealing, and reports any failure.
         let _ = self.seal_retired();
     }
 
-    /// Replaces a compaction's inputs by its sealed output in the manifest, durably, and assigns a slot to the output.
-    /// After that, the inputs can be deleted.
+    /// Durably replaces a compaction's input segments with its sealed output segment in the manifest. Also assigns a
+    /// slot to the output. After this call, the inputs can be deleted.
     ///
     /// # Errors
     /// [`Error::NoSpace`] and [`Error::TooManyFiles`]: nothing changed. [`Error::Poisoned`]: it is unknown whether the
@@ -174,7 +174,7 @@ impl<W: Waiter> Log<W> {
         self.checked(self.segments.replace(inputs, output))
     }
 
-    /// Runs `attempt`. If the disk is full, releases the ballast and runs `attempt` again, with the argument `true`.
+    /// Calls `attempt(false)`. If the disk is full, frees the space of the ballast file and calls `attempt(true)`.
     pub(crate) fn with_ballast<T>(&self, attempt: impl Fn(bool) -> Result<T>) -> Result<T> {
         match attempt(false) {
             Err(Error::NoSpace) => {

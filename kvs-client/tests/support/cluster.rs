@@ -1,5 +1,5 @@
-//! A fake Kubernetes API server with the parts that the client uses: a KvsStore, its pods, and port forwarding over a
-//! WebSocket.
+//! `Cluster` is a fake Kubernetes API server on a local port. It serves only what the client uses: a KvsStore, its
+//! pods, Secrets, and port forwarding over a WebSocket.
 //!
 //! The protocol for port forwarding is that of Kubernetes. The first byte of each binary message is the channel: 0 for
 //! data, 1 for errors. The first message on each channel contains the port.
@@ -33,19 +33,19 @@ pub struct State {
     pub pods: Vec<Value>,
     /// The fields of each Secret, before base64 encoding.
     pub secrets: BTreeMap<String, BTreeMap<String, String>>,
-    /// The target of forwarded connections.
+    /// The address of the `kvs-server` that port forwards connect to.
     pub server: Option<SocketAddr>,
-    /// Requests whose path contains this text are forbidden.
+    /// The API server responds with 403 Forbidden to requests whose path contains this text.
     pub forbidden: Option<&'static str>,
     /// Canned responses, which override the default ones. Each entry has a substring of `METHOD path` to match, a
     /// status code and a body. A body that is a JSON string is sent unchanged. The first matching entry is used.
     pub objects: Vec<(&'static str, u16, Value)>,
-    /// The writes so far: `METHOD path` without its query, and the body.
+    /// The write requests received so far. Each entry has `METHOD path` (without the query string) and the body.
     pub writes: Vec<(String, Value)>,
-    /// The number of further requests that get a response; `None` means no limit.
+    /// How many more requests the API server responds to; `None` means no limit.
     pub responses_left: Option<u32>,
-    /// How many of the next port forwards will break. Each of them breaks at the first request that contains
-    /// `break_at`; the default, an empty string, matches every request.
+    /// How many of the next port forwards will break. Such a forward breaks at the first request that contains
+    /// `break_at`. By default, `break_at` is empty and matches every request.
     pub break_forwards: u32,
     pub break_at: &'static str,
     /// The number of port forwards so far.
@@ -60,7 +60,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Starts an API server with a store that has one ready pod, whose port leads to `server`.
+    /// Starts an API server whose store has one ready pod. Port forwards to that pod connect to `server`.
     pub fn start(server: Option<SocketAddr>) -> Self {
         let state = State {
             store: Some(store("True", "AllReady", "all members are ready")),
@@ -96,7 +96,7 @@ impl Cluster {
         self.state.lock().unwrap()
     }
 
-    /// Drops all forwarded connections without closing them, as a node failure does.
+    /// Drops all forwarded connections without a close handshake, as a node failure does.
     pub fn cut(&self) {
         let _ = self.cut.send(());
     }
@@ -113,7 +113,7 @@ impl Cluster {
     }
 }
 
-/// A KvsStore with this condition.
+/// Builds a KvsStore whose `Ready` condition has the status `ready` and the given reason and message.
 pub fn store(ready: &str, reason: &str, message: &str) -> Value {
     json!({
         "apiVersion": "kvs.aryavarth.io/v1alpha1", "kind": "KvsStore",
@@ -186,7 +186,7 @@ fn write(state: &mut State, method: &str, path: &str, body: &[u8]) {
     state.writes.push((format!("{method} {path}"), body));
 }
 
-/// Reads the head of the next request without removing it from the socket.
+/// Returns the request line and headers of the next request, and leaves them unread in the socket.
 async fn peek_head(stream: &TcpStream) -> Option<String> {
     let mut bytes = vec![0; 64 * 1024];
     loop {

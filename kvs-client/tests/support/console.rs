@@ -25,7 +25,7 @@ pub fn examples(document: &'static str) -> Vec<Example> {
     examples
 }
 
-/// Whether an output line matches a line of the document, in which `[..]` matches any text.
+/// Whether the output line `found` matches the documented line `pattern`. In the pattern, `[..]` matches any text.
 pub fn fits(pattern: &str, found: &str) -> bool {
     let mut parts = pattern.split("[..]");
     let Some(mut rest) = found.strip_prefix(parts.next().unwrap_or_default()) else { return false };

@@ -21,7 +21,7 @@ use std::sync::OnceLock;
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// The time limit for events that normally happen soon, with a margin for a busy machine.
+/// How long a test waits for an event that normally happens quickly. The value leaves a margin for a busy machine.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Polls until `check` returns a value. Fails the test after [`TIMEOUT`].
@@ -40,7 +40,8 @@ pub fn poll<T>(mut check: impl FnMut() -> Option<T>) -> Option<T> {
     }
 }
 
-/// Whether `KVS_TORTURE=full` asks for the long versions, which `make torture-server` runs with a release build.
+/// Whether `KVS_TORTURE=full` selects the long versions of the tests. `make torture-server` runs them in a release
+/// build.
 pub fn is_full() -> bool {
     match std::env::var("KVS_TORTURE").as_deref() {
         Err(_) => false,
@@ -49,7 +50,7 @@ pub fn is_full() -> bool {
     }
 }
 
-/// Prints a measured figure for the log of a long run.
+/// Prints a measurement to standard error, so that it appears in the log of a long test run.
 pub fn figure(line: &str) {
     let _ = writeln!(std::io::stderr(), "    {line}");
 }
@@ -80,19 +81,19 @@ impl Outcome {
         std::str::from_utf8(&self.output).unwrap()
     }
 
-    /// Asserts success with this standard output and nothing on standard error.
+    /// Asserts that the command succeeded, printed `output`, and wrote nothing to standard error.
     #[track_caller]
     pub fn assert_prints(&self, output: &str) {
         assert_eq!((self.code, self.text(), self.errors.as_str()), (Some(0), output, ""));
     }
 
-    /// Asserts this exit code with this standard output and nothing on standard error.
+    /// Asserts that the command exited with `code`, printed `output`, and wrote nothing to standard error.
     #[track_caller]
     pub fn assert_exits(&self, code: i32, output: &str) {
         assert_eq!((self.code, self.text(), self.errors.as_str()), (Some(code), output, ""));
     }
 
-    /// Asserts this exit code, no standard output and one line on standard error; returns the line.
+    /// Asserts that the command exited with `code` and printed only one line, to standard error. Returns that line.
     #[track_caller]
     pub fn assert_fails(&self, code: i32) -> &str {
         assert_eq!((self.code, self.text()), (Some(code), ""), "{}", self.errors);
@@ -101,7 +102,7 @@ impl Outcome {
         line
     }
 
-    /// Like [`assert_fails`](Self::assert_fails), and asserts that the line contains each of these names.
+    /// Like [`assert_fails`](Self::assert_fails), but also asserts that the error line contains all of `names`.
     #[track_caller]
     pub fn assert_fails_naming(&self, code: i32, names: &[&str]) {
         let line = self.assert_fails(code);
@@ -116,14 +117,14 @@ impl Outcome {
     }
 }
 
-/// `kvs-client` with these arguments.
+/// Builds a `kvs-client` command with `arguments`.
 pub fn client<A: AsRef<OsStr>>(arguments: impl IntoIterator<Item = A>) -> Command {
     let mut command = clean_command(env!("CARGO_BIN_EXE_kvs-client"));
     command.args(arguments);
     command
 }
 
-/// Runs a command to its end.
+/// Runs a command and waits for it to exit.
 pub fn run(command: &mut Command) -> Outcome {
     let output = command.output().unwrap();
     let errors = String::from_utf8(output.stderr).unwrap();
@@ -158,7 +159,7 @@ fn server_program() -> &'static Path {
     })
 }
 
-/// A server, and a temporary directory for its data and the files of a test.
+/// Starts a server. Also returns a temporary directory, which holds the server's data and the test's files.
 pub fn server() -> (Server, tempfile::TempDir) {
     let directory = tempfile::tempdir().unwrap();
     (Server::start(&directory.path().join("data")), directory)
@@ -171,17 +172,17 @@ pub struct Server {
 }
 
 impl Server {
-    /// Starts a server on a free port with its data in this directory, and waits until it listens.
+    /// Starts a server on a free port, with its data in `directory`. Returns once the server is listening.
     pub fn start(directory: &Path) -> Self {
         Self::start_at(directory, "127.0.0.1:0")
     }
 
-    /// As [`start`](Self::start), at this address.
+    /// Like [`start`](Self::start), but the server listens on `addr`.
     pub fn start_at(directory: &Path, addr: &str) -> Self {
         Self::start_with(directory, &["--addr", addr])
     }
 
-    /// As [`start`](Self::start), with these flags.
+    /// Like [`start`](Self::start), but passes `flags` to the server.
     pub fn start_with<A: AsRef<OsStr>>(directory: &Path, flags: &[A]) -> Self {
         let mut command = clean_command(server_program());
         if !flags.iter().any(|flag| flag.as_ref() == "--addr") {
@@ -191,12 +192,12 @@ impl Server {
         let mut child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
         let mut log = BufReader::new(child.stderr.take().unwrap());
         let addr = listening_address(&mut log);
-        // Read the log, or the server would block when the pipe is full.
+        // Drain the server's log. Otherwise, the server would block once the pipe is full.
         thread::spawn(move || log.lines().for_each(drop));
         Self { child, addr }
     }
 
-    /// `kvs-client` with these arguments, and the address of this server.
+    /// Builds a `kvs-client` command with `arguments` that connects to this server.
     pub fn client<A: AsRef<OsStr>>(&self, arguments: impl IntoIterator<Item = A>) -> Command {
         let mut command = client(arguments);
         command.env("KVS_ADDR", self.addr.to_string());
@@ -222,7 +223,7 @@ impl Drop for Server {
     }
 }
 
-/// Reads the server's log up to the line with its address.
+/// Reads the server's log until a line reports the listening address, and returns that address.
 fn listening_address(log: &mut BufReader<ChildStderr>) -> SocketAddr {
     let mut seen = String::new();
     loop {

@@ -1,4 +1,4 @@
-//! A real Redis server.
+//! `Redis` runs a real Redis server as a child process on a loopback port.
 
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -11,7 +11,7 @@ use super::until;
 /// Debian's package redis-tools installs the `redis-server` binary under this name.
 const PROGRAM: &str = "/usr/bin/redis-check-rdb";
 
-/// A running Redis without data on disk, killed when the test ends.
+/// A running Redis server with persistence disabled. The server is killed when the test ends.
 pub struct Redis {
     child: Child,
     pub addr: SocketAddr,

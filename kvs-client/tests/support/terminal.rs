@@ -1,4 +1,4 @@
-//! A pseudo-terminal: starts a command, sends keys and shows what a user would see.
+//! `Terminal` runs a command in a pseudo-terminal, sends keystrokes, and returns the screen as a user would see it.
 
 use std::fs::{File, OpenOptions};
 use std::io::{Read as _, Write as _};
@@ -44,8 +44,8 @@ impl Terminal {
         command.stdin(side.try_clone().unwrap());
         command.stdout(side.try_clone().unwrap()).stderr(side);
         let child = command.spawn().unwrap();
-        // The command holds copies of the terminal's file descriptor. Drop them, so that the end of the process can be
-        // detected.
+        // `command` still holds copies of the terminal's file descriptor. Drop the copies, so that reading the terminal
+        // ends when the child process exits.
         command
             .stdin(std::process::Stdio::null())
             .stdout(std::process::Stdio::null())
@@ -63,13 +63,13 @@ impl Terminal {
         Self { keys, child, seen }
     }
 
-    /// Sends keys.
+    /// Sends `keys` to the terminal as keystrokes.
     pub fn press(&mut self, keys: impl AsRef<[u8]>) {
         self.keys.write_all(keys.as_ref()).unwrap();
     }
 
-    /// Sends SIGINT, as Ctrl-C does outside of the line editor. Writing Ctrl-C to this terminal would send no signal,
-    /// because it is not the controlling terminal of any process.
+    /// Sends SIGINT, as Ctrl-C does outside of the line editor. Writing Ctrl-C would send no signal, because this
+    /// terminal is not the controlling terminal of any process.
     pub fn interrupt(&self) {
         kill_process(Pid::from_child(&self.child), Signal::INT).unwrap();
     }
@@ -131,7 +131,7 @@ impl Terminal {
         rows
     }
 
-    /// Waits until this text has occurred `times` times.
+    /// Waits until `text` has appeared `times` times in the terminal's output.
     pub fn wait_for(&self, text: &str, times: usize) {
         let found = poll(|| (self.seen().matches(text).count() >= times).then_some(()));
         assert!(found.is_some(), "{text:?} is not shown {times} times: {:?}", self.seen());

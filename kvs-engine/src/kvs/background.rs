@@ -56,7 +56,7 @@ impl Background {
         self.check_open()
     }
 
-    /// Waits for a wake-up, at most for `longest`. Returns [`Error::Closed`] as soon as the store closes.
+    /// Waits up to `longest` for a wake-up. Returns [`Error::Closed`] as soon as the store closes.
     pub(super) fn wait(&self, longest: Duration) -> Result<()> {
         let is_idle = |is_woken: &mut bool| !*is_woken && !self.is_closed();
         let waited = self.signalled.wait_timeout_while(self.is_woken.locked(), longest, is_idle);

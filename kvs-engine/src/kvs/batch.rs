@@ -1,9 +1,10 @@
 //! Prepares a batch: locks its keys, and encodes it as a group of short lines, which the log commits atomically.
 //!
 //! If a batch changes a key several times, only the last mutation is written, because no reader could see the others.
-//! [`LINE_BYTES`] limits the size of a line. Each extra line costs 41 bytes on disk. But long lines make reads slow,
-//! because a get reads, verifies and searches a whole line. In a measurement, a get took 0.9 us with one mutation per
-//! line, 1.4 us with three or four, and 400 us with 1,000.
+//!
+//! [`LINE_BYTES`] limits the size of a line, which is a trade-off. Each extra line costs 41 bytes on disk. But long
+//! lines make reads slow, because a get reads, verifies and searches a whole line. In a measurement, a get took 0.9 us
+//! with one mutation per line, 1.4 us with three or four, and 400 us with 1,000.
 //!
 //! Invariant: the keys of a line have different hashes. An index entry consists of a hash and a line's position, so it
 //! identifies exactly one key.
@@ -48,8 +49,8 @@ impl<'a> EncodedBatch<'a> {
     }
 }
 
-/// Looks up the keys, which must be distinct, and locks their shards in ascending order. Also reads their values if
-/// `wants_values` is set. The lookups are valid while the locks are held.
+/// Looks up the keys, which must be distinct, and locks their shards in ascending order. Also reads the keys' values if
+/// `wants_values` is set. The lookup results stay valid while the locks are held.
 pub(super) fn find_and_lock_all<'a>(
     reader: &'a Reader,
     keys: &[&[u8]],
@@ -67,8 +68,8 @@ pub(super) fn find_and_lock_all<'a>(
             }
         }
         let shards: Shards<'_> = numbers.iter().map(|number| (*number, reader.index.lock_shard(*number))).collect();
-        // Repeat the lookup only for keys that changed before their shards were locked. In this way, the loop ends even
-        // while a compaction keeps moving records.
+        // Repeat the lookup only for keys that changed before their shards were locked. Retrying all keys might never
+        // end while a compaction keeps moving records.
         for (slot, hash) in found.iter_mut().zip(hashes) {
             let place = shards.binary_search_by_key(&hash.shard, |(shard, _)| *shard).expect("it was locked");
             let shard = &shards[place].1;

@@ -25,8 +25,8 @@
 //!   written;
 //! * recovery replays everything that the checkpoint lacks: records with a sequence above S, segments that the
 //!   checkpoint does not list, and segments whose first sequence is above S;
-//! * recovery drops an entry whose segment no longer exists. Either a compaction moved the record to a segment that
-//!   recovery replays, or the record had been overwritten or removed;
+//! * recovery drops an index entry whose segment was deleted. The drop is safe: either the record was obsolete, or a
+//!   compaction moved the record to a segment that recovery replays;
 //! * removed keys do not come back: a compaction keeps a removal as long as any segment can hold an older value of its
 //!   key.
 //!
@@ -70,9 +70,9 @@ const OLDEST_VERSION: u32 = 3;
 pub(crate) struct Start {
     pub(super) index: Index,
     pub(crate) known: CheckpointState,
-    /// The sizes of the complete parts; zero without a checkpoint.
+    /// The sizes of the checkpoint file without any incomplete delta; zero if there is no checkpoint.
     pub(super) last: LastCheckpoint,
-    /// The size in bytes of an incomplete part at the end of the file.
+    /// The size in bytes of an incomplete delta at the end of the file.
     pub(crate) torn_bytes: u64,
 }
 
@@ -130,8 +130,8 @@ pub(crate) fn read(storage: &dyn Storage, manifest: &Manifest) -> Result<Start, 
     let mut start = Start { index, last, torn_bytes: file_bytes - bytes, ..Start::empty() };
     let newest = parts.last().expect("the list has at least the first part");
     start.known.sequence = newest.sequence;
-    // New segments must not reuse a number that any part lists, because recovery falls back to an older part if a crash
-    // damages the newest one. So take the highest number of all parts.
+    // Take the highest segment number from all parts, so that no new segment reuses a listed number. The older parts
+    // count too, because recovery falls back to them if a crash damages the newest part.
     let known = parts.iter().flat_map(|part| &part.segments);
     start.known.highest_segment = known.map(|known| known.id).max().unwrap_or(0);
     // For each slot, whether its segment still exists. Every entry needs this lookup, so use a vector, which is fast.
@@ -151,8 +151,8 @@ pub(crate) fn read(storage: &dyn Storage, manifest: &Manifest) -> Result<Start, 
             return Err(Unusable::Damaged("a segment has two slots"));
         }
     }
-    // Every record after the checkpoint may add a key. Reserve room for these keys, but make each shard's table at most
-    // an eighth larger.
+    // Every record after the checkpoint may add a key. Reserve room for these keys, but enlarge each shard's table by
+    // at most one eighth.
     let more = usize::try_from(manifest.records_after(newest.sequence)).unwrap_or(usize::MAX) / SHARDS;
     // The thread that builds a shard also reads its blocks. Reading all blocks first would need 50 % more memory than
     // the index.
@@ -201,7 +201,7 @@ mod tests {
         writer.finish(segments).unwrap();
     }
 
-    /// A checkpoint of 300 keys in two segments. The log lists only the first segment.
+    /// Builds a checkpoint of 300 keys in two segments, and a manifest that lists only the first segment.
     fn example() -> (MemoryStorage, Manifest, Vec<u8>) {
         let storage = MemoryStorage::new();
         let stored = test_manifest(&storage);

@@ -6,8 +6,8 @@
 //! Two rules cover a full disk:
 //! * while writes are refused, a compaction is due as soon as it can free the missing space. It then accepts a smaller
 //!   gain, and runs at the highest rate;
-//! * a step may use the ballast. If its output still does not fit, its inputs are retried one by one, after the other
-//!   steps have freed space.
+//! * a step may use the space of the ballast file. If the step's output still does not fit, the compactor first runs
+//!   the other steps to free space. Then it retries the failed step's input segments one by one.
 
 mod picker;
 pub(super) mod rate_limiter;
@@ -41,9 +41,9 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const RETRY: Duration = Duration::from_secs(1);
 /// The longest delay after a failed compaction.
 const MAX_RETRY: Duration = Duration::from_mins(1);
-/// A step must free at least this percentage of what it reads, or it is not worth its writes.
+/// A compaction step is worthwhile only if it frees at least this percentage of the bytes that it reads.
 const MIN_GAIN_PERCENT: u64 = 10;
-/// While the disk is full and writes are refused, a step must free only this percentage of what it reads.
+/// Replaces `MIN_GAIN_PERCENT` while the disk is full and writes are refused.
 const MIN_GAIN_PERCENT_WHEN_FULL: u64 = 1;
 
 pub(super) struct Compactor {
@@ -108,8 +108,8 @@ impl Compactor {
             let removal_bytes = sum(|segment| if segment.is_damaged() { 0 } else { segment.kept_bytes() });
             self.usage.record_bytes.store(record_bytes, Ordering::Relaxed);
             self.usage.kept_bytes.store(kept_bytes, Ordering::Relaxed);
-            // Read this before compacting: space that becomes reclaimable during the compaction must count towards the
-            // next wake-up.
+            // Read `unused_bytes` before compacting. Space that becomes reclaimable during the compaction must count
+            // towards the next wake-up.
             let unused_bytes = self.usage.unused_bytes();
             // Release the segments: their files are deleted only when nothing refers to them.
             drop(segments);
@@ -128,13 +128,15 @@ impl Compactor {
         }
     }
 
-    /// The sealed segments that are worth compacting, and whose output fits into the free space or into the ballast.
+    /// Returns the sealed segments that are worth compacting. A segment's output must also fit into the free disk
+    /// space, or into the space of the ballast file.
     fn candidates(&self) -> Vec<Arc<Segment>> {
         let room_bytes = self.log.storage.free_bytes().max(self.options.segment_bytes);
         candidates(self.log.segments.all(), self.min_gain_percent(), room_bytes)
     }
 
-    /// Whether writes are refused, and automatic compactions can free the space that the writes need.
+    /// Whether writes are refused on a full disk, and automatic compactions can free enough space to accept writes
+    /// again.
     fn can_free_missing_space(&self) -> bool {
         let missing_bytes = self.log.space.missing_bytes();
         missing_bytes > 0
@@ -157,10 +159,12 @@ impl Compactor {
         self.rewrite(choose(self.candidates(), self.options.segment_bytes))
     }
 
-    /// Rewrites all sealed segments so that old removal records can be dropped. A removal must be kept while another
-    /// segment may have an older value of its key. Ordinary compactions never rewrite a segment that has only live
-    /// records, so such a segment would keep the removals forever. Returns whether the total size of the kept removals
-    /// shrank by the minimum percentage.
+    /// Rewrites all sealed segments so that old removal records can be dropped. Returns whether the total size of the
+    /// kept removals shrank by at least `MIN_GAIN_PERCENT`.
+    ///
+    /// A removal must be kept while another segment may have an older value of its key. Ordinary compactions never
+    /// rewrite a segment that has only live records. Without this method, such a segment would force the store to keep
+    /// the removals forever.
     fn drop_removals(&self) -> Result<bool> {
         let kept_bytes = || self.log.segments.all().iter().map(|segment| segment.kept_bytes()).sum::<u64>();
         let before_bytes = kept_bytes();
@@ -184,20 +188,20 @@ impl Compactor {
         let mut left: Vec<_> = self.log.segments.all();
         left.retain(|segment| segment.sealed.get().is_some() && segment.may_shrink());
         left.sort_by_key(|segment| segment.id);
-        // Damaged segments come last, so that the caller gets their error after all others are rewritten.
+        // Rewrite damaged segments last, so that their error does not prevent the compaction of the intact segments.
         let (damaged, sound) = left.into_iter().partition(|segment| segment.is_damaged());
         let done = self.rewrite(sound).and_then(|_| self.rewrite(damaged)).map(drop);
         self.checkpointer.write_when_due();
         self.log.segments.delete_reusable();
         // Wait until the files are deleted, so that the caller can use the freed space at once.
         self.log.await_space();
-        // Writers did not wake the background thread during this compaction.
+        // Wake the background thread, because writers did not wake it during this compaction.
         self.background.wake();
         done
     }
 
-    /// Rewrites segments in this order, as many at a time as fit into one output. Returns whether a step freed at least
-    /// the minimum percentage of its input.
+    /// Rewrites the segments in the given order. Each step takes as many segments as fit into one output segment.
+    /// Returns whether any step freed at least `min_gain_percent()` of its input.
     fn rewrite(&self, mut left: Vec<Arc<Segment>>) -> Result<bool> {
         let (mut has_gained, mut without_space) = (false, Vec::new());
         while !left.is_empty() {
@@ -224,8 +228,8 @@ impl Compactor {
         self.background.pause(pause)
     }
 
-    /// Replaces segments by a new one with their live records; returns whether the compaction freed at least the
-    /// minimum percentage of its input.
+    /// Replaces `inputs` with one new segment that holds their live records. Returns whether the compaction freed at
+    /// least `min_gain_percent()` of its input.
     fn compact(&self, inputs: &[Arc<Segment>]) -> Result<bool> {
         let started = Instant::now();
         let min_percent = self.min_gain_percent();
@@ -259,7 +263,7 @@ mod tests {
     use crate::sync::Arc;
     use crate::{KvStore, KvsEngine as _, Options};
 
-    /// Otherwise, each periodic check would leave a short segment.
+    /// If each periodic check sealed the active segment, the log would consist of many short segments.
     #[test]
     fn active_segment_is_sealed_only_if_it_is_worth_compacting() {
         let options = Options { compaction_threshold_bytes: 1, compaction_dead_percent: 1, ..Options::default() };
@@ -275,13 +279,14 @@ mod tests {
         assert!(!core.reader.log.commit.is_active(1), "more than 10 % of the segment are reclaimable");
     }
 
-    /// The lengths put line ends before, at and after the ends of the 256 KiB that a compaction reads at once.
+    /// A compaction reads 256 KiB at a time. The value lengths make lines end before, at and after these boundaries.
     #[test]
     fn lines_of_any_length_are_copied_completely() {
         const READ_BYTES: usize = 256 * 1024;
         let lengths = [10, READ_BYTES - 200, 5, 3 * READ_BYTES, 0, 100_000, READ_BYTES, 7];
         let store = KvStore::open_storage(Arc::new(MemoryStorage::new()), Options::default()).unwrap();
-        // This value is overwritten. It is long, because the index rounds the sizes of the live records up.
+        // Write a value that becomes obsolete below. The value must be long for its space to count as reclaimable,
+        // because the index rounds the sizes of live records up.
         store.set("0", vec![b'x'; 100_000]).unwrap();
         lengths.iter().for_each(|length| store.set(length.to_string(), vec![b'{'; *length]).unwrap());
         store.compact().unwrap();

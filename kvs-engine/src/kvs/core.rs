@@ -33,7 +33,7 @@ pub(super) enum Access {
     Write,
 }
 
-/// Locks the directory against other processes until the last copy is dropped.
+/// The lock that keeps other processes out of the data directory. Dropping the last clone releases the lock.
 pub(super) type DirectoryLock = StdArc<dyn Send + Sync>;
 
 /// The components of a store, shared by its handles and threads.
@@ -114,8 +114,8 @@ impl Core {
         if matches!(operation, Operation::Get { .. }) { self.background.check_open() } else { self.check_writable() }
     }
 
-    /// Starts an operation. Its response waits until the data is durable. For a write, the caller must request the
-    /// commit.
+    /// Starts an operation. `completion` receives the result once the data is durable. For a write, the caller must
+    /// request the commit.
     pub(super) fn begin(&self, operation: Operation, completion: Completion) {
         let mut completion = Some(completion);
         let written = match operation {
@@ -155,7 +155,7 @@ impl Core {
     /// The loop of the background thread.
     pub(super) fn run_background(&self) {
         let mut next_search = Instant::now();
-        // Check at once, because writes before the store was opened may have made enough space reclaimable.
+        // Check for work at once, because a compaction may already be due when the store is opened.
         self.background.wake();
         self.compactor.run(|| self.remover.remove_expired(&mut next_search));
     }
@@ -216,7 +216,7 @@ impl Service for Core {
         self.reader.log.close();
     }
 
-    /// Also writes a checkpoint and unlocks the directory.
+    /// Seals the log, writes a checkpoint and unlocks the directory.
     fn seal(&self) -> Result<Vec<PathBuf>> {
         // Wait for a compaction that runs on a caller's thread: sealing must be the manifest's last change.
         let (log, _running) = (&self.reader.log, self.background.begin_job());

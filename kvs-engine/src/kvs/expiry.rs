@@ -1,8 +1,8 @@
 //! `ExpiryRemover` removes expired keys, to free their space. Readers do not depend on this removal: they treat an
 //! expired key as missing at once.
 //!
-//! No list of expiring keys is kept in memory. Instead, the background thread searches a segment when the segment's
-//! first key expires. It searches the segment again whenever a quarter of the remaining keys with an expiry have
+//! No list of expiring keys is kept in memory. Instead, the background thread searches a segment at the earliest expiry
+//! time of the segment's keys. It searches the segment again once a quarter of the remaining expiring keys have
 //! expired. Searches are spaced so that they take about 5 % of the thread's time, or 50 % if expired keys pile up.
 
 use std::time::{Duration, Instant};
@@ -26,8 +26,8 @@ const PAUSE_FACTOR: u32 = 20;
 /// Replaces `PAUSE_FACTOR` after a search has reached `MAX_SEARCH_TIME`. In that case, keys expire faster than they are
 /// removed.
 const PAUSE_FACTOR_BEHIND: u32 = 1;
-/// A segment is searched again when `1 / EXPIRED_SHARE` of its keys with an expiry have expired. Otherwise, a segment
-/// whose keys expire one after another would be read all the time.
+/// A segment is searched again when `1 / EXPIRED_SHARE` of its expiring keys have expired. Searching at every expiry
+/// would mean reading some segments continuously.
 const EXPIRED_SHARE: usize = 4;
 /// The delay before an incomplete search of a segment is repeated, in milliseconds.
 const RETRY_MS: u64 = 1_000;
@@ -85,8 +85,9 @@ impl ExpiryRemover {
 
     /// Removes the expired keys of a segment. Returns when to search it again; `u64::MAX` if no other key expires.
     fn remove_expired_of(&self, segment: &Arc<Segment>, now: u64) -> Result<u64> {
-        // A writer appends its record before it lowers `first_expiry`. So each record is either below `appended`, or
-        // its writer lowers `first_expiry` after this reset.
+        // Resetting `first_expiry` loses no expiry time, because a writer appends its record before it lowers
+        // `first_expiry`. So either the record is below `appended`, or its writer lowers `first_expiry` after the
+        // reset.
         segment.first_expiry.swap(u64::MAX, Ordering::AcqRel);
         let appended = segment.appended.load(Ordering::Relaxed);
         let end = segment.written.load(Ordering::Acquire);
@@ -121,7 +122,8 @@ impl ExpiryRemover {
         Ok(if later.is_empty() { u64::MAX } else { *later.select_nth_unstable(place).1 })
     }
 
-    /// Reads these keys, which removes the ones that have expired. Does not wait until the removals are durable.
+    /// Removes the expired keys among `keys`, by running a get for each key. Does not wait until the removals are
+    /// durable.
     pub(super) fn remove_if_expired(&self, keys: Vec<Vec<u8>>) {
         let mut keys = keys.into_iter();
         while keys.len() > 0 {
@@ -131,7 +133,8 @@ impl ExpiryRemover {
         }
     }
 
-    /// Runs a read that removes its expired keys. A replicated store sends the read through its Raft log.
+    /// Runs a read operation, which also removes any expired key that it reads. A replicated store sends the operation
+    /// through its Raft log.
     pub(super) fn read_expired(&self, operation: Operation, completion: Completion) {
         match &self.replicate {
             Some(remove) => remove(operation, completion),
@@ -151,7 +154,7 @@ mod tests {
 
     const KEYS: u64 = 300;
 
-    /// A store with small segments, which compacts only on request, and whose clock shows the time in `now`.
+    /// Opens a store with small segments that compacts only on request. The store's clock reads the time from `now`.
     fn open(disk: &MemoryStorage, now: &Arc<AtomicU64>) -> KvStore {
         let now = Arc::clone(now);
         let clock = Clock::new(move || now.load(Ordering::SeqCst));
@@ -201,8 +204,8 @@ mod tests {
         assert!(!store.core().remover.segments_to_search(least).is_empty());
     }
 
-    /// The index does not refer to the compaction's output yet, so a search that did not wait would miss the keys
-    /// there.
+    /// During a compaction, the index does not refer to the output segment yet. So a search must wait for the
+    /// compaction, or it would miss the keys in that segment.
     #[test]
     fn a_search_waits_for_a_compaction_on_another_thread() {
         let now = Arc::new(AtomicU64::new(0));

@@ -17,16 +17,16 @@ use super::location::Location;
 use crate::sync::{Lock as _, Mutex, MutexGuard};
 pub(crate) use shard::Shard;
 
-/// Number of shards. Each has its own lock and grows by itself. With 10 million keys, a shard has 40,000 entries, so
-/// growing it takes less than a millisecond. The concurrency model tests use few shards, so that several keys share a
-/// shard.
+/// The number of shards. Each shard has its own lock and grows independently. With 10 million keys, a shard has 40,000
+/// entries, so growing a shard takes less than a millisecond. The concurrency model tests use few shards, so that
+/// several keys share a shard.
 pub(crate) const SHARDS: usize = if cfg!(shuttle) { 4 } else { 256 };
 
 /// The index of a store.
 pub(crate) struct Index {
-    /// A shard's lock is taken before every other lock (rank 0 in the lock order), and several shards are locked in
-    /// ascending order. The lock is never held while reading from the disk. An append under this lock may wait for a
-    /// full queue or for the next segment.
+    /// The shards. A shard's lock is taken before every other lock (rank 0 in the lock order), and several shards are
+    /// locked in ascending order. The lock is never held while reading from the disk. But an append may hold the lock
+    /// while it waits for room in the commit queue, or for the next segment.
     shards: Box<[Mutex<Shard>]>,
     hash_key: HashKey,
 }

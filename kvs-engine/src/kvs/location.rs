@@ -34,7 +34,7 @@ pub(crate) const MAX_SLOTS: u32 = 1 << SLOT_BITS;
 pub(crate) struct Location(u64);
 
 impl Location {
-    /// The location of a record, or of an element in a batch, with this size.
+    /// Builds the location of a record, or of an element in a batch, that is `bytes` bytes long.
     pub(crate) fn new(slot: u32, offset: u64, batch: bool, bytes: u64) -> Self {
         Self::with_charge(slot, offset, batch, charge_of(bytes.max(1)))
     }

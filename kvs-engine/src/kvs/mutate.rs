@@ -31,7 +31,7 @@ const APPEND_AND_INDEX: &str = "appending a record and updating the index";
 /// completion is never missing.
 pub(super) const PENDING: &str = "the response is still pending";
 
-/// A key's lookup and the lock of its shard, which keeps the lookup valid.
+/// The result of looking up a key, with the shard lock that keeps the result valid.
 type Locked<'a> = (Found, MutexGuard<'a, Shard>);
 
 /// Write access to the keys of a store. Each method takes its `completion` only if it succeeds; after an error, the
@@ -51,8 +51,8 @@ impl Writer {
     pub(super) fn refuse(&self, written: Result<()>, completion: Option<Completion>) {
         let (Err(error), Some(completion)) = (written, completion) else { return };
         if matches!(error, Error::NoSpace) && self.reader.log.space.refuses_removals() {
-            // Usually, appending a record wakes the compactor. While even removals are refused, no record is appended,
-            // so wake the compactor here.
+            // Usually, appending a record wakes the compactor. But the disk is too full even for removals, so nothing
+            // can be appended. Wake the compactor here instead.
             self.background.wake();
         }
         completion.complete(Err(error));
@@ -205,8 +205,8 @@ impl Writer {
                 self.usage.keys.fetch_add(1, Ordering::Relaxed);
                 let after_bytes = shard.heap_bytes() as u64;
                 if after_bytes != before_bytes {
-                    // A rebuilt table may be smaller. In that case the difference wraps around, and adding it to the
-                    // total still gives the correct result.
+                    // A rebuilt table may be smaller. The subtraction then wraps around, but the wrapping addition
+                    // still gives the correct total.
                     self.usage.index_bytes.fetch_add(after_bytes.wrapping_sub(before_bytes), Ordering::Relaxed);
                 }
             }

@@ -22,8 +22,8 @@ use crate::sync::{Arc, StdArc};
 
 /// The smallest segment, in bytes: room for a header and a few records.
 const MIN_SEGMENT_BYTES: u64 = 4 * 1024;
-/// How many random hash keys are tried before opening the store fails. A hash key is rejected if it gives the same hash
-/// to two keys in one line of the log. That happens about once in millions of tries.
+/// How many random hash keys are tried before opening the store fails. A hash key is rejected if two keys in one line
+/// of the log collide under it. Such a collision happens about once in millions of tries.
 const MAX_HASHES: u32 = 16;
 
 /// Locks the directory, and opens its store if `check` succeeds.
@@ -76,14 +76,14 @@ pub(super) fn recover(
     Ok(Core::new(log, start, recovery, options, access, StdArc::from(lock)))
 }
 
-/// The state from which the index is built: the checkpoint, or an empty index.
+/// Loads the initial state for the replay: the checkpoint if it is usable, otherwise an empty index.
 fn start_of(storage: &dyn Storage, manifest: &Manifest) -> Result<Start> {
     match checkpoint::read(storage, manifest) {
         Ok(start) => {
             let bytes = start.torn_bytes;
             if bytes > 0 {
-                // Truncate the unreadable delta. If the read error was transient and the delta stayed, a later recovery
-                // could read the delta after it has become stale.
+                // Cut the unreadable delta off the file. Otherwise, if the read error was transient, a later recovery
+                // could use the delta after it has become stale.
                 tracing::warn!(
                     bytes,
                     "the last part of the index checkpoint is incomplete: reading more of the log instead"
@@ -94,8 +94,8 @@ fn start_of(storage: &dyn Storage, manifest: &Manifest) -> Result<Start> {
         }
         Err(Unusable::Missing) => {}
         Err(reason) => {
-            // Delete the checkpoint. If the read error was transient and the file stayed, a later recovery could use
-            // the checkpoint after new segments have reused its segment numbers.
+            // Delete the checkpoint. Otherwise, if the read error was transient, a later recovery could use the
+            // checkpoint after new segments have reused its segment numbers.
             tracing::warn!(%reason, "the index checkpoint is unusable and was deleted: reading the whole log instead");
             remove(storage, CHECKPOINT_NAME)?;
         }

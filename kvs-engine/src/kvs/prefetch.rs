@@ -12,9 +12,9 @@ use super::record::Elements;
 use crate::log::format::frame;
 use crate::prefetch::{self, LINE_BYTES};
 
-/// How many keys are prefetched together: more would evict each other from the first-level cache.
+/// How many keys are prefetched together. With more keys, the prefetched data would not fit into the L1 cache.
 pub(super) const KEYS: usize = 32;
-/// How much of a long record is prefetched, in bytes: the CPU itself prefetches sequential reads.
+/// How many bytes of a long record are prefetched. The CPU's hardware prefetcher loads the rest.
 const RECORD_BYTES: usize = 512;
 /// How much of a batch's line is prefetched, in bytes. The index does not store the line's length. This size nearly
 /// always covers the whole line. A reader needs the whole line to verify its checksum, even for one mutation.
@@ -42,7 +42,7 @@ pub(super) fn hash_and_prefetch(index: &Index, keys: &[&[u8]]) -> [KeyHash; KEYS
     hashes
 }
 
-/// Searches the index for a hash, and prefetches the record of its first entry if the file is mapped.
+/// Searches the index for a hash. Prefetches the first candidate record if its segment file is memory-mapped.
 pub(super) fn look_up_and_prefetch(reader: &Reader, hash: KeyHash) -> Lookup {
     let lookup = reader.look_up(hash);
     if let Some(place) = lookup.candidates.iter().next()
@@ -57,8 +57,8 @@ pub(super) fn look_up_and_prefetch(reader: &Reader, hash: KeyHash) -> Lookup {
     lookup
 }
 
-/// Prefetches the index slots for the first key of each of the next lines, and returns the size of these lines in
-/// bytes. This function does not verify the lines; they are verified later, when they are read.
+/// Prefetches an index slot for each of the next log lines, using the line's first key. Returns the total size of these
+/// lines in bytes. The lines are not verified here, but later, when they are read.
 pub(super) fn prefetch_lines(index: &Index, lines: &[u8]) -> u64 {
     let mut rest = lines;
     for _ in 0..KEYS {

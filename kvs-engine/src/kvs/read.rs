@@ -19,8 +19,8 @@ use crate::storage::{StorageFile, read_exact_at};
 use crate::sync::Arc;
 use crate::sync::atomic::Ordering;
 
-/// The size in bytes of the first read of a line that contains a batch. The index does not store the line's length.
-/// This size nearly always covers the whole line, and is small enough for a fast allocation.
+/// How many bytes the first read of a batch's line requests. The index does not store the line's length. This size
+/// nearly always covers the whole line, and is small enough for a fast allocation.
 const BATCH_READ_BYTES: usize = 1000;
 /// The largest buffer that a thread keeps for its next lookup, in bytes: nearly every record is shorter.
 const MAX_SPARE_BYTES: usize = 64 * 1024;
@@ -30,8 +30,8 @@ thread_local! {
     static SPARE: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 
-/// The locations of all records that may belong to a key, at one moment. A key nearly always has at most one candidate,
-/// which needs no allocation.
+/// The locations of all records that may belong to a key, as of one index lookup. A key nearly always has at most one
+/// candidate, and that case needs no allocation.
 #[derive(Debug, Default)]
 pub(super) struct Candidates {
     first: Option<Location>,
@@ -63,14 +63,14 @@ pub(super) struct Lookup {
     pub(super) view: View,
 }
 
-/// The record of a key at one moment.
+/// The result of looking up a key and reading its record.
 pub(super) struct Found {
     pub(super) hash: KeyHash,
-    /// All candidates of the hash at that moment, to detect later changes.
+    /// All candidates at the time of the lookup. Comparing them with the index detects later changes.
     pub(super) candidates: Candidates,
     /// The location of the key's record, if it has one.
     pub(super) place: Option<Location>,
-    /// The record's expiry and, if requested, its value. An expired record is included.
+    /// The record's expiry time and, if requested, its value. This field is set even if the record has expired.
     pub(super) held: Option<Held>,
     /// The result may be returned to the client once all records up to this sequence are durable. For an existing key,
     /// this is the sequence of its record. For a missing key, this is the sequence of the last removal in the key's
@@ -101,8 +101,8 @@ impl Reader {
         // A shard stores hashes and locations in two arrays. Prefetching both arrays costs one memory latency instead
         // of two.
         shard.prefetch(hash);
-        // Get the view under the shard's lock. A segment is removed only after the index stops referring to it, so this
-        // view has the segment of every candidate.
+        // Get the view (a snapshot of the segment table) under the shard's lock. A segment is removed only after the
+        // index stops referring to it, so the view has the segment of every candidate.
         let view = self.log.segments.view();
         Lookup { candidates: Candidates::of(&shard, hash), removed_at: shard.removed_at, view }
     }
@@ -176,8 +176,8 @@ impl Reader {
         Ok(version_of(found.held.as_ref().filter(|_| !is_expired)))
     }
 
-    /// Reads the line at a location, verifies it and passes it to `parse`. Uses `buffer` unless the line is still
-    /// queued.
+    /// Reads the line at a location, verifies the line and passes it to `parse`. The line is read into `buffer`, unless
+    /// it is still in the log's write buffer.
     ///
     /// # Errors
     /// `Corruption` if the line is damaged or `parse` fails, `Poisoned` if the line was never written

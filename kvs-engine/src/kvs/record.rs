@@ -93,8 +93,8 @@ pub(crate) fn append_field(payload: &mut Vec<u8>, name: &str, bytes: &[u8]) {
     }
 }
 
-/// Appends a JSON string exactly as serde_json writes it. Calls serde_json only for text with control characters,
-/// because it examines one byte at a time. That would take 12 % of the instructions of a set.
+/// Appends a JSON string exactly as serde_json writes it. Only text with control characters goes through serde_json,
+/// which examines one byte at a time. Using serde_json for all text would cost 12 % of the instructions of a set.
 fn append_string(payload: &mut Vec<u8>, text: &str) {
     let bytes = text.as_bytes();
     if bytes.iter().fold(false, |has_control, byte| has_control | (*byte < b' ')) {
@@ -147,7 +147,7 @@ pub(crate) struct Part<'a> {
 }
 
 impl Part<'_> {
-    /// Whether it sets its key; otherwise, it removes the key.
+    /// Whether the mutation is a set instead of a removal.
     pub(crate) fn sets(&self) -> bool {
         self.element.value.is_some()
     }
@@ -179,7 +179,8 @@ pub(crate) fn parts(payload: &[u8]) -> Result<(Vec<Part<'_>>, bool), RecordError
     Ok((parts, is_batch))
 }
 
-/// Checks that the payload of an intact line is a record or announces a group.
+/// Checks that the payload of an intact line is either a record or the first line of an atomic group (see
+/// `log/format/group.rs`).
 ///
 /// # Errors
 /// The reason why the payload is invalid.

@@ -94,7 +94,7 @@ impl<'a> Replay<'a> {
         Ok(())
     }
 
-    /// Makes the index refer to a location for a key, unless the index has a newer record of the key.
+    /// Points the index entry of `key` at `place`, unless the index has a newer record of the key.
     fn take(&self, table: &SegmentTable, hash: KeyHash, key: &[u8], place: Location, sequence: u64) -> Result<()> {
         // Entries with the same hash that belong to other keys.
         let mut others: Vec<Location> = Vec::new();
@@ -130,7 +130,8 @@ impl<'a> Replay<'a> {
         Ok(has_key.map_err(|error| corrupt(&error.to_string()))?.then_some(line.sequence))
     }
 
-    /// Removes the tombstones, and sets the live and kept bytes of all segments. Returns the replayed bytes.
+    /// Removes the tombstones from the index, and sets `live_bytes` and `kept_bytes` of every segment. Returns the
+    /// number of replayed bytes.
     pub(super) fn finish(&self, segments: &[Arc<Segment>]) -> u64 {
         let slots = segments.iter().map(|segment| segment.slot() as usize + 1).max().unwrap_or(0);
         let Ok(()) = parallel::share(SHARDS, parallel::threads(), |numbers| {
@@ -152,8 +153,8 @@ impl<'a> Replay<'a> {
             Ok::<(), Infallible>(())
         });
         for segment in segments {
-            // `visit` has counted all removals. But a removal counts as kept only if its segment is the output of a
-            // compaction.
+            // `visit` has added all removals to `kept_bytes`. But that total must count only the removals that a
+            // compaction kept, so it is zero unless the segment is the output of a compaction.
             let compacted = segment.sealed.get().is_some_and(|sealed| sealed.compacted_at.is_some());
             let covered_bytes = self.known.segments.get(&segment.id).map_or(0, |covered| covered.kept_bytes);
             let kept_bytes = if compacted { segment.kept_bytes() + covered_bytes } else { 0 };

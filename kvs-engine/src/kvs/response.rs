@@ -1,4 +1,4 @@
-//! Holds a response back in the log until the records that it depends on are durable.
+//! `PendingResponse` holds a response back until the log records that the response depends on are durable.
 
 use crate::completion::Completion;
 use crate::error::Result;
@@ -21,14 +21,14 @@ impl Waiter for PendingResponse {
     }
 }
 
-/// Sends a response once everything up to a sequence is visible.
+/// Sends a response once all records up to `sequence` are visible to readers.
 pub(super) fn respond_when_visible(log: &StoreLog, sequence: u64, result: Result<Outcome>, completion: Completion) {
     if let Some(visible) = log.commit.wait_for_sequence(sequence, PendingResponse { completion, result }) {
         visible.completion.complete(visible.result);
     }
 }
 
-/// Blocks until everything up to a sequence is visible.
+/// Blocks until all records up to `sequence` are visible to readers.
 pub(super) fn wait_until_visible(log: &StoreLog, sequence: u64) -> Result<()> {
     if sequence <= log.commit.visible_sequence() {
         return Ok(());

@@ -39,8 +39,8 @@ pub(super) fn scan(reader: &Reader, remover: &ExpiryRemover, scan: &Scan) -> Res
         }
         let locked = reader.index.lock_shard(shard);
         let (slice, next_bits) = locked.slice(bits, SLICE_ENTRIES);
-        // Get the view under the shard's lock. A segment is removed only after the index stops referring to it, so this
-        // view has the segment of every entry in the slice.
+        // Get the view (a snapshot of the segment table) under the shard's lock. A segment is removed only after the
+        // index stops referring to it, so the view has the segment of every entry in the slice.
         let view = reader.log.segments.view();
         sequence = sequence.max(locked.removed_at);
         drop(locked);
@@ -100,8 +100,8 @@ fn read_entry(
     })
 }
 
-/// Returns how much the records with one hash count towards a page's record limit. A short record counts as one, and a
-/// long record as several.
+/// Returns how much the records in `group`, which share one hash, count towards `MAX_PAGE_RECORDS`. A short record
+/// counts as one record, and a long record as several.
 fn count_of(group: &[(u32, Location)]) -> usize {
     let bytes: u64 = group.iter().map(|(_, place)| place.charge_bytes()).sum();
     group.len() + usize::try_from(bytes / COUNTED_BYTES).expect("records fit into memory")

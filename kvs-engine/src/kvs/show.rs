@@ -15,7 +15,8 @@ use super::record::{self, Text};
 /// still in the cache when they are read.
 const AHEAD: usize = 4;
 
-/// As [`KvsEngine::show_values`](crate::KvsEngine::show_values), for keys within the limits.
+/// Implements [`KvsEngine::show_values`](crate::KvsEngine::show_values).
+/// The caller passes only keys within the key size limit.
 pub(super) fn show(reader: &Reader, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) {
     let mut buffer = Vec::new();
     for keys in keys.chunks(KEYS) {

@@ -49,7 +49,7 @@ impl std::fmt::Debug for KvStore {
 }
 
 impl KvStore {
-    /// Whether a directory has a store, or segments of a store whose manifest is missing.
+    /// Whether a directory contains a store's manifest or any of its segment files.
     #[must_use]
     pub fn is_in(dir: &Path) -> bool {
         let is_part = |name: &str| name == MANIFEST_NAME || id_of(name).is_some();
@@ -330,7 +330,7 @@ impl KvsEngine for KvStore {
     fn count(&self) -> Result<u64> {
         let Core { reader, background, .. } = self.core();
         background.check_open()?;
-        // Each key has exactly one entry.
+        // Each key has exactly one index entry, so the size of the index is the number of keys.
         let (keys, _) = reader.index.size();
         wait_until_visible(&reader.log, reader.log.commit.appended_sequence()).map(|()| keys)
     }
@@ -350,7 +350,8 @@ impl KvsEngine for KvStore {
         }
         let _lock = core.hold_directory_lock()?;
         let missing = missing_files(&core.reader.log.segments, |segment| core.reader.log.commit.is_active(segment));
-        // Discard the list if the store is closing: the close changes files, so they may only appear to be missing.
+        // Discard the list if the store is closing. Closing changes files, so the listed files may only appear to be
+        // missing.
         core.background.check_open()?;
         // After a fatal error, the list is unreliable, because either the old or the new manifest may be on disk.
         core.reader.log.commit.poisoned().map_or(Ok(missing), Err)

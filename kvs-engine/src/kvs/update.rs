@@ -1,8 +1,8 @@
 //! `Updater` applies operations that depend on the current values of their keys: conditional sets, takes, updates and
 //! transactions.
 //!
-//! Invariant: a response that a key has expired waits until the key's removal is durable. Otherwise, the key could
-//! reappear after a crash, if the system clock went backwards.
+//! Invariant: a response that reports an expired key as missing waits until the key's removal is durable. Otherwise,
+//! the key could reappear after a crash, if the system clock went backwards.
 
 use super::batch::{EncodedBatch, find_and_lock_all};
 use super::index::KeyHash;
@@ -20,7 +20,8 @@ use crate::sync::Arc;
 pub(super) struct Updater {
     pub(super) writer: Arc<Writer>,
     pub(super) limits: Limits,
-    /// Whether the store was opened for reading. Its expired keys then count as missing, but are not removed.
+    /// Whether the store was opened read-only. A read-only store treats expired keys as missing, but does not remove
+    /// them.
     pub(super) is_read_only: bool,
 }
 

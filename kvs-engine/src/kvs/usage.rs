@@ -19,13 +19,13 @@ pub(super) struct Usage {
     pub(super) live_bytes: AtomicU64,
     /// The size of the removal records that compactions could not drop, in bytes, as of the compactor's last check.
     pub(super) kept_bytes: AtomicU64,
-    /// The number of index entries. Counting the entries in the index would need the shard locks, and an append can
-    /// hold such a lock for as long as the disk hangs.
+    /// The number of index entries. This counter exists because counting in the index would need the shard locks. An
+    /// append can hold a shard lock for as long as the disk hangs.
     pub(super) keys: AtomicU64,
     /// The memory of the index's tables, in bytes.
     pub(super) index_bytes: AtomicU64,
-    /// Writers wake the compactor at this many unused bytes. The compactor raises the threshold when no segment is
-    /// worth compacting.
+    /// Writers wake the compactor when `unused_bytes()` reaches this value. The compactor raises the value when no
+    /// segment is worth compacting.
     pub(super) wake_threshold_bytes: AtomicU64,
     /// Whether a compaction is in progress.
     pub(super) is_compacting: AtomicBool,
@@ -45,13 +45,13 @@ impl Usage {
         }
     }
 
-    /// Counts a record of this segment that the index has begun to refer to.
+    /// Adds a newly indexed record to the live bytes of `segment` and of the store.
     pub(super) fn add_live(&self, segment: &Segment, place: Location) {
         segment.live_bytes.fetch_add(place.charge_bytes(), Ordering::Relaxed);
         self.live_bytes.fetch_add(place.charge_bytes(), Ordering::Relaxed);
     }
 
-    /// The size in bytes of the records that the index does not refer to, which are obsolete values and removals.
+    /// The size in bytes of obsolete values and removals: all records that the index does not refer to.
     pub(super) fn unused_bytes(&self) -> u64 {
         self.record_bytes.load(Ordering::Relaxed).saturating_sub(self.live_bytes.load(Ordering::Relaxed))
     }

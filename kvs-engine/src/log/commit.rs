@@ -63,7 +63,8 @@ pub(crate) struct GroupCommit<W> {
 }
 
 impl<W: Waiter> GroupCommit<W> {
-    /// The next record goes into the segment `active`. `synced_sequence` is the sequence of the log's last record.
+    /// Creates the queue of an open log. The next record goes into the segment `active`. `synced_sequence` is the
+    /// sequence of the log's last record.
     pub(super) fn new(
         storage: Arc<dyn Storage>,
         options: &Options,
@@ -176,8 +177,8 @@ impl<W: Waiter> GroupCommit<W> {
         let found = self.supply.wait_for(Wanted { bytes, for_removal: purpose == Purpose::Shrink });
         self.count_stall(began);
         let buffer = self.queue.lock();
-        // If the active segment has changed, another waiting append has activated a new segment. That segment has room,
-        // so ignore an error of this wait.
+        // If the active segment has changed, another waiting append has already switched to a new segment. That segment
+        // has room, so ignore any error in `found`.
         if buffer.active.segment.id == active {
             found?;
         }
@@ -205,7 +206,7 @@ impl<W: Waiter> GroupCommit<W> {
         self.queue.lock().check_open()
     }
 
-    /// Whether this is the active segment.
+    /// Whether `segment` is the number of the active segment, which receives the appends.
     pub(crate) fn is_active(&self, segment: u64) -> bool {
         self.queue.lock().active.segment.id == segment
     }
@@ -223,7 +224,7 @@ impl<W: Waiter> GroupCommit<W> {
             return None;
         }
         // Check again under the lock. A committing thread holds this lock while it makes its records visible and takes
-        // their waiters, so a waiter that is registered here can't be missed.
+        // their waiters. So the committing thread can't miss a waiter that is registered here.
         if sequence <= self.visible_sequence() {
             return Some(waiter);
         }
@@ -247,7 +248,7 @@ impl<W: Waiter> GroupCommit<W> {
         }
     }
 
-    /// Blocks until a waiter has filled the slot. Commits on this thread first, unless the result is there already.
+    /// Blocks until `slot` has a result. If the result is not there yet, first commits the queued lines on this thread.
     pub(crate) fn wait_for_result<T>(&self, slot: &Slot<T>) -> Result<T> {
         if !slot.has_result() {
             self.commit();
@@ -340,9 +341,9 @@ impl<W: Waiter> GroupCommit<W> {
         }
     }
 
-    /// Copies bytes of a segment from the write buffer, starting at `offset`. The copy has `least` bytes if that many
-    /// are buffered, and always includes the whole line at `offset`. Returns `None` if the bytes are not in the write
-    /// buffer.
+    /// Copies bytes of a segment from the write buffer, starting at `offset`. The copy always includes the whole line
+    /// at `offset`. It has at least `least` bytes if that many are buffered. Returns `None` if the bytes are not in the
+    /// write buffer.
     pub(crate) fn unwritten_bytes(&self, segment: &Segment, offset: u64, least: usize) -> Option<Vec<u8>> {
         if offset < segment.written.load(Ordering::Acquire) {
             return None;
@@ -445,7 +446,8 @@ impl<W: Waiter> GroupCommit<W> {
         error
     }
 
-    /// Poisons the log after a panic during `doing`; returns the error for all later calls.
+    /// Poisons the log after a panic. `doing` names the step that panicked. Returns the error that all later calls will
+    /// get.
     pub(crate) fn poison_by_panic(&self, doing: &str) -> Error {
         self.poison(format!("panic in {doing}; see the log of this process for details"))
     }

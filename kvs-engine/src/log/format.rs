@@ -11,11 +11,11 @@ use std::io;
 
 use crate::storage::is_not_regular_file;
 
-/// The format version of a new log: of its manifest, and of the headers of its segments. Version 2 added groups of
-/// lines and the checkpoint, and version 3 added the short form of a set.
+/// The format version in the manifest and the segment headers of a new log. Version 2 added groups of lines and the
+/// checkpoint, and version 3 added the short form of a set.
 pub(crate) const FORMAT_VERSION: u32 = 3;
-/// The format version of a log with sets that expire. The manifest gets this version only when the first such set is
-/// written. So older programs can still open a log without expiring keys.
+/// The format version of a log that has expiring keys. The manifest gets this version only when the first expiring key
+/// is written. So older programs can still open a log without expiring keys.
 pub(crate) const EXPIRY_VERSION: u32 = 4;
 /// The oldest format version that this program reads. The program upgrades an older directory to [`FORMAT_VERSION`]
 /// when it next writes the manifest.
@@ -42,7 +42,7 @@ pub(crate) fn id_of(name: &str) -> Option<u64> {
     (name_of(id) == name && id <= MAX_NUMBER).then_some(id)
 }
 
-/// The message for a listed file that is missing or not a regular file; `None` for other errors.
+/// Returns a message if `error` means that a file is missing or is not a regular file; `None` for other errors.
 pub(crate) fn absence(error: &io::Error) -> Option<&'static str> {
     if error.kind() == io::ErrorKind::NotFound {
         return Some("the manifest lists this file, but it is missing");

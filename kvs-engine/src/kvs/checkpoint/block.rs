@@ -27,7 +27,7 @@ pub(super) const WIDTHS_BYTES: usize = 7;
 /// The longest LEB128 encoding of a hash, in bytes.
 const MAX_HASH_BYTES: usize = 5;
 
-/// The width of each part of a location, in bits.
+/// The width of each field of a location, in bits.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct Widths {
     slot: u32,
@@ -150,7 +150,7 @@ impl BodyLayout {
     /// A description of the invalid field.
     pub(super) fn entries(&self, body: &[u8]) -> Result<Vec<(u32, Location)>, &'static str> {
         let (mut hashes, places) = body.split_at(self.hash_bytes);
-        // Each location is decoded from 16 bytes, so pad the end.
+        // The decoder loads 16 bytes for each location, so add padding after the last location.
         let padded = [places, &[0; 16]].concat();
         let mask = u128::from(u64::MAX >> (u64::BITS - self.widths.sum()));
         let mut entries = Vec::with_capacity(self.count);

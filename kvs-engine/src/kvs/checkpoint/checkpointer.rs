@@ -10,10 +10,10 @@
 //! Invariants:
 //! * no compaction runs while a checkpoint is written. A compaction would delete segments that the checkpoint refers
 //!   to, and create segments that the checkpoint lacks;
-//! * the log is fsynced after the last shard is copied and before the part's last line is written. So every record that
-//!   the part refers to is durable;
-//! * the first checkpoint after the store was opened, or after a failed write, is a full checkpoint. So a delta never
-//!   follows a torn part, and never lacks a removal.
+//! * the log is fsynced after the last shard is copied, and before the closing line of the checkpoint or delta is
+//!   written. So every record that the checkpoint refers to is durable;
+//! * after the store is opened, and after a failed write, the next checkpoint is a full one. So a delta never follows a
+//!   torn write, and never lacks a removal.
 
 use std::time::{Duration, Instant};
 
@@ -38,7 +38,7 @@ use crate::sync::{Arc, Lock as _, Mutex};
 /// At a clean shutdown, no checkpoint is written if the log has grown by fewer bytes than this. Replaying so few bytes
 /// takes only a few milliseconds.
 const MIN_BYTES_AT_CLOSE: u64 = 1024 * 1024;
-/// While the rate limit pauses a checkpoint, the growth of the log is checked at this interval.
+/// How often a checkpoint checks the log's growth while it is paused by the rate limit.
 const THROTTLE_STEP: Duration = Duration::from_millis(5);
 
 fn failed(error: std::io::Error) -> Error {
@@ -61,7 +61,7 @@ pub(in crate::kvs) struct Checkpointer {
 
 impl Checkpointer {
     /// Writes a full checkpoint or a delta, if one is due. The caller must hold the guard from `Background::begin_job`.
-    /// If the write fails, for example on a full disk, it is postponed. No data is at risk, because the log has all
+    /// A failed write, for example on a full disk, is retried later. No data is at risk, because the log has all
     /// records.
     pub(in crate::kvs) fn write_when_due(&self) {
         if self.scheduler.is_due() && !self.background.is_closed() {
@@ -111,9 +111,9 @@ impl Checkpointer {
         }
     }
 
-    /// Applies the rate limit after a block of `bytes` bytes. `written_bytes` is the size of the part so far, and
-    /// `counted` is the growth of the log when the checkpoint began. Fails with [`Error::Closed`] if the store is
-    /// closing.
+    /// Applies the rate limit after a block of `bytes` bytes was written. `written_bytes` is the size of this
+    /// checkpoint or delta so far. `counted` is the value of `scheduler.grown_bytes()` when the write began. Fails with
+    /// [`Error::Closed`] if the store is closing.
     fn throttle(&self, limiter: &mut RateLimiter, bytes: u64, written_bytes: u64, counted: u64) -> Result<()> {
         // No compaction can run until the checkpoint is written. So the checkpoint uses the compaction rate limit,
         // which rises when compactions fall behind.
@@ -134,8 +134,8 @@ impl Checkpointer {
         Ok(())
     }
 
-    /// Appends a delta to `last`, or writes a full checkpoint. `counted` is the growth of the log that the part covers.
-    /// Returns the new state of the checkpoint file.
+    /// Appends a delta to the checkpoint that `last` describes, or writes a full checkpoint. `counted` is the log
+    /// growth that this write covers, in bytes. Returns the new state of the checkpoint file.
     fn write_checkpoint(
         &self,
         last: &LastCheckpoint,
@@ -149,7 +149,7 @@ impl Checkpointer {
                     return Ok(LastCheckpoint { full_bytes: last.full_bytes, deltas: last.deltas + 1, ..written });
                 }
                 done => {
-                    // An incomplete part is never read, but it takes space.
+                    // Truncate the incomplete delta. Recovery would ignore it, but it takes disk space.
                     let _ = file.set_length(last.bytes);
                     drop(done?);
                 }
@@ -169,7 +169,7 @@ impl Checkpointer {
     }
 
     /// Writes the delta since `last` to a file, or a full checkpoint if `last` is `None`. Returns the new state of the
-    /// file. Returns `None` if a delta is impossible, because a shard has dropped its list of removals.
+    /// file. Returns `None` if a shard's list of removals has overflowed, which makes a delta impossible.
     fn write_part(
         &self,
         file: &dyn StorageFile,
@@ -177,8 +177,8 @@ impl Checkpointer {
         counted: u64,
         limiter: &mut Option<RateLimiter>,
     ) -> Result<Option<LastCheckpoint>> {
-        // Read the segment list before the sequence. This order guarantees that a segment which is listed as sealed has
-        // no record above the sequence.
+        // Read the segment list before reading `sequence`. This order guarantees that a segment listed as sealed has no
+        // record above `sequence`.
         let segments = self.log.segments.all();
         // Each visible record either has its index entry already, or its writer still holds the shard's lock. The loop
         // below locks each shard before copying it, so the copy includes the entry in both cases.
@@ -192,8 +192,8 @@ impl Checkpointer {
                 kept_bytes: segment.kept_bytes(),
             })
             .collect();
-        // A thread that appended a record up to this sequence updates the index before it releases its shard's lock. So
-        // the shard copies below include all these records.
+        // The thread that appends a record updates the index before it releases the shard's lock. So the shard copies
+        // below include every record up to `sequence`.
         let sequence = self.log.commit.appended_sequence();
         let new_from = last.map(|last| last.new_from(&segments));
         let mut writer = match last {
@@ -210,7 +210,7 @@ impl Checkpointer {
                 (None, _) => shard.entries_from(0).collect(),
                 (Some(_), None) => return Ok(None),
                 (Some(new_from), Some(removed)) => {
-                    // If a segment was added after the previous part, all its records are new.
+                    // If a segment was added after the previous checkpoint write, all its records are new.
                     let new_from = |place: Location| new_from.get(place.slot() as usize).copied().unwrap_or(0);
                     shard.delta(removed, |place| place.offset() >= new_from(place))
                 }
@@ -269,7 +269,7 @@ mod tests {
         assert!(store.stats().appended_bytes < MAX_BYTES, "{} bytes", store.stats().appended_bytes);
     }
 
-    /// Checkpoints are written as often as possible.
+    /// Opens a store that writes checkpoints as often as possible.
     fn open(disk: &MemoryStorage) -> KvStore {
         let options = Options { checkpoint_bytes: 1, compaction_threshold_bytes: u64::MAX, ..Options::default() };
         KvStore::open_storage(Arc::new(disk.clone()), options).unwrap()
@@ -297,7 +297,7 @@ mod tests {
         store.remove("key 5").unwrap();
         let KeyHash { shard, .. } = store.core().reader.index.hash(b"key 5");
         for bits in 1..=10_000 {
-            // There is no record at this location.
+            // The index entry is fake: there is no record at this location.
             let (hash, place) = (KeyHash::at(shard, bits), Location::new(0, 1, false, 1));
             let mut shard = store.core().reader.index.lock(hash);
             shard.insert(hash, place);

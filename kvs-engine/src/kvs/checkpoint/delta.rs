@@ -1,8 +1,8 @@
-//! Decides whether the next part of a checkpoint is a delta, and merges the deltas of one shard into the first part. It
-//! does no I/O.
+//! Decides whether the next checkpoint write is a delta or a full checkpoint. Also merges a shard's deltas into the
+//! entries of the full checkpoint. This module does no I/O.
 //!
-//! Invariant: if a part mentions a hash, it has all entries of that hash. So for each hash, only the newest part that
-//! mentions the hash counts.
+//! Invariant: if a part (the full checkpoint or a delta) mentions a hash, the part has all entries of that hash. So for
+//! each hash, only the newest part that mentions the hash counts.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -13,21 +13,21 @@ use crate::kvs::location::Location;
 /// Deltas are appended until they total `full checkpoint size / DELTA_DIVISOR` bytes. A higher limit would use more
 /// disk space and slow down recovery. A lower limit would cause more full checkpoints.
 const DELTA_DIVISOR: u64 = 2;
-/// The maximum number of deltas. This limit is reached before the size limit if the deltas are small, for example if
-/// the same few keys are always written. Recovery makes about 1,000 small reads for each delta.
+/// The maximum number of deltas, because recovery makes about 1,000 small reads for each delta. Small deltas reach this
+/// count before they reach the size limit, for example if clients keep writing the same few keys.
 const MAX_DELTAS: u32 = 32;
 
 /// The state of the checkpoint file. The default value makes the next checkpoint a full one.
 #[derive(Debug, Clone, Default)]
 pub(in crate::kvs) struct LastCheckpoint {
-    /// Size of the first part, which has the whole index.
+    /// The size of the full checkpoint at the start of the file.
     pub(in crate::kvs) full_bytes: u64,
-    /// Size of all parts.
+    /// The size of the full checkpoint plus all deltas.
     pub(in crate::kvs) bytes: u64,
     /// How many deltas this process has appended.
     pub(super) deltas: u32,
-    /// For each segment number, the offset at which the visible records ended when the last part was started. The
-    /// checkpoint includes the index entries of all records before that offset.
+    /// Maps each segment number to the end offset of the segment's visible records, as of the start of the last
+    /// checkpoint write. The checkpoint includes the index entries of all records before that offset.
     ///
     /// The map is empty if an earlier process wrote the checkpoint. A delta is impossible then, because the shards have
     /// not recorded the removals after that checkpoint.
@@ -40,7 +40,7 @@ impl LastCheckpoint {
         self.bytes > self.full_bytes
     }
 
-    /// Whether the next part is appended as a delta, instead of a new checkpoint.
+    /// Whether the next checkpoint write appends a delta instead of writing a full checkpoint.
     pub(super) fn takes_delta(&self) -> bool {
         !self.ends.is_empty()
             && self.deltas < MAX_DELTAS

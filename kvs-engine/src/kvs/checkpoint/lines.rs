@@ -12,7 +12,7 @@ pub(super) use crate::log::recovery::checkpoint_state::Covered;
 pub(super) enum Payload {
     /// The first line of the file.
     Checkpoint { version: u32, log: String, hash_key: String },
-    /// The last line of a part.
+    /// The last line of a full checkpoint or of a delta.
     Covered { entries: u64, segments: Vec<Covered> },
 }
 

@@ -11,7 +11,7 @@ use crate::log::format::file::line_at;
 use crate::log::format::{MAX_FILE_BYTES, MAX_NUMBER, frame};
 use crate::storage::{StorageFile, read_exact_at};
 
-/// The longest line that is read, in bytes: enough for 100,000 segments.
+/// The maximum length of a line, in bytes. It is enough to list 100,000 segments.
 const MAX_LINE_BYTES: u64 = 16 * 1024 * 1024;
 /// The usual error for a damaged block.
 const WRONG_CHECKSUM: Unusable = Unusable::Damaged("a block's checksum does not match");
@@ -24,7 +24,7 @@ pub(super) struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    /// Skips `count` bytes; returns where they begin.
+    /// Skips `count` bytes, and returns the offset of the first skipped byte.
     fn pass(&mut self, count: usize) -> Result<u64, Unusable> {
         if count as u64 > self.bytes - self.offset {
             return Err(Unusable::Damaged("it is too short"));
@@ -80,7 +80,7 @@ impl Reader<'_> {
     }
 }
 
-/// The position and metadata of one part of a checkpoint. The part's entries have not been read yet.
+/// The position and metadata of a full checkpoint or of one delta. The entries have not been read yet.
 pub(super) struct Part {
     /// Every mutation up to this sequence is in this part or in an earlier one.
     pub(super) sequence: u64,
@@ -120,7 +120,7 @@ impl Block {
         self.layout.entries(buffer).map_err(Unusable::Damaged)
     }
 
-    /// Reads the body and compares its checksum.
+    /// Reads the block's body into `buffer` and verifies the checksum.
     fn read(&self, file: &dyn StorageFile, buffer: &mut Vec<u8>) -> Result<(), Unusable> {
         buffer.resize(self.layout.bytes(), 0);
         read_exact_at(file, buffer, self.start)?;

@@ -2,18 +2,18 @@
 
 use crate::sync::atomic::{AtomicU64, Ordering};
 
-/// The next part is due only after the log has grown by at least `full checkpoint size / GROWTH_DIVISOR` bytes. So a
-/// large store writes parts less often. This saves work, because writing a part searches the whole index. The longer
-/// replay adds little to the startup time of a large store.
+/// A checkpoint write is due only after the log has grown by at least `full checkpoint size / GROWTH_DIVISOR` bytes. So
+/// a large store writes checkpoints less often. This saves work, because even a delta requires a search of the whole
+/// index. Recovery then replays more of the log, but that adds little to a large store's startup time.
 pub(super) const GROWTH_DIVISOR: u64 = 2;
 
 #[derive(Debug)]
 pub(in crate::kvs) struct CheckpointScheduler {
-    /// The configured growth of the log between two parts, in bytes.
+    /// The configured minimum growth of the log between two checkpoint writes, in bytes.
     min_bytes: u64,
-    /// The bytes that appends and compactions have added to the log since the last part.
+    /// The bytes that appends and compactions have added to the log since the last checkpoint write.
     grown_bytes: AtomicU64,
-    /// The value of `grown_bytes` at which the next part is due.
+    /// The value of `grown_bytes` at which the next checkpoint write is due.
     due_bytes: AtomicU64,
 }
 
@@ -26,8 +26,8 @@ impl CheckpointScheduler {
         Self { min_bytes, grown_bytes: AtomicU64::new(grown_bytes), due_bytes }
     }
 
-    /// Adds to the growth of the log; returns whether a part has just become due. Called after each mutation, so it
-    /// must be cheap.
+    /// Adds `bytes` to the growth of the log, and returns whether a checkpoint write has just become due. This method
+    /// runs after each mutation, so it must be cheap.
     pub(in crate::kvs) fn count(&self, bytes: u64) -> bool {
         let before = self.grown_bytes.fetch_add(bytes, Ordering::Relaxed);
         let due_bytes = self.due_bytes.load(Ordering::Relaxed);
@@ -42,14 +42,14 @@ impl CheckpointScheduler {
         self.grown_bytes.load(Ordering::Relaxed)
     }
 
-    /// Records that a part was written. The part covers `grown_bytes` of log growth. `full_bytes` is the size of the
+    /// Records a finished checkpoint write, which covers `grown_bytes` of log growth. `full_bytes` is the size of the
     /// last full checkpoint.
     pub(super) fn finish(&self, grown_bytes: u64, full_bytes: u64) {
         self.grown_bytes.fetch_sub(grown_bytes, Ordering::Relaxed);
         self.due_bytes.store(self.min_bytes.max(full_bytes / GROWTH_DIVISOR), Ordering::Relaxed);
     }
 
-    /// Postpones a part that could not be written. No data is at risk, because the log has all records.
+    /// Postpones the next attempt after a failed checkpoint write. No data is at risk, because the log has all records.
     pub(super) fn postpone(&self, grown_bytes: u64) {
         self.due_bytes.store(grown_bytes.saturating_add(self.min_bytes), Ordering::Relaxed);
     }

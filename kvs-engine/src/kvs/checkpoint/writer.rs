@@ -1,4 +1,5 @@
-//! Writes a checkpoint file from front to back; `checkpointer.rs` decides when to write, and which entries.
+//! `Writer` writes a checkpoint file from front to back. `checkpointer.rs` decides when to write, and selects the
+//! entries.
 //!
 //! Invariants: the last line of a part comes after all its blocks; a part is durable before it counts as written.
 
@@ -14,7 +15,7 @@ use crate::storage::{StorageFile, write_all_at};
 /// The buffer is written when it has this many bytes.
 const WRITE_BYTES: usize = 256 * 1024;
 
-/// Writes a part of a checkpoint.
+/// Writes a full checkpoint or one delta.
 pub(super) struct Writer<'a> {
     file: &'a dyn StorageFile,
     sequence: u64,
@@ -27,7 +28,7 @@ pub(super) struct Writer<'a> {
 }
 
 impl<'a> Writer<'a> {
-    /// Begins a checkpoint with its first line. The first part comes next.
+    /// Begins a full checkpoint by writing the file's first line.
     pub(super) fn begin(file: &'a dyn StorageFile, sequence: u64, log: &str, hash_key: HashKey) -> Self {
         let mut writer = Self::append_at(0, file, sequence);
         let hash_key = format!("{:032x}", u128::from_be_bytes(hash_key.0));
@@ -51,7 +52,7 @@ impl<'a> Writer<'a> {
         Ok(block.len() as u64)
     }
 
-    /// Ends the part and makes it durable; returns the size of the file.
+    /// Writes the closing line and fsyncs the file. Returns the size of the file.
     pub(super) fn finish(mut self, segments: Vec<Covered>) -> io::Result<u64> {
         self.buffer.extend(json_line(self.sequence, &Payload::Covered { entries: self.entries, segments }));
         self.write_buffer()?;

@@ -15,8 +15,8 @@ const MAX_INPUT_SEGMENTS: u64 = 16;
 /// How long a damaged segment is skipped before it is tried again. Each attempt reports the damage again.
 pub(super) const DAMAGE_RETRY: Duration = Duration::from_mins(1);
 
-/// Selects each sealed segment that is worth compacting, is not recently damaged, and has at most `room_bytes` bytes to
-/// keep.
+/// Selects the sealed segments that are worth compacting and have at most `room_bytes` bytes to keep. Skips segments in
+/// which a compaction recently found damage.
 pub(super) fn candidates(mut segments: Vec<Arc<Segment>>, min_percent: u64, room_bytes: u64) -> Vec<Arc<Segment>> {
     segments.retain(|segment| segment.sealed.get().is_some() && is_worth_compacting(segment, min_percent));
     segments.retain(|segment| !is_recently_damaged(segment) && segment.retained_bytes() <= room_bytes);
@@ -30,7 +30,8 @@ pub(super) fn choose(mut candidates: Vec<Arc<Segment>>, segment_bytes: u64) -> V
         return vec![Arc::clone(damaged)];
     }
     let share = |segment: &Segment| segment.reclaimable_bytes() * 1000 / segment.record_bytes().max(1);
-    // Writers change the shares meanwhile. Read each share only once, because a sort panics if its keys change.
+    // Concurrent writers change each segment's reclaimable share. Read each share only once, because a sort panics if
+    // its keys change.
     candidates.sort_by_cached_key(|segment| std::cmp::Reverse(share(segment)));
     candidates.truncate(fitting(&candidates, segment_bytes));
     candidates
@@ -47,9 +48,9 @@ pub(super) fn is_recently_damaged(segment: &Segment) -> bool {
     segment.damaged_since().is_some_and(|time| time < DAMAGE_RETRY)
 }
 
-/// Whether a damaged segment prevents dropping removals. Such a segment can't be rewritten, so all removals after its
-/// first record must be kept. A compaction that tried to drop these removals would free nothing, and the compactor
-/// would repeat it at every check.
+/// Whether a damaged segment prevents compactions from dropping removals. A damaged segment can't be rewritten, so all
+/// removals that are newer than its first record must be kept. Without this check, the compactor would keep repeating a
+/// compaction that frees nothing.
 pub(super) fn damage_pins_removals(segments: &[Arc<Segment>]) -> bool {
     let sealed_of = |segment: &Arc<Segment>| segment.sealed.get().copied();
     let kept = segments.iter().filter(|segment| segment.kept_bytes() > 0).filter_map(sealed_of);

@@ -2,7 +2,8 @@
 //! them.
 //!
 //! The copied records keep their sequence numbers, and are rewritten in the shortest JSON form. A step needs a small
-//! read buffer, and 48 bytes of memory for each live record. The table shows the state after a crash at each point:
+//! read buffer, and 48 bytes of memory for each live record. In the table, the inputs are the old segments and the
+//! output is the new segment. The table shows the state after a crash at each point:
 //!
 //! | crash after …                                 | leaves …                                               |
 //! |-----------------------------------------------|--------------------------------------------------------|
@@ -50,11 +51,11 @@ const THROTTLE_BYTES: u64 = 256 * 1024;
 struct Move {
     hash: KeyHash,
     old: Location,
-    /// Where its line begins in the output.
+    /// The offset of the record's line in the output.
     offset: u64,
     /// The number of bytes that the record adds to the output's live bytes.
     bytes: u64,
-    /// Whether that line is a batch.
+    /// Whether the record's line in the output is a batch.
     batch: bool,
 }
 
@@ -63,7 +64,7 @@ struct Output {
     segment: Arc<Segment>,
     /// Lines that are not in the file yet.
     buffer: Vec<u8>,
-    /// The lines so far, including those in the buffer.
+    /// The summary of all output lines so far, including the lines in `buffer`.
     sealed: Sealed,
     moves: Vec<Move>,
 }
@@ -73,7 +74,7 @@ pub(super) struct Step<'a> {
     pub(super) index: &'a Index,
     pub(super) log: &'a StoreLog,
     pub(super) usage: &'a Usage,
-    /// Pauses after this many bytes of input were read. An error aborts the step.
+    /// Applies the rate limit. The step calls it with the number of input bytes just read. An error aborts the step.
     pub(super) throttle: &'a dyn Fn(&mut RateLimiter, u64) -> Result<()>,
 }
 
@@ -84,8 +85,8 @@ fn output_failed(action: &str, error: std::io::Error) -> Error {
 impl Step<'_> {
     /// Runs one compaction step without a retry; returns the number of bytes read and written.
     pub(super) fn run(&self, inputs: &[Arc<Segment>]) -> Result<(u64, u64)> {
-        // A thread that appended a record up to this sequence updates the index before it releases its shard's lock. So
-        // the index lookups of this step see all these records.
+        // The thread that appends a record updates the index before it releases the shard's lock. So the index lookups
+        // of this step see every record up to the sequence `known`.
         let known = self.log.commit.appended_sequence();
         let mut inputs = inputs.to_vec();
         inputs.sort_by_key(|segment| segment.sealed.get().map_or(0, |sealed| sealed.first));

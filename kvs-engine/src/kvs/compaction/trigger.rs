@@ -28,7 +28,7 @@ pub(in crate::kvs) fn backlog_bytes(
     record_bytes: u64,
     options: &Options,
 ) -> u64 {
-    // The threshold applies separately to dead records and to kept removals, so use the larger of the two sizes.
+    // Obsolete records and kept removals each trigger a compaction separately, so use the larger of the two sizes.
     let max_bytes = reclaimable_bytes.saturating_sub(kept_bytes).max(kept_bytes);
     max_bytes.saturating_sub(threshold_bytes(record_bytes, options))
 }
@@ -77,7 +77,7 @@ mod tests {
             assert_eq!(is_due(reclaimable_bytes, record_bytes, &options), due, "{case}");
             let missing_bytes = missing_bytes(reclaimable_bytes, record_bytes, &options);
             assert_eq!(missing_bytes == 0, due, "{case}");
-            // Only a new record makes old bytes reclaimable, so the log grows by as much as the reclaimable space.
+            // Bytes become reclaimable only when a new record is appended. So add `more` to the log's size as well.
             let is_due_with = |more: u64| is_due(reclaimable_bytes + more, record_bytes + more, &options);
             assert!(!(0..missing_bytes).any(is_due_with), "{case}, and {missing_bytes} are reported as missing");
         }

@@ -33,7 +33,7 @@ pub(crate) struct Shard {
     hashes: Vec<u32>,
     /// Each entry's [`Location`].
     places: Vec<u64>,
-    /// Number of slots that are the home of some hash; the slots after them are spare.
+    /// The number of home slots. The slots after them are spare slots for overflowing entries.
     homes: usize,
     used: usize,
     /// The sequence of the last removal in this shard. A response that reports a key as missing must wait until this
@@ -45,7 +45,7 @@ pub(crate) struct Shard {
 }
 
 impl Shard {
-    /// Builds a table from entries that are sorted by hash, with room for `more` further ones.
+    /// Builds a table from entries that are sorted by hash, and reserves room for `more` additional entries.
     pub(crate) fn from_sorted(entries: impl ExactSizeIterator<Item = (u32, Location)>, more: usize) -> Self {
         let count = entries.len() + more;
         // The table is less than 5/6 full, so that it has room for a few more entries.
@@ -90,7 +90,7 @@ impl Shard {
         prefetch::elements(&self.places, home..home + NEAR_SLOTS);
     }
 
-    /// All entries sorted by hash, from the first one whose hash is at least `bits`.
+    /// Iterates over the entries whose hash is at least `bits`, in ascending hash order.
     pub(crate) fn entries_from(&self, bits: u32) -> impl Iterator<Item = (u32, Location)> + '_ {
         let start = self.home(bits);
         let slots = self.hashes[start..].iter().zip(&self.places[start..]);
@@ -189,7 +189,8 @@ impl Shard {
     pub(crate) fn retain(&mut self, keep: impl Fn(Location) -> bool) {
         let gone: Vec<_> = self.entries_from(0).filter(|(_, place)| !keep(*place)).collect();
         if gone.len() <= self.used / 8 {
-            // Remove a few entries one by one: building a new table would take longer, and leave less room.
+            // If only a few entries are affected, remove them one by one. A rebuilt table would take longer to make,
+            // and would have fewer free slots.
             for (bits, place) in gone {
                 let slot = self.slot_of(KeyHash::at(0, bits), place).expect("the entry was found above");
                 self.remove_slot(slot);

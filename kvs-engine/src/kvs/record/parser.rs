@@ -63,7 +63,8 @@ impl<'a> Text<'a> {
         Some((Self::of(&rest[..end], is_base64, is_escaped), &rest[end + 1..]))
     }
 
-    /// Parses the last string of a record. The end of the record gives the end of the string, which saves a search.
+    /// Parses the last string of a record. That string ends where the record ends, so no search for the closing quote
+    /// is needed.
     fn last(raw: &'a [u8], is_base64: bool) -> Option<Self> {
         let special = memchr::memchr2(b'"', b'\\', raw).map(|place| raw[place]);
         // Only the first quotation mark or backslash is checked here. If an unescaped quotation mark follows a
@@ -158,7 +159,8 @@ impl<'a> Element<'a> {
     }
 }
 
-/// Parses a number and the comma after it, as this program writes them; returns the number and the bytes after both.
+/// Parses a number followed by a comma, in the form that `encode` writes. Returns the number and the bytes after the
+/// comma.
 fn number(rest: &[u8]) -> Option<(u64, &[u8])> {
     let (digits, behind) = rest.split_at(memchr::memchr(b',', rest)?);
     let number = std::str::from_utf8(digits).ok()?.parse::<u64>().ok()?;

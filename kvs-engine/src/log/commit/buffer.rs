@@ -55,7 +55,7 @@ pub(super) struct CommitBatch {
     pub(super) chunks: Arc<Vec<Chunk>>,
     /// Total size of the chunks.
     pub(super) bytes: u64,
-    /// Number of records since the last fsync, including those of earlier groups that were written without one.
+    /// The number of records since the last fsync, including records of earlier groups that were not fsynced.
     pub(super) records: u64,
     pub(super) last_sequence: u64,
     /// The writes that the group's fsync covers; `None` if the group is written without an fsync.
@@ -76,15 +76,15 @@ impl Unsynced {
     }
 }
 
-/// Requests to the commit thread, and the state of the threads that wait.
+/// The pending requests to the commit thread, and the state of the waiting threads.
 #[derive(Debug, Default)]
 pub(super) struct Requests {
-    /// Write the queue as soon as no group is being written. The commit thread checks this flag before it waits, so one
-    /// wake-up is enough.
+    /// Asks the commit thread to write the queue as soon as no group is being written. The thread checks this flag
+    /// before it waits, so one wake-up is enough.
     pub(super) commit: bool,
     /// Make everything up to this sequence durable, regardless of the sync policy.
     pub(super) sync_up_to: u64,
-    /// Set while the commit thread delays a group: the number of queued records that ends the delay.
+    /// While the commit thread delays a group, the delay ends once this many records are queued. Otherwise `None`.
     pub(super) awaited_records: Option<u64>,
     /// The commit thread is waiting for work.
     pub(super) is_thread_waiting: bool,
@@ -107,7 +107,7 @@ pub(super) struct WriteBuffer<W> {
     spare_bytes: Vec<u8>,
     /// Waiters of the next group.
     pub(super) waiters: Vec<W>,
-    /// The group that is being written, for readers that need its lines before they are in the file.
+    /// The group that is being written. Readers get its lines from here until the lines are in the file.
     batch: Option<Arc<Vec<Chunk>>>,
     /// Waiters of the group that is being written.
     batch_waiters: Vec<W>,
@@ -195,7 +195,7 @@ impl<W> WriteBuffer<W> {
         CommitBatch { chunks, bytes, records, last_sequence: self.taken_sequence, to_sync }
     }
 
-    /// Ends a group and returns its waiters. If the group failed, the caller has poisoned the log.
+    /// Ends a group and returns its waiters. If `is_ok` is false, the caller must already have poisoned the log.
     pub(super) fn finish_commit(&mut self, batch: CommitBatch, is_ok: bool) -> Vec<W> {
         self.batch = None;
         if is_ok && batch.to_sync.is_some() {

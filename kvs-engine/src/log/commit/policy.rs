@@ -5,8 +5,9 @@
 //! client would wait for two fsyncs. So the next group waits briefly for the requests of these clients. This wait is
 //! called the commit delay.
 //!
-//! Invariants: a group is delayed at most once, and for at most half the duration of the last commit. If no further
-//! records arrive during the delays, most groups skip the delay.
+//! Invariant: a group is delayed at most once, and for at most half the duration of the last commit.
+//!
+//! If the delays repeatedly gain no records, most groups skip the delay.
 
 use std::time::Duration;
 
@@ -22,11 +23,11 @@ const MAX_QUEUED_BYTES: usize = if cfg!(shuttle) { 1024 } else { 64 * 1024 * 102
 /// A group with this many records is not delayed. The cost of its fsync is already spread over many records, and
 /// waiting for more clients would take about as long as another fsync.
 const ENOUGH_RECORDS: u64 = 16;
-/// If the last commit took less time than this, the next group is not delayed. The delay would be no longer than the
-/// time needed to suspend and wake a thread. The concurrency model tests have no clock, so they use zero, which lets
+/// If the last commit took less time than this, the next group is not delayed. Suspending and waking a thread would
+/// take at least as long as the delay itself. The concurrency model tests have no clock, so they use zero, which lets
 /// any group wait.
 const SHORTEST_COMMIT: Duration = Duration::from_micros(if cfg!(shuttle) { 0 } else { 100 });
-/// The longest that a group waits, however slow the disk is.
+/// The longest commit delay, however slow the disk is.
 const LONGEST_WAIT: Duration = Duration::from_millis(2);
 /// Even if no records arrive during repeated delays, one group in 2^`MOST_MISSES` is still delayed. This probe detects
 /// when delays help again.
@@ -50,7 +51,7 @@ pub(super) struct CommitPolicy {
     expected: u64,
     /// How long the last group took to write and fsync.
     took: Duration,
-    /// Number of unsuccessful waits minus successful ones, at least 0.
+    /// The number of commit delays that gained too few records, minus the number of successful delays; at least 0.
     misses: u32,
     /// Number of upcoming groups that are written without waiting.
     skipped_waits: u32,
@@ -73,8 +74,8 @@ impl CommitPolicy {
         records >= awaited || bytes >= LARGE_BYTES
     }
 
-    /// Records a finished commit. Its group had `records` records and needed the time `took`; `queued` new records
-    /// arrived meanwhile.
+    /// Records a finished commit of `records` records, which took the time `took`. `queued` is the number of new
+    /// records that arrived during the commit.
     pub(super) fn record_commit(&mut self, records: u64, queued: u64, took: Duration) {
         self.expected = (records + queued).min(ENOUGH_RECORDS);
         self.took = took;
@@ -97,10 +98,11 @@ impl CommitPolicy {
         Some(Delay::Wait { records: expected, time: (self.took / 2).min(LONGEST_WAIT) })
     }
 
-    /// Records the result of a wait: `missing` records were expected, and `arrived` records came. The wait counts as
-    /// successful if at least three quarters of the missing records came. Clients that write without waiting for
-    /// responses deliver only about half of the missing records, because the wait lasts half as long as an fsync.
-    /// Waiting for such clients does not help.
+    /// Records the result of a commit delay: the group waited for `missing` records, and `arrived` records came. The
+    /// delay was successful if `arrived >= missing * 3 / 4`.
+    ///
+    /// This threshold excludes clients that write without waiting for responses, because a delay does not help them.
+    /// Such clients deliver only about half of the missing records, because the delay lasts half as long as an fsync.
     pub(super) fn record_wait(&mut self, missing: u64, arrived: u64) {
         if arrived * 4 >= missing * 3 {
             self.misses = self.misses.saturating_sub(1);

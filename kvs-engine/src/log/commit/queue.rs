@@ -18,7 +18,7 @@ const IDLE_TICK: Duration = Duration::from_secs(1);
 pub(super) type Locked<'a, W> = MutexGuard<'a, WriteBuffer<W>>;
 
 pub(super) struct CommitQueue<W> {
-    /// In the lock order, this lock has rank 2: it is taken after the locks of the index.
+    /// The write buffer. Its lock has rank 2 in the lock order: it is taken after the locks of the index.
     buffer: Mutex<WriteBuffer<W>>,
     /// Wakes the commit thread.
     work: Condvar,

@@ -31,7 +31,7 @@ impl GroupWriter {
     }
 
     /// Writes a group, and fsyncs the files if `batch.to_sync` is set. `started` is the current time. On failure,
-    /// returns a message, with which the caller poisons the log.
+    /// returns an error message. The caller must then poison the log with that message.
     pub(super) fn write(&self, batch: &CommitBatch, space: &SpaceManager, started: Instant) -> Result<(), String> {
         for chunk in batch.chunks.iter() {
             let write = || write_all_at(chunk.segment.file.as_ref(), &chunk.bytes, chunk.offset);

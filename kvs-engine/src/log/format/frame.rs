@@ -65,7 +65,7 @@ pub(crate) enum Defect {
 }
 
 impl Defect {
-    /// The description for users.
+    /// Describes the defect for an error message.
     pub(crate) const fn reason(self) -> &'static str {
         match self {
             Self::Incomplete => "the line is incomplete",
@@ -76,7 +76,7 @@ impl Defect {
     }
 }
 
-/// The description for users of a valid line that has the wrong sequence.
+/// Builds the error message for a valid line that has the wrong sequence.
 pub(crate) fn out_of_order(sequence: u64, expected: u64) -> String {
     format!("found sequence {sequence} instead of {expected}")
 }
@@ -148,7 +148,7 @@ pub(crate) fn looks_like_line(bytes: &[u8]) -> bool {
     space(8) && space(17) && space(34) && space(39)
 }
 
-/// Length, sequence, lag and checksum of a prefix.
+/// Parses a prefix into its length, sequence, lag and checksum.
 fn read_prefix(prefix: &[u8]) -> Option<(usize, u64, u16, u32)> {
     if [prefix[8], prefix[17], prefix[34], prefix[39]] != [b' '; 4] {
         return None;
@@ -170,7 +170,7 @@ fn put_hex(field: &mut [u8], mut number: u64) {
 /// Parses eight lower-case hexadecimal digits. All digits are converted at once, because a loop over them takes 7 % of
 /// the instructions of a get or a set.
 fn get_hex(digits: [u8; 8]) -> Option<u32> {
-    /// A one in each byte.
+    /// The constant 0x0101_0101_0101_0101: every byte is 1.
     const ONES: u64 = u64::MAX / 255;
     let text = u64::from_be_bytes(digits);
     // A letter has bit 6 set, and its value is 9 more than its low four bits.

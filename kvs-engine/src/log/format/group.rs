@@ -10,7 +10,7 @@
 const BEFORE_LINES: &[u8] = br#"{"group":{"lines":"#;
 const AFTER_LINES: &[u8] = b"}}";
 
-/// The announcement of a group of this many lines.
+/// Encodes the first line's payload for a group of `lines` lines.
 pub(crate) fn announcement(lines: usize) -> Vec<u8> {
     [BEFORE_LINES, lines.to_string().as_bytes(), AFTER_LINES].concat()
 }
@@ -24,16 +24,17 @@ pub(crate) fn announced(payload: &[u8]) -> Option<u64> {
 /// A group whose last line has not been read yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Unfinished {
-    /// Where its announcement begins.
+    /// The offset of the group's first line, the announcement.
     pub(crate) offset: usize,
-    /// The sequence of its announcement.
+    /// The sequence of the announcement.
     pub(crate) sequence: u64,
     /// Number of lines that are still missing.
     left: u64,
 }
 
 impl Unfinished {
-    /// Updates the current group `open` with the next line. Returns `None` if no group is unfinished after this line.
+    /// Advances the unfinished group `open`, if any, by one line. Returns the group that is unfinished after that line,
+    /// if any.
     pub(crate) fn after(open: Option<Self>, offset: usize, sequence: u64, payload: &[u8]) -> Option<Self> {
         let next = match open {
             Some(open) => Self { left: open.left - 1, ..open },

@@ -11,7 +11,7 @@ use super::file::{json_line, line_at};
 use super::{FORMAT_VERSION, MAX_FILE_BYTES, OLDEST_VERSION, frame, name_of};
 use crate::storage::Storage;
 
-/// The longest header line, in bytes; this many bytes are read to check a header.
+/// The maximum length of a header line, in bytes. A header check reads this many bytes.
 pub(crate) const MAX_HEADER_BYTES: usize = 256;
 
 #[derive(Serialize, Deserialize)]
@@ -29,14 +29,14 @@ fn header_line_of(version: u32, log: &str, id: u64) -> Vec<u8> {
     json_line(0, &Header::Segment { version, log: log.to_owned(), id })
 }
 
-/// The log ID in the header at the beginning of `bytes`; `None` if they do not begin with a header of a supported
-/// version.
+/// Returns the log ID from the header at the beginning of `bytes`. Returns `None` if there is no header, or if the
+/// header's version is unsupported.
 pub(crate) fn log_of(bytes: &[u8]) -> Option<String> {
     let Header::Segment { version, log, .. } = serde_json::from_slice(frame::read_line(bytes).ok()?.payload).ok()?;
     (OLDEST_VERSION..=FORMAT_VERSION).contains(&version).then_some(log)
 }
 
-/// Whether a file begins with the header of a segment of another log.
+/// Whether `bytes` begins with a segment header whose log ID differs from `log`.
 pub(crate) fn is_of_another(bytes: &[u8], log: &str) -> bool {
     log_of(bytes).is_some_and(|named| named != log)
 }

@@ -80,11 +80,11 @@ pub(crate) struct SegmentEntry {
 pub(crate) struct Sealed {
     /// The length of the file in bytes, including the header line.
     pub(crate) bytes: u64,
-    /// Number of its lines, without the header line.
+    /// The number of lines in the segment, without the header line.
     pub(crate) records: u64,
-    /// Its lowest sequence; 0 if it has no records.
+    /// The lowest sequence in the segment; 0 if the segment has no records.
     pub(crate) first: u64,
-    /// Its highest sequence; 0 if it has no records.
+    /// The highest sequence in the segment; 0 if the segment has no records.
     pub(crate) last: u64,
     /// Set only for the output of a compaction. The compaction dropped every value that was overwritten or removed by a
     /// mutation up to this sequence.
@@ -93,7 +93,7 @@ pub(crate) struct Sealed {
 }
 
 impl Sealed {
-    /// Counts one more line of this length.
+    /// Adds a line with `sequence` and a length of `bytes` to the summary.
     pub(crate) fn add(&mut self, sequence: u64, bytes: u64) {
         self.bytes += bytes;
         self.records += 1;
@@ -108,8 +108,8 @@ impl Sealed {
     }
 }
 
-/// Whether a file of this name is created only after the manifest. If a directory has such a file but no manifest, it
-/// is an existing log whose manifest was lost.
+/// Whether a file of this name can exist only after a manifest was written. A directory with such a file but no
+/// manifest holds a log whose manifest was lost.
 pub(crate) fn needs_manifest(name: &str) -> bool {
     id_of(name).is_some() || name == BACKUP_NAME || ballast::has_name(name)
 }
@@ -170,7 +170,7 @@ impl Manifest {
         json_line(self.generation, &Payload { manifest: self.clone() })
     }
 
-    /// Checks that the log has this kind of payloads.
+    /// Checks that the log holds the kind of payloads given in `holds`.
     ///
     /// # Errors
     /// [`Error::WrongFolder`].
@@ -183,8 +183,8 @@ impl Manifest {
         Err(Error::WrongFolder { folder: storage.path(""), reason: reason.to_owned() })
     }
 
-    /// Describes the first invalid field, without reading the segments. Code that increments these numbers relies on
-    /// this check.
+    /// Describes the first invalid field, without reading the segments. Code that increments the generation, sequences
+    /// or segment numbers relies on this check to rule out overflow.
     fn defect(&self) -> Option<&'static str> {
         let Self { version: _, log, holds: _, generation, durable, sealed_through, segments } = self;
         let is_valid = |sealed: Sealed| {
@@ -231,8 +231,8 @@ impl Manifest {
         before >= sequence
     }
 
-    /// Whether the segment with this number can still be the one that the checkpoint refers to. `sealed_bytes` is its
-    /// length according to the checkpoint.
+    /// Whether segment `id` can still be the segment that the checkpoint lists under that number. `sealed_bytes` is the
+    /// segment's length according to the checkpoint.
     ///
     /// A segment number can be reused once newer checkpoints stop listing it. If the new segment received appends, the
     /// reuse is harmless: its records are newer than the checkpoint, so recovery reads them anyway. If the new segment

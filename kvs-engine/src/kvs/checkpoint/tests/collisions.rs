@@ -21,14 +21,14 @@ const KEYS: [&str; 2] = ["key-1827710", "key-2292433"];
 
 type Model = BTreeMap<Vec<u8>, Vec<u8>>;
 
-/// Compacts only on request, and writes a checkpoint at every clean shutdown.
+/// Opens a store that compacts only on request, and writes a checkpoint at every clean shutdown.
 fn open(storage: &MemoryStorage) -> KvStore {
     let (segment_bytes, checkpoint_bytes, compaction_threshold_bytes) = (4 * 1024, 1, u64::MAX);
     let options = Options { segment_bytes, checkpoint_bytes, compaction_threshold_bytes, ..Options::default() };
     KvStore::open_storage(Arc::new(storage.clone()), options).unwrap()
 }
 
-/// Writes an empty checkpoint, so that the next opening replays the whole log with [`SECRET`].
+/// Writes an empty checkpoint, so that the store next opens with the hash key [`SECRET`] and replays the whole log.
 fn put_secret(storage: &MemoryStorage) {
     let stored = test_manifest(storage);
     put_empty(storage, 0, &stored.log, SECRET, Vec::new());
@@ -39,10 +39,10 @@ enum Step {
     SetIf(&'static str, Condition),
     Remove(&'static str),
     Take(&'static str),
-    /// Sets (`true`) or removes each of the two keys, and sets another key between them.
+    /// A batch that sets (`true`) or removes (`false`) each of the two `KEYS`. Between them, it sets a third key.
     Batch([bool; 2]),
     Compact,
-    /// Writes until the checkpoint has another part.
+    /// Writes to the store until another full checkpoint or delta has been written.
     Checkpoint,
     /// Reopens the store. With `true`, it reopens after a clean shutdown, using the checkpoint. With `false`, it
     /// reopens after a crash, without a checkpoint.

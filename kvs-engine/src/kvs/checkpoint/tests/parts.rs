@@ -1,4 +1,4 @@
-//! Tests that opening a store uses all parts of a checkpoint before the first incomplete one.
+//! Tests that recovery uses a checkpoint's deltas up to the first incomplete delta.
 
 use crate::kvs::checkpoint::writer::Writer;
 use crate::kvs::checkpoint::{CHECKPOINT_NAME, Covered, read};
@@ -44,7 +44,7 @@ fn a_torn_or_damaged_delta_is_ignored() {
     });
     let bytes = writer.finish(vec![covered(0, 1)]).unwrap();
 
-    // The sequence of the checkpoint, and the offsets that it has for each key.
+    // Returns the checkpoint's sequence, and the record offsets that the checkpoint stores for each key.
     let says = || {
         let start = read(&storage, &stored).unwrap();
         assert_eq!(start.known.highest_segment, 9, "the number is not assigned again");

@@ -26,7 +26,8 @@ fn put(storage: &MemoryStorage, name: &str, bytes: &[u8]) {
     write_all_at(storage.create(name).unwrap().as_ref(), bytes, 0).unwrap();
 }
 
-/// A segment with one record, which sets a key to its own name.
+/// Writes a segment with one record, which sets `key` to the value `key`. Returns the record's offset and the file's
+/// length.
 fn segment(storage: &MemoryStorage, id: u64, sequence: u64, key: &str) -> (u64, u64) {
     let mut bytes = header_line(LOG, id);
     let offset = bytes.len() as u64;
@@ -36,7 +37,7 @@ fn segment(storage: &MemoryStorage, id: u64, sequence: u64, key: &str) -> (u64, 
     (offset, bytes.len() as u64)
 }
 
-/// A directory whose checkpoint has segment 2 in this slot. Segment 1 is newer than the checkpoint.
+/// Builds a directory whose checkpoint assigns `slot` to segment 2. Segment 1 is newer than the checkpoint.
 fn storage_with_slot(slot: u32) -> MemoryStorage {
     let storage = MemoryStorage::new();
     segment(&storage, 1, 2, "new");
@@ -117,8 +118,8 @@ fn a_reused_segment_number_makes_a_checkpoint_unusable() {
     }
 }
 
-/// A checkpoint with valid checksums and invalid numbers: the store must ignore the checkpoint, serve requests and
-/// reopen.
+/// The checkpoint has valid checksums but out-of-range numbers. The store must ignore the checkpoint, serve requests,
+/// and open again afterwards.
 #[test]
 fn out_of_range_numbers_make_a_checkpoint_unusable() {
     // Use the correct length, because a wrong length would make the checkpoint unusable by itself.

@@ -27,7 +27,7 @@ fn fill(store: &KvStore, keys: impl Iterator<Item = u32>, round: u32) {
     keys.for_each(|number| store.set(format!("key-{number}"), value(number, round)).unwrap());
 }
 
-/// A sealed segment with all its bytes.
+/// A sealed segment that the test keeps open, with a copy of its bytes.
 struct Held {
     segment: Arc<Segment>,
     bytes: Vec<u8>,
@@ -81,7 +81,7 @@ fn a_file_without_readers_is_reused() {
     fill(&store, 0..KEYS, 0);
     let mut again = 0;
     for round in 1..4 {
-        // The other half of the keys stays, so that the compactions have an output.
+        // Overwrite only half of the keys, so that the compactions have live records to copy.
         fill(&store, (0..KEYS).step_by(2), round);
         drop(hold(&store));
         let before = files(dir.path());

@@ -53,7 +53,7 @@ proptest! {
         prop_assert!(rebuilt.entries_from(0).eq(shard.entries_from(0)));
     }
 
-    /// Iterating from any hash returns exactly the entries from there on.
+    /// An iteration that starts at the hash `from` returns exactly the entries whose hash is at least `from`.
     #[test]
     fn iteration_can_begin_at_any_hash(hashes in proptest::collection::vec(1_u32.., 0..300), from: u32) {
         let mut shard = Shard::default();
@@ -122,8 +122,8 @@ fn removals_are_recorded_up_to_a_limit() {
     assert_eq!((shard.take_removed(), shard.take_removed()), (None, Some(Vec::new())));
 }
 
-/// A response that a key is missing must wait until the last removal is durable, and the next checkpoint must include
-/// the removal.
+/// Growing must keep both `removed_at` and the list of removed hashes. Responses for missing keys need `removed_at`,
+/// and the next checkpoint delta needs the list.
 #[test]
 fn growing_a_table_keeps_its_recorded_removals() {
     let mut shard = Shard { removed_at: 9, ..Shard::default() };
