@@ -39,7 +39,7 @@ pub struct Response {
 /// The result of a successful request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Answer {
-    /// The request succeeded without a value; or, if a value was requested, the key does not exist.
+    /// The request succeeded and has no value to return. For a read, this means that the key does not exist.
     Null,
     /// For `get` and `take`: the value. For a `set` with `old`: the old value. For `ping`: `pong`.
     Bytes(Vec<u8>),
@@ -49,8 +49,8 @@ pub enum Answer {
     Number(i64),
     /// For `ttl`: the remaining time; `None` if the key never expires. A client receives it as a number or null.
     Expiry(Option<TimeLeft>),
-    /// For a transaction: the results of its verbs. JSON encodes this as `true`, which means that the conditions of the
-    /// batch held.
+    /// For a transaction: the result of each request in it. The JSON protocol sends only `true`, which means that all
+    /// conditions of the batch were met.
     All(Vec<Result<Answer, WireError>>),
     /// For `scan`.
     Page(Page),
@@ -73,14 +73,14 @@ pub struct TimeLeft {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("{message}")]
 pub struct WireError {
-    /// The code, for programs.
+    /// The machine-readable error code.
     pub code: ErrorCode,
     /// The message for users: the cause and, if it is not obvious, the solution.
     pub message: String,
 }
 
 impl WireError {
-    /// An error with its message.
+    /// Creates an error from a code and a message.
     pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         Self { code, message: message.into() }
     }
@@ -101,7 +101,7 @@ impl Response {
         serde_json::from_slice(line)
     }
 
-    /// Appends the response to a `get` like [`encode`](Self::encode), without owning the value.
+    /// Appends the response to a `get`. Unlike [`encode`](Self::encode), this function only borrows the value.
     pub fn encode_value(value: Option<&[u8]>, id: Option<&RequestId>, out: &mut Vec<u8>) {
         write_value(out, value);
         write_id(out, id);
@@ -173,17 +173,18 @@ impl TryFrom<Fields> for Response {
     }
 }
 
-/// The JSON fields of a result that is an object: a page, a part of a backup, or the sections of `info`.
+/// The JSON fields of an object-valued result, which is a scan page, a backup part or an `info` response.
 #[derive(Deserialize)]
 struct ObjectFields {
     entries: Option<Vec<Entry>>,
     cursor: Option<String>,
-    // `file`, `data64` and `end` belong to a backup part. They accept any JSON type, because a page that contains such
-    // a field must still be decoded.
+    // `file`, `data64` and `end` belong to a backup part. They accept any JSON type, so that an unknown field with the
+    // same name in a scan page does not cause a decoding error.
     file: Option<Value>,
     data64: Option<Value>,
     end: Option<Value>,
-    /// All other fields. They are the sections of `info`, so no section can have one of the names above.
+    /// All other fields, which are the sections of an `info` response. A section therefore can't be named like one of
+    /// the fields above.
     #[serde(flatten)]
     others: serde_json::Map<String, Value>,
 }

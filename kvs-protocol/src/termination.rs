@@ -2,7 +2,8 @@
 //!
 //! The server writes the line to its termination log before it exits. Kubernetes stores the line in the pod's status,
 //! and the operator converts it to a condition.
-//! Invariant: programs depend on the word before the colon, so that word must not change. The rest is for users.
+//! Invariant: programs parse the cause, which is the word before the first colon, so these words must not change. The
+//! text after the colon is for users.
 //!
 //! ```text
 //! corruption: /var/lib/kvs/data/00000001.log: corruption at byte 4096 (sequence 17): ...
@@ -12,16 +13,16 @@ use std::fmt;
 
 use crate::words::words;
 
-/// Maximum length of a termination message, in bytes. Kubernetes truncates longer ones. All containers of a pod,
-/// including init containers, share 12 KiB equally. With four or more containers, Kubernetes therefore truncates
-/// earlier.
+/// Maximum length of a termination message, in bytes. Kubernetes truncates longer messages. It also divides 12 KiB
+/// equally among a pod's containers, including init containers. The effective limit is therefore lower in a pod with
+/// four or more containers.
 pub const TERMINATION_MESSAGE_LIMIT_BYTES: usize = 4096;
 
-/// Parts of the error messages with which the operating system reports a full volume.
+/// Substrings of operating system error messages that indicate a full volume.
 const NO_SPACE: [&str; 3] = ["no space left", "os error 28", "disk quota exceeded"];
 
 words! {
-    /// Why a server has exited, as one word for programs.
+    /// The machine-readable reason why a server exited.
     TerminationCause {
         /// Acknowledged data is damaged. The administrator must restore a backup.
         Corruption => "corruption",
@@ -45,7 +46,7 @@ words! {
 /// The line in a termination log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TerminationMessage {
-    /// The cause, for programs.
+    /// The machine-readable cause.
     pub cause: TerminationCause,
     /// The text for users: the cause, its location and the next step.
     pub text: String,
@@ -53,7 +54,7 @@ pub struct TerminationMessage {
 
 impl TerminationMessage {
     /// Parses a termination message. A line without a known cause, for example from a crash, becomes
-    /// [`TerminationCause::Failure`] with the whole line as its text. Returns `None` for an empty text.
+    /// [`TerminationCause::Failure`] with the whole line as its text. Returns `None` if `line` is blank.
     #[must_use]
     pub fn parse(line: &str) -> Option<Self> {
         let line = line.trim();

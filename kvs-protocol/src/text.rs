@@ -1,7 +1,7 @@
 //! Encodes and decodes byte strings in JSON. Valid UTF-8 is a plain string, such as `"key":"k"`. Other bytes are base64
 //! in a field with the suffix `64`, such as `"key64":"/w=="`.
 //!
-//! Invariants: each byte string is written in only one format, but both formats are accepted as input.
+//! Invariant: the encoder uses exactly one format for a given byte string, but the decoder accepts both formats.
 
 use std::fmt;
 
@@ -37,7 +37,7 @@ impl<T, F: FnOnce(&str) -> Result<T, String>> Visitor<'_> for StrVisitor<F> {
     }
 }
 
-/// Removes the byte order mark with which some programs begin a text.
+/// Strips a leading UTF-8 byte order mark, which some programs write.
 #[must_use]
 pub fn without_byte_order_mark(text: &[u8]) -> &[u8] {
     text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text)

@@ -6,7 +6,8 @@ use std::sync::{LazyLock, OnceLock};
 
 static COMMIT: OnceLock<&'static str> = OnceLock::new();
 
-/// Sets the commit. Call this first in `main`, with `option_env!("KVS_COMMIT")`. An empty value counts as unset.
+/// Records the commit id of this build. Call this first in `main`, with `option_env!("KVS_COMMIT")`. An empty value
+/// counts as unset.
 pub fn set_commit(commit: Option<&'static str>) {
     if let Some(commit) = commit.filter(|commit| !commit.is_empty()) {
         COMMIT.get_or_init(|| commit);

@@ -16,7 +16,7 @@ macro_rules! words {
         }
 
         impl $type {
-            /// Every name, in the order of the documentation.
+            /// All variants except the fallback, in the order of their declaration.
             pub const ALL: &'static [Self] = &[$(Self::$variant),+];
 
             /// The name of this variant.

@@ -1,11 +1,11 @@
-//! The client against a minimal server, over a stream in memory.
+//! Tests the client against a minimal server, over an in-memory stream.
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 use kvs_protocol::{Answer, Client, ClientError, ErrorCode, FrameBuffer, Request, Response, Verb, WireError};
 use tokio::io::{AsyncWriteExt as _, DuplexStream};
 
-/// Responds to each get with its key and to each ping with null, and refuses every set. Returns after `requests`
-/// requests.
+/// A fake server that handles `requests` requests and then returns. It responds to a `get` with the key, to a `ping`
+/// with null, and to a `set` with an error.
 async fn echo(mut stream: DuplexStream, requests: usize) {
     let mut frames = FrameBuffer::new(1_000_000);
     for _ in 0..requests {

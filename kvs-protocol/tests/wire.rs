@@ -1,4 +1,4 @@
-//! The JSON protocol: decoding reverses encoding, and invalid requests are refused with the right error code.
+//! Tests that JSON messages survive a round trip, and that invalid requests are refused with the right error code.
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 use kvs_protocol::resp::{Decoder, ProtocolError, Step, What};
@@ -248,8 +248,8 @@ fn invalid_requests_are_refused_with_their_id() {
     }
 }
 
-/// These values are valid JSON, and some programs send them. Treating them as malformed would close the connection and
-/// lose all later requests.
+/// Some programs send numbers and strings that are valid JSON but that the server can't represent. Treating such a
+/// request as malformed would close the connection and lose all later requests.
 #[test]
 fn unrepresentable_numbers_and_strings_are_invalid_but_not_malformed() {
     for body in [
@@ -290,7 +290,7 @@ fn the_limits_of_ids_pages_and_commands_are_exact() {
     let mset = |pairs: usize| format!("*{}\r\n$4\r\nMSET\r\n{}", 1 + 2 * pairs, "$1\r\nk\r\n".repeat(2 * pairs));
     let is_accepted = |command: &str| matches!(read(command, 1_000_000), Ok(Some(Step { what: What::Ask(..), .. })));
     assert!(is_accepted(&mset(10_000)) && !is_accepted(&mset(10_001)));
-    // The limit applies to the whole command, not to each argument.
+    // The size limit applies to the whole command, not to each argument.
     let get = "*2\r\n$3\r\nGET\r\n$9\r\n123456789\r\n";
     assert!(matches!(read(get, get.len()), Ok(Some(_))));
     let limit_bytes = get.len() - 1;
@@ -349,7 +349,7 @@ fn lines_that_are_not_json_objects_are_malformed() {
         "\"get\"",
         "5",
         "{\"get\":{\"key\":\"\u{1}\"}}",
-        // These lines are malformed JSON, even though a request error comes before the syntax error.
+        // These lines must be reported as malformed JSON, even though an invalid field precedes the syntax error.
         "{\"set\":{\"key\":\"a\",\"ttl\":5,\"value\":\"x",
         "{\"get\":5 garbage",
     ] {

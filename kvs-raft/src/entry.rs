@@ -1,6 +1,6 @@
 //! Encodes and decodes the entries of the Raft log, as one line of JSON each. A line is `{"term":3,"write":{…}}`,
-//! `{"term":3,"members":{…}}`, or `{"term":3}` for the first entry of a leader. The Raft index of an entry is
-//! `sequence - 1`, where `sequence` is its number in the `FramedLog`.
+//! `{"term":3,"members":{…}}`, or `{"term":3}` for the no-op entry of a new leader. The Raft index of an entry is
+//! `sequence - 1`, where `sequence` is the entry's sequence number in the `FramedLog`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -22,8 +22,8 @@ struct Line {
 /// The stored form of a group's membership.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Members {
-    /// The voters. During a membership change (joint consensus) there are two sets, and a decision needs a majority of
-    /// both.
+    /// The voters. During a membership change (joint consensus) there are two sets, and a decision needs a majority in
+    /// each set.
     voters: Vec<BTreeSet<u64>>,
     /// The address of each member, including learners.
     addresses: BTreeMap<u64, String>,

@@ -15,7 +15,7 @@ use crate::machine;
 use crate::node::Node;
 use crate::store::GROUP_KEY;
 
-/// Founds the group if this member is the founder. The error tells the user what to fix.
+/// Founds the group if this member is the founder. On failure, returns a message that tells the user what to fix.
 pub(crate) async fn found(node: &Node) -> Result<(), String> {
     let mut with_data = Vec::new();
     for address in &node.own.members {
@@ -53,7 +53,7 @@ async fn found_as_only_voter(node: &Node) -> Result<(), Box<dyn std::error::Erro
     let metadata = node.own.local.metadata();
     let store = node.frontend.store.get();
     store.set(GROUP_KEY, GroupId::new(metadata.former_group.as_ref()).0)?;
-    // Fsync first, so that a power failure can't bring back the log position of a former group.
+    // Fsync the store first, so that a power failure can't restore the Raft log position from a previous group.
     machine::sync_store(&store)?;
     Ok(node.raft.initialize(BTreeMap::from([(metadata.node, BasicNode::new(&node.own.address))])).await?)
 }

@@ -23,7 +23,8 @@ pub(crate) struct Frontend {
     pub(crate) leadership: Arc<Leadership>,
     /// Signals the member to stop.
     pub(crate) stop: Notify,
-    /// Each unconfirmed read holds a clone of this `Arc`, so its reference count shows whether any such read exists.
+    /// Counts the direct reads that still wait for a leadership confirmation. Each such read holds a clone of this
+    /// `Arc`.
     unconfirmed: Arc<()>,
 }
 

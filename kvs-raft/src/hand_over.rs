@@ -1,5 +1,5 @@
-//! Transfers leadership when the leader stops or its disk is full. Writes then pause for a few milliseconds instead of
-//! waiting for an election.
+//! Transfers leadership when the leader stops or its disk is full. A transfer pauses writes for only a few
+//! milliseconds, which is much shorter than an election.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use openraft::async_runtime::watch::WatchReceiver as _;
 use crate::node::{Node, has_caught_up};
 use crate::tasks::{sleep, timeout};
 
-/// How often a leader checks its disk.
+/// How often a leader checks whether its disk is full.
 const SPACE_CHECK: Duration = Duration::from_millis(200);
 /// How long a stopping leader waits for its successor and for the operations in progress.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -53,7 +53,8 @@ pub(crate) async fn before_stop(node: &Node) {
     }
 }
 
-/// Selects a voter that responds, has caught up and has disk space. Prefers voters that stay in the group.
+/// Selects the next leader: a voter that responds, has caught up and has disk space. Prefers voters that are not being
+/// removed from the group.
 async fn successor(node: &Node) -> Option<u64> {
     let metrics = node.raft.metrics().borrow_watched().clone();
     let members = metrics.membership_config.membership();

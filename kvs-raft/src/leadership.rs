@@ -13,9 +13,10 @@ use openraft::Instant as _;
 use crate::lock::Lock as _;
 use crate::tasks::Instant;
 
-/// A member has caught up if it lacks at most this many entries.
+/// A member counts as caught up if it is at most this many log entries behind.
 pub(crate) const MAX_LAG_ENTRIES: u64 = 100;
-/// Time without a message after which the leader counts as lost. A leader sends a heartbeat every 60 ms.
+/// A follower treats the leader as unreachable after this long without a message. A leader sends a heartbeat every 60
+/// ms.
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Whether this member is the leader, and how much of the log it has applied. Operations read this state without a
@@ -52,7 +53,7 @@ impl Leadership {
         self.has_joined.fetch_or(self.applied_index() + MAX_LAG_ENTRIES >= committed, Ordering::Relaxed);
     }
 
-    /// Whether the member has caught up with its group at some time after its start.
+    /// Whether the member has caught up with its group at least once since it started.
     pub(crate) fn has_joined(&self) -> bool {
         self.has_joined.load(Ordering::Relaxed)
     }
@@ -71,7 +72,8 @@ impl Leadership {
         self.elected_term.store(term.unwrap_or(0), Ordering::Release);
     }
 
-    /// The term in which this member is the leader; `None` until it has applied an entry of that term.
+    /// The term in which this member is the leader. Returns `None` on a follower, and on a new leader that has not yet
+    /// applied an entry of its own term.
     pub(crate) fn leader_term(&self) -> Option<u64> {
         let elected = self.elected_term.load(Ordering::Acquire);
         (elected != 0 && self.applied_term.load(Ordering::Acquire) == elected).then_some(elected)

@@ -4,7 +4,10 @@
 //! leader. The leader appends the request to the log of all members. When a majority has fsynced the entry, each member
 //! applies it to its own [`KvStore`](kvs_engine::KvStore).
 //!
-//! openraft implements the Raft protocol. No other crate of this project uses openraft's types.
+//! Each member keeps its Raft log and its vote in the subdirectory `raft` of its data directory. It listens for the
+//! other members on a TCP port, which is part of its configured address.
+//!
+//! The openraft crate implements the Raft protocol. No other crate of this project uses openraft's types.
 
 mod busy;
 mod entry;

@@ -16,7 +16,7 @@ use crate::lock::Lock as _;
 use crate::machine::random;
 use crate::types::{LogId, Vote};
 
-/// The subdirectory of the data directory that has the replication's files.
+/// The subdirectory of the data directory that holds the Raft log, `member.json` and received snapshots.
 pub(crate) const DIRECTORY: &str = "raft";
 pub(crate) const METADATA_FILE: &str = "member.json";
 
@@ -24,7 +24,7 @@ pub(crate) const METADATA_FILE: &str = "member.json";
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Metadata {
-    /// The node id. It belongs to the data directory: a member with an empty directory gets a new id.
+    /// The Raft node id. A member that starts with an empty data directory gets a new id.
     pub(crate) node: u64,
     /// The directory of the store, if a snapshot has replaced the original store.
     pub(crate) store: Option<String>,
@@ -102,8 +102,8 @@ impl LocalState {
         RealStorage::create(&self.directory).map_or(u64::MAX, |disk| disk.free_bytes())
     }
 
-    /// Leaves the group, and selects `store` as the directory of the store. The member gets a new node id, so that the
-    /// old group can't mistake it for its former member.
+    /// Leaves the group, and records `store` as the name of the store's directory. The member gets a new node id, so
+    /// that the old group does not recognize it as a member.
     ///
     /// # Errors
     /// As [`change`](Self::change).
@@ -124,7 +124,8 @@ impl LocalState {
         let _ = self.failure.set(error);
     }
 
-    /// Sets `needs_rebuild`. At its next start, this member replaces its data if the other members have a majority.
+    /// Sets `needs_rebuild`. At its next start, this member then replaces its data with the leader's, provided that the
+    /// other members form a majority.
     pub(crate) fn request_rebuild(&self) {
         if self.metadata().needs_rebuild {
             return;

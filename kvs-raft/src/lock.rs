@@ -1,4 +1,5 @@
-//! Locks a mutex and ignores poisoning, so that a stopping member still completes its operations after a panic.
+//! Locks a mutex and ignores poisoning. After a panic, a member can therefore still complete its pending operations
+//! while it shuts down.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

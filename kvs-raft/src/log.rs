@@ -1,5 +1,5 @@
 //! Stores a member's Raft log on disk in a [`FramedLog`], and caches the newest entries in memory. Raft indexes start
-//! at 0 and the sequences of a `FramedLog` start at 1, so `sequence = index + 1`.
+//! at 0 and the sequence numbers of a `FramedLog` start at 1, so `sequence = index + 1`.
 //!
 //! Invariant: an entry and a vote are durable before they are reported to openraft.
 
@@ -58,7 +58,7 @@ impl EntryCache {
         }
     }
 
-    /// One chunk of the entries in `start..end`; `None` if the first entry is not cached.
+    /// Returns the first entries in `start..end`, up to about `CHUNK_BYTES`; `None` if entry `start` is not cached.
     fn read(&self, start: u64, end: u64) -> Option<Vec<Entry>> {
         let first = self.entries.front()?.log_id.index();
         let skipped = usize::try_from(start.checked_sub(first)?).ok()?;
@@ -82,7 +82,8 @@ impl RaftLog {
         Self { log, local, cache: Arc::default() }
     }
 
-    /// One chunk of the entries in `start..end`. It has at least one entry unless the range is empty.
+    /// Reads the first entries in `start..end`, up to about `CHUNK_BYTES`. Returns at least one entry unless the range
+    /// is empty.
     fn read(&self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         if start >= end {
             return Ok(Vec::new());
@@ -96,7 +97,7 @@ impl RaftLog {
         lines.into_iter().map(|line| entry::decode(line.sequence - 1, &line.payload)).collect()
     }
 
-    /// Prepares the log so that the next appended line holds the entry with this index. An empty log can begin at any
+    /// Prepares the log so that the next appended entry gets the Raft index `index`. An empty log can begin at any
     /// index.
     fn begin_at(&self, index: u64) -> io::Result<()> {
         let (first, next) = (self.log.first_sequence(), self.log.last_sequence() + 1);
@@ -139,7 +140,7 @@ impl RaftLog {
     }
 }
 
-/// The last entry of a log; `None` if it is empty, or can't be read.
+/// The id of the last entry in `log`; `None` if the log is empty or can't be read.
 pub(crate) fn last_entry(log: &FramedLog) -> Option<LogId> {
     let sequence = log.last_sequence();
     let lines = log.read_appended(sequence, ReadLimits { records: 1, bytes: CHUNK_BYTES }).ok()?;

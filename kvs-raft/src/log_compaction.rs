@@ -13,7 +13,7 @@ use crate::tasks::sleep;
 
 /// Number of bytes that are appended between two compactions. The log grows to at most twice this size.
 const LOG_BYTES: u64 = 128 * 1024 * 1024;
-/// The limit that applies instead of `LOG_BYTES` while a member receives a snapshot.
+/// Replaces `LOG_BYTES` as the number of bytes between two compactions while any member needs a snapshot.
 const MAX_LOG_BYTES: u64 = 16 * LOG_BYTES;
 /// How often the size of the log is checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -24,8 +24,8 @@ pub(crate) async fn compact_log(node: Arc<Node>) {
     loop {
         sleep(CHECK_INTERVAL).await;
         let appended = initial_bytes + node.frontend.log.stats().appended_bytes;
-        // Keep more entries while a member receives a snapshot, because that member needs all later entries. Compact at
-        // the latest after `free space / 4` appended bytes, so that the store has space to grow.
+        // Keep more entries while a member receives a snapshot, because that member needs all entries after the
+        // snapshot. Cap the limit at `free space / 4` bytes, so that the store has space to grow.
         let limit = if member_needs_snapshot(&node) { MAX_LOG_BYTES } else { LOG_BYTES };
         let limit = limit.min(node.own.local.free_bytes() / 4).max(1);
         if appended - appended_at_last_compaction < limit {
@@ -56,7 +56,7 @@ pub(crate) async fn purge_first_entries(node: &Node) -> Result<(), String> {
     done.map_err(|error| error.to_string())
 }
 
-/// Whether any member needs a snapshot, because entries that it lacks were already purged.
+/// Whether any member needs a snapshot. This is the case if the leader has purged entries that the member lacks.
 fn member_needs_snapshot(node: &Node) -> bool {
     let metrics = node.raft.metrics();
     let metrics = metrics.borrow_watched();

@@ -14,7 +14,7 @@ use tokio::net::{TcpListener, TcpStream};
 pub(crate) type Runtime = openraft::impls::TokioRuntime;
 pub(crate) type Stream = TcpStream;
 
-/// A random number from 1 to 2^53 - 1, which every JSON parser represents exactly.
+/// A random number from 1 to 2^53 - 1. Every JSON parser represents numbers in this range exactly.
 pub(crate) fn random() -> u64 {
     (RandomState::new().hash_one(0) >> 11).max(1)
 }
@@ -26,7 +26,7 @@ pub(crate) async fn blocking<T: Send + 'static>(
     tokio::task::spawn_blocking(work).await?
 }
 
-/// Like [`blocking`], but does not wait for the work.
+/// Runs `work` on another thread, like [`blocking`], but does not wait for it to finish.
 pub(crate) fn in_background(work: impl FnOnce() + Send + 'static) {
     let _ = std::thread::Builder::new().name("kvs-raft-remove".to_owned()).spawn(work);
 }
@@ -58,7 +58,8 @@ pub(crate) async fn connect(address: &str, time_limit: Option<Duration>) -> io::
 pub(crate) struct Listener(TcpListener);
 
 impl Listener {
-    /// Listens on an IP address. For a host name, listens on all addresses, because the name may not resolve yet.
+    /// Listens on `address`. If `address` has a host name instead of an IP address, listens on all IPv4 interfaces,
+    /// because the name may not resolve yet.
     pub(crate) async fn bind(address: &str) -> io::Result<Self> {
         let port = address.rsplit_once(':').and_then(|(_, port)| port.parse().ok()).unwrap_or_default();
         let own = address.parse().unwrap_or_else(|_| SocketAddr::from((Ipv4Addr::UNSPECIFIED, port)));

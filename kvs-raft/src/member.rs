@@ -1,7 +1,7 @@
 //! Opens the store, the log and the listener of a member, before the member joins its group.
 //!
-//! Invariant: a member without a stored Raft vote belongs to no group, and deletes its log at startup. A member
-//! therefore leaves its group with one atomic write of `member.json`.
+//! Invariant: a member without a stored Raft vote belongs to no group, and deletes its log at startup. Leaving a group
+//! therefore takes only one atomic write, which removes the vote from `member.json`.
 
 use std::fs;
 use std::io;
@@ -23,7 +23,7 @@ use crate::rebuild::discard_if_replaceable;
 use crate::recover::leave_if_requested;
 use crate::store::CurrentStore;
 
-/// The members of a store.
+/// The replication settings: the members of the group, and how they authenticate each other.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Group {
     /// The addresses at which the members reach each other.
@@ -34,8 +34,8 @@ pub struct Group {
     /// first secret, and accepts any of the secrets from other members. Without a secret, every client that can reach
     /// the addresses can change the data.
     pub secrets: Vec<Vec<u8>>,
-    /// Whether the store already exists. If true and no member has data, the first member fails instead of creating an
-    /// empty store.
+    /// Whether the group was founded earlier, and so should have data. If this is set and all members are empty, the
+    /// first member reports an error instead of creating an empty store.
     pub is_founded: bool,
 }
 
@@ -100,7 +100,8 @@ async fn open_files(directory: &Path, options: &Options, local: &Arc<LocalState>
 fn store_options(options: &Options, queue: &Arc<Queue>) -> Options {
     let queue = Arc::clone(queue);
     Options {
-        // The store needs no fsync for each write, because the Raft log is fsynced and is replayed after a crash.
+        // The store does not need an fsync per write, because the member fsyncs the Raft log and replays it after a
+        // crash.
         sync: SyncPolicy::Os,
         remove_expired: Some(Arc::new(move |operation, completion| {
             queue.push(&operation, 0, completion);

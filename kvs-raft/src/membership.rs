@@ -27,7 +27,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// The [`Hello`] of each member that responds, by address.
 type Hellos = BTreeMap<String, Hello>;
 
-/// The next change of the members.
+/// One step of a membership change.
 #[derive(Debug, PartialEq, Eq)]
 enum Step {
     /// Adds a learner, which receives the log but does not vote.
@@ -88,14 +88,15 @@ pub(crate) async fn converge(node: Arc<Node>) {
     }
 }
 
-/// Takes the next step towards the configured membership. The error tells the user what to fix.
+/// Takes the next step towards the configured membership. On failure, returns a message that tells the user what to
+/// fix.
 async fn take_next_step(node: &Node) -> Result<(), String> {
     let metrics = node.raft.metrics().borrow_watched().clone();
     let members = metrics.membership_config.membership();
     let hellos = request_all_hellos(node, members).await;
     let agreed = check_lists(&node.own.members, members, &hellos);
-    // If the members are configured with different lists, the voters' addresses stay unchanged. As an exception, a
-    // member that lost its disk is still replaced at the same address.
+    // If the members disagree on the member list, keep the addresses of the current voters. The leader can then still
+    // replace a member that lost its disk, because the replacement has the same address.
     let addresses = if agreed.is_ok() { node.own.members.clone() } else { voter_addresses(members) };
     let mut wanted = BTreeMap::new();
     for address in &addresses {
@@ -140,7 +141,7 @@ fn check_lists(list: &[String], members: &Membership, hellos: &Hellos) -> Result
     if agreeing > voters.len() / 2 { Ok(()) } else { Err("most members do not respond".to_owned()) }
 }
 
-/// Refuses a member whose data the group would overwrite.
+/// Returns an error if the member at `address` has data of its own that joining this group would overwrite.
 fn check_data(node: &Node, address: &str, hello: &Hello) -> Result<(), String> {
     if hello.group.is_some() && hello.group != node.frontend.store.group() {
         return Err(format!("{address} has the data of another group; empty its data directory"));
@@ -154,8 +155,8 @@ fn check_data(node: &Node, address: &str, hello: &Hello) -> Result<(), String> {
 async fn apply_step(node: &Node, step: Step, members: &Membership) -> Result<(), String> {
     let has_purged = node.own.local.metadata().purged().is_some();
     match step {
-        // Data that the store had before the group was founded is not in the log. Purging the log forces the leader to
-        // send a snapshot to new members.
+        // The log does not contain data that was written before the group was founded. Purge the log first, which
+        // forces the leader to send a full snapshot to each new member.
         Step::AddLearner(..) if !has_purged => purge_first_entries(node).await,
         Step::AddLearner(member, address) => {
             tracing::info!(member, address, "adding a new member as a learner");

@@ -21,7 +21,7 @@ use crate::state::State;
 use crate::tasks::{sleep, timeout};
 use crate::types::{Batch, Callback, Proposal, Types};
 
-/// A leader counts as lost after this long without responses from a majority.
+/// A leader stops reporting itself as the leader after this long without responses from a majority.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for a majority to confirm that this member is the leader.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
@@ -31,8 +31,7 @@ pub(crate) struct Node {
     pub(crate) raft: Raft<Types, State>,
     pub(crate) frontend: Arc<Frontend>,
     pub(crate) own: Arc<OwnConfig>,
-    /// Each forwarded request in progress holds a clone of this `Arc`, so its reference count shows whether any such
-    /// request exists.
+    /// Counts the forwarded requests that are in progress. Each such request holds a clone of this `Arc`.
     pub(crate) forwarded: Arc<()>,
 }
 
@@ -43,7 +42,7 @@ pub(crate) enum Leader {
     Unknown,
 }
 
-/// Whether another member has nearly all entries, according to the leader.
+/// Whether the leader's replication metrics show that `member` has nearly all log entries.
 pub(crate) fn has_caught_up(metrics: &RaftMetrics<Types>, member: u64) -> bool {
     let matched = metrics.replication.as_ref().and_then(|members| members.get(&member)?.as_ref());
     matched.is_some_and(|matched| matched.index() + MAX_LAG_ENTRIES >= metrics.last_log_index.unwrap_or(0))
@@ -78,10 +77,10 @@ fn config() -> Config {
         max_in_snapshot_log_to_keep: u64::MAX,
         broadcast_submitted_on_append: Some(true),
         enable_pre_vote: Some(true),
-        // A restarted leader must win a new election. If it resumed its term after losing entries in a power failure,
-        // it would reuse their indexes.
+        // A restarted leader must win a new election. A power failure may have cost it log entries. If it resumed its
+        // old term, it would write different entries at the same indexes.
         enable_leader_restore: Some(false),
-        // Without this probe, a member that only some members can reach could block every election.
+        // Without this probe, a partial network partition could block every election.
         quorum_loss_probe_interval: Some(1_000),
         ..Config::default()
     }
@@ -99,7 +98,7 @@ impl Node {
         Ok(Arc::new(Self { raft, frontend, own, forwarded: Arc::default() }))
     }
 
-    /// Whether another member waits for the results of its operations.
+    /// Whether this member is still processing operations that another member has forwarded.
     pub(crate) fn has_forwarded_operations(&self) -> bool {
         Arc::strong_count(&self.forwarded) > 1
     }

@@ -23,7 +23,7 @@ use crate::group_id::GroupId;
 use crate::types::{Types, Vote};
 use crate::wire_result::WireResult;
 
-/// The version of the messages. A member refuses a version that it does not support.
+/// The version of the protocol between members. A member refuses a version that it does not support.
 pub(crate) const VERSION: u32 = 1;
 
 /// The state that a member reports at the start of each connection.
@@ -59,7 +59,7 @@ pub(crate) enum Request {
     Vote(VoteRequest<Types>),
     PreVote(VoteRequest<Types>),
     TransferLeader(TransferLeaderRequest<Types>),
-    /// A snapshot of the store. The contents of the files follow the line, in the order of `files`.
+    /// A snapshot of the store. The contents of the files follow this JSON message, in the order of `files`.
     Snapshot {
         vote: Vote,
         meta: SnapshotMetaOf<Types>,

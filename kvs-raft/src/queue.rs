@@ -54,7 +54,8 @@ impl PendingBatch {
     /// Completes each operation with its result.
     pub(crate) fn complete(self, results: Vec<Result<Outcome>>) {
         for ((completion, guard), result) in self.completions.into_iter().zip(results) {
-            // Release the key first, because the client may send its next request immediately.
+            // Mark the key as idle before completing the operation, because the client may send its next request
+            // immediately.
             drop(guard);
             completion.complete(result);
         }
@@ -79,7 +80,7 @@ impl SentBatch {
     }
 }
 
-/// The result of a read that bypassed the log and used the leader's store. The client may get the result once a
+/// The result of a read that bypassed the log and used the leader's store. The client must not get the result until a
 /// majority confirms that this member is still the leader of `term`.
 pub(crate) struct DirectRead {
     pub(crate) term: u64,
@@ -159,7 +160,8 @@ impl Queue {
         self.wait_for(&self.batch_arrived, |state| state.batches.pop_front()).await
     }
 
-    /// Calls `take` after each notification, until it returns work; `None` once the queue is closed.
+    /// Waits until `take` returns a value, and retries after each `arrived` notification. Returns `None` once the queue
+    /// is closed.
     async fn wait_for<T>(&self, arrived: &Notify, take: fn(&mut State) -> Option<T>) -> Option<T> {
         loop {
             {

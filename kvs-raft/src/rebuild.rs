@@ -15,7 +15,7 @@ use crate::peers::connection::OwnConfig;
 use crate::store::random_store_name;
 use crate::tasks::{sleep, timeout};
 
-/// How long the other members may take to elect a leader.
+/// How long a member that needs a rebuild waits for the other members to elect a leader.
 const TIMEOUT: Duration = Duration::from_secs(3);
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 

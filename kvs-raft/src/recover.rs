@@ -59,7 +59,8 @@ pub(crate) async fn leave_if_requested(
     fs::remove_file(marker).and_then(|()| File::open(directory)?.sync_all()).map_err(failed)
 }
 
-/// Applies all log entries that the store does not contain yet, because any of them may have been acknowledged.
+/// Applies all log entries that the store does not contain yet. This includes entries that are not marked as committed,
+/// because the old leader may have acknowledged them to a client.
 async fn apply_rest(mut log: RaftLog, store: Arc<CurrentStore>) -> io::Result<()> {
     let mut state = State::open(store, Arc::new(Leadership::default()))?;
     let start = state.applied().map_or(Bound::Unbounded, |last| Bound::Excluded(last.index()));

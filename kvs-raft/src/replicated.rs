@@ -35,7 +35,7 @@ pub struct ReplicatedStore {
 struct Shared {
     frontend: Arc<Frontend>,
     metrics: Metrics,
-    /// Whether this member is missing from its own list of members, and so is being removed.
+    /// Whether this member is being removed from the group, which is the case if its own member list omits it.
     is_leaving: bool,
     /// The Raft thread. The lock is held while the store is being closed.
     thread: Mutex<Option<JoinHandle<()>>>,
@@ -87,8 +87,8 @@ impl ReplicatedStore {
         !is_leaving && frontend.is_ready(&metrics.borrow_watched())
     }
 
-    /// Waits until this member has applied every write that was acknowledged, or was submitted to this member, before
-    /// the call.
+    /// Waits until this member has applied all earlier writes. These are the writes that any member has acknowledged,
+    /// and the writes that were submitted to this member.
     fn catch_up(&self) -> Result<()> {
         let (sender, receiver) = mpsc::channel();
         let read = Operation::Get { key: POSITION_KEY.to_vec() };
@@ -98,8 +98,8 @@ impl ReplicatedStore {
         let position: Position = serde_json::from_slice(&position)
             .map_err(|error| Error::io("reading the leader's position", io::Error::from(error)))?;
         let begin = Instant::now();
-        // Wait for the entry after `position` too. That entry contains the read of `POSITION_KEY`, and may also contain
-        // earlier writes from the same batch.
+        // Wait for the entry after `position` too. That entry contains the read of `POSITION_KEY` above, and may also
+        // contain writes that were submitted before the read.
         while self.shared.frontend.leadership.applied_index() <= position.index {
             if begin.elapsed() > CATCH_UP_TIMEOUT {
                 return Err(Error::NoLeader);

@@ -27,10 +27,10 @@ use servers::{MACHINES, Servers, address};
 const SEEDS: u64 = 10;
 const SEEDS_IN_FULL: u64 = 500;
 const CLIENTS: usize = 4;
-/// The rounds of faults in one history.
+/// The number of fault injection rounds in one simulation run.
 const ROUNDS: usize = 6;
-/// The clients switch to another key after this many operations. A short history per key bounds the search of the
-/// linearizability checker.
+/// The clients switch to another key after this many operations. Short per-key histories keep the linearizability check
+/// fast.
 const OPERATIONS_PER_KEY: u64 = 40;
 const ADD_ONE: kvs_engine::Action = kvs_engine::Action::Add { by: 1 };
 
@@ -145,7 +145,7 @@ impl History {
             (Operation::Update { .. }, None) => Action::Added(1, None),
             other => panic!("{other:?}"),
         };
-        // Without a result, the operation can take effect at any later time.
+        // An operation without a result may still take effect at any later time.
         let answered = if has_result { tick() } else { u64::MAX };
         let event = Event { called, answered, step: vec![("key", action)], optional: !has_result };
         self.events.borrow_mut().entry(key).or_default().push(event);
@@ -220,7 +220,7 @@ impl History {
     }
 }
 
-/// Prints the seed if the test panics.
+/// The seed of a run. Dropping it during a panic prints the seed.
 struct Seed(u64);
 
 impl Drop for Seed {

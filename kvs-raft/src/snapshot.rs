@@ -38,7 +38,7 @@ impl Snapshot {
         };
         machine::blocking(move || {
             let directory = store.new_directory()?;
-            // The copy is verified, so no damage reaches another member.
+            // `backup_linked` verifies the copy, so corruption never spreads to another member.
             let copied = KvStore::clone(&store.get()).backup_linked(directory.path(), &[IDENTITY]);
             store.local.fail_on_corruption(copied).map_err(io::Error::other)?;
             Ok(directory)

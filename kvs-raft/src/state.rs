@@ -53,7 +53,7 @@ struct StoredMembers {
     members: Members,
 }
 
-/// A store and its position in the log.
+/// The Raft state machine: the store, and the last log entry that was applied to it.
 pub(crate) struct State {
     store: Arc<CurrentStore>,
     position: Option<Position>,
@@ -110,7 +110,8 @@ impl State {
             self.meta.last_membership = StoredMembership::new(Some(entry.log_id), members.clone());
         }
         if self.position.is_some_and(|position| index <= position.index) {
-            // The store already contains this entry, because it came from a snapshot with data newer than its metadata.
+            // The store already contains this entry. The store came from a snapshot whose data was newer than its
+            // metadata.
             self.leadership.record_applied(term, index);
             return Ok(Results::default());
         }

@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use crate::types::{LogId, Membership, Types};
 
-/// Time without a heartbeat response after which a member counts as lost.
+/// A member is reported as unreachable after this long without a response to a heartbeat.
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) type Metrics = WatchReceiverOf<Types, openraft::RaftMetrics<Types>>;
@@ -18,11 +18,11 @@ pub(crate) type Metrics = WatchReceiverOf<Types, openraft::RaftMetrics<Types>>;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Role {
-    /// The member orders the writes.
+    /// The member is the Raft leader, which determines the order of all writes.
     Leader,
     /// The member votes, and follows a leader or waits for one.
     Follower,
-    /// The member receives the data but does not vote yet, or belongs to no group.
+    /// The member receives the data but does not vote yet. A member without a group also has this role.
     Learner,
 }
 
@@ -38,7 +38,7 @@ pub struct Status {
     pub term: u64,
     /// The term and the index of the last log entry that this member has.
     pub last_entry: Option<(u64, u64)>,
-    /// How many more voters may fail before the store stops. Only the leader reports this.
+    /// How many more voters can fail before the group loses its majority. Only the leader reports this.
     pub spare_members: Option<usize>,
     /// The members of the group.
     pub members: Vec<MemberStatus>,
@@ -56,8 +56,8 @@ pub struct MemberStatus {
     pub missing_entries: Option<u64>,
 }
 
-/// Whether a member is in every set of voters. During a membership change, a decision needs a majority of both the old
-/// and the new voters, so a new voter does not count yet.
+/// Whether `node` is in every set of voters. A membership change has two sets, the old and the new voters. A new voter
+/// therefore counts only after the change is complete.
 pub(crate) fn is_voter(members: &Membership, node: u64) -> bool {
     let sets = members.get_joint_config();
     !sets.is_empty() && sets.iter().all(|voters| voters.contains(&node))

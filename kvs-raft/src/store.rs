@@ -30,7 +30,7 @@ pub(crate) struct CurrentStore {
     current: ArcSwap<KvStore>,
     /// The data directory, which contains the original store.
     pub(crate) data: PathBuf,
-    /// The replication's directory, which contains the received stores.
+    /// The subdirectory `raft` of the data directory, which contains the stores that were received as snapshots.
     raft: PathBuf,
     pub(crate) options: Options,
     pub(crate) local: Arc<LocalState>,
@@ -106,7 +106,7 @@ impl CurrentStore {
     }
 }
 
-/// A directory that is removed when this is dropped.
+/// A directory that is deleted on drop.
 #[derive(Debug)]
 pub(crate) struct TemporaryDirectory(Option<PathBuf>);
 

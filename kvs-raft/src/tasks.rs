@@ -21,14 +21,14 @@ pub(crate) async fn timeout<T>(limit: Duration, work: impl Future<Output = T> + 
     Runtime::timeout(limit, work).await.map_err(|_| io::ErrorKind::TimedOut.into())
 }
 
-/// Starts a task that runs to its end. Tasks begin in the order in which they were spawned.
+/// Spawns a detached task. Tasks begin in the order in which they were spawned.
 pub(crate) fn spawn<T: Send + 'static>(
     work: impl Future<Output = T> + Send + 'static,
 ) -> <Runtime as AsyncRuntime>::JoinHandle<T> {
     Runtime::spawn(work)
 }
 
-/// A task that is aborted when this is dropped.
+/// A task that is aborted when this handle is dropped.
 pub(crate) struct Task(AbortHandle);
 
 impl Task {

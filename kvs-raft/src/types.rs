@@ -45,7 +45,8 @@ pub(crate) type Entry = openraft::alias::EntryOf<Types>;
 pub(crate) type Membership = openraft::Membership<u64, BasicNode>;
 pub(crate) type StoredMembership = openraft::alias::StoredMembershipOf<Types>;
 
-/// Operations of clients, as the JSON text of [`Batch`]. The leader encodes them once, for the log of every member.
+/// Client operations, as the JSON text of a [`Batch`]. The leader encodes the batch once, and all members store that
+/// text in their logs.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(transparent)]
 pub(crate) struct Proposal(Arc<RawValue>);
@@ -56,7 +57,7 @@ pub(crate) struct Proposal(Arc<RawValue>);
 pub(crate) struct Batch<O> {
     /// The leader's time in milliseconds since 1970. All members use this time for expiry.
     pub(crate) at: u64,
-    /// The leader's maximum size of a value.
+    /// The maximum value size in the leader's configuration, in bytes.
     pub(crate) max_value_bytes: usize,
     pub(crate) operations: Vec<O>,
 }

@@ -10,7 +10,7 @@ use kvs_engine::{Clock, Error, KvStore, KvsEngine as _, Options, Result};
 use kvs_raft::{Group, ReplicatedStore, Role};
 use tempfile::TempDir;
 
-/// A loopback address that no other test uses, so that the ports of a stopped member stay free.
+/// Returns a loopback IP address that no other test uses, so that no other test can take the port of a stopped member.
 fn own_address() -> Ipv4Addr {
     static LAST: AtomicU8 = AtomicU8::new(2);
     let [.., high, low] = std::process::id().to_be_bytes();
@@ -54,7 +54,7 @@ impl Members {
         self.directory.path().join(number.to_string())
     }
 
-    /// Three members. The first member starts with an existing, unreplicated store.
+    /// Creates three members. The first member starts with an unreplicated store, which the closure `data` fills.
     pub(crate) fn with_existing_store(data: impl FnOnce(&KvStore)) -> Self {
         let mut members = Self::new(3);
         let store = KvStore::open(members.data(0)).unwrap();
@@ -83,7 +83,7 @@ impl Members {
         Ok(())
     }
 
-    /// The number of the running member that is the leader.
+    /// The index of the running member that is the leader.
     pub(crate) fn leader(&self) -> usize {
         let leads =
             |store: &Option<ReplicatedStore>| store.as_ref().is_some_and(|store| store.status().role == Role::Leader);

@@ -11,14 +11,15 @@ use crate::group::{Members, retry, wait_for};
 
 const VALUE: &[u8] = b"the value that is damaged";
 
-/// Three members with one key. The first member's store is directly in its data directory.
+/// Creates three members that store `VALUE` under `key`. The first member's store is directly in its data directory,
+/// because that member did not receive a snapshot.
 fn with_a_key() -> Members {
     let members = Members::with_existing_store(|store| store.set("key", VALUE).unwrap());
     members.wait_until_all_vote();
     members
 }
 
-/// Changes a byte of the value in the store of this directory. Returns the file.
+/// Corrupts one byte of `VALUE` in the store in `directory`. Returns the path of the damaged file.
 fn damage(directory: &Path) -> PathBuf {
     let files = fs::read_dir(directory).unwrap().map(|file| file.unwrap().path());
     let mut segments = files.filter(|file| file.extension().is_some_and(|end| end == "log"));
@@ -32,7 +33,7 @@ fn damage(directory: &Path) -> PathBuf {
 }
 
 /// Restarts the first member, as a supervisor would, until the member has deleted the damaged file. Then checks that
-/// the member has the value in its own store. On a busy machine, several restarts may be needed, because the member can
+/// the member's own store has `VALUE` again. On a busy machine, several restarts may be needed, because the member can
 /// time out before it reaches a majority.
 fn assert_is_rebuilt(members: &mut Members, damaged: &Path) {
     let own = members.addresses[0].clone();

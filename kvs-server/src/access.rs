@@ -26,7 +26,7 @@ use crate::metrics::Metrics;
 pub(crate) use credentials::Credentials;
 use credentials::{rank, role_of_rank};
 
-/// The error of a client that has failed to authenticate too often.
+/// The error message for a client that has failed to authenticate too often.
 const LOCKED_OUT: &str = "invalid token; the connection is closed";
 
 /// The role that a verb requires; `None` for verbs that need no authentication.
@@ -88,7 +88,8 @@ pub(crate) struct Session {
     /// The digest of the token that the client sent. The lock is held while the role is computed, so that a concurrent
     /// `auth` can't leave an outdated role in the cache.
     token: Mutex<Option<Digest>>,
-    /// The cached [`rank`] of the client's role. The cache is valid while `decided` equals [`Access::generation`].
+    /// The cached [`rank`] of the client's role. The cache is valid while the field `decided` equals
+    /// [`Access::generation`].
     role: AtomicU8,
     /// The generation of the credentials from which `role` was computed; 0 until the role is first computed.
     decided: AtomicU64,
@@ -185,8 +186,8 @@ impl Session {
         self.access.is_required && self.role().is_none()
     }
 
-    /// Whether the client has failed to authenticate too often. The server then sends the error and closes the
-    /// connection.
+    /// Whether the client has failed to authenticate too often. The server then sends the `LOCKED_OUT` error and closes
+    /// the connection.
     pub(crate) fn is_locked_out(&self) -> bool {
         self.failed.load(Ordering::Relaxed) >= MAX_FAILED_AUTHS
     }
@@ -199,8 +200,8 @@ impl Session {
             let credentials = self.access.credentials();
             let by_token = token.and_then(|digest| credentials.of_token(&digest));
             let by_certificate = self.certificate_names.as_ref().and_then(|names| credentials.of_certificate(names));
-            // The role is stored before its generation. A concurrent call between the two stores recomputes the role,
-            // so it never uses an old one.
+            // Store the role before the generation. A concurrent call between the two writes then finds an outdated
+            // generation, and recomputes the role instead of using a stale one.
             self.role.store(rank(by_token).max(rank(by_certificate)), Ordering::SeqCst);
             self.decided.store(generation, Ordering::SeqCst);
             drop(token);

@@ -63,8 +63,8 @@ async fn serve(listener: TcpListener, state: Arc<AdminState>) {
         state.metrics.admin.opened();
         let client = Client { state: Arc::clone(&state), close_reason: CloseReason::Timeout };
         clients.push_back(tokio::spawn(client.serve(stream)).abort_handle());
-        // Yields so that the new connection runs before the next accept. Otherwise a flood of connections could evict
-        // it before it gets a response.
+        // Yield, so that the new connection runs before the next accept. Otherwise a flood of connections could evict
+        // the new connection before it gets a response.
         tokio::task::yield_now().await;
     }
 }
@@ -78,7 +78,7 @@ struct Client {
 }
 
 impl Client {
-    /// Serves the only request of the connection.
+    /// Serves one request. An admin connection is never reused.
     async fn serve(mut self, stream: TcpStream) {
         let state = &*self.state;
         let service =

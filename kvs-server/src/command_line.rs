@@ -41,8 +41,8 @@ impl CommandLine {
     }
 
     fn matches() -> Result<ArgMatches, clap::Error> {
-        // Commands ignore the environment variables of server settings, because `kvs-client` uses some of the same
-        // names with other values. For example, `KVS_ADDR` can be a host name for `kvs-client`.
+        // Subcommands ignore the environment variables of server settings, because `kvs-client` gives some of those
+        // variables another meaning. For example, `KVS_ADDR` can be a host name for `kvs-client`.
         let for_commands = Self::command().mut_args(|argument| argument.env(None::<&str>));
         match without_empty_variables(for_commands).try_get_matches() {
             Ok(matches) if matches.subcommand_name().is_some() => Ok(matches),
@@ -85,8 +85,8 @@ pub fn one_line(error: &clap::Error, arguments: impl IntoIterator<Item = OsStrin
 mod tests {
     use super::*;
 
-    /// Checks the examples of `command` and of all its subcommands. `path` has the subcommand names that select
-    /// `command`.
+    /// Checks the examples in the help of `command` and of all its subcommands. `path` lists the subcommand names that
+    /// lead to `command`.
     fn check_examples(command: &Command, path: &[&str]) {
         let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
         let examples: Vec<&str> = help.strip_prefix("Examples:\n").unwrap_or_default().lines().collect();

@@ -85,7 +85,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         let mut has_more = false;
         // When the current turn began; `None` if other connections have just had a turn.
         let mut turn_began = None;
-        // The steps of a pass share one timestamp, because reading the clock costs as much as taking a lock.
+        // All steps of a pass share one timestamp, because reading the clock is as expensive as taking a lock.
         let mut now = clock::now();
         loop {
             let is_long = now.duration_since(*turn_began.get_or_insert(now)) >= TURN_TIME;
@@ -130,7 +130,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 let Ok(Event::Wrote(count)) = event else { break event };
                 self.deadlines.record_progress(now);
                 self.buffers.writer.record_sent(count, now);
-                // A client that waits for each response needs no further pass until it sends the next request.
+                // Skip the extra pass if the connection is idle. This is the usual case for a client that does not
+                // pipeline.
                 if !self.is_idle() {
                     break Ok(Event::Woken);
                 }
@@ -147,8 +148,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     fn process_requests(&mut self, now: Instant) -> bool {
         let has_input = self.buffers.reader.pending_bytes() > 0;
         let has_more = self.intake.accept_requests(&mut self.buffers, self.transport.socket(), now);
-        // The activity is also reported before the requests run. With the pool `inline`, the requests run on this
-        // thread. If the engine hangs, the report at the end of this function is never reached.
+        // Report the activity before running the requests, too. With the pool `inline`, the requests run on this
+        // thread, so a hung engine would prevent the report at the end of this function.
         self.report_activity(now);
         let has_worked = self.dispatcher.run_requests(&mut self.buffers, now) || has_input;
         let room_bytes = self.buffers.output_room_bytes();

@@ -40,15 +40,15 @@ impl DataDir {
     /// Chooses the data directory and its engine from the settings and from the existing data.
     ///
     /// # Errors
-    /// [`ServerError::WrongEngine`], [`ServerError::ForeignVolume`], [`ServerError::Configuration`] if data of two
-    /// engines exists and the settings name neither, and [`ServerError::Io`].
+    /// * [`ServerError::Configuration`] if data of both engines exists and the settings do not select an engine;
+    /// * [`ServerError::WrongEngine`], [`ServerError::ForeignVolume`] and [`ServerError::Io`].
     pub fn choose(settings: &Settings) -> Result<Self, ServerError> {
         let directory = match &settings.data_dir {
             Some(path) => Self::named(path.clone(), settings.engine)?,
             None => Self::in_parent(Path::new("."), settings.engine)?,
         };
-        // A member must not start without replication. Its data could lack the group's newest writes, and its own new
-        // writes would never reach the group.
+        // The directory of a replicated member must not be opened without replication. It could lack the group's newest
+        // writes, and new writes to it would never reach the group.
         if settings.replication.is_none() && directory.path.join(MEMBER_FILE).exists() {
             return Err(ServerError::Configuration(format!(
                 "{} belongs to a member of a replicated store; start it with --replication-members, and \
@@ -76,7 +76,8 @@ impl DataDir {
         self.engine == EngineName::Kvs && self.path.join(BACKUP_LIST_NAME).is_file()
     }
 
-    /// Uses the configured directory. Its data determines the engine, and a configured engine must match.
+    /// Uses the configured directory, and detects the engine from the data in it. A configured engine (`wanted`) must
+    /// match the detected one.
     fn named(path: PathBuf, wanted: Option<EngineName>) -> Result<Self, ServerError> {
         let found = engine_of(&path)?;
         match (found, wanted) {
@@ -115,7 +116,7 @@ fn engine_of(directory: &Path) -> Result<Option<EngineName>, ServerError> {
     if let Some(identity) = Identity::read(directory)? {
         return Ok(Some(identity.engine));
     }
-    // A directory that was written without the server has no identity, so the engine is recognized by its files.
+    // A directory that the engine library wrote directly has no identity file, so detect the engine from its files.
     if KvStore::is_in(directory) {
         return Ok(Some(EngineName::Kvs));
     }

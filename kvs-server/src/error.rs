@@ -25,8 +25,8 @@ pub enum ServerError {
     #[error("{0}")]
     Configuration(String),
 
-    /// The server can't listen on an address. The administrator must stop the other program there, or choose another
-    /// address.
+    /// The server can't listen on an address. The administrator must stop the program that uses the address, or choose
+    /// another address.
     #[error("cannot listen on {addr}: {source}; stop the program that uses this address, or choose another {flag}")]
     Listen {
         /// The address.
@@ -87,12 +87,12 @@ pub enum ServerError {
         command: &'static str,
     },
 
-    /// A command lacks the permission to write to the store. The administrator must use a command that only reads, or
-    /// grant the permission.
+    /// A command lacks write permission for the store. The administrator must grant the permission, or use a read-only
+    /// command.
     #[error("{0}; this command writes to the store; `stats`, `scan`, `dump`, `backup` and `verify` only read it")]
     NotWritable(#[source] kvs_engine::Error),
 
-    /// The engine can't open, continue or close. The engine's message includes the advice.
+    /// The engine failed while opening, running or closing the store. The engine's message says what to do.
     #[error(transparent)]
     Engine(#[from] kvs_engine::Error),
 

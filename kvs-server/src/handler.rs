@@ -1,4 +1,5 @@
-//! Runs each request by converting it to an operation of the engine. No other module makes this conversion for clients.
+//! Defines `Handler`, which runs each client request by converting it to an operation of the engine. All client
+//! requests pass through this module.
 //!
 //! Invariants:
 //! * the `match` in `Handler::handle` covers every verb, so the compiler reports a missing one;
@@ -122,8 +123,8 @@ impl Handler {
             }
             return responses.finish(number, Reply::Refused(refusal));
         }
-        // Reserve memory before reading the value, because the request can't be refused after the read. The engine may
-        // hold the value until a commit, and a value that the request has removed must reach the client.
+        // Reserve memory before reading the value, because it is too late to refuse the request afterwards. The engine
+        // may hold the value until a commit, and a `take` has already removed the key by then.
         if reads_value(&verb) {
             let bytes = self.result_bytes_at_most(&verb);
             // `exists` and `length` hold the value only briefly, so they run even without a reservation.
@@ -232,7 +233,7 @@ impl Handler {
         Reply::direct(clear(&*self.store))
     }
 
-    /// Reads one page. If `numbered` is set, the cursors are numbers, as Redis clients expect.
+    /// Reads one page of a scan. If `numbered` is set, the cursors are numbers, as Redis clients expect.
     fn scan(
         &self,
         prefix: Vec<u8>,
@@ -261,7 +262,7 @@ pub(crate) fn key_batch<'a>(keys: impl Iterator<Item = &'a [u8]>) -> ([&'a [u8];
     (batch, count)
 }
 
-/// Whether the engine's result has a value.
+/// Whether the engine returns a stored value for this request.
 const fn reads_value(verb: &Verb) -> bool {
     match verb {
         Verb::Get { .. } | Verb::Exists { .. } | Verb::Length { .. } | Verb::Take { .. } => true,
@@ -271,7 +272,7 @@ const fn reads_value(verb: &Verb) -> bool {
     }
 }
 
-/// The key of a request that has exactly one.
+/// The key of a single-key request; `None` for other requests.
 fn key_of(verb: &Verb) -> Option<&[u8]> {
     match verb {
         Verb::Get { key }

@@ -7,11 +7,11 @@ use kvs_protocol::limits::{MAX_KEY_BYTES, max_frame_bytes};
 
 use crate::pool::DEFAULT_QUEUE_JOBS;
 
-/// Maximum number of client connections. At the limit, a new client replaces a connection that has sent no request, or
-/// else waits in the listen backlog. 10,000 idle connections take about 100 MB.
+/// Maximum number of client connections. At the limit, a new client replaces a connection that has sent no request. If
+/// there is no such connection, the client waits in the listen backlog. 10,000 idle connections take about 100 MB.
 pub const MAX_CONNECTIONS: usize = 10_000;
-/// How long a client may take to send its first request, including the TLS handshake and authentication, while another
-/// client waits for a connection slot.
+/// How long a client may take to send its first request, including the TLS handshake and authentication. This deadline
+/// applies only while another client waits for a connection slot.
 pub const SILENT_DEADLINE: Duration = Duration::from_secs(1);
 /// How often the listener checks for an expired [`SILENT_DEADLINE`] while a client waits for a slot.
 pub const PLACE_RETRY: Duration = Duration::from_millis(50);
@@ -31,11 +31,11 @@ pub const UNSENT_BYTES: u32 = 32 * 1024;
 pub const RECEIVE_BUFFER_BYTES: u32 = 128 * 1024;
 /// Maximum number of admin connections: enough for Prometheus, the probes and a few users.
 pub const MAX_ADMIN_CONNECTIONS: usize = 64;
-/// Maximum number of pending requests per connection. It is enough to keep every layer busy, and it limits how long one
-/// client can delay the others.
+/// Maximum number of pending requests per connection. This many requests keep the thread pool and the engine busy, and
+/// the limit bounds how long one client can delay the others.
 pub const MAX_PIPELINE_REQUESTS: usize = 1024;
 /// Maximum size of the keys and values in a connection's pending requests, in bytes. The request that crosses this
-/// limit is still accepted, so any frame fits.
+/// limit is still accepted, so that even a request of the maximum size can run.
 pub const MAX_PIPELINE_BYTES: usize = 1024 * 1024;
 /// If a connection has more bytes of unread responses than this, its requests wait. The response that crosses this
 /// limit is still accepted.
@@ -54,7 +54,7 @@ pub const UNREAD_SHARE: usize = 4;
 pub const TURN_BYTES: usize = 128 * 1024;
 /// Time after which a connection or a job yields its thread. [`TURN_BYTES`] alone is not enough, because empty lines
 /// and requests such as `exists` take time without producing values. A running request is never interrupted. A whole
-/// pipeline of `set` requests fits into this time, so the requests share an fsync.
+/// pipeline of `set` requests fits into this time, so those requests can share one fsync.
 pub const TURN_TIME: Duration = Duration::from_millis(10);
 /// The next part of a backup waits while the connection has more bytes of unread output than this.
 pub const STREAM_OUTPUT_BYTES: usize = 128 * 1024;
@@ -63,9 +63,9 @@ pub const STREAM_OUTPUT_BYTES: usize = 128 * 1024;
 pub const STREAM_PARTS: usize = 4;
 /// Maximum number of concurrent backups. Each one needs a thread, and reads the whole store.
 pub const MAX_BACKUPS: usize = 1;
-/// If a second `clear` arrives within this time after the first one began, it waits for the first one. Parallel tests
-/// often clear at the same moment. A later `clear` is refused at once: its client could time out and set new keys,
-/// which the delayed `clear` would then remove.
+/// A second `clear` waits for a running `clear` if it arrives within this time after the running one began. Parallel
+/// tests often clear at the same moment. A later `clear` is refused at once. If it waited, its client could time out
+/// and set new keys, which the delayed `clear` would then remove.
 pub const CLEARS_TOGETHER: Duration = Duration::from_millis(100);
 /// A waiting `clear` is refused once the running `clear` has taken this long. Without this limit, retried `clear`
 /// requests would occupy all [`SLOW_THREADS`], and remove keys that other clients set meanwhile.
@@ -81,7 +81,8 @@ pub const SLOW_QUEUE_JOBS: usize = 1024;
 pub const NUMBERED_PAGE_BYTES: usize = 64 * 1024;
 /// Maximum size of the result of the RESP command KEYS, in bytes: tens of thousands of keys. Larger stores need SCAN.
 pub const KEYS_BYTES: usize = 4 * 1024 * 1024;
-/// Maximum total size of the keys that a connection watches for its next transaction, in bytes. The longest key fits.
+/// Maximum total size of the keys that a connection watches for its next transaction, in bytes. This is enough for one
+/// key of the maximum size.
 pub const WATCHED_BYTES: usize = 80 * 1024;
 /// Maximum number of scan cursors that the server stores for engines whose own cursors are not numbers. The oldest one
 /// expires first.
@@ -99,25 +100,27 @@ pub const MIN_IN_FLIGHT_BYTES: usize = 64 * 1024 * 1024;
 /// Reservations up to this size, in bytes, may fill the memory pool to `1.25 * limits.inFlightBytes`. Small requests
 /// therefore run even if a few stalled readers have exhausted the pool.
 pub const SMALL_SHARE_BYTES: usize = 64 * 1024;
-/// The limit of bytes in flight must be large enough for this many requests of the maximum size.
+/// `limits.inFlightBytes` must be large enough for this many requests of the maximum size.
 const IN_FLIGHT_FRAMES: usize = 2;
 
-/// Maximum time between the first and the last byte of a request. The server adds `request size / SLOWEST_RATE_BYTES`
-/// seconds.
+/// Maximum time between the first and the last byte of a request. The server extends this deadline by
+/// `request size / SLOWEST_RATE_BYTES` seconds.
 pub const FRAME_DEADLINE: Duration = Duration::from_secs(10);
-/// Maximum time for a client to read completed responses. The server adds `unread bytes / SLOWEST_RATE_BYTES` seconds.
-/// The deadline is long, because some programs send a pipeline, do something else for a while, and then read.
+/// Maximum time for a client to read completed responses. The server extends this deadline by
+/// `unread bytes / SLOWEST_RATE_BYTES` seconds. The deadline is long, because some programs send a pipeline and do
+/// other work before they read.
 pub const WRITE_DEADLINE: Duration = Duration::from_secs(300);
 /// The shorter write deadline under memory pressure. It applies in two cases:
 /// * the client's unread responses have reached the size that [`UNREAD_SHARE`] defines;
 /// * the memory pool is nearly full, and the client uses memory from the pool.
 pub const UNTAKEN_DEADLINE: Duration = Duration::from_secs(10);
-/// How often a connection with unread responses checks how many bytes are in flight.
+/// How often a connection with unread responses checks how full the memory pool is.
 pub const UNTAKEN_RETRY: Duration = Duration::from_secs(1);
 /// An alias of [`UNTAKEN_RETRY`].
 #[doc(hidden)]
 pub const READ_AHEAD_RETRY: Duration = UNTAKEN_RETRY;
-/// Minimum rate for long requests and responses, in bytes per second. A slower client could occupy memory forever.
+/// Minimum transfer rate for large requests and responses, in bytes per second. Without a minimum, a slow client could
+/// occupy memory forever.
 pub const SLOWEST_RATE_BYTES: usize = 256 * 1024;
 /// A client that sends no request for this long is disconnected. Zero disables the limit. Zero is the default, because
 /// connection pools keep idle connections and fail when they use a closed one.
@@ -138,8 +141,9 @@ pub const KEEPALIVE_PROBES: u32 = 3;
 pub const IN_FLIGHT_DEADLINE: Duration = Duration::from_secs(1);
 /// How often a connection retries to reserve memory until [`IN_FLIGHT_DEADLINE`].
 pub const IN_FLIGHT_RETRY: Duration = Duration::from_millis(20);
-/// How long a connection waits for room in the pool's queue before its requests fail with the error `busy`. The error
-/// is delayed, because a client would retry at once, and refusing its requests again costs as much as running them.
+/// How long a connection waits for room in the thread pool's queue before its requests fail with the error `busy`. An
+/// immediate error would not reduce the load: clients retry at once, and a refusal costs as much as running the
+/// request.
 pub const QUEUE_DEADLINE: Duration = Duration::from_millis(200);
 /// How often a connection retries to queue its job until [`QUEUE_DEADLINE`]. A full queue drains in about this time.
 pub const QUEUE_RETRY: Duration = Duration::from_millis(50);
@@ -168,7 +172,8 @@ pub const FATAL_CHECK: Duration = Duration::from_millis(200);
 
 /// Maximum time for a client to authenticate, if authentication is required.
 pub const AUTH_DEADLINE: Duration = Duration::from_secs(10);
-/// The longest request of a client that has not authenticated yet, in bytes. The longest token fits.
+/// Maximum request size for a client that has not authenticated yet, in bytes. This is enough to send a token of the
+/// maximum length.
 pub const UNAUTHENTICATED_FRAME_BYTES: usize = 16 * 1024;
 /// An alias of [`UNAUTHENTICATED_FRAME_BYTES`].
 #[doc(hidden)]
@@ -185,8 +190,8 @@ pub const HANDSHAKE_DEADLINE: Duration = Duration::from_secs(10);
 pub const TLS_UNREAD_BYTES: usize = 24 * 1024;
 /// Maximum size of the encrypted responses that wait for a connection's socket, in bytes. This is one TLS record.
 pub const TLS_BUFFER_BYTES: usize = 16 * 1024;
-/// How often certificate and token files are checked. The server applies a change only after two checks have found it.
-/// Otherwise the server could load a new certificate together with the old key.
+/// How often the server checks certificate and token files for changes. It applies a change only after two checks have
+/// found the change. Otherwise the server could load a new certificate together with the old private key.
 pub const FILE_CHECK: Duration = Duration::from_millis(500);
 /// Maximum size of a configuration, certificate or token file, in bytes.
 pub const MAX_FILE_BYTES: u64 = 1024 * 1024;
@@ -195,11 +200,11 @@ pub const MAX_FILE_BYTES: u64 = 1024 * 1024;
 /// disk.
 pub const SLOW_REQUEST: Duration = Duration::from_millis(50);
 
-/// Maximum size of the log lines that wait to be written, in bytes: a few thousand lines. Beyond this, lines are
-/// dropped, because a log that is not read would otherwise use all memory. The lines that are being written do not
-/// count, and can take the same amount of memory again.
+/// Maximum size of the log lines that wait to be written, in bytes: a few thousand lines. Further lines are dropped, so
+/// that a blocked log output can't use up all memory. The batch that is currently being written can take up to the same
+/// amount in addition.
 pub const LOG_BACKLOG_BYTES: usize = 1024 * 1024;
-/// How long the exit of the program waits until the log is written.
+/// How long the program waits at exit for pending log lines to be written.
 pub const LOG_END_DEADLINE: Duration = Duration::from_secs(1);
 
 /// Maximum size of the head of an admin request, in bytes.
@@ -207,7 +212,7 @@ pub const ADMIN_HEAD_BYTES: usize = 8 * 1024;
 /// Maximum duration of an admin connection, from its acceptance until the client has read the only response.
 pub const ADMIN_DEADLINE: Duration = Duration::from_secs(10);
 
-/// The extra time that is added to the deadline for a request or a response of this size.
+/// The extra time that is added to the deadline for a request or a response of `bytes` bytes.
 pub(crate) const fn transfer_time(bytes: usize) -> Duration {
     Duration::from_secs((bytes / SLOWEST_RATE_BYTES) as u64)
 }
@@ -257,22 +262,22 @@ pub struct Limits {
     pub handshake_deadline: Duration,
     /// Maximum time that a shutdown waits for pending requests; see [`DRAIN_DEADLINE`].
     pub drain_deadline: Duration,
-    /// The duration from which a request is added to the slow log; see [`SLOW_REQUEST`].
+    /// A request that takes at least this long is added to the slow log; see [`SLOW_REQUEST`].
     pub slow_request: Duration,
 }
 
 impl Limits {
-    /// The most bytes of unread responses that one connection may hold.
+    /// Maximum size of the unread responses of one connection, in bytes.
     pub(crate) fn unread_bytes(&self) -> usize {
         self.output_bytes.max(self.in_flight_bytes / UNREAD_SHARE)
     }
 
-    /// The maximum idle time, as a value that a timer supports.
+    /// The idle timeout, with zero (disabled) replaced by a very long duration that a timer accepts.
     pub(crate) const fn idle_time(&self) -> Duration {
         if self.idle_deadline.is_zero() { NO_IDLE_DEADLINE } else { self.idle_deadline }
     }
 
-    /// The limits of a server with this maximum value size and no other configuration.
+    /// The default limits for a server whose maximum value size is `max_value_bytes`.
     #[must_use]
     pub const fn for_values(max_value_bytes: usize) -> Self {
         let frame_bytes = max_frame_bytes(MAX_KEY_BYTES, max_value_bytes);

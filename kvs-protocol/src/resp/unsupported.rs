@@ -1,7 +1,7 @@
 //! Lists the Redis commands that this server does not support, each with an alternative that the error suggests. The
 //! server also logs the unsupported commands that it receives, so that an administrator can plan a migration.
 
-/// Maximum number of characters of a script in the log.
+/// Maximum number of characters of a script that the server logs.
 const SCRIPT_CHARACTERS: usize = 100;
 
 /// An unsupported command or script that a client sent, for the log.
@@ -9,7 +9,8 @@ const SCRIPT_CHARACTERS: usize = 100;
 pub struct Missing {
     /// The command in lower case, with its subcommand.
     pub command: &'static str,
-    /// The beginning of the script in one line. If the script is truncated, its length follows.
+    /// The beginning of the script, on one line. A truncated script ends with its full length, such as
+    /// `... (500 bytes)`.
     pub script: Option<String>,
 }
 
@@ -29,10 +30,10 @@ impl Missing {
     }
 }
 
-/// Names of commands, and the alternative to them.
+/// A pair of command names and the alternative that the error message suggests for those commands.
 type Row = (&'static str, &'static str);
 
-/// Names in lower case, separated by spaces, and the alternative.
+/// The unsupported commands. Each row lists lower-case command names, separated by spaces.
 const GROUPS: &[Row] = &[
     (
         "hset hget hgetall hmset hmget hdel hexists hincrby hincrbyfloat hkeys hlen hscan hsetnx hstrlen hvals hrandfield \
@@ -99,7 +100,7 @@ const GROUPS: &[Row] = &[
     ("shutdown", "send SIGTERM to the server"),
 ];
 
-/// Unsupported subcommands of supported commands, separated by commas, and the alternative.
+/// The unsupported subcommands of supported commands. Each row lists names, separated by commas.
 const SUBCOMMANDS: &[Row] = &[
     (
         "client caching,client getredir,client tracking,client trackinginfo",
@@ -116,7 +117,7 @@ const SUBCOMMANDS: &[Row] = &[
     ("script debug,script kill", "The server runs only known scripts, which end at once."),
 ];
 
-/// Finds a command by its name in upper or lower case. Returns its name and the alternative.
+/// Looks up an unsupported command, ignoring case. Returns the command's name and the suggested alternative.
 pub(super) fn find(name: &[u8]) -> Option<Row> {
     find_in(GROUPS, ' ', name)
 }

@@ -1,14 +1,14 @@
 //! Writes null, maps and sets in the protocol version of a connection, because RESP2 and RESP3 encode them differently.
 //!
-//! Invariants: replies about the connection are first encoded in RESP3, which has all types of RESP2. Conversion to
-//! RESP2 happens only when a reply is sent, because an earlier `HELLO` in the pipeline may still change the version.
+//! Invariant: replies about the connection itself are first encoded in RESP3, which is a superset of RESP2. Conversion
+//! to RESP2 happens only when a reply is sent, because an earlier `HELLO` in the pipeline may still change the version.
 
 use super::write::write_array;
 
 /// A version of the protocol.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Version {
-    /// The version at the beginning of a connection.
+    /// RESP2, the version that every connection starts with.
     #[default]
     Two,
     /// The version that a client selects with `HELLO 3`.
@@ -16,7 +16,7 @@ pub enum Version {
 }
 
 impl Version {
-    /// The number in the response to `HELLO`.
+    /// The protocol version number that the response to `HELLO` reports.
     pub(super) const fn number(self) -> u64 {
         match self {
             Self::Two => 2,
@@ -32,7 +32,7 @@ impl Version {
         });
     }
 
-    /// Writes RESP3 data in this version.
+    /// Writes data that is encoded in RESP3. Converts the data to RESP2 if the connection uses that version.
     pub(super) fn write_resp3(self, out: &mut Vec<u8>, resp3: &[u8]) {
         match self {
             Self::Two => to_resp2(out, resp3),

@@ -17,18 +17,18 @@ pub(super) fn write_array(out: &mut Vec<u8>, length: usize) {
     write_header(out, b'*', length);
 }
 
-/// Writes a whole array, with `write` for each item.
+/// Writes an array header, and then calls `write` for each item.
 pub(super) fn write_list<T>(out: &mut Vec<u8>, items: &[T], write: impl Fn(&mut Vec<u8>, &T)) {
     write_array(out, items.len());
     items.iter().for_each(|item| write(out, item));
 }
 
-/// Writes the beginning of a map with this number of pairs. Only RESP3 has maps.
+/// Writes the header of a map with `pairs` entries. Only RESP3 has maps.
 pub(super) fn write_map(out: &mut Vec<u8>, pairs: usize) {
     write_header(out, b'%', pairs);
 }
 
-/// Writes the beginning of a set. Only RESP3 has sets.
+/// Writes the header of a set with `length` elements. Only RESP3 has sets.
 pub(super) fn write_set(out: &mut Vec<u8>, length: usize) {
     write_header(out, b'~', length);
 }
@@ -39,7 +39,8 @@ pub(super) fn write_bulk(out: &mut Vec<u8>, bytes: &[u8]) {
     out.extend_from_slice(b"\r\n");
 }
 
-/// Writes a type, a length and a line end. Nearly every response has a header, so this avoids the slower `write!`.
+/// Writes a type byte, a length and CRLF. Formats the length without `write!`, which is slower, because nearly every
+/// response has a header.
 fn write_header(out: &mut Vec<u8>, kind: u8, mut length: usize) {
     out.push(kind);
     let mut digits = [0; 20];

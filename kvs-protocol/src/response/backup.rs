@@ -10,7 +10,7 @@ use crate::text;
 /// One response of a backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum BackupPart {
-    /// The beginning of a file, with its name without a directory: `{"file":"MANIFEST"}`.
+    /// Starts a new file, and gives its base name: `{"file":"MANIFEST"}`.
     File(String),
     /// The next bytes of the file: `{"data64":"..."}`.
     Data(Vec<u8>),
@@ -28,7 +28,7 @@ pub struct BackupEnd {
     pub bytes: u64,
     /// CRC-32C of the contents of all files, in the order in which they were sent.
     pub crc32c: u32,
-    /// The backup contains every write up to this sequence.
+    /// The backup contains every write up to this sequence number.
     pub last_sequence: u64,
 }
 

@@ -36,7 +36,8 @@ const PUNCTUATION_BYTES: usize = 4;
 /// Maximum size of a number as text, in bytes.
 const NUMBER_BYTES: usize = 20;
 
-/// Estimates the size of a value as JSON, in bytes. Recursion is safe, because the server creates the values itself.
+/// Estimates the size of a value as JSON, in bytes. The recursion depth is bounded, because these values come from the
+/// server and never from a client.
 fn value_bytes(value: &Value) -> usize {
     match value {
         Value::Null | Value::Bool(_) => 5,

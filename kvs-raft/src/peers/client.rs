@@ -31,7 +31,7 @@ use crate::types::{LogId, Types, Vote};
 
 /// Timeout for a response. It is long enough for a temporarily busy disk.
 const TIMEOUT: Duration = Duration::from_secs(2);
-/// Maximum number of appends that wait for a response.
+/// Maximum number of append requests in flight to one member.
 const APPENDS_IN_FLIGHT: usize = 16;
 
 /// The client for one other member. openraft uses a separate client for each kind of message.
@@ -170,12 +170,11 @@ impl RaftNetworkV2<Types> for Peer {
 struct Appends<'a, S> {
     requests: S,
     has_sent_all: bool,
-    /// `None` after an error, and while a request is being written.
+    /// The connection. It is `None` after an error, and while a request is being written.
     connection: Option<Connection>,
-    /// The field of the [`Peer`] to which the connection returns.
+    /// The slot in the [`Peer`] that gets the connection back when this struct is dropped.
     idle_connection: &'a mut Option<Connection>,
-    /// One item for each append that waits for its response. An item is
-    /// `(id of the entry before the append, id of the append's last entry)`.
+    /// The append requests in flight, each as `(id of the preceding log entry, id of the request's last entry)`.
     sent: VecDeque<(Option<LogId>, Option<LogId>)>,
 }
 
@@ -188,7 +187,7 @@ impl<S> Drop for Appends<'_, S> {
 }
 
 impl<S: Stream<Item = AppendEntriesRequest<Types>> + Unpin> Appends<'_, S> {
-    /// Sends further appends while it waits for the next response. Returns `None` after the last response.
+    /// Waits for the next response, and sends further appends in the meantime. Returns `None` after the last response.
     async fn next(&mut self) -> io::Result<Option<StreamAppendResult<Types>>> {
         let (connection, sent) = (&mut self.connection, &mut self.sent);
         loop {
@@ -225,7 +224,7 @@ impl<S: Stream<Item = AppendEntriesRequest<Types>> + Unpin> Appends<'_, S> {
     }
 }
 
-/// Creates a [`Peer`] for each connection of openraft.
+/// The network factory that openraft calls to create a [`Peer`].
 #[derive(Clone)]
 pub(crate) struct Peers {
     pub(crate) own: Arc<OwnConfig>,
@@ -233,9 +232,9 @@ pub(crate) struct Peers {
 }
 
 impl Peers {
-    /// Stops this member with a fatal error if `recover` has replaced its group. A member connects to all voters in
-    /// each election. A returning member of the old group therefore detects the new group before it can serve outdated
-    /// data.
+    /// Stops this member with a fatal error if `recover` has replaced its group. A member of the old group that comes
+    /// back online connects to all voters during its first election. It therefore detects the new group before it can
+    /// serve outdated data.
     fn fail_if_replaced(&self, address: &str, hello: &Hello) {
         if hello.group.as_ref().zip(self.store.group()).is_some_and(|(theirs, ours)| theirs.replaces(&ours)) {
             let cause =

@@ -13,7 +13,7 @@ use crate::local_state::LocalState;
 use crate::machine;
 use crate::tasks::timeout;
 
-/// Timeout for connecting to another member, including its `Hello`.
+/// Timeout for connecting to another member and receiving its `Hello`.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The identity and the configuration of this member.

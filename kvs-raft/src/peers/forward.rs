@@ -29,8 +29,8 @@ struct Submit<'a> {
 
 /// Timeout for writing a batch to the leader.
 const TIMEOUT: Duration = Duration::from_secs(1);
-/// Timeout for a TCP acknowledgement from the leader. It also limits the wait for outstanding responses after the
-/// leader has changed. A network partition can be detected only by this timeout.
+/// Timeout for a TCP acknowledgement from the leader, which is the only way to detect a network partition. After a
+/// leader change, the forwarder also waits at most this long for the old leader's responses.
 const NETWORK_TIMEOUT: Duration = Duration::from_millis(800);
 
 /// Sends batches to the current leader, and reconnects when the leader changes.
@@ -64,9 +64,11 @@ struct InFlight {
 }
 
 impl InFlight {
-    /// Marks the connection as broken. If `were_refused` is set, requeues all batches. Otherwise requeues the read-only
-    /// batches, and fails the rest with `OutcomeUnknown`. Returns whether this call or an earlier call has requeued a
-    /// batch.
+    /// Marks the connection as broken, and handles the batches in flight:
+    /// * if `were_refused` is set, requeues all batches;
+    /// * otherwise, requeues the read-only batches and fails the others with `OutcomeUnknown`.
+    ///
+    /// Returns whether any batch of this connection has been requeued.
     fn abort(&mut self, were_refused: bool) -> bool {
         self.is_broken = true;
         for batch in self.batches.drain(..).filter_map(|sent| sent.take()) {
@@ -161,7 +163,7 @@ impl Forwarder {
     }
 }
 
-/// Receives responses until the connection breaks or `replaced` completes.
+/// Receives responses until the connection breaks or the future `replaced` signals a leader change.
 async fn receive_all(mut reader: Reader, replaced: impl Future<Output = ()>, in_flight: Arc<Mutex<InFlight>>) {
     let mut line = Vec::new();
     let mut replaced = pin!(replaced);

@@ -70,7 +70,7 @@ impl Security {
     }
 
     /// # Errors
-    /// I/O errors, and `PermissionDenied` if the other end has another secret.
+    /// I/O errors, and `PermissionDenied` if the two members do not share a secret.
     pub(crate) async fn connect(&self, stream: impl Link + 'static) -> io::Result<Box<dyn Link>> {
         let Some(shared) = &self.0 else { return Ok(Box::new(stream)) };
         let name = ServerName::try_from("member").expect("`member` is a valid DNS name");
@@ -161,7 +161,7 @@ impl ServerCertVerifier for AnyCertificate {
 mod tests {
     use super::*;
 
-    /// Connects two members. Each byte of the arguments stands for one secret.
+    /// Connects two members. `client` and `server` list their secrets: each byte is repeated 32 times to form a secret.
     async fn connect(client: &[u8], server: &[u8]) -> (io::Result<Box<dyn Link>>, io::Result<Box<dyn Link>>) {
         let security = |bytes: &[u8]| Security::new(&bytes.iter().map(|byte| vec![*byte; 32]).collect::<Vec<_>>());
         let (client, server) = (security(client).unwrap(), security(server).unwrap());

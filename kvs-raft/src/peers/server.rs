@@ -105,7 +105,7 @@ fn refuse(cause: String) -> ResponseFuture {
     Box::pin(ready(Response::Refused(cause)))
 }
 
-/// Starts a request without waiting for earlier responses. Tasks start in the order of these calls.
+/// Spawns a task for a request, without waiting for earlier responses. The tasks start in the order of the calls.
 fn start<E: Display>(work: impl Future<Output = Result<Response, E>> + Send + 'static) -> ResponseFuture {
     let task = spawn(async move { work.await.unwrap_or_else(|error| Response::Refused(error.to_string())) });
     Box::pin(async move { task.await.unwrap_or_else(|error| Response::Refused(error.to_string())) })
@@ -120,7 +120,8 @@ async fn append(request: AppendEntriesRequest<Types>, node: Arc<Node>) -> Result
     Ok(Response::Append(response))
 }
 
-/// Submits forwarded operations like those of local clients. On an error, no operation was submitted.
+/// Submits forwarded operations in the same way as operations of local clients. An error means that none of the
+/// operations was submitted.
 fn submit(texts: &[Box<RawValue>], node: &Node) -> Result<ResponseFuture, String> {
     if !node.frontend.accepts_operations() {
         return Err("this member is not the leader".to_owned());

@@ -22,7 +22,7 @@ use crate::store::{CurrentStore, TemporaryDirectory};
 use crate::tasks::timeout;
 use crate::types::{Types, Vote};
 
-/// Timeout for one chunk.
+/// Timeout for sending or receiving one chunk of a file.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for the receiver to open the snapshot as its store.
 const OPENING_TIMEOUT: Duration = Duration::from_secs(600);
@@ -91,7 +91,7 @@ pub(super) async fn receive_files(
     Ok(directory)
 }
 
-/// The offset of each chunk of a file, with a buffer of the chunk's length.
+/// Splits a file of `bytes` bytes into chunks. Yields the offset of each chunk and a buffer of the chunk's length.
 fn chunks(bytes: u64) -> impl Iterator<Item = (u64, Vec<u8>)> {
     let length = move |offset: u64| usize::try_from(bytes - offset).map_or(CHUNK_BYTES, |left| left.min(CHUNK_BYTES));
     (0..bytes).step_by(CHUNK_BYTES).map(move |offset| (offset, vec![0; length(offset)]))

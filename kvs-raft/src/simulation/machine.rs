@@ -1,8 +1,8 @@
 //! Replaces `machine.rs` in unit tests, with one thread, a virtual clock and seeded random numbers. A test can kill and
 //! pause processes, and partition the network.
 //!
-//! The stores are real. A member blocks until the threads of its store are done, so these threads never affect the
-//! order of events.
+//! The stores are real, and have their own threads. A member always blocks until its store has finished an operation,
+//! so those threads never affect the order of events.
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 use std::cell::RefCell;
@@ -53,13 +53,13 @@ pub(crate) fn simulate<T>(seed: u64, test: impl Future<Output = T>) -> T {
     result
 }
 
-/// The tasks of one server, from its start to its end.
+/// A simulated server process, which owns all tasks of one server.
 #[derive(Default)]
 pub(crate) struct Process {
     address: String,
     /// The directory with a copy of the store as of its last fsync.
     pub(crate) synced_store: PathBuf,
-    /// The last log sequence that was reported as durable.
+    /// The last sequence number of the log that was reported as durable.
     pub(crate) synced_sequence: AtomicU64,
     tasks: Mutex<Vec<AbortHandle>>,
     /// The wakers of the suspended tasks; `None` unless the process is paused.
@@ -218,12 +218,14 @@ pub(crate) fn sync_store(store: &KvStore) -> Result<()> {
     store.backup(&process.synced_store, &[]).map(drop)
 }
 
-/// Drops the packets from the first address of each pair to the second address. All other packets are delivered.
+/// Partitions the network: for each `(from, to)` in `pairs`, drops the packets from `from` to `to`. Heals all other
+/// routes.
 pub(crate) fn cut(pairs: BTreeSet<(String, String)>) {
     WORLD.with_borrow_mut(|world| world.cuts = pairs);
 }
 
-/// Waits until a packet has arrived. While the route is cut, TCP retransmits the packet until `time_limit` expires.
+/// Simulates the delivery of one packet. While the route is partitioned, retries as TCP would, until `time_limit`
+/// expires.
 async fn wait_for_delivery(route: &(String, String), time_limit: Option<Duration>) -> io::Result<()> {
     let arrived = async {
         while WORLD.with_borrow(|world| world.cuts.contains(route)) {

@@ -22,7 +22,7 @@ use crate::run::run;
 use crate::tasks::{sleep, spawn, timeout};
 
 pub(super) const MACHINES: usize = 5;
-/// Timeout for the members to recover after the faults, on the virtual clock.
+/// How long to wait for the members to recover from the faults, in virtual time.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A running member.
@@ -37,7 +37,7 @@ struct Server {
 
 pub(super) struct Servers {
     directory: TempDir,
-    /// The length of the member list that a server gets at its start.
+    /// The number of machines in the member list that a newly started server is configured with.
     pub(super) listed: Cell<usize>,
     running: RefCell<[Option<Server>; MACHINES]>,
 }
@@ -65,7 +65,7 @@ impl Servers {
         (0..self.listed.get()).map(address).collect()
     }
 
-    /// Starts the server of a machine, or resumes it.
+    /// Starts the server on `machine`, or resumes the server if it is paused.
     pub(super) async fn start(&self, machine: usize) {
         if let Some(server) = self.server(machine) {
             return server.process.resume();
@@ -109,7 +109,8 @@ impl Servers {
         self.kill_with(machine, |_| ()).await;
     }
 
-    /// Kills a server. Its log and its store lose some or all writes after their last fsync.
+    /// Simulates a power loss. Kills a server, and discards some or all writes that its log and its store have not
+    /// fsynced.
     pub(super) async fn cut_power(&self, machine: usize) {
         let drop_unsynced_entries = |server: &Server| {
             let log = &server.node.frontend.log;

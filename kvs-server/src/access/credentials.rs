@@ -1,7 +1,9 @@
 //! Reads the file of accepted tokens and client certificates into `Credentials`, which looks up the role of a client.
 //!
-//! Invariants: errors never quote the file, because any text in it may be a secret; only the SHA-256 of a token is
-//! kept; a lookup takes the same time for every token, valid or not.
+//! Invariants:
+//! * errors never quote the file, because any text in it may be a secret;
+//! * only the SHA-256 of a token is kept in memory;
+//! * a lookup takes the same time for valid and invalid tokens.
 
 use std::collections::HashSet;
 use std::path::Path;
@@ -98,7 +100,7 @@ impl Credentials {
     /// Reads and parses a token file.
     ///
     /// # Errors
-    /// [`ServerError::Configuration`] names the file and the mistake, without any text of the file.
+    /// [`ServerError::Configuration`], which names the file and the mistake but never quotes the file's content.
     pub(crate) fn read(path: &Path) -> Result<Self, ServerError> {
         let bytes = read_file("auth-tokens", path)?;
         text_of(&bytes)
@@ -168,7 +170,8 @@ impl Credentials {
         Ok(())
     }
 
-    /// The role of the token with this digest. Compares all tokens, so that the time does not depend on the match.
+    /// The role of the token with this digest. Always compares all tokens, so that the duration does not reveal which
+    /// token matched.
     pub(crate) fn of_token(&self, digest: &Digest) -> Option<Role> {
         let mut found = 0_u8;
         for (known, role) in &self.tokens {
@@ -184,7 +187,7 @@ impl Credentials {
         self.any_certificate.or_else(|| roles.max_by_key(|role| rank(Some(*role))))
     }
 
-    /// The number of tokens and of certificate names.
+    /// Returns `(number of tokens, number of certificate names)`.
     pub(crate) fn counts(&self) -> (usize, usize) {
         (self.tokens.len(), self.certificates.len())
     }
@@ -204,8 +207,8 @@ pub(super) fn role_of_rank(rank: u8) -> Option<Role> {
     [None, Some(Role::Read), Some(Role::Write)][usize::from(rank)]
 }
 
-/// Whether `word` parses as an empty YAML document. A template produces such a document if its values are missing. Such
-/// a word must not become a token, because it is easy to guess.
+/// Whether `word` parses as an empty YAML document, such as `null` or `{}`. A configuration template with missing
+/// values can produce such a word. The word is easy to guess, so it must not become a token.
 fn is_empty_document(word: &str) -> bool {
     use serde_yaml::Value;
     match serde_yaml::from_str(word) {
@@ -215,7 +218,7 @@ fn is_empty_document(word: &str) -> bool {
     }
 }
 
-/// Checks that the name of an entry is unique, and adds it to the `names` of the earlier entries.
+/// Checks that `name` is not empty and not yet in `names`, and then adds it to `names`.
 fn check_name(name: String, names: &mut HashSet<String>) -> Result<(), String> {
     if name.is_empty() || !names.insert(name) {
         return Err("its `name` is empty or belongs to another entry; use a different name for each".to_owned());

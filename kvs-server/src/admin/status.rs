@@ -27,7 +27,7 @@ pub(crate) struct AdminState {
     pub(crate) open: OnceLock<OpenState>,
 }
 
-/// The part of the data that exists only after the store was opened.
+/// The part of `AdminState` that is available only after the store is open.
 pub(crate) struct OpenState {
     pub(crate) opened: Opened,
     pub(crate) volume: Arc<Volume>,
@@ -36,7 +36,7 @@ pub(crate) struct OpenState {
 }
 
 impl AdminState {
-    /// The current figures; zeros while no store is open.
+    /// The current values for the metrics; all zero while no store is open.
     pub(super) fn figures(&self) -> Figures {
         self.open.get().and_then(OpenState::figures).unwrap_or_default()
     }
@@ -92,7 +92,7 @@ impl AdminState {
 }
 
 impl OpenState {
-    /// The current figures; `None` after the server has dropped the store.
+    /// The current values for the metrics; `None` after the server has dropped the store.
     fn figures(&self) -> Option<Figures> {
         let (shared, store) = (self.shared.upgrade()?, self.store.upgrade()?);
         Some(Figures {

@@ -102,7 +102,7 @@ pub(super) enum Mode {
     Write,
 }
 
-/// Converts the engine's error when a command can't open a store to write.
+/// Converts the engine's error from opening a store for writing. A permission error becomes `NotWritable`.
 fn write_error(error: Error) -> ServerError {
     let is_denied = matches!(&error, Error::Io { source, .. }
         if matches!(source.kind(), ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem));

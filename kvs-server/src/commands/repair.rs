@@ -50,7 +50,7 @@ struct Report<'a> {
     losses: &'a [Loss],
     #[serde(skip_serializing_if = "Option::is_none")]
     repaired: Option<&'a Repaired>,
-    /// The number of losses that were left out of the list to keep it short.
+    /// The number of losses that this report omits to stay within its size limit.
     #[serde(skip_serializing_if = "is_zero")]
     losses_left_out: u64,
 }

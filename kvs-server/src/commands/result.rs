@@ -13,7 +13,7 @@ pub enum Verdict {
     Damaged,
 }
 
-/// The error if standard output can't be written.
+/// Wraps an I/O error that occurred while writing to standard output.
 pub(super) fn print_error(source: std::io::Error) -> ServerError {
     ServerError::io("cannot print the result", source)
 }

@@ -1,5 +1,5 @@
-//! Implements `kvs-server verify`, which checks a store or a backup for damage and prints a report. The command writes
-//! no entries.
+//! Implements `kvs-server verify`, which checks a store or a backup for damage and prints a report. The command never
+//! changes keys or values.
 
 use std::io::Write;
 

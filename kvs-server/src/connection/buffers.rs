@@ -37,7 +37,7 @@ impl Buffers {
         }
     }
 
-    /// Whether a response, or a part of one, is still to be sent.
+    /// Whether any response is not yet completely sent.
     pub(super) fn owes_responses(&self) -> bool {
         !self.pipeline.is_empty() || !self.writer.output.is_empty() || self.writer.is_sending_backup()
     }
@@ -49,7 +49,7 @@ impl Buffers {
         self.reader.capacity_bytes() + self.pipeline.bytes() + self.writer.output.capacity_bytes() + transaction
     }
 
-    /// Sets the reservation to the memory in use.
+    /// Updates the connection's memory reservation to the amount that it currently uses.
     pub(super) fn record_memory(&mut self) {
         self.memory.set(self.used_bytes());
     }
@@ -59,8 +59,8 @@ impl Buffers {
         self.memory.pool().is_short()
     }
 
-    /// Maximum size of unread responses, in bytes. The maximum is higher for a client that sends all requests before it
-    /// reads: otherwise client and server would wait for each other.
+    /// Maximum size of unread responses, in bytes. A client that sends a whole pipeline before it reads gets a higher
+    /// maximum. Otherwise the client and the server would deadlock.
     pub(super) fn max_output_bytes(&self) -> usize {
         if self.memory.pool().is_full() {
             return self.client.limits.output_bytes.min(FULL_POOL_BATCH_BYTES);
@@ -73,8 +73,8 @@ impl Buffers {
         self.max_output_bytes().saturating_sub(self.writer.output.unread().len())
     }
 
-    /// Whether another request may be accepted. A client that has not authenticated must read each response before its
-    /// next request is accepted. While the memory pool is full, all clients must read after each small batch.
+    /// Whether the connection may accept another request. An unauthenticated client must read each response first.
+    /// While the memory pool is full, every client must read its responses after each small batch of requests.
     pub(super) fn may_accept_request(&self) -> bool {
         let limits = &self.client.limits;
         let (is_unauthenticated, is_full) = (self.client.session.is_unauthenticated(), self.memory.pool().is_full());
@@ -85,7 +85,8 @@ impl Buffers {
         !must_read && !follows_backup && self.pipeline.len() < max_requests && self.pipeline.bytes() < max_bytes
     }
 
-    /// Reserves the memory by which the next read grows the input buffer. Returns `false` if the pool has no room.
+    /// Reserves the additional memory that the input buffer needs for the next read. Returns `false` if the memory pool
+    /// has no room.
     pub(super) fn reserve_input(&mut self) -> bool {
         let (held_bytes, needed_bytes) = (self.reader.capacity_bytes(), self.reader.buffer().capacity_needed_bytes());
         let used_bytes = self.used_bytes() - held_bytes + needed_bytes;

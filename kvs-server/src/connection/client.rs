@@ -28,8 +28,8 @@ impl Client {
         Arc::new(Self { number, limits: shared.limits(), shared, session })
     }
 
-    /// Records a response in the metrics and the logs. Until `stalled_until`, the request waited for the client to read
-    /// earlier responses. The duration in the metrics excludes that wait.
+    /// Records a response in the metrics and the logs. `stalled_until` is the last time at which the request was
+    /// blocked by unread responses. The duration in the metrics excludes the time before `stalled_until`.
     pub(super) fn record_response(
         &self,
         request: &PendingRequest,

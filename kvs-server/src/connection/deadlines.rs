@@ -28,7 +28,7 @@ pub(super) struct Deadlines {
     timer: Pin<Box<Sleep>>,
     /// When the client last sent or read something.
     last_progress: Instant,
-    /// When the client must have authenticated; `None` while it is authenticated.
+    /// The time by which the client must authenticate; `None` while it is authenticated.
     authenticate_by: Option<Instant>,
 }
 
@@ -43,7 +43,8 @@ impl Deadlines {
         self.last_progress = now;
     }
 
-    /// Starts or cancels the deadline for authentication. Returns `true` if it has expired.
+    /// Starts the authentication deadline if the client is unauthenticated, and cancels it otherwise. Returns `true` if
+    /// the deadline has expired.
     pub(super) fn check_authentication(&mut self) -> bool {
         if !self.client.session.is_unauthenticated() {
             self.authenticate_by = None;
@@ -53,7 +54,7 @@ impl Deadlines {
         now >= *self.authenticate_by.get_or_insert(now + self.client.limits.auth_deadline)
     }
 
-    /// Whether the client has authenticated, or its token was revoked, since the last check.
+    /// Whether the client's authentication state has changed since the last check, through `auth` or a revoked token.
     pub(super) fn has_authentication_changed(&self) -> bool {
         self.client.session.is_unauthenticated() != self.authenticate_by.is_some()
     }
@@ -75,7 +76,7 @@ impl Deadlines {
         let depends_on_pool = is_unread && (buffers.memory.is_beyond_allowance() || buffers.is_memory_short());
         let check_pool_at = depends_on_pool.then(|| clock::now() + UNTAKEN_RETRY);
         let retry_read_at = intake.starved_since().map(|_| clock::now() + IN_FLIGHT_RETRY);
-        // The timer is reset only if the new deadline is earlier. Resetting it for each request would cost more than an
+        // Reset the timer only if the new deadline is earlier. A reset for each request would cost more than an
         // occasional early wake-up.
         if let Some(earliest) = [deadline, check_pool_at, retry_read_at, retry_job_at].into_iter().flatten().min()
             && earliest < self.timer.deadline().into_std()

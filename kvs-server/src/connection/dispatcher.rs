@@ -30,8 +30,8 @@ impl Dispatcher {
         self.retry_at().is_none_or(|retry_at| Instant::now() >= retry_at)
     }
 
-    /// Runs the waiting requests: on the fast path if possible, else in a job. Returns `true` if requests may have run
-    /// during the call.
+    /// Runs the waiting requests, on the fast path if possible and otherwise in a job. Returns `true` if requests may
+    /// have run during the call.
     pub(super) fn run_requests(&mut self, buffers: &mut Buffers, now: Instant) -> bool {
         buffers.pipeline.reclaim();
         if !fast_path::serve_gets(&self.client, buffers, now) {
@@ -44,14 +44,14 @@ impl Dispatcher {
         }
         let job = Job::new(&self.client, Arc::clone(&pipeline.responses), pipeline.lend());
         let is_accepted = shared.pool.spawn(move || job.run()).is_ok();
-        // A job that ran inline, or that the pool refused, has already ended.
+        // The job has already ended if it ran inline or if the pool refused it, so take back its remaining requests.
         pipeline.reclaim();
         if is_accepted {
             self.backoff = None;
             return true;
         }
-        // Retry until `QUEUE_DEADLINE` before sending the error `busy`. A client resends refused requests at once, and
-        // refusing a request costs as much as running it.
+        // Retry until `QUEUE_DEADLINE` before sending the error `busy`. An immediate error would not reduce the load:
+        // clients resend refused requests at once, and a refusal costs as much as running the request.
         let now = Instant::now();
         let since = self.backoff.map_or(now, |(since, _)| since);
         let gives_up = now >= since + QUEUE_DEADLINE;

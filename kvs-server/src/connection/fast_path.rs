@@ -38,7 +38,7 @@ pub(super) fn serve_gets(client: &Client, buffers: &mut Buffers, now: Instant) -
                 writer.write_value(&pipeline.waiting[done].0.format, value);
                 hits += u64::from(value.is_some());
                 done += 1;
-                // The limits are checked after the value is written, so one value may exceed them.
+                // The output limits are checked after the value is written, so the last value may exceed them.
                 has_room = !writer.is_turn_over() && writer.output.unread().len() < max_output_bytes;
                 has_room
             });

@@ -42,7 +42,7 @@ pub(super) struct Intake {
     /// When the current incomplete request began to arrive. It is `None` while the server does not read, because the
     /// client then can't send the rest.
     request_began: Option<Instant>,
-    /// When the client's large request began to wait for room in the memory pool.
+    /// When a large request began to wait for room in the memory pool.
     starved_since: Option<Instant>,
 }
 
@@ -68,7 +68,7 @@ impl Intake {
         self.close_reason.get_or_insert(reason);
     }
 
-    /// Queues an error about the connection itself as its last response, and discards the remaining input.
+    /// Queues a connection-level error as the last response, and discards the remaining input.
     pub(super) fn fail(&mut self, buffers: &mut Buffers, reason: CloseReason, error: WireError, now: Instant) {
         let format = buffers.reader.plain_format();
         self.starved_since = None;
@@ -93,7 +93,8 @@ impl Intake {
     /// the thread pool has refused the pending requests.
     pub(super) fn plan_read(&mut self, buffers: &mut Buffers, is_backing_off: bool) -> Input {
         if self.close_reason == Some(CloseReason::Unread) && !buffers.reader.has_ended {
-            // The input must still be read, because the client may send all its requests before it reads the error.
+            // Keep reading, because the client may block on sending its remaining requests and never read the error
+            // response.
             return Input::Discard;
         }
         let may_read = self.close_reason.is_none() && !is_backing_off;
@@ -197,7 +198,7 @@ impl Intake {
         false
     }
 
-    /// Starts the deadline of an incomplete request, if a part of one has arrived.
+    /// Starts the frame deadline if part of a request has arrived.
     fn await_rest_of_request(&mut self, buffers: &Buffers, now: Instant) {
         self.request_began = (buffers.reader.pending_bytes() > 0).then(|| self.request_began.unwrap_or(now));
     }

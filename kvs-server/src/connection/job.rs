@@ -58,13 +58,14 @@ impl Job {
             if self.handler.is_slow(&verb) {
                 return self.run_slowly(number, verb);
             }
-            // The response to a `set` has no value, so a `set` skips `has_room`, which takes a lock.
+            // Skip `has_room` after a `set`. The check takes a lock, and the response to a `set` contains no value.
             let has_value = !matches!(verb, Verb::Set { .. });
             self.do_request(number, verb);
             if self.waiting.is_empty() || has_value && !self.responses.has_room() {
                 return;
             }
-            // The request may have been a slow disk read, so earlier writes may be due for their commit.
+            // The request may have taken long, for example for a disk read. Check whether earlier writes are due for a
+            // commit.
             now = Instant::now();
             self.handler.commit_if_due(|| now);
             if now.duration_since(began) >= TURN_TIME {
@@ -99,7 +100,7 @@ impl Drop for Job {
     }
 }
 
-/// The error of a request for which the pool has no room.
+/// The error for a request that is refused because the thread pool's queue is full.
 pub(super) fn queue_is_full() -> WireError {
     WireError::new(ErrorCode::Busy, "the pool's queue is full; try again later")
 }

@@ -1,21 +1,21 @@
-//! Buffers the encoded responses that the client has not read yet, and runs the clock for the write deadline.
+//! Buffers the encoded responses that the client has not read yet, and tracks the write deadline with a `Clock`.
 //!
 //! Invariants:
 //! * the buffer shrinks as the client reads, even if the buffer never becomes empty;
-//! * the clock covers the bytes that were unread at its start, and restarts only after the client has read them all. A
-//!   client therefore can't avoid the deadline by reading single bytes.
+//! * the clock restarts only after the client has read all bytes that were unread when the clock started. A client
+//!   therefore can't avoid the deadline by reading one byte at a time.
 
 use std::time::{Duration, Instant};
 
 use crate::limits::transfer_time;
 
-/// Maximum spare capacity between responses, in bytes. Only a large response needs more.
+/// Maximum capacity that the buffer keeps between responses, in bytes. Only a large response needs more.
 const KEPT_BYTES: usize = 64 * 1024;
-/// Above this length, in bytes, the buffer grows in fixed steps. Doubling could take twice the memory that one
-/// connection may use.
+/// Above this length, in bytes, the buffer grows in fixed steps. Doubling the buffer could allocate twice as much
+/// memory as a connection is allowed to use.
 const LONG_BYTES: usize = 1024 * 1024;
-/// The capacity after all spare memory is freed, in bytes. Together with the input buffer, this capacity stays below
-/// `CONNECTION_ALLOWANCE_BYTES`, so it needs no reservation.
+/// The capacity after all spare memory is freed, in bytes. An output buffer of this size and the input buffer together
+/// fit into `CONNECTION_ALLOWANCE_BYTES`, so they need no reservation.
 const SMALL_BYTES: usize = 8 * 1024;
 
 /// The buffer of encoded responses that wait to be sent.
@@ -92,7 +92,7 @@ impl Output {
         self.shrink_above(SMALL_BYTES);
     }
 
-    /// Frees memory that a large response needed, if the capacity is above `max_bytes`.
+    /// Shrinks the buffer if its capacity exceeds `max_bytes` and less than a quarter of it is in use.
     fn shrink_above(&mut self, max_bytes: usize) {
         if self.bytes.capacity() > max_bytes && self.bytes.len() < self.bytes.capacity() / 4 {
             self.bytes.shrink_to((2 * self.bytes.len()).max(SMALL_BYTES));

@@ -1,8 +1,9 @@
 //! Tracks the pending requests of a connection and their memory, without a lock. A request passes through two queues.
-//! It stays in `Pipeline::waiting` until it begins, and then in the [`ResponseQueue`] until its response is written.
+//! It stays in `Pipeline::waiting` until it starts to run, and then in the [`ResponseQueue`] until its response is
+//! written.
 //!
 //! Invariant: a connection has at most one job. The job borrows the waiting requests, and returns those that it has not
-//! begun. No other request begins meanwhile.
+//! started. While the job exists, requests start only inside the job.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -19,7 +20,7 @@ use crate::responses::reply::Reply;
 
 /// The memory that the queue entries of a pending request use, in bytes. It excludes the key and the value.
 const REQUEST_OVERHEAD_BYTES: usize = 256;
-/// The capacity, in requests, that an idle connection keeps in its queue.
+/// The number of requests for which an idle connection keeps capacity in its queue.
 const SPARE_REQUESTS: usize = 32;
 
 /// The pending requests of one connection.
@@ -50,7 +51,7 @@ impl Pipeline {
         }
     }
 
-    /// Adds a request. A refused request is added with its error, so that the error is sent in order.
+    /// Adds a request. A refused request is queued too, as an `Err`, so that its error response is sent in order.
     pub(super) fn push(&mut self, verb: Result<Verb, WireError>, format: ResponseFormat, received: Instant) {
         let operation = verb.as_ref().map_or(OperationName::Invalid, OperationName::of);
         let own_bytes = verb.as_ref().map_or_else(|error| error.message.len(), payload_bytes);
@@ -102,7 +103,7 @@ impl Pipeline {
         if self.are_all_waiting() { None } else { self.responses.take_done() }
     }
 
-    /// Stops counting a request after its response is written.
+    /// Subtracts a request from the pipeline's request count and memory, after its response is written.
     pub(super) fn release(&mut self, request: &PendingRequest) {
         self.len -= 1;
         self.bytes -= request.bytes;
@@ -119,7 +120,8 @@ impl Pipeline {
         })
     }
 
-    /// Whether no pending request has begun, so that the first one may get its response at once.
+    /// Whether all pending requests are still waiting to start. In that case, the first one may get its response at
+    /// once.
     pub(super) fn are_all_waiting(&self) -> bool {
         self.len == self.waiting.len()
     }
@@ -138,8 +140,8 @@ impl Pipeline {
             || is_in_progress && self.responses.has_work(may_write)
     }
 
-    /// Whether the last pending request is a backup. The connection then accepts no more requests, because they would
-    /// overtake the backup, which runs on its own thread.
+    /// Whether the last pending request is a backup. The connection then accepts no more requests. A backup runs on its
+    /// own thread, so later requests would overtake it.
     pub(super) fn ends_with_backup(&self) -> bool {
         self.last_is_backup && !self.is_empty()
     }

@@ -25,7 +25,7 @@ pub(crate) enum Protocol {
 pub(crate) const TLS_HANDSHAKE: u8 = 0x16;
 
 impl Protocol {
-    /// The protocol of a connection that begins with these bytes; `None` while several are possible.
+    /// Detects the protocol from the first bytes of a connection; `None` if more bytes are needed.
     pub(crate) const fn of(beginning: &[u8]) -> Option<Self> {
         match beginning {
             [] | [b'P' | b'p'] => None,

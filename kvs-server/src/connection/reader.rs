@@ -11,13 +11,13 @@ use crate::limits::{CONNECTION_ALLOWANCE_BYTES, READ_AHEAD_BYTES, UNAUTHENTICATE
 use crate::responses::pending::ResponseFormat;
 use crate::responses::reply::VALUE_LIMIT_ADVICE;
 
-/// Maximum white space in front of the JSON object on a line, in bytes. The limit is needed because the white space is
-/// scanned again after each read.
+/// Maximum amount of white space before the JSON object on a line, in bytes. The reader rescans this white space after
+/// each read, so an unlimited amount would waste CPU time.
 const LEADING_SPACE_BYTES: usize = 64;
 /// Advice that is appended to the error for a RESP command that is too long.
 const COMMAND_LIMIT_ADVICE: &str = "; send fewer keys at once, or raise the server's maxValueBytes";
 
-/// Input of a client that is not decoded yet.
+/// Buffers the input of a client and decodes it into requests.
 pub(super) struct RequestReader {
     frames: FrameBuffer,
     /// The longest request of an authenticated client, in bytes.
@@ -25,7 +25,7 @@ pub(super) struct RequestReader {
     pub(super) protocol: Option<Protocol>,
     /// The decoder, if the connection uses RESP.
     resp: Option<Box<Decoder>>,
-    /// The memory of the commands that are queued since `MULTI`, in bytes.
+    /// The memory that the commands queued after `MULTI` use, in bytes.
     pub(super) queued_bytes: usize,
     /// Whether the client has closed its side of the connection.
     pub(super) has_ended: bool,
@@ -54,7 +54,7 @@ impl RequestReader {
         Self { frames, frame_bytes, protocol: None, resp: None, queued_bytes: 0, has_ended: false, received: 0 }
     }
 
-    /// Chooses the protocol, if enough input has arrived. `decoder` is called for RESP clients.
+    /// Detects the protocol, if enough input has arrived. For a RESP client, calls `decoder` to create the decoder.
     pub(super) fn choose_protocol(&mut self, decoder: impl FnOnce() -> Decoder) -> Option<Protocol> {
         if self.protocol.is_none() {
             self.protocol = Protocol::of(self.frames.pending());
@@ -81,7 +81,7 @@ impl RequestReader {
         let received = match self.frames.next_line() {
             Ok(line) => {
                 let line = line?;
-                // Requests that are typed, or read from a file, can have blank lines between them.
+                // Skip blank lines, which can occur between requests that a user types or pipes from a file.
                 if line.trim_ascii_start().is_empty() {
                     return Some(Received::Nothing);
                 }
@@ -153,8 +153,8 @@ impl RequestReader {
         })
     }
 
-    /// Discards the commands that are queued since `MULTI`, if they use more than `CONNECTION_ALLOWANCE_BYTES`. `EXEC`
-    /// will return an error.
+    /// Discards the commands queued after `MULTI`, if they use more than `CONNECTION_ALLOWANCE_BYTES`. `EXEC` then
+    /// returns an error.
     pub(super) fn abandon_large_transaction(&mut self) {
         if self.queued_bytes > CONNECTION_ALLOWANCE_BYTES
             && let Some(decoder) = &mut self.resp
@@ -222,7 +222,7 @@ impl RequestReader {
     }
 }
 
-/// Whether a line, complete or not, begins with something other than an object. Returns `false` for a blank line.
+/// Whether a complete or partial line starts with something other than a JSON object. Returns `false` for a blank line.
 fn is_not_an_object(line: &[u8]) -> bool {
     let mut beginning = line.iter().take(LEADING_SPACE_BYTES);
     beginning.find(|byte| !matches!(byte, b' ' | b'\t' | b'\r')).is_some_and(|byte| !matches!(byte, b'{' | b'\n'))

@@ -44,8 +44,8 @@ pub(super) fn report_overflow(client: &Client, socket: Option<&TcpStream>) -> Wi
 
 /// Makes the socket discard its unsent responses when it is closed, and logs that the write deadline has expired.
 pub(super) fn abandon_responses(client: &Client, buffers: &Buffers, socket: Option<&TcpStream>) {
-    // Without zero linger, the kernel would retransmit the responses for minutes. If this call fails, the socket has
-    // already failed and has no buffer.
+    // Without zero linger, the kernel would retransmit the responses for minutes. An error can be ignored: it means
+    // that the socket is already broken and holds no data.
     let _ = socket.map(TcpStream::set_zero_linger);
     let Some(times) = client.shared.unread_closed.count() else { return };
     let is_shortened = write_deadline(client, buffers) < client.limits.write_deadline;

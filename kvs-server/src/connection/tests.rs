@@ -29,7 +29,7 @@ use crate::metrics::{Labels, Metrics};
 use crate::pool::{ChosenPool, PoolOptions};
 use crate::server::shared::Shared;
 
-/// Size of a backup, in bytes: twice what the server buffers for a client that does not read.
+/// Size of the test backup, in bytes. This is twice as much as the server buffers for a client that does not read.
 const BACKUP_BYTES: usize = 16 * BACKUP_PART_BYTES;
 
 /// An engine that counts the gets and scans that are submitted to it.

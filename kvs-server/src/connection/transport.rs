@@ -22,7 +22,7 @@ pub(crate) struct Transport<S> {
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Transport<S> {
-    /// `socket` returns the socket below the stream, or `None` for a stream in memory.
+    /// Wraps `stream`. The function `socket` returns the underlying TCP socket, or `None` for an in-memory stream.
     pub(crate) fn new(stream: S, socket: fn(&S) -> Option<&TcpStream>) -> Self {
         Self { stream, socket }
     }
@@ -32,7 +32,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Transport<S> {
     }
 
     /// Writes a part of `bytes` and returns the number of bytes written. If `bytes` is empty, flushes the stream
-    /// instead, because TLS may still buffer earlier data. A flush returns `Poll::Pending` or an error.
+    /// instead, because TLS may still buffer earlier data. Even a successful flush returns `Poll::Pending`.
     pub(super) fn poll_write(&mut self, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         if bytes.is_empty() {
             ready!(Pin::new(&mut self.stream).poll_flush(context))?;
@@ -54,7 +54,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Transport<S> {
     /// `LINGER_DEADLINE`. Closing a socket with unread input would reset the connection, and the client would lose the
     /// response.
     pub(super) async fn close(&mut self, reason: CloseReason, write_deadline: Duration) {
-        // TLS may have to write a last record, which the client must read.
+        // A TLS shutdown writes a final record, and can block if the client does not read. It therefore needs a
+        // timeout.
         let shutdown = tokio::time::timeout(write_deadline, self.stream.shutdown()).await;
         if !matches!(shutdown, Ok(Ok(()))) || reason == CloseReason::Client {
             return;

@@ -30,7 +30,7 @@ pub(super) struct ResponseWriter {
     stalled_until: Instant,
 }
 
-/// A response with many parts.
+/// The response to a `backup` request, which is sent in many parts.
 struct BackupResponse {
     parts: BackupParts,
     request: PendingRequest,
@@ -73,7 +73,7 @@ impl ResponseWriter {
         }
     }
 
-    /// Writes and records the response to a request, or the last part of the response.
+    /// Writes the response to a request, and records it in the metrics. For a backup, writes the last part.
     fn finish(
         &mut self,
         pipeline: &mut Pipeline,
@@ -139,7 +139,7 @@ impl ResponseWriter {
     }
 
     /// Whether the connection must be closed because a write of a Redis client has an unknown outcome. Redis has no
-    /// error for this case. Its clients expect the connection to end before the response, and many then retry. The
+    /// error for this case. Redis clients expect a disconnect instead of a response, and many of them then retry. The
     /// writer therefore drops the response to that write and all later responses.
     pub(super) fn has_unknown_outcome(&self) -> bool {
         self.has_unknown_outcome

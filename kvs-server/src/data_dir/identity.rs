@@ -27,10 +27,10 @@ pub const IDENTITY_NAME: &str = "identity.json";
 const VERSION: u32 = 1;
 /// Maximum size of the file, in bytes. A longer file is treated as damaged.
 const MAX_BYTES: u64 = 64 * 1024;
-/// Size of a random id in bytes. It is written as twice as many hexadecimal digits.
+/// Size of a random id in bytes. The file stores each byte as two hexadecimal digits.
 const ID_BYTES: usize = 16;
 
-/// The store to which the data of a directory belongs.
+/// Identifies the store and the member that own a data directory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Identity {
@@ -59,8 +59,8 @@ impl Identity {
     /// [`ServerError::Io`] if the file is damaged; [`ServerError::Engine`] if it can't be read or has another version.
     pub fn read(directory: &Path) -> Result<Option<Self>, ServerError> {
         let path = directory.join(IDENTITY_NAME);
-        // If the directory belongs to another user, this is the first read that fails. The engine's error has advice
-        // for that case.
+        // If the directory belongs to another user, this is the first read that fails. Use the engine's error type,
+        // whose message explains how to fix the permissions.
         let unreadable = |error| kvs_engine::Error::io(format!("cannot read {}", path.display()), error);
         let Some(text) = small_file::read(&path, MAX_BYTES).map_err(unreadable)? else { return Ok(None) };
         let damaged = |error: serde_json::Error| {

@@ -1,6 +1,6 @@
-//! Records the time and the cause of the last engine failure in the data directory. The failed process exits within a
-//! second, usually before Prometheus scrapes it again. The process therefore writes a small file, and the next process
-//! exports the failure as a metric.
+//! Writes the time and the cause of the last engine failure to a file in the data directory. The failed process exits
+//! within a second, usually before Prometheus scrapes it again. The next process therefore reads the file and exports
+//! the failure as a metric.
 //!
 //! ```text
 //! last-failure.json  {"atS":1700000000,"cause":"..."}
@@ -17,10 +17,10 @@ use serde::{Deserialize, Serialize};
 use super::small_file;
 
 const NAME: &str = "last-failure.json";
-/// The longest cause that is written, in bytes.
+/// Maximum length of the cause that is written to the file, in bytes.
 const MAX_CAUSE_BYTES: usize = 4096;
-/// Maximum size of the file that is read, in bytes. The longest cause fits, because JSON needs at most six bytes for
-/// each character.
+/// Maximum number of bytes that are read from the file. A cause of `MAX_CAUSE_BYTES` always fits, because JSON escapes
+/// a byte with at most six bytes.
 const MAX_BYTES: u64 = 64 * 1024;
 
 /// The last failure.

@@ -28,8 +28,9 @@ use crate::error::ServerError;
 /// damaged.
 ///
 /// # Errors
-/// [`ServerError::Configuration`] if the damaged data of an earlier repair is still there, or if the directory can't be
-/// replaced; and the errors of [`Plan::save_into`].
+/// * [`ServerError::Configuration`] if `DATA.damaged` remains from an earlier repair, or if the directory can't be
+///   replaced;
+/// * the errors of [`Plan::save_into`].
 pub(crate) fn replace(directory: &Path, plan: &Plan) -> Result<Option<Repaired>, ServerError> {
     let (scratch, damaged) = (with_suffix(directory, ".repairing"), with_suffix(directory, ".damaged"));
     let failed = &failed("cannot repair", directory);
@@ -52,7 +53,7 @@ pub(crate) fn replace(directory: &Path, plan: &Plan) -> Result<Option<Repaired>,
         return Err(ServerError::Configuration(cause));
     }
     if_exists(fs::remove_dir_all(&scratch)).map_err(failed)?;
-    // The parent directory may belong to another user.
+    // Copy the owner and the permissions from the data directory, because its parent may belong to another user.
     let permissions = fs::metadata(directory).map_err(failed)?.permissions();
     create_directory(&scratch, directory).and_then(|made| made.set_permissions(permissions)).map_err(failed)?;
     // Releases the ballast file, because the volume needs space for both the damaged and the repaired directory.

@@ -41,9 +41,9 @@ use crate::error::ServerError;
 
 /// The *note*: a marker file that records from which backup a data directory was restored.
 pub(crate) const NOTE_NAME: &str = "restored.json";
-/// The version of the note that this program writes, and the only one that it reads.
+/// The format version of `restored.json`. This program reads and writes only this version.
 const VERSION: u32 = 1;
-/// The longest note that is read, in bytes.
+/// Maximum number of bytes that are read from `restored.json`.
 const MAX_NOTE_BYTES: u64 = 64 * 1024;
 /// The file with which a process locks a directory.
 const LOCK_NAME: &str = "LOCK";
@@ -51,7 +51,7 @@ const LOCK_NAME: &str = "LOCK";
 const LOST_AND_FOUND_NAME: &str = "lost+found";
 /// The subdirectory for a restore into an existing data directory.
 const SCRATCH_NAME: &str = ".restoring";
-/// The files that are moved last, in this order.
+/// The files that are moved from the scratch directory into the data directory last, in this order.
 const LAST_NAMES: [&str; 2] = ["MANIFEST", NOTE_NAME];
 
 /// The backup from which a data directory was restored.
@@ -70,7 +70,7 @@ pub(crate) struct RestoreRequest<'a> {
     pub(crate) from: &'a Path,
     /// The data directory.
     pub(crate) to: &'a Path,
-    /// The expected SHA-256 of the backup's checksums, which the user keeps separately from the backup.
+    /// The expected SHA-256 of the backup's checksum file. The user keeps this value separately from the backup.
     pub(crate) sha256: Option<&'a str>,
     /// The store that the data will belong to. `None` keeps the store that was backed up.
     pub(crate) store: Option<&'a str>,
@@ -96,7 +96,8 @@ impl RestoreRequest<'_> {
         let target_exists = self.to.is_dir();
         let sibling = with_suffix(self.to, ".restoring");
         let scratch = if target_exists { self.to.join(SCRATCH_NAME) } else { sibling.clone() };
-        // An incomplete note is ignored, because files are moved only after the note is complete.
+        // Ignore an incomplete `restored.json`. No file has been moved in that case, because moving starts only after
+        // it is complete.
         let is_of_this_backup = |note: Option<Note>| note.is_some_and(|note| note.backup == id);
         // `rm DATA/*` leaves the hidden scratch directory behind. Resuming from it without a manifest would give an
         // empty store.
@@ -134,7 +135,7 @@ impl RestoreRequest<'_> {
         Ok(Some(restored))
     }
 
-    /// Writes the restored files and the note into the directory that will become the data directory.
+    /// Writes the restored files and `restored.json` into the scratch directory.
     fn fill(&self, scratch: &Path, id: String) -> Result<Restored, ServerError> {
         let restored = kvs_engine::backup::restore(self.from, scratch)?;
         let failed = failed("cannot write into", scratch);
@@ -143,7 +144,7 @@ impl RestoreRequest<'_> {
             if_exists(fs::remove_file(scratch.join(IDENTITY_NAME))).map_err(&failed)?;
             Identity::establish(scratch, EngineName::Kvs, Some(store))?;
         }
-        // The note declares the directory complete. All other files in it are already durable.
+        // Write `restored.json` last, because it marks the directory as complete. All other files are already durable.
         small_file::write_json(scratch, NOTE_NAME, &Note { version: VERSION, backup: id }).map_err(failed)?;
         Ok(restored)
     }
@@ -211,7 +212,7 @@ fn lock_directory(directory: &Path) -> Result<Box<dyn Send + Sync>, ServerError>
     lock.ok_or_else(|| kvs_engine::Error::Locked { folder: directory.to_owned() }.into())
 }
 
-/// The note of a data directory, if it was restored from a backup.
+/// Reads `restored.json`; `None` if the directory was not restored from a backup.
 fn note(directory: &Path) -> Result<Option<Note>, ServerError> {
     let path = directory.join(NOTE_NAME);
     let failed = failed("cannot read", &path);
@@ -228,7 +229,8 @@ fn note(directory: &Path) -> Result<Option<Note>, ServerError> {
 fn clear(scratch: &Path) -> Result<(), ServerError> {
     let failed = failed("cannot clear", scratch);
     let _lock = scratch.join(LOCK_NAME).exists().then(|| lock_directory(scratch)).transpose()?;
-    // The note is removed first: if this removal is interrupted, the remaining files must not look complete.
+    // Remove `restored.json` first. If the cleanup is interrupted, the remaining files then do not look like a complete
+    // restore.
     if_exists(fs::remove_file(scratch.join(NOTE_NAME))).map_err(&failed)?;
     if_exists(fs::remove_dir_all(scratch)).map_err(&failed).map(drop)
 }

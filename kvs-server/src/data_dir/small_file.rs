@@ -23,7 +23,7 @@ pub(super) fn read(path: &Path, max_bytes: u64) -> io::Result<Option<Vec<u8>>> {
     Ok(Some(bytes))
 }
 
-/// Replaces a file atomically and durably by one line of JSON.
+/// Writes `value` to a file as one line of JSON. Replaces an existing file atomically and durably.
 pub(super) fn write_json(directory: &Path, name: &str, value: &impl Serialize) -> io::Result<()> {
     let new = directory.join(format!("{name}.new"));
     write_file(&new, format!("{}\n", serde_json::to_string(value)?).as_bytes())?.sync_all()?;

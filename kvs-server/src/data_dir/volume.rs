@@ -3,7 +3,7 @@
 //!
 //! Invariants:
 //! * reading the last result never blocks. A separate thread queries the file system, because a query can hang while a
-//!   network file system is unreachable. If the probes hung too, Kubernetes would restart the server;
+//!   network file system is unreachable. If the health probes waited for it, Kubernetes would restart the server;
 //! * files that the engine itself removes are never reported; see [`KvsEngine::missing_files`](kvs_engine::KvsEngine).
 
 use std::fs::{File, Metadata};
@@ -23,14 +23,14 @@ use super::identity::{IDENTITY_NAME, Identity};
 use crate::error::EXIT_DAMAGED;
 use crate::store::Store;
 
-/// The time between two queries.
+/// The time between two queries of the file system.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The text that explains a missing file in errors and log lines.
 pub(crate) const MISSING: &str =
     "another program moved, removed, replaced or truncated it while the server ran, and the next start needs it";
 
-/// The result of one query.
+/// The result of one query of the file system.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct VolumeState {
     /// Size of the file system, in bytes; zero if unknown.
@@ -42,9 +42,9 @@ pub(crate) struct VolumeState {
     pub(crate) missing: Vec<PathBuf>,
 }
 
-/// The watched directory and the last result.
+/// Monitors the data directory, and caches the result of the last file system query.
 pub(crate) struct Volume {
-    /// The lock is held during a query, and therefore during I/O.
+    /// The monitored directory. A query holds this lock while it waits for I/O.
     directory: Mutex<WatchedDataDir>,
     /// The result of the last query. The lock is held only to copy or replace the result.
     state: Mutex<VolumeState>,
@@ -100,7 +100,7 @@ struct WatchedDataDir {
     /// The open directory. The handle prevents the reuse of its inode number, and stays valid if the directory is
     /// moved.
     opened: Option<File>,
-    /// The identity as it was written at the start.
+    /// The content of the identity file when the server started.
     identity: Option<Identity>,
     store: Weak<dyn Store>,
     /// The `kvs-client` command that copies the data out of the running server. The log suggests it if a file is
@@ -116,7 +116,7 @@ impl WatchedDataDir {
     fn query(&mut self) -> VolumeState {
         let Some(opened) = &self.opened else { return VolumeState::default() };
         self.was_moved = is_moved(&self.path, opened, self.was_moved);
-        // A store that is closed or has failed reports nothing, so the previous list is kept.
+        // A closed or failed store can't list its missing files. In that case, keep the previous list.
         if let Some(Ok(mut missing)) = self.store.upgrade().map(|store| store.missing_files()) {
             let has_all_data = missing.is_empty();
             let is_missing = |identity: &Identity| !is_in_place(identity, &self.path, has_all_data);
@@ -148,8 +148,8 @@ impl WatchedDataDir {
     }
 }
 
-/// Whether the identity file still contains this identity. Recreates the identity file if it is the only missing file.
-/// Otherwise the next start would give the existing data a new identity.
+/// Whether the identity file still contains `identity`. If the identity file is the only missing file, recreates it, so
+/// that the next start does not give the existing data a new identity.
 fn is_in_place(identity: &Identity, directory: &Path, has_all_data: bool) -> bool {
     match Identity::read(directory) {
         Ok(None) if has_all_data && identity.write(directory).is_ok() => {
@@ -196,7 +196,7 @@ mod tests {
         let data_dir = DataDir { path: here.path().join("data"), engine: EngineName::Kvs };
         std::fs::create_dir(&data_dir.path).unwrap();
         let volume = Volume::watch(data_dir.clone(), None, Weak::<MemoryEngine>::new(), ([127, 0, 0, 1], 0).into());
-        // A query that hangs holds this lock.
+        // Simulate a hung file system query by holding its lock.
         let hanging = volume.directory.lock().unwrap();
         std::fs::remove_dir(&data_dir.path).unwrap();
         let state = volume.state();

@@ -20,7 +20,8 @@ pub(crate) struct RequestName {
     pub(crate) id: Option<RequestId>,
 }
 
-/// Limits the log lines for each error code, in the order of [`ErrorCode::ALL`].
+/// Rate-limits the logging of failed requests. Holds one throttle for each error code, in the order of
+/// [`ErrorCode::ALL`].
 #[derive(Debug, Default)]
 pub(crate) struct FailedRequests([LogThrottle; ErrorCode::ALL.len()]);
 

@@ -1,5 +1,6 @@
 //! Measures how late timers fire on the threads that serve clients. If the server gets too little CPU time, requests
-//! wait before they are read. No request duration includes that wait, but timers are late by about as much.
+//! wait before they are read. The request duration metrics miss that wait, but timers are delayed by about the same
+//! time.
 
 use std::time::{Duration, Instant};
 
@@ -8,7 +9,7 @@ use prometheus::Histogram;
 /// The minimum duration of one sleep. The task wakes about seven times per second, which costs almost nothing.
 const SHORTEST: Duration = Duration::from_millis(100);
 
-/// Sleeps repeatedly, and records by how much each sleep was too long.
+/// Sleeps repeatedly, and records in `delays` how late each sleep ended.
 pub(crate) async fn measure(delays: Histogram) {
     // The sleeps vary between `SHORTEST` and `2 * SHORTEST`. Linux refills the CPU quota of a pod every 100 ms. Sleeps
     // of a fixed length could synchronize with that period and miss the throttling.

@@ -84,14 +84,15 @@ pub(crate) struct SlowLog {
 
 #[derive(Debug, Default)]
 struct Last {
-    /// The number of slow requests since the start, which is also the number of the last one.
+    /// The number of slow requests since the server started. Requests are numbered from 1, so this is also the newest
+    /// request's number.
     total: u64,
     /// Each request with its number and time.
     requests: VecDeque<(u64, SystemTime, SlowRequest)>,
 }
 
 impl SlowLog {
-    /// Records a request. The server's log gets a line at most once in ten seconds.
+    /// Adds a request to the slow log. Also logs a warning, but at most once in ten seconds.
     pub(crate) fn note(&self, request: SlowRequest) {
         // The request is cloned only if it gets a log line, because under overload all requests are slow.
         let to_log = self.logged.count().map(|slow| (slow, request.clone()));
@@ -166,7 +167,8 @@ fn micros(time: Duration) -> u64 {
 mod tests {
     use super::*;
 
-    /// A request that was received at 0 ms, and began, ended and got its response at these times.
+    /// Builds a slow request that was received at 0 ms. It ran from `began_ms` to `ended_ms`, and its response was
+    /// written at `took_ms`.
     fn request(began_ms: u64, ended_ms: u64, took_ms: u64, sync_ms: Option<u64>) -> SlowRequest {
         let received = Instant::now();
         let at = |time_ms| received + Duration::from_millis(time_ms);

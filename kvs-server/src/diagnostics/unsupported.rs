@@ -8,8 +8,8 @@ use kvs_protocol::resp::Missing;
 /// Maximum number of different scripts that are logged. The limit is needed because some programs generate scripts.
 const MAX_SCRIPTS: usize = 100;
 
-/// The commands and scripts that are already logged. The number of commands is bounded, because their names come from
-/// a fixed list of the protocol.
+/// The commands and scripts that are already logged. The set of commands needs no size limit, because the names come
+/// from a fixed list in `kvs-protocol`.
 #[derive(Debug, Default)]
 pub(crate) struct UnsupportedCommands {
     commands: Mutex<BTreeSet<&'static str>>,

@@ -40,7 +40,7 @@ pub(super) fn clear(store: &dyn Store, prefix: Vec<u8>) -> Result<()> {
     remove(store, prefix, |_| true).map(drop)
 }
 
-/// Removes every key that matches a pattern, durably. Returns their number.
+/// Durably removes every key that matches a pattern. Returns the number of removed keys.
 pub(super) fn clear_matching(store: &dyn Store, pattern: &Pattern) -> Result<i64> {
     let matcher = pattern.matcher();
     remove(store, pattern.prefix(), |key| matcher.matches(key))

@@ -1,5 +1,5 @@
-//! Streams backups to clients. The engine writes the backup into a [`Storage`] that sends each file as a sequence of
-//! parts.
+//! Streams a backup to a client over its existing connection. The engine reads the store's files and writes them into
+//! `StreamStorage`. This [`Storage`] creates no files on disk, and instead sends each file as a sequence of parts.
 //!
 //! Invariants:
 //! * a streamed backup passes the same checks as a backup on disk;
@@ -42,10 +42,11 @@ pub(super) fn begin(store: &Arc<dyn Store>, slots: &Arc<Semaphore>) -> Result<Ba
     })
 }
 
-/// The error for a request that finds all slots taken: `busy`, or `not_supported` if the engine has no backups.
+/// The error for a backup request while all backup slots are taken: `busy`, or `not_supported` if the engine does not
+/// support backups.
 fn refusal(store: &dyn Store) -> WireError {
-    // Tests whether the engine supports backups without making one. The target is already locked, so an engine with
-    // backup support fails at once, but not with `NotSupported`.
+    // Probe for backup support by requesting a backup into a target that is already locked. Every engine fails at once,
+    // but only an engine without backup support returns `NotSupported`.
     let target = MemoryStorage::new();
     let _taken = target.lock();
     match store.backup_into(&target, &[]) {
@@ -150,7 +151,7 @@ impl Storage for StreamStorage {
         Err(io::ErrorKind::NotFound.into())
     }
 
-    /// Does nothing, because the receiver of the stream makes it durable.
+    /// Does nothing, because the client is responsible for making the backup durable.
     fn sync_folder(&self) -> io::Result<()> {
         Ok(())
     }

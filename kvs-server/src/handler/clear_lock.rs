@@ -1,8 +1,8 @@
 //! Allows only one `clear` request to run at a time.
 //!
 //! Invariant: a second `clear` waits for the lock only if it arrives within [`CLEARS_TOGETHER`] after the running
-//! `clear` began. A later request is refused at once. The wait blocks the thread, at most until the running `clear` has
-//! taken [`CLEAR_PATIENCE`].
+//! `clear` began. A later request is refused at once. A waiting `clear` blocks its thread, and is refused once the
+//! running `clear` has taken [`CLEAR_PATIENCE`].
 
 use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};

@@ -38,8 +38,8 @@ pub(super) fn operation(verb: Verb) -> Option<Operation> {
     })
 }
 
-/// Builds the operation for a transaction. `conditions` has the conditions of the watched keys, and `more` has the
-/// conditions that the transaction itself sets. Returns `None` if one of the requests is not allowed in a transaction.
+/// Builds the operation for a transaction. `conditions` checks the watched keys, and `more` holds the transaction's own
+/// conditions. Returns `None` if one of the requests is not allowed in a transaction.
 pub(super) fn transaction(
     mut conditions: Vec<(Vec<u8>, kvs_engine::Expected)>,
     more: Vec<(Vec<u8>, Expected)>,
@@ -54,7 +54,7 @@ pub(super) fn transaction(
 /// One step of a transaction; `None` if the request is not allowed in a transaction.
 fn step(verb: Verb) -> Option<Operation> {
     match verb {
-        // An update that changes nothing reports whether the key exists, without returning the value.
+        // Express `exists` as a no-op update, which reports whether the key exists without returning the value.
         Verb::Exists { key } => {
             let action = Action::Expire { expiry: Expiry::Keep, condition: ExpiryCondition::Always };
             Some(update(Update { key, condition: Expected::Anything, action }))

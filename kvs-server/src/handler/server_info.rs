@@ -15,7 +15,7 @@ use crate::metrics::{Labels, Metrics, load_section};
 use crate::responses::reply::Reply;
 use crate::store::Store;
 
-/// The sections of a request that names none.
+/// The sections that `info` returns if the request does not name a section.
 const DEFAULT_SECTIONS: &[&str] = &["clients", "server", "store"];
 
 /// The sources of the response: constants of this server, and its metrics.

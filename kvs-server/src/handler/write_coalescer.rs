@@ -1,7 +1,8 @@
 //! Combines the writes of all clients that one thread serves into one commit. The thread passes the writes to the
 //! engine, and requests the commit when it has nothing else to do.
 //!
-//! If each write requested its own commit, the first one would start an fsync that the others miss.
+//! If each write requested its own commit, the first write would start an fsync alone. The other writes would then have
+//! to wait for a second fsync.
 //!
 //! Invariant: the thread requests a commit as soon as one of these events occurs:
 //! * the thread goes idle;
@@ -66,7 +67,7 @@ pub(super) fn commit(store: &dyn Store) {
     }
 }
 
-/// Requests a commit if the first write has waited long enough.
+/// Requests a commit if this thread's oldest uncommitted write has waited for `LONGEST_WAIT`.
 pub(super) fn commit_if_due(store: &dyn Store, now: impl FnOnce() -> Instant) {
     if UNCOMMITTED_SINCE.get().is_some_and(|since| now().duration_since(since) >= LONGEST_WAIT) {
         commit(store);
@@ -83,7 +84,7 @@ mod tests {
 
     use super::*;
 
-    /// An engine that keeps its writes and completes them when it commits.
+    /// A test engine that holds back all writes until a commit.
     #[derive(Clone, Default)]
     struct Waiting {
         enqueued: Arc<Mutex<Vec<Completion>>>,

@@ -69,8 +69,8 @@ fn connection_over<S: AsyncRead + AsyncWrite + Unpin>(stream: S, write_deadline:
     connection_of(&server_with(limits, None), stream)
 }
 
-/// A long first request takes time to arrive. If it did not count as activity, the listener would evict the client
-/// during the transfer, and again at each retry.
+/// A large first request takes time to arrive. If a partial request did not count as activity, the listener would evict
+/// the client during every attempt to send it.
 #[tokio::test]
 async fn incomplete_first_request_counts_as_activity() {
     let (mut client, stream) = tokio::io::duplex(1024);
@@ -120,7 +120,7 @@ async fn frame_deadline_restarts_per_request_and_grows_with_its_size() {
     let long = format!("{{\"set\":{{\"key\":\"k\",\"value\":\"{}", "v".repeat(1_000_000));
     let mut arriving = long.as_bytes();
     while connection.buffers.reader.buffer().fill_from(&mut arriving).await.unwrap() > 0 {}
-    // This is past the deadline of a short line.
+    // Backdate the request by `frame_deadline`, so that a short request would have timed out by `now`.
     let now = Instant::now();
     connection.intake.accept_requests(&mut connection.buffers, None, now - connection.client.limits.frame_deadline);
     assert_eq!(
@@ -134,7 +134,7 @@ async fn frame_deadline_restarts_per_request_and_grows_with_its_size() {
     assert_eq!(connection.intake.request_began(), Some(now), "the next request begins now");
 }
 
-/// Connection pools keep idle connections, and fail when they use a closed one.
+/// Client connection pools keep idle connections, and report an error if the server has closed one.
 #[tokio::test]
 async fn idle_clients_stay_connected_unless_a_limit_is_set() {
     const DAY: Duration = Duration::from_secs(24 * 3600);
@@ -147,7 +147,8 @@ async fn idle_clients_stay_connected_unless_a_limit_is_set() {
     assert_eq!(connection.check_deadlines(Instant::now()), Some(CloseReason::Timeout));
 }
 
-/// Some requests take long in a large store. Closing the connection would hide the result of a write from the client.
+/// Some requests take a long time in a large store. If the server closed the connection meanwhile, the client would
+/// never get the result of its write.
 #[tokio::test]
 async fn a_client_that_waits_for_a_response_is_not_idle() {
     const IDLE: Duration = Duration::from_millis(50);

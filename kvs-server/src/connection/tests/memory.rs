@@ -51,8 +51,8 @@ impl AsyncWrite for FloodingClient {
     }
 }
 
-/// The most memory that a server uses beyond the allowances, in bytes, while `clients` clients each send the same
-/// request again and again and read nothing.
+/// Connects `clients` clients that send `request` repeatedly and never read. Returns the peak usage of the server's
+/// memory pool, in bytes.
 async fn used_by_floods(server: &Server, clients: usize, request: &[u8]) -> usize {
     let serving: Vec<_> = (0..clients)
         .map(|_| tokio::spawn(connection_of(server, FloodingClient { request: request.to_vec(), sent: 0 }).serve()))
@@ -73,7 +73,7 @@ const IN_FLIGHT_BYTES: usize = 1024 * 1024;
 #[tokio::test(start_paused = true)]
 async fn unread_responses_are_bounded_over_all_connections() {
     let limits = Limits { in_flight_bytes: IN_FLIGHT_BYTES, ..Limits::for_values(1024) };
-    // Each response that is written meanwhile can exceed the bound by the output of one turn.
+    // Besides the memory pool's limit, allow each client the output of one turn.
     let bound = 2 * IN_FLIGHT_BYTES + CLIENTS * 48 * 1024;
     for request in [
         "{\"ping\":{}}\n",
@@ -106,7 +106,8 @@ impl AsyncWrite for Writes {
     }
 }
 
-/// Large batches would need memory from the pool, and a write for each response would cost too much CPU time.
+/// Large batches would need memory from the full pool. A separate socket write for each response would cost too much
+/// CPU time.
 #[tokio::test]
 async fn a_pipeline_gets_responses_in_small_batches_while_the_memory_pool_is_full() {
     const REQUESTS: usize = 200;
@@ -119,7 +120,7 @@ async fn a_pipeline_gets_responses_in_small_batches_while_the_memory_pool_is_ful
     assert!((5..=20).contains(&writes.len()), "{} writes", writes.len());
 }
 
-/// A server whose memory pool has no room at all, and whose key `k` has a value of `bytes` bytes.
+/// Creates a server with a full memory pool. Its key `k` has a value of `bytes` bytes.
 fn full_server_with_value(bytes: usize) -> Server {
     let engine = MemoryEngine::new();
     engine.set("k", vec![b'v'; bytes]).unwrap();
@@ -163,7 +164,8 @@ async fn full_memory_pool_refuses_a_get_before_reading_the_value() {
     assert_eq!(serving.await.unwrap(), CloseReason::Client);
 }
 
-/// Repeated refusals must not block the connection, and a value that was removed from the store exists nowhere else.
+/// A refused `get` must not block the connection. A `take` must return its value, because the store has already removed
+/// the key.
 #[tokio::test]
 async fn full_memory_pool_refuses_get_but_returns_the_value_of_take() {
     let engine = MemoryEngine::new();
@@ -203,13 +205,13 @@ async fn a_client_may_write_a_whole_pipeline_before_it_reads() {
     const MIB: usize = 1024 * 1024;
     let engine = MemoryEngine::new();
     engine.set("k", "v".repeat(1_000)).unwrap();
-    // In the second round, other connections use so much memory at first that nothing is read ahead.
+    // In the second round, the memory pool starts nearly full, which disables read-ahead until `others` is dropped.
     for others_bytes in [0, 14 * MIB] {
         let limits = Limits { in_flight_bytes: 16 * MIB, ..Limits::for_values(1_000) };
         let server = server_of(engine.clone(), limits, None);
         let mut others = MemoryReservation::new(Arc::clone(&server.0.memory));
         others.set(others_bytes);
-        // The buffer is smaller than the requests.
+        // The stream's buffer is too small for all requests.
         let (mut client, stream) = tokio::io::duplex(16 * 1024);
         let serving = tokio::spawn(connection_of(&server, stream).serve());
         let sending = tokio::spawn(async move {
@@ -227,7 +229,7 @@ async fn a_client_may_write_a_whole_pipeline_before_it_reads() {
     }
 }
 
-/// Both clients read nothing most of the time.
+/// The slow client reads every 2 s. The stalled client reads one byte and then stops.
 #[tokio::test(start_paused = true)]
 async fn memory_pressure_disconnects_stalled_readers_but_not_slow_ones() {
     const VALUE_BYTES: usize = 200_000;

@@ -52,7 +52,7 @@ async fn fast_path_gets_are_served_and_counted() {
     }
 }
 
-/// Clients clear caches by deleting keys that are mostly missing already, which must not trigger an alert.
+/// To invalidate a cache, clients often delete keys that do not exist. Such deletes must not trigger an alert.
 #[tokio::test]
 async fn del_of_a_missing_key_is_not_counted_as_an_error() {
     let engine = CountingEngine::default();
@@ -139,7 +139,7 @@ async fn request_duration_excludes_client_stalls() {
     assert!(figure("sum") < REST.as_secs_f64() * GETS as f64 / 2.0, "{} s", figure("sum"));
 }
 
-/// The duration includes the work that a turn does before it writes responses, even if the turn starts no job.
+/// The recorded duration must include work that delays the encoding of the response, such as a slow commit.
 #[tokio::test]
 async fn request_duration_lasts_until_the_response_is_encoded() {
     const SLOW: Duration = Duration::from_millis(50);
@@ -151,8 +151,8 @@ async fn request_duration_lasts_until_the_response_is_encoded() {
     while engine.enqueued.lock().unwrap().is_empty() {
         tokio::task::yield_now().await;
     }
-    // This sleep is longer than an enqueued write may wait, so the write is committed before the next request is
-    // decoded. That request is refused at once.
+    // After this sleep, the `set` is due for a commit, so the server commits it before decoding the next request. The
+    // next request is invalid, so it is refused without starting a job.
     std::thread::sleep(Duration::from_millis(1));
     client.write_all(b"{\"nothing\":{}}\n").await.unwrap();
     client.shutdown().await.unwrap();

@@ -9,7 +9,8 @@ use super::{CountingEngine, connection_of, server_of, server_with};
 use crate::connection::close_reason::CloseReason;
 use crate::limits::Limits;
 
-/// A get runs at once only if no request is pending before it, and a refused request is pending too.
+/// A `get` may take the fast path only if no earlier request is pending. A refused request counts as pending until its
+/// error is written.
 #[tokio::test]
 async fn get_does_not_overtake_an_earlier_error_response() {
     let (mut client, stream) = tokio::io::duplex(64 * 1024);
@@ -72,7 +73,8 @@ async fn requests_behind_a_backup_do_not_time_out() {
     assert_eq!(serving.await.unwrap(), CloseReason::Client);
 }
 
-/// Redis has no error for a write with an unknown outcome, and its clients try again on a new connection.
+/// Redis has no error for a write with an unknown outcome. Redis clients expect a disconnect instead, and then retry on
+/// a new connection.
 #[tokio::test]
 async fn unknown_write_outcome_closes_a_redis_connection() {
     let (mut client, stream) = tokio::io::duplex(64 * 1024);

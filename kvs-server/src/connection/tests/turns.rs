@@ -60,7 +60,7 @@ async fn commands_with_many_keys_let_other_connections_proceed() {
     const TURNS: usize = 40;
     const KEYS: usize = TURNS * MAX_PIPELINE_REQUESTS;
     let server = server_with(Limits::for_values(1024 * 1024), None);
-    // For EXISTS, all keys but the last produce no output; for MGET, each key produces a few bytes.
+    // EXISTS produces output only after its last key. MGET produces a few bytes for each key.
     for name in ["EXISTS", "MGET"] {
         let command = format!("*{}\r\n${}\r\n{name}\r\n{}", KEYS + 1, name.len(), "$1\r\nk\r\n".repeat(KEYS));
         let turns = turns_of_other_tasks(&server, &command).await;
