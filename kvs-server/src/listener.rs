@@ -1,7 +1,7 @@
 //! Accepts clients on the client port, and starts a task for each connection.
 //!
 //! Invariants:
-//! * idle connections do not keep other clients out. At the connection limit, `Connections` closes an idle connection;
+//! * idle connections never lock out new clients. At the connection limit, `Connections` closes an idle connection;
 //! * if no connection is idle, one accepted client waits for a slot, and all other clients wait in the listen backlog;
 //! * a failed `accept` is retried.
 
@@ -86,8 +86,8 @@ impl Accepted {
                 let client = Client::new(self.number, Arc::clone(&self.shared), Session::new(checks.access, None));
                 Connection::new(Transport::new(stream, |stream| Some(stream)), client, responses).serve().await
             }
-            // The future is boxed, because the state of a handshake is large. Without the box, connections without TLS
-            // would use that memory too.
+            // Boxes the future, because the state of a handshake is large. Without the box, every connection task would
+            // include space for that state, even without TLS.
             Some(tls) => Box::pin(self.serve_securely(stream, responses, &tls, checks.access, &stop)).await,
         };
     }
@@ -103,8 +103,8 @@ impl Accepted {
         let deadline = self.shared.limits().handshake_deadline;
         let mut handshake = std::pin::pin!(tls.handshake(stream, deadline));
         let handshake = std::future::poll_fn(|context| {
-            // Commits the writes of this thread first: a handshake computes a signature, which takes longer than a
-            // write may wait for its commit.
+            // Commit this thread's pending writes before the handshake. A handshake computes a signature, which would
+            // delay those writes for too long.
             self.shared.handler.commit();
             handshake.as_mut().poll(context)
         });

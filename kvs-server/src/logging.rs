@@ -20,7 +20,7 @@ pub use backlog::{WrittenLog, last_word};
 /// The default log level.
 pub(crate) const DEFAULT_LOG_LEVEL: &str = "info";
 
-/// The handle that changes the filter of the running log. The handle is global because a process has one log.
+/// Changes the log filter at run time. The handle is global because a process has only one logger.
 static FILTER: OnceLock<reload::Handle<EnvFilter, Registry>> = OnceLock::new();
 
 /// Checks the configured log level.
@@ -31,28 +31,30 @@ pub(crate) fn check(config: &LogConfig) -> Result<(), ServerError> {
     filter(config).map(drop)
 }
 
-/// Applies the log level of a configuration that was [checked](check).
+/// Applies the log level in `config`. The caller must have validated it with `check`.
 pub(crate) fn set_level(config: &LogConfig) {
     if let (Some(handle), Ok(filter)) = (FILTER.get(), filter(config)) {
-        // The call fails only if another log was started first.
+        // The call fails only if another logger was installed before ours.
         let _ = handle.reload(filter);
     }
 }
 
 /// Silences openraft, which logs every step and every failed heartbeat. `kvs_raft` logs the events that matter to
-/// users. A directive for openraft in the configured level overrides this directive.
+/// users. Users can override this default by naming `openraft` in the log level.
 const REPLICATION_LIBRARY: &str = "openraft=off";
 
 fn filter(config: &LogConfig) -> Result<EnvFilter, ServerError> {
     let level = config.level.as_deref().unwrap_or(DEFAULT_LOG_LEVEL).trim();
-    // `EnvFilter` treats a space after a comma, or a line break at the end, as part of a module's name.
+    // Trim each directive. Otherwise, `EnvFilter` would treat surrounding whitespace as part of a module name.
     let parts: Vec<&str> = level.split(',').map(str::trim).filter(|part| !part.is_empty()).collect();
     let has_level = parts.iter().any(|part| part.parse::<LevelFilter>().is_ok());
     let has_word = parts.iter().any(|part| part.bytes().all(|byte| byte.is_ascii_alphabetic()));
-    // Module names have no spaces, so `info kvs_engine=debug` is a mistake. The fields of a span may have spaces.
+    // Module names have no spaces, so `info kvs_engine=debug` is a mistake. Only the module name is checked, because
+    // span fields may contain spaces.
     let has_space = parts.iter().any(|part| part.split(['=', '[']).next().unwrap_or("").contains(char::is_whitespace));
-    // A filter that is empty or has a bare word must contain a valid level. Otherwise `EnvFilter` would treat a
-    // misspelled level as the name of a module, and all other modules would log nothing.
+    // Reject an empty filter. If the filter contains a bare word such as `inof`, require a valid default level.
+    // Otherwise `EnvFilter` would treat a misspelled level as the name of a module, and all other modules would log
+    // nothing.
     if has_space || !has_level && (has_word || parts.is_empty()) {
         let levels = "use one of: error, warn, info, debug, trace, or a filter such as kvs_engine=debug,info";
         return Err(ServerError::Configuration(format!("log level '{level}' is unknown; {levels}")));
@@ -62,7 +64,7 @@ fn filter(config: &LogConfig) -> Result<EnvFilter, ServerError> {
         .map_err(|error| ServerError::Configuration(format!("log level '{level}' is not a valid filter: {error}")))
 }
 
-/// Starts logging. Panics of jobs are logged too.
+/// Starts logging, and installs a panic hook that writes panics to the log.
 ///
 /// # Errors
 /// [`ServerError::Configuration`] if the level is invalid.
@@ -81,7 +83,7 @@ pub fn start(config: &LogConfig) -> Result<(), ServerError> {
     // Both calls fail only if logging was already started, as in tests.
     let _ = FILTER.set(handle);
     let _ = Registry::default().with(filter).with(lines).try_init();
-    // Limits the log lines about panics, so that the log does not fill the disk if every request panics.
+    // Throttles panic messages, so that the log does not fill the disk if every request panics.
     let faults = LogThrottle::default();
     std::panic::set_hook(Box::new(move |panic| {
         if let Some(failed) = faults.count() {

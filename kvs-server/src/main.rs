@@ -57,7 +57,8 @@ fn run_command(command: Command) -> ExitCode {
     }
 }
 
-/// Prints the last message to standard error. If standard error is closed, the exit code is the only result.
+/// Prints the final error message to standard error. If standard error is closed, only the exit code reports the
+/// failure.
 fn print_error(line: &str) {
     last_word(&format!("kvs-server: {line}"));
 }

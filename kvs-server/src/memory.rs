@@ -25,8 +25,7 @@ impl MemoryPool {
         Arc::new(Self { used: AtomicUsize::new(0), limit_bytes: AtomicUsize::new(limit_bytes) })
     }
 
-    /// Changes the limit. If connections already use more than the new limit, they keep that memory until their
-    /// requests are completed.
+    /// Changes the limit. Existing reservations stay valid, even if their total exceeds the new limit.
     pub(crate) fn set_limit(&self, limit_bytes: usize) {
         self.limit_bytes.store(limit_bytes, Ordering::Relaxed);
     }
@@ -50,8 +49,8 @@ impl MemoryPool {
         self.used_bytes() >= self.limit_bytes()
     }
 
-    /// Reserves `bytes` for an item of `item_bytes`, if there is room. For small items, the pool may exceed its limit
-    /// by a quarter. Otherwise a few clients that read nothing would block all others.
+    /// Reserves `bytes` for an item of size `item_bytes`, if there is room. As an exception, small items may take the
+    /// pool 25% over its limit. Otherwise, a few stalled readers could block all other clients.
     fn try_take(&self, bytes: usize, item_bytes: usize) -> bool {
         let limit_bytes = self.limit_bytes();
         let max_bytes = if item_bytes <= SMALL_SHARE_BYTES { limit_bytes + limit_bytes / 4 } else { limit_bytes };
@@ -96,7 +95,8 @@ impl MemoryReservation {
         self.bytes = bytes;
     }
 
-    /// Reserves memory before an item of `item_bytes` is added. Returns `false` if the pool has no room for it.
+    /// Grows the reservation to cover `used_bytes`, which includes a new item of size `item_bytes`. Returns `false` if
+    /// the pool has no room for the item.
     pub(crate) fn try_set(&mut self, used_bytes: usize, item_bytes: usize) -> bool {
         let bytes = beyond_allowance(used_bytes);
         if bytes > self.bytes && !self.pool.try_take(bytes - self.bytes, item_bytes) {

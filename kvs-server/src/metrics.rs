@@ -1,7 +1,7 @@
-//! Holds all metrics of the catalogue, and renders them as text for Prometheus.
+//! Defines `Metrics`, which holds every metric listed in `catalogue.rs` and renders the Prometheus text format.
 //!
-//! Invariant: serving a request never looks up a metric by the text of a label. The engine and the thread pool keep
-//! their own counters, which each scrape reads.
+//! Invariant: the request path never looks up a metric by its label strings. The engine and the thread pool keep their
+//! own counters, which each scrape reads.
 
 pub mod catalogue;
 mod engine;
@@ -49,7 +49,7 @@ pub(crate) struct Metrics {
     /// Bytes sent to clients.
     pub(crate) sent_bytes: IntCounter,
     pub(crate) pool: PoolMetrics,
-    /// Delay of timers on the threads that serve clients.
+    /// How late timers fire on the threads that serve clients.
     pub(crate) timer_delay: Histogram,
     pub(crate) engine: EngineMetrics,
     pub(crate) tls: TlsMetrics,
@@ -85,7 +85,7 @@ pub(crate) struct ListenerMetrics {
     pub(crate) open: IntGauge,
     accepted: IntCounter,
     pub(crate) accept_errors: IntCounter,
-    /// Limits the log lines about failed `accept` calls.
+    /// Throttles the log message about failed `accept` calls.
     pub(crate) failed: LogThrottle,
     closed: IntCounterVec,
     name: &'static str,
@@ -113,7 +113,7 @@ impl Metrics {
         let accept_errors = builder.counters(&catalogue::ACCEPT_ERRORS);
         let closed = builder.counters(&catalogue::CONNECTIONS_CLOSED);
         let listener = |name: &'static str, max: usize, reasons: &[CloseReason]| {
-            // Each series is created at zero before its first event, so that a Prometheus rate includes that event.
+            // Create each series at zero in advance. Otherwise, Prometheus' `rate()` would miss the first increment.
             reasons.iter().for_each(|reason| drop(closed.with_label_values(&[name, reason.as_str()])));
             limit.with_label_values(&[name]).set(max.try_into().unwrap_or(i64::MAX));
             ListenerMetrics {
@@ -159,7 +159,7 @@ impl Metrics {
         }
     }
 
-    /// The text that Prometheus reads.
+    /// Renders all metrics in the Prometheus text format.
     pub(crate) fn text(&self, figures: &Figures, health: &Health) -> String {
         let scrape = Builder::default();
         figures.export(&scrape, self.labels.pool.as_str(), health.state());

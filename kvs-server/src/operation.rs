@@ -13,15 +13,15 @@ labels! {
         Exists => "exists",
         Length => "length",
         Set => "set",
-        /// A set with a condition, or one that returns the old value.
+        /// A conditional set, or a set that returns the old value.
         SetIf => "set_if",
         Take => "take",
         Remove => "remove",
         /// Adds to a number, or appends to a value.
         Add => "add",
-        /// Changes when a key expires.
+        /// Changes a key's expiry time.
         Expire => "expire",
-        /// Reads when a key expires.
+        /// Reads a key's expiry time.
         Ttl => "ttl",
         Batch => "batch",
         /// A transaction, which runs several operations atomically, or a `WATCH` command.
@@ -90,8 +90,8 @@ impl OperationName {
         }
     }
 
-    /// Whether the request may remove or overwrite the value that it returns. Such a value is sent even if the memory
-    /// pool is full.
+    /// Whether the request may remove or overwrite the value that it returns. The server sends such a value even if the
+    /// memory pool is full, because the client cannot read it again.
     pub(crate) const fn removes_returned_value(self) -> bool {
         matches!(self, Self::SetIf | Self::Take | Self::Transaction)
     }

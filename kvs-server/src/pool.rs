@@ -2,7 +2,7 @@
 //!
 //! Invariants of every pool:
 //! * an accepted job runs exactly once; a refused job is dropped without running;
-//! * a job that panics ends neither its worker nor the process;
+//! * the worker and the process survive a panic in a job;
 //! * no call waits indefinitely for room: a full pool returns [`Busy`] at once;
 //! * dropping a pool, or [`Pool::shutdown`], runs the accepted jobs and waits for them.
 //!
@@ -32,7 +32,7 @@ pub use observer::{NoObserver, PoolObserver};
 pub use rayon::RayonPool;
 pub use shared_queue::SharedQueuePool;
 
-/// Maximum number of worker threads of a pool. With more, a machine spends most of its time on context switches.
+/// Maximum number of worker threads of a pool. More threads would spend most of their time on context switches.
 pub const MAX_THREADS: u32 = 1024;
 /// Default maximum number of jobs that wait for a worker. A job takes about ten microseconds, so a full queue delays a
 /// job by tens of milliseconds. A longer queue would only add latency.
@@ -66,11 +66,11 @@ pub enum PoolError {
 /// The options of a new pool.
 #[derive(Clone)]
 pub struct PoolOptions {
-    /// Worker threads, 1 to [`MAX_THREADS`]; `naive` and `inline` have none of their own.
+    /// Number of worker threads, 1 to [`MAX_THREADS`]. The `naive` and `inline` pools have no fixed workers.
     pub threads: u32,
     /// Maximum number of jobs that wait for a worker.
     pub queue_jobs: usize,
-    /// Receives the events of jobs.
+    /// The observer that is notified when a job begins, ends or is rejected.
     pub observer: Arc<dyn PoolObserver>,
 }
 
@@ -91,7 +91,7 @@ pub struct PoolFigures {
     pub queue_capacity_jobs: usize,
     /// Jobs that are running.
     pub busy_workers: usize,
-    /// Threads of the pool; 0 if it has none of its own.
+    /// Number of threads in the pool; 0 for a pool that runs jobs on the calling thread.
     pub workers: usize,
 }
 
@@ -111,7 +111,7 @@ pub trait Pool: Sized + Send + Sync + 'static {
     /// Every [`PoolError`].
     fn with_options(options: PoolOptions) -> Result<Self, PoolError>;
 
-    /// Runs a job on a thread of the pool. A pool without threads runs it before this call returns.
+    /// Runs a job on one of the pool's threads. The `inline` pool has no threads, and runs the job before returning.
     ///
     /// # Errors
     /// [`Busy`]; the job was dropped without running.
@@ -120,7 +120,7 @@ pub trait Pool: Sized + Send + Sync + 'static {
     /// The current state of the pool.
     fn figures(&self) -> PoolFigures;
 
-    /// Refuses further jobs, runs the accepted ones and waits for them. A second call returns at once. If one of the
-    /// pool's own jobs calls this method, the call does not wait, because the job would wait for itself.
+    /// Refuses further jobs, runs the accepted ones and waits for them. A second call returns at once. As an exception,
+    /// a call from one of the pool's own jobs does not wait, because waiting would deadlock.
     fn shutdown(&self);
 }

@@ -3,9 +3,9 @@
 //!
 //! Invariants:
 //! * requests begin, and responses are sent, in the order in which the requests were read;
-//! * the thread that completes the request at the front of the queue, or ends a job, wakes the connection;
+//! * the connection is woken when the request at the front of the queue completes, and when a job ends;
 //! * the lock is held only for a push or a pop, never while waiting for the engine, a socket or another lock;
-//! * values beyond the connection's allowance are kept only if the memory pool has room for them.
+//! * values that exceed `CONNECTION_ALLOWANCE_BYTES` are buffered only if the memory pool has room for them.
 
 pub(crate) mod activity;
 mod atomic_instant;
@@ -49,9 +49,9 @@ pub(crate) struct ResponseQueue {
 
 struct State {
     requests: VecDeque<(PendingRequest, Progress)>,
-    /// The requests that a job has not begun, from the end of the job until the connection takes them back.
+    /// Requests that a finished job did not start. They stay here until the connection calls `take_returned`.
     returned: Option<WaitingRequests>,
-    /// The size of the values in completed replies plus the size reserved for running requests, in bytes.
+    /// Bytes of values in completed replies, plus bytes reserved for running requests.
     value_bytes: usize,
     memory: MemoryReservation,
 }
@@ -107,13 +107,13 @@ impl ResponseQueue {
         state.value_bytes < self.max_value_bytes && !is_batch_complete
     }
 
-    /// Ends a job, and returns the requests that it has not begun to the connection.
+    /// Ends a job, and hands its unstarted requests back to the connection.
     pub(crate) fn end_job(&self, waiting: WaitingRequests) {
         self.lock().returned = Some(waiting);
         self.connection.wake();
     }
 
-    /// The requests that the job has not begun; `None` until the job ends.
+    /// Takes the requests that the job did not start. Returns `None` while the job is still running.
     pub(crate) fn take_returned(&self) -> Option<WaitingRequests> {
         self.lock().returned.take()
     }
@@ -137,21 +137,22 @@ impl ResponseQueue {
         Completion::new(Arc::clone(self) as Arc<dyn Complete>, number)
     }
 
-    /// Completes a request without the engine.
+    /// Completes a request with a reply that did not come through the engine's callback.
     pub(crate) fn finish(&self, number: u64, reply: Reply) {
         self.finish_after(number, reply, None);
     }
 
-    /// Completes a request. `group` has the times of the commit group that is being completed. A second reply is
-    /// ignored.
+    /// Completes a request. `group` holds the times of the current commit group, if any. Does nothing if the request is
+    /// already complete.
     fn finish_after(&self, number: u64, reply: Reply, group: Option<CommitTimes>) {
         let mut state = self.lock();
         let Some((request, Progress::Running { began, value_bytes })) = state.request(number) else { return };
         let (operation, began, reserved_bytes) = (request.operation, *began, *value_bytes);
         let mut reply = reply.without_unused_value(operation);
         let bytes = reply.value_bytes();
-        // The value can be larger than the reservation if another client has replaced it meanwhile. A value that was
-        // removed from the store is never dropped.
+        // The value can exceed its reservation if another client has replaced it meanwhile. Without memory for the
+        // larger value, the request fails. The exception is a value that the request removed from the store: it is
+        // always kept, because the client cannot read it again.
         let all_bytes = state.value_bytes - reserved_bytes + bytes;
         let is_kept = bytes <= reserved_bytes || operation.removes_returned_value();
         if is_kept || state.memory.try_set(all_bytes, bytes) {
@@ -178,7 +179,7 @@ impl ResponseQueue {
         self.lock().requests.front().map(|(first, _)| (first.operation, first.received))
     }
 
-    /// Whether a job has ended, or the connection can write a response (`may_write`).
+    /// Whether the connection has work: either a job has ended, or `may_write` is set and the first response is ready.
     pub(crate) fn has_work(&self, may_write: bool) -> bool {
         let state = self.lock();
         state.returned.is_some() || may_write && state.requests.front().is_some_and(|(_, first)| first.is_done())
@@ -188,7 +189,7 @@ impl ResponseQueue {
         self.lock().requests.is_empty()
     }
 
-    /// Frees the spare memory of a burst of requests.
+    /// Frees the spare capacity that a burst of requests left in the queue.
     pub(crate) fn trim(&self) {
         self.lock().requests.shrink_to_fit();
     }
@@ -235,8 +236,8 @@ impl Progress {
 
 impl Complete for ResponseQueue {
     fn complete(&self, number: u64, result: Result<Outcome, Error>) {
-        // If a panic drops the completion, the engine reports that the store is closing. That error would mislead the
-        // client, so an internal error replaces it.
+        // When a panic drops a `Completion`, the result says that the store is closing. That error would mislead the
+        // client, so report an internal error instead.
         let reply = if std::thread::panicking() { Reply::Refused(internal_error()) } else { Reply::Engine(result) };
         self.finish_after(number, reply, self.commit_groups.times());
     }

@@ -62,7 +62,7 @@ use stop::{Stop, Urgency};
 /// A server that listens but does not serve yet.
 pub struct Server {
     settings: Settings,
-    /// Commits the writes of `runtime`'s threads.
+    /// Batches and commits the writes that are submitted on `runtime`'s threads.
     write_coalescer: Arc<WriteCoalescer>,
     commit_groups: Arc<CommitGroups>,
     runtime: Runtime,
@@ -75,8 +75,8 @@ pub struct Server {
 }
 
 /// Runs a server until a signal or `stop` ends it. If the server is stopped while it opens the store, this function
-/// does not wait for the opening thread. The caller must then end the process. On SIGHUP, and when the configuration
-/// file changes, the server reads its settings from `source` again.
+/// returns while the thread that opens the store is still running. The caller must then end the process. On SIGHUP, and
+/// when the configuration file changes, the server reads its settings from `source` again.
 ///
 /// # Errors
 /// Every [`ServerError`].
@@ -139,8 +139,8 @@ impl Server {
         self.admin.as_ref().map(|admin| admin.addr)
     }
 
-    /// The observer for the engine's options. With it, the engine's events appear in the metrics, and each
-    /// connection is woken only once for a commit group.
+    /// Creates the observer to pass in the engine's options. The observer records engine events in the metrics, and
+    /// wakes each connection only once per commit group.
     #[must_use]
     pub fn observer(&self) -> Arc<dyn Observer> {
         let metrics = Arc::new(self.state.metrics.engine.clone());
@@ -201,7 +201,7 @@ impl Server {
             state.health.advance(if failure.is_none() { State::Draining } else { State::Failed });
             stop.at_least(Urgency::Drain);
             reloading.abort();
-            // The task that accepts clients ends by itself and has no result.
+            // The accept task exits by itself once a stop is requested. It returns no result.
             let _ = accepting.await;
             drain(&shared, failure.is_some(), stop).await;
             failure
@@ -212,7 +212,7 @@ impl Server {
             // A job may be blocked in the engine, and dropping the pool would wait for it. So the pool is leaked, and
             // the engine is not closed.
             std::mem::forget(shared);
-            // The volume is checked on another thread, because a call to the file system may block too.
+            // Check the data directory for missing files on another thread, because file system calls may hang too.
             let queried = Arc::clone(&volume);
             let query = runtime.spawn_blocking(move || queried.refresh());
             let _ = runtime.block_on(async { tokio::time::timeout(FATAL_DRAIN_DEADLINE, query).await });
@@ -225,7 +225,7 @@ impl Server {
         }
         runtime.shutdown_timeout(RUNTIME_END_DEADLINE);
         drop(admin);
-        // Checks the volume once more, in case a file was removed after the last periodic check.
+        // Check the data directory once more, in case a file was removed after the last periodic check.
         volume.refresh();
         exit_result(&volume, closed)?;
         tracing::info!("shut down cleanly; all acknowledged writes are durable");

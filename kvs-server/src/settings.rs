@@ -45,7 +45,7 @@ pub struct Settings {
     pub addr: SocketAddr,
     /// Address for health checks and metrics, if enabled.
     pub admin_addr: Option<SocketAddr>,
-    /// The configured engine; `None` selects the engine of the data in the directory, or `kvs`.
+    /// The configured engine. With `None`, the server detects the engine from existing data, and defaults to `kvs`.
     pub engine: Option<EngineName>,
     /// The configured data directory; `None` is `./kvs` or `./sled`.
     pub data_dir: Option<PathBuf>,
@@ -68,7 +68,7 @@ pub struct Settings {
     pub max_value_bytes: usize,
     /// `namespace/name` of the `KvsStore` that this server belongs to.
     pub store: Option<String>,
-    /// The file to which the server writes the cause when it exits with an error.
+    /// The file in which the server records why it exited with an error.
     pub termination_log: Option<PathBuf>,
     /// Whether clients without authentication are allowed on addresses other than loopback.
     pub allow_unauthenticated: bool,
@@ -88,7 +88,7 @@ impl Settings {
     /// Fills in defaults and checks the values.
     ///
     /// # Errors
-    /// [`ServerError::Configuration`] names the field, its bounds and what was given.
+    /// [`ServerError::Configuration`] names the setting, its bounds and the rejected value.
     pub fn from_config(config: ServerConfig) -> Result<Self, ServerError> {
         let cores = std::thread::available_parallelism().map_or(1, |cores| u32::try_from(cores.get()).unwrap_or(1));
         let max_value_bytes =
@@ -111,8 +111,8 @@ impl Settings {
             sled_cache_bytes: config.sled_cache_bytes,
             max_value_bytes,
             // If `store` is set, the server runs in a pod, and the operator restricts access to the pod's address. So
-            // unauthenticated clients are allowed by default. The operator does not write `allowUnauthenticated`,
-            // because older servers refuse unknown settings.
+            // unauthenticated clients are allowed by default. The operator cannot set `allowUnauthenticated`
+            // explicitly, because older servers reject unknown settings.
             allow_unauthenticated: config.allow_unauthenticated.unwrap_or(config.store.is_some()),
             store: config.store,
             termination_log: config.termination_log,
@@ -349,8 +349,8 @@ mod tests {
         assert_eq!(again.limits, settings.limits);
     }
 
-    /// A reload compares the old and the new configuration as text. If a path could not be converted to text, reloads
-    /// would stop until a restart.
+    /// A reload compares the old and new configurations as text. If that conversion failed on a non-UTF-8 path, the
+    /// server could not reload until its next restart.
     #[test]
     fn non_utf8_data_directory_can_be_printed() {
         let name = std::ffi::OsStr::from_bytes(b"data-\xff");

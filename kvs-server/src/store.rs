@@ -19,7 +19,7 @@ macro_rules! store {
         pub(crate) trait Store: Send + Sync + 'static {
             $(fn $method(&self $(, $argument: $type)*) $(-> $result)?;)+
 
-            /// The entries of all pages of a scan.
+            /// Iterates over all entries that match `scan`, across page boundaries.
             fn all_entries(&self, scan: Scan) -> Box<dyn Iterator<Item = Result<Entry>>>;
         }
 
@@ -56,7 +56,7 @@ store! {
     fn close(&self) -> Result<()>;
 }
 
-/// Opens a store of the engine sled.
+/// Opens a store with the sled engine.
 #[cfg(feature = "sled")]
 pub(crate) fn open_sled(path: &Path, options: Options) -> std::result::Result<Arc<dyn Store>, ServerError> {
     Ok(Arc::new(kvs_engine::SledEngine::open_with(path, options)?))

@@ -33,7 +33,7 @@ pub(crate) struct Tls {
     /// swap the `Arc`.
     config: RwLock<Arc<ServerConfig>>,
     metrics: TlsMetrics,
-    /// Limits the log lines about failed handshakes, so that a port scanner can't fill the disk.
+    /// Throttles the log message about failed handshakes, so that a port scanner can't fill the disk.
     failed: LogThrottle,
 }
 

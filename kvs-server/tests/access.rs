@@ -186,8 +186,8 @@ fn a_required_client_certificate_grants_access_without_a_token_file() {
 #[test]
 fn a_public_address_needs_authentication_or_allow_unauthenticated() {
     let here = tempdir().unwrap();
-    // If the server wrongly accepted the address, it would run forever. To prevent that, a regular file takes the place
-    // of the data directory, so that the start fails either way.
+    // Create a regular file in place of the data directory. If the server wrongly accepts the address, it then fails to
+    // start instead of hanging the test.
     std::fs::write(here.path().join("kvs"), "no directory").unwrap();
     let (code, _, error) = output(command().current_dir(here.path()).args(["--addr", "0.0.0.0:0"]));
     std::fs::remove_file(here.path().join("kvs")).unwrap();
@@ -255,7 +255,7 @@ fn tokens_are_reloaded_and_an_invalid_file_keeps_the_old_ones() {
     assert_eq!(reader.ask(get).unwrap(), r#"{"ok":null}"#);
 }
 
-/// Every file in a directory that contains these bytes.
+/// Lists the files under `directory` that contain `needle`.
 fn files_with(directory: &Path, needle: &[u8]) -> Vec<std::path::PathBuf> {
     let mut found = Vec::new();
     for entry in std::fs::read_dir(directory).unwrap() {
@@ -297,7 +297,7 @@ fn secrets_do_not_leak_into_logs_responses_or_files() {
     let mut client = Talk::plain(server.addr);
     seen.push(authenticate(&mut client, Protocol::Json, token));
     seen.push(client.ask(&format!("{{\"set\":{{\"key\":\"k\",\"value\":\"{value}\"}}}}")).unwrap());
-    // An error that quotes an invalid request would reveal a secret in that request to readers of the log.
+    // Send invalid requests that contain a token. If an error message quoted them, the token would leak into the log.
     for line in [
         format!("{{\"auth\":{{\"tokn\":\"{token}\"}}}}"),
         format!("{{\"auth\":\"{token}\"}}"),

@@ -1,6 +1,6 @@
 //! Permissions: every verb with every role, over every transport, in both protocols, in every state of a connection.
 //!
-//! Invariants: the combinations (`Cell`) are generated, so that none is missing; a cell counts as tested only if its
+//! Each combination is a `Cell`. The cells are generated, so that none is missing. A cell counts as tested only if its
 //! response was checked.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
@@ -130,7 +130,7 @@ impl Cell {
     }
 }
 
-/// The expected permission. It is deliberately independent of the server's code.
+/// Whether `role` should be allowed to use `verb`. This table deliberately does not reuse the server's code.
 fn is_permitted(verb: VerbName, role: Role) -> bool {
     match verb {
         VerbName::Ping | VerbName::Auth => true,
@@ -143,7 +143,7 @@ fn is_permitted(verb: VerbName, role: Role) -> bool {
     }
 }
 
-/// A request for each verb. Verbs that change the store would change the key `k`.
+/// Builds a sample request for `verb`. Write requests target the key `k`.
 fn request(verb: VerbName, protocol: Protocol) -> Option<String> {
     if protocol == Protocol::Resp {
         let words: &[&str] = match verb {
@@ -221,12 +221,12 @@ struct Servers {
     plain: Process,
     secure: Process,
     directories: [tempfile::TempDir; 2],
-    /// The TLS configuration of clients with these certificates.
+    /// The TLS client configurations, by the name in the client certificate.
     configs: HashMap<Option<&'static str>, Arc<ClientConfig>>,
 }
 
 impl Servers {
-    /// Starts servers with this limit of pending requests per connection. With a limit of one, a slow request delays
+    /// Starts servers that allow `requests` pending requests per connection. With a limit of one, a slow request delays
     /// the next request.
     fn start(requests: &str) -> Self {
         let ca = Ca::new();
@@ -234,8 +234,8 @@ impl Servers {
         for directory in &directories {
             std::fs::write(directory.path().join("credentials"), credentials(true)).unwrap();
         }
-        // The test connects all cells before it checks the first one. Connecting takes longer than the default
-        // authentication deadline.
+        // Extend the authentication deadline. The test opens the connections of all cells before it checks any, which
+        // takes longer than the default deadline.
         let patience = ["--limits-auth-deadline-ms", "600000"];
         let common = ["--auth-tokens", "credentials", "--limits-pipeline-requests", requests, patience[0], patience[1]];
         let common = common.map(str::to_owned);
@@ -257,7 +257,7 @@ impl Servers {
         [&self.plain, &self.secure]
     }
 
-    /// A connection with exactly the role of its cell.
+    /// Opens a connection and authenticates it as `cell` specifies.
     fn connect(&self, cell: &Cell) -> Talk {
         let mut client = match cell.transport {
             Transport::Plain => Talk::plain(self.plain.addr),
@@ -301,7 +301,7 @@ fn is_failed_attempt(response: &str) -> bool {
     response.contains("\"unauthenticated\"") || response.starts_with("-WRONGPASS")
 }
 
-/// Whether a response is a refusal with the error code for the role.
+/// Whether the server denied access. Also asserts that a denial has the right error code for `role`.
 fn is_refusal(response: &str, role: Role) -> bool {
     let (json, redis) = match role {
         Role::None => ("\"unauthenticated\"", "-NOAUTH "),
@@ -418,7 +418,7 @@ fn permissions_hold_for_every_verb_role_transport_and_state() {
     }
     servers.revoke();
 
-    // First the requests that must not change the store.
+    // First send the forbidden requests, which must not change the store.
     let (permitted, refused): (Vec<_>, Vec<_>) = revoked.into_iter().partition(|(cell, _)| cell.is_permitted());
     let mut judged = judge_all(&servers, refused);
     let others = [State::Straight, State::AfterFailure].into_iter().flat_map(Cell::all);
@@ -427,7 +427,7 @@ fn permissions_hold_for_every_verb_role_transport_and_state() {
     judged += judge_expelled(&servers);
     servers.assert_unchanged();
 
-    // Then the permitted requests.
+    // Then send the permitted requests.
     judged += judge_all(&servers, permitted);
     judged += judge_all(&servers, others_permitted.into_iter().map(connect).collect());
 

@@ -13,7 +13,7 @@ use kvs_server::limits::{ADMIN_DEADLINE, MAX_ADMIN_CONNECTIONS};
 use support::{PATIENCE, Process, Wire, command};
 use tempfile::tempdir;
 
-/// Maximum number of series of one server.
+/// Maximum number of metric series that one server may export.
 const MAX_SERIES: usize = 600;
 
 #[test]
@@ -102,7 +102,7 @@ fn the_admin_port_is_off_by_default() {
     assert_eq!(server.admin_addr, None);
 }
 
-/// Parses the text format strictly. Returns the samples of each family, by the name in its TYPE line.
+/// Strictly parses the Prometheus text format. Returns the samples of each metric family, keyed by family name.
 fn families(text: &str) -> HashMap<String, (String, Vec<(String, f64)>)> {
     let mut families: HashMap<String, (String, Vec<(String, f64)>)> = HashMap::new();
     let (mut helped, mut series) = (HashSet::new(), HashSet::new());
@@ -188,7 +188,7 @@ fn metrics_match_the_catalogue_and_are_well_formed() {
     assert!(server.metric("process_resident_memory_bytes") > 1e6);
 }
 
-/// If the server reported these metrics as zero, a switch to another engine would look like the loss of all data.
+/// If the server exported unsupported metrics as zero, switching engines would look like the loss of all data.
 #[test]
 fn metrics_that_an_engine_lacks_are_omitted() {
     let here = tempdir().unwrap();

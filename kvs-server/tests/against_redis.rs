@@ -12,12 +12,12 @@ use support::resp::{Client, Reply};
 use support::{Process, say, until};
 use tempfile::tempdir;
 
-/// One command per line. `@name` is the text of a script.
+/// The commands to compare, one per line. `@name` is a placeholder for the text of the script `name`.
 const COMMANDS: &str = include_str!("support/redis_commands.txt");
 /// Debian's package redis-tools installs the `redis-server` binary under this name.
 const PROGRAM: &str = "/usr/bin/redis-check-rdb";
 
-/// A Redis without data, killed when the test ends.
+/// An empty Redis server process, which is killed when the test ends.
 struct Redis(Child);
 
 impl Drop for Redis {

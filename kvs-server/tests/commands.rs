@@ -30,7 +30,7 @@ fn report(here: &Path, arguments: &[&str]) -> Value {
     serde_json::from_str(&succeed(here, &[arguments, &["--json"]].concat())).unwrap()
 }
 
-/// A directory with a closed store of some keys in `./kvs`.
+/// Creates a temporary directory with a small, cleanly closed store in `./kvs`.
 fn with_store() -> TempDir {
     let here = tempdir().unwrap();
     let store = KvStore::open(here.path().join("kvs")).unwrap();
@@ -50,7 +50,7 @@ fn lines(text: &str) -> BTreeMap<String, Value> {
     text.lines().map(|line| (line.to_owned(), serde_json::from_str(line).unwrap())).collect()
 }
 
-/// Flips a bit in the byte that follows `text` in the only segment.
+/// Corrupts the store's only segment by flipping a bit in the byte after `text`.
 fn damage(directory: &Path, text: &str) -> PathBuf {
     let path = directory.join("00000001.log");
     let mut bytes = fs::read(&path).unwrap();
@@ -232,7 +232,7 @@ fn repair_replace_swaps_in_the_repaired_store() {
     let mut before = contents(&kvs);
     // The repair does not keep the old ballast file, because a full volume has no room for two.
     assert!(before.remove(&kvs.join("RESERVE.compaction")).is_some());
-    // Files that a killed repair left behind.
+    // Simulate the leftovers of a repair that was killed.
     fs::create_dir(here.path().join("kvs.repairing")).unwrap();
     fs::write(here.path().join("kvs.repairing/00000001.log"), "half").unwrap();
     let (code, out, err) = run(here.path(), &["repair", "--replace"]);
@@ -262,7 +262,7 @@ fn an_interrupted_restore_starts_over_and_a_completed_one_is_skipped() {
     let here = with_store();
     let restore = ["restore", "--from", "backup", "--data-dir", "volume/data", "--store", "shop/copy"];
     succeed(here.path(), &["backup", "--to", "backup"]);
-    // Files left behind by a restore that was killed before its last step.
+    // Simulate the leftovers of a restore that was killed before its last step.
     fs::create_dir_all(here.path().join("volume/data.restoring")).unwrap();
     fs::write(here.path().join("volume/data.restoring/00000001.log"), "half").unwrap();
     assert_eq!(report(here.path(), &restore)["records"], 25);
@@ -291,8 +291,8 @@ fn an_interrupted_restore_starts_over_and_a_completed_one_is_skipped() {
 fn a_fifo_in_place_of_a_file_does_not_block_a_restore() {
     let here = with_store();
     succeed(here.path(), &["backup", "--to", "backup"]);
-    // The restore opens these files in the reverse order of the list, so each iteration fails on the FIFO that it has
-    // just created. The directory `data.restoring` simulates an interrupted restore.
+    // Each iteration replaces one more file with a FIFO. The restore opens these files in reverse list order, so it
+    // always fails on the newest FIFO. The directory `data.restoring` simulates an interrupted restore.
     fs::create_dir(here.path().join("data.restoring")).unwrap();
     for name in ["data.restoring/LOCK", "backup.sha256", "backup/BACKUP"] {
         let _ = fs::remove_file(here.path().join(name));
@@ -302,7 +302,7 @@ fn a_fifo_in_place_of_a_file_does_not_block_a_restore() {
     }
 }
 
-/// A mount point can't be replaced by another directory.
+/// The restore cannot rename a directory over a mount point, so it must move the files into the mount point.
 #[test]
 fn a_backup_is_restored_into_the_root_of_a_volume() {
     let here = with_store();
@@ -311,11 +311,11 @@ fn a_backup_is_restored_into_the_root_of_a_volume() {
     let dump = |directory: &str| lines(&succeed(here.path(), &["dump", "--data-dir", directory]));
     succeed(here.path(), &["backup", "--to", "backup"]);
     fs::create_dir_all(volume.join("lost+found")).unwrap();
-    // Files that a killed restore left behind.
+    // Simulate the leftovers of a restore that was killed.
     fs::create_dir(&within).unwrap();
     fs::write(within.join("00000001.log"), "half").unwrap();
     fs::write(within.join("restored.json"), "{").unwrap();
-    // Files left behind by a restore that was killed before `volume` existed.
+    // Simulate the leftovers of a restore that was killed before `volume` existed.
     let beside = here.path().join("volume.restoring");
     fs::create_dir(&beside).unwrap();
     fs::write(beside.join("00000001.log"), "half").unwrap();
@@ -398,7 +398,7 @@ fn a_store_without_its_manifest_is_damaged() {
     }
 }
 
-/// The identity is part of the backup, so a restored store keeps its ids.
+/// The backup includes `identity.json`, so a restored store keeps its ids.
 #[test]
 fn commands_refuse_a_directory_in_use_and_a_server_serves_a_restored_store() {
     let here = tempdir().unwrap();
@@ -492,7 +492,7 @@ fn a_batch_from_standard_input_is_atomic() {
     assert!(lines(&succeed(here.path(), &["dump"])) == dump, "nothing was changed");
 }
 
-/// As in `kvs-server dump | head -1`.
+/// A pipe closes early in a command such as `kvs-server dump | head -1`.
 #[test]
 fn a_closed_output_pipe_is_not_an_error() {
     let here = with_store();

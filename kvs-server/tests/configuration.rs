@@ -84,7 +84,7 @@ fn printed_settings_name_their_sources_and_are_a_valid_file() {
     assert_eq!(std::fs::read_dir(here.path()).unwrap().count(), 1, "nothing was written");
 }
 
-/// A pipe like that of `--config <(cat kvs.yaml)`, which is empty after it was read.
+/// Returns a pipe that yields the content of `file` once, as `--config <(cat kvs.yaml)` does.
 fn piped(file: &Path) -> ChildStdout {
     let mut cat = Command::new("cat").arg(file).stdout(Stdio::piped()).spawn().unwrap();
     let pipe = cat.stdout.take().unwrap();
@@ -295,7 +295,7 @@ fn the_document_lists_every_setting_with_its_default_and_reloadability() {
         "KVS_FIX=1 cargo test -p kvs-server --test integration configuration:: rewrites the table"
     );
 
-    // The examples are files that the server accepts.
+    // The server must accept each example in the document as a configuration file.
     let here = tempdir().unwrap();
     let block = |language: &str, begin: &str| {
         let fence = format!("```{language}\n");

@@ -115,7 +115,7 @@ fn a_client_may_pipeline_a_few_large_values_before_it_reads() {
     assert_eq!(read, (14, String::new()));
 }
 
-/// The memory limit of a pipeline applies only to clients that do not read. A client that reads late and slowly gets
+/// The server cuts off a long pipeline only if the client reads nothing. A client that reads late or slowly gets
 /// backpressure instead.
 #[test]
 fn a_client_that_writes_faster_than_it_reads_gets_all_responses() {
@@ -162,7 +162,7 @@ fn an_oversized_pipeline_fails_with_an_error_that_names_the_setting() {
         assert_eq!(lines.len(), 1, "expected one log line for the connection: {log}");
         assert!(lines[0].contains("\"client\":\"127.0.0.1:"), "{lines:?}");
     };
-    // The cases run at the same time, because each one waits for `UNTAKEN_DEADLINE`, which is not a setting.
+    // Run the cases in parallel, because each one waits for `UNTAKEN_DEADLINE`, which is not configurable.
     thread::scope(|scope| {
         scope.spawn(|| overflow(&RESP, 40_000, 1_000));
         scope.spawn(|| overflow(&JSON, 40_000, 1_000));

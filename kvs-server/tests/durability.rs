@@ -65,7 +65,7 @@ fn write_until_closed(addr: SocketAddr, client: u64, next: &AtomicU64, ledger: &
     }
 }
 
-/// Reads every key and compares it with the ledger.
+/// Reads every key, and checks that its value is within the range recorded in `ledger`.
 fn verify(addr: SocketAddr, ledger: &Ledger, scenario: &str) {
     let mut client = Wire::connect(addr);
     for (key, known) in ledger.lock().unwrap().iter_mut() {
@@ -78,7 +78,7 @@ fn verify(addr: SocketAddr, ledger: &Ledger, scenario: &str) {
             }
         };
         assert!((known.acknowledged..=known.sent).contains(&found), "{scenario}: {key} is {found}, but {known:?}");
-        // A value that a get has returned must be durable too, so the next round must not return an older value.
+        // Any value that a get has returned must be durable, so it becomes the lower bound for the next round.
         known.acknowledged = found;
     }
 }

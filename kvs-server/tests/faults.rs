@@ -153,7 +153,7 @@ fn a_panic_fails_only_its_own_request() {
         // A panic before the request reaches the engine also fails only that request.
         assert_documented(&client.ask(r#"{"take":{"key":"panic"}}"#), ErrorCode::Internal);
         assert_eq!(client.ask(r#"{"take":{"key":"a"}}"#), r#"{"ok":"1"}"#, "{strategy}");
-        // The job is counted after its responses are sent.
+        // Poll the metric, because the pool may count the job only after the client has received the response.
         let panicked = format!("kvs_pool_jobs_total{{pool=\"{strategy}\",result=\"panicked\"}} 2");
         until("the panic is counted", || http_get(server.admin_addr, "/metrics").1.contains(&panicked).then_some(()));
         server.stop().unwrap();
@@ -179,7 +179,7 @@ fn a_panic_during_fsync_stops_the_server() {
         assert_eq!(client.ask(r#"{"set":{"key":"before","value":"kept"}}"#), r#"{"ok":null}"#);
         armed.store(true, Ordering::SeqCst);
         client.send("{\"set\":{\"key\":\"k\",\"value\":\"v\"}}\n");
-        // Either an error or a closed connection, but never an acknowledgement.
+        // The client may get an error or a closed connection, but never an acknowledgement.
         if let Some(line) = client.line() {
             let code = code_of(&line);
             assert!(["poisoned", "internal"].contains(&code.as_str()), "{strategy}: {line}");
@@ -404,7 +404,7 @@ fn clearing() -> (Arc<Barrier>, Embedded, Wire) {
     (meeting, server, client)
 }
 
-/// Clients retry after a timeout. Waiting clears must not occupy the few threads that scan the store.
+/// Clients retry a slow clear after a timeout. If the retries queued up, they would occupy the few scan threads.
 #[test]
 fn a_second_clear_gets_busy_and_blocks_no_other_request() {
     let (meeting, server, mut first) = clearing();
@@ -508,13 +508,13 @@ fn a_closed_store_returns_shutting_down() {
 
 #[test]
 fn slow_reads_do_not_delay_a_commit() {
-    /// Completes sets when a commit is requested. Each get takes a millisecond.
+    /// An engine that holds sets until the server requests a commit. Each get takes one millisecond.
     #[derive(Clone, Default)]
     struct Coalescing(Arc<Mutex<Calls>>);
     #[derive(Default)]
     struct Calls {
         waiting: Vec<Completion>,
-        /// The number of gets that ran while a set was waiting. `most_gets` is the highest such number.
+        /// The number of gets that ran while the current sets were waiting for a commit. `most_gets` is its peak value.
         gets: usize,
         most_gets: usize,
     }

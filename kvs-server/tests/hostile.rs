@@ -75,7 +75,7 @@ fn other_protocols_get_one_error_and_are_disconnected() {
         }
         assert_eq!(client.line(), None, "the connection is closed after one line");
     }
-    // A single `P` could begin a PING, but the client closes its side before the second byte.
+    // A single `P` could begin a PING, but the client half-closes the connection before it sends a second byte.
     let mut client = Wire::connect(server.addr);
     client.send("P");
     client.stream.shutdown(Shutdown::Write).unwrap();
@@ -268,7 +268,8 @@ fn a_client_that_never_reads_is_closed_at_the_write_deadline() {
         (server.metric("kvs_connections_closed_total{listener=\"client\",reason=\"unread\"}") >= 20.0).then_some(())
     });
     assert!(began.elapsed() >= WRITE_DEADLINE, "closed before the deadline, after {:?}", began.elapsed());
-    // Each connection buffers at most its output limit plus one response. A growing buffer briefly doubles that.
+    // Each connection buffers at most `MAX_OUTPUT_BYTES` plus one response. Reallocating the buffer briefly doubles its
+    // memory.
     let bound = 20 * 4 * MAX_OUTPUT_BYTES;
     assert!(highest - before < bound, "grown by {} bytes, more than {bound}", highest - before);
     drop(greedy);
@@ -327,7 +328,7 @@ fn large_responses_are_bounded(pool: &str) {
 /// gets of other clients. Runs with two pool strategies, because the strategies buffer values in different places.
 #[test]
 fn stalled_readers_delay_large_values_but_not_small_ones() {
-    // The cases run at the same time, because each one waits for `UNTAKEN_DEADLINE`, which is not a setting.
+    // Run the cases in parallel, because each one waits for `UNTAKEN_DEADLINE`, which is not configurable.
     thread::scope(|scope| {
         scope.spawn(|| small_values_pass_stalled_readers("inline"));
         scope.spawn(|| small_values_pass_stalled_readers("sharedQueue"));
@@ -382,7 +383,7 @@ fn small_values_pass_stalled_readers(pool: &str) {
 fn large_values_leave_no_reserved_memory_behind() {
     const CLIENTS: usize = 80;
     let here = tempdir().unwrap();
-    // The incomplete line of the first client must not time out before the last client has its value.
+    // Extend the frame deadline. Each client leaves an incomplete line, which must not time out during the test.
     let server = Process::start(here.path(), &["--limits-frame-deadline-ms", "600000"]);
     let value = "x".repeat(1_000_000);
     let mut clients: Vec<Wire> = (0..CLIENTS).map(|_| Wire::connect(server.addr)).collect();
@@ -390,7 +391,7 @@ fn large_values_leave_no_reserved_memory_behind() {
         let set = format!("{{\"set\":{{\"key\":\"big\",\"value\":\"{value}\"}}}}");
         assert_eq!(client.ask(&set), "{\"ok\":null}");
         assert_eq!(client.ask("{\"get\":{\"key\":\"big\"}}").len(), 1_000_009);
-        // The beginning of the next request must not keep the memory reserved either.
+        // Send part of another request. An incomplete request must not keep the memory reserved either.
         client.send("{\"ping\"");
     }
     for client in &mut clients {
@@ -452,8 +453,8 @@ fn unread_getdel_responses_share_a_memory_limit_and_lose_no_value() {
     until("all bytes in flight are released", || (server.metric("kvs_in_flight_bytes") == 0.0).then_some(()));
 }
 
-/// Sends the same request repeatedly over many connections, as often as the server accepts it, and reads nothing.
-/// Returns the maximum growth of the server's memory in bytes.
+/// Floods the server with `request` from `clients` connections that never read. Returns the peak growth of the server's
+/// memory, in bytes.
 fn growth_from_stalled_readers(server: &Process, clients: usize, request: &[u8]) -> usize {
     const ATTACK: Duration = Duration::from_secs(3);
     let before = server.resident_bytes();
@@ -480,8 +481,8 @@ fn growth_from_stalled_readers(server: &Process, clients: usize, request: &[u8])
 fn long_responses_to_short_requests_share_a_memory_limit() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &[]);
-    // Each client has a thousand pending `info` requests, the most expensive kind. Even a slow machine must complete
-    // these requests before it serves the next client.
+    // Each client has a thousand pending `info` requests, the most expensive kind. The server must work through this
+    // backlog before it serves the next client, even on a slow machine.
     let grown = growth_from_stalled_readers(&server, 100, b"{\"info\":{}}\n");
     assert!(grown < GROWTH_BYTES, "grown by {grown} bytes");
     assert_responsive(&server);
@@ -505,8 +506,8 @@ fn the_kernel_buffers_little_for_a_stalled_reader() {
     assert!(kept < 1024.0 * 1024.0, "the kernel buffers {kept} bytes for the client");
 }
 
-/// The bytes in the kernel's send and receive buffers, on the server's side of a connection. These buffers hold unread
-/// responses and unread requests. Returns `None` after the server has closed the connection.
+/// Returns how many bytes the kernel holds in the send and receive buffers of the server's socket. These are the unread
+/// responses and the unread requests. Returns `None` after the server has closed the connection.
 fn kernel_buffer_bytes(server: SocketAddr, client: &TcpStream) -> Option<(usize, usize)> {
     let spelled = |addr: SocketAddr| match addr {
         SocketAddr::V4(addr) => format!("{:08X}:{:04X}", u32::from_ne_bytes(addr.ip().octets()), addr.port()),
@@ -529,7 +530,8 @@ fn the_kernel_buffers_little_for_a_fast_client_that_stalls() {
     let mut stalled = Wire::connect(server.addr);
     stalled.send(set.repeat(10));
     (0..10).for_each(|_| assert_eq!(stalled.line().unwrap(), r#"{"ok":null}"#));
-    // The client reads no responses, and sends as much as the kernel accepts while the server reads nothing.
+    // The client reads no responses, so the server stops reading requests. The client then sends until the kernel's
+    // buffers are full.
     stalled.send("{\"get\":{\"key\":\"big\"}}\n".repeat(8));
     thread::sleep(Duration::from_millis(500));
     server.signal(Signal::STOP);
@@ -598,7 +600,7 @@ fn random_bytes_never_crash_the_server() {
     let before = server.resident_bytes();
     let mut random = 0x9e37_79b9_7f4a_7c15_u64;
     let mut next = move || {
-        // xorshift64 returns the same numbers in every run.
+        // Use xorshift64 with a fixed seed, so that every run sends the same inputs.
         random ^= random << 13;
         random ^= random >> 7;
         random ^= random << 17;

@@ -20,7 +20,7 @@ use tempfile::tempdir;
 /// The heading of the section in docs/logs.md that lists the fields common to all lines.
 const EVERY_LINE: &str = "Every line";
 
-/// The documented fields of a program: the common fields, and the fields in the program's own section.
+/// The log fields that docs/logs.md lists for `program`, including the fields common to all programs.
 fn documented(program: &str) -> BTreeSet<String> {
     let text = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/logs.md")).unwrap();
     let section = |title: &str| {
@@ -35,7 +35,7 @@ fn documented(program: &str) -> BTreeSet<String> {
     &common | &own
 }
 
-/// The fields of a log. Each line must be a JSON object.
+/// Collects the field names that occur in `log`. Each line must be a JSON object.
 fn fields(log: &str) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
     for line in log.lines() {
@@ -135,7 +135,7 @@ fn fields_of_sources(directory: &Path, found: &mut BTreeSet<String>) {
     }
 }
 
-/// Compares the fields of every log call in these sources with docs/logs.md, in both directions.
+/// Checks that the log calls in `sources` use exactly the fields that docs/logs.md lists for `program`.
 fn compare_with_the_document(program: &str, sources: &[&str], expected: &[&str]) {
     let mut found = BTreeSet::new();
     for directory in sources {
@@ -163,7 +163,7 @@ fn the_document_lists_every_log_field_of_the_operator() {
     compare_with_the_document("Operator", &["../kvs-operator/src"], &["error", "store", "lease", "kind", "object"]);
 }
 
-/// Finds these bytes in the files of a directory, and flips a bit there.
+/// Finds `bytes` in the files of `directory`, and flips one bit of the match.
 fn flip_a_bit(directory: &Path, bytes: &[u8]) {
     for entry in std::fs::read_dir(directory).unwrap() {
         let file = std::fs::File::options().read(true).write(true).open(entry.unwrap().path()).unwrap();
@@ -183,7 +183,7 @@ fn a_failed_request_is_logged_with_its_connection_number_and_id() {
     let server = Process::start(here.path(), &["--data-dir", data.to_str().unwrap()]);
     let mut client = Wire::connect(server.addr);
     client.ask(r#"{"set":{"key":"canary-key","value":"canary-value"}}"#);
-    // Simulates a disk that returns other data than was written.
+    // Simulate silent data corruption on the disk.
     flip_a_bit(&data, b"canary-value");
     let response = client.ask(r#"{"get":{"key":"canary-key"},"id":"order-7"}"#);
     assert_eq!(support::code_of(&response), "corruption", "{response}");
@@ -212,8 +212,8 @@ fn a_moved_data_directory_is_logged_once_and_again_when_it_returns() {
     std::fs::rename(&place, &aside).unwrap();
     until("the log says that the directory was moved", || (levels() == ["ERROR"]).then_some(()));
     std::fs::create_dir(&place).unwrap();
-    // Hide a segment to detect the server's next check. Once the metric changes, that check has also seen the new
-    // directory.
+    // Hide a segment, so that a metric changes at the server's next check of the data directory. The change proves that
+    // the server has also checked the new directory.
     let (segment, hidden) = (aside.join("00000001.log"), here.path().join("hidden"));
     std::fs::rename(&segment, &hidden).unwrap();
     until("the server has checked again", || (server.metric("kvs_engine_missing_files") == 2.0).then_some(()));

@@ -75,7 +75,8 @@ fn a_missing_file_makes_the_server_unready_but_it_still_serves() {
         let server = Process::start(here.path(), &["--data-dir", data.to_str().unwrap()]);
         let mut client = Wire::connect(server.addr);
         assert_eq!(client.ask(r#"{"set":{"key":"k","value":"v"}}"#), r#"{"ok":null}"#);
-        // Preparing the next segment rewrites the manifest, which would undo the damage.
+        // Wait for the server to prepare its next segment. That step rewrites the manifest, and would undo the damage
+        // if it ran later.
         until("the next segment is prepared", || (server.metric("kvs_engine_segments") > 1.0).then_some(()));
         let path = if name.is_empty() { segment(&data) } else { data.join(name) };
         assert_eq!((server.admin("/readyz").0, server.metric(MISSING_FILES)), (200, 0.0));

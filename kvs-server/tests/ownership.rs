@@ -1,5 +1,5 @@
-//! Commands that an administrator runs on the data directory of a service user: read-only commands change no file, and
-//! files that other commands write belong to the owner of the directory.
+//! Tests commands that an administrator runs on a data directory owned by a service user. Read-only commands must
+//! change no file. All other commands must give new files to the directory's owner.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use crate::support;
@@ -18,7 +18,7 @@ use tempfile::{TempDir, tempdir};
 
 /// The user and the group that the data directory belongs to.
 const SERVICE: (u32, u32) = (61_001, 61_002);
-/// A user who owns no file here.
+/// The id of a user who owns none of the test's files.
 const VISITOR: u32 = 61_003;
 /// Every read-only command.
 const READING: [&[&str]; 7] = [
@@ -61,7 +61,7 @@ fn assert_service_owns(directory: &Path, what: &str) {
     }
 }
 
-/// Data in `data/kvs`, as a killed or a closed server leaves it.
+/// Creates a store in `data/<engine>`. Its server is killed if `is_killed` is set, and otherwise shut down cleanly.
 fn with_data(is_killed: bool, engine: &str) -> TempDir {
     let here = tempdir().unwrap();
     let data = here.path().join("data");
@@ -161,7 +161,7 @@ fn files_that_root_writes_belong_to_the_owner_of_the_data_directory() {
     for engine in ["kvs", "sled"] {
         let here = with_data(true, engine);
         let data = here.path().join("data");
-        // Removes the files that a server creates only once.
+        // Remove the files that only the first start creates, so that the next start must create them again.
         for name in ["LOCK", "identity.json"] {
             fs::remove_file(data.join(engine).join(name)).unwrap();
         }

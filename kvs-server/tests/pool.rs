@@ -193,7 +193,8 @@ fn the_observer_is_notified_of_every_job<P: Pool>() {
     assert_eq!(counts, [10, 10, 1, 1]);
 }
 
-/// Fills a pool with one worker until it is busy. Returns the number of accepted jobs.
+/// Creates a pool with one worker, and adds jobs until it returns `Busy`. Returns the pool, the barrier that blocks the
+/// worker, and the number of accepted jobs.
 fn fill<P: Pool>(queue_jobs: usize) -> (P, Arc<Barrier>, usize) {
     let pool = P::with_options(PoolOptions { queue_jobs, ..PoolOptions::new(1) }).unwrap();
     let gate = Arc::new(Barrier::new(2));

@@ -75,7 +75,8 @@ fn every_documented_failure_response_is_produced_by_a_test() {
         Response::decode(line.as_bytes()).unwrap().encode(&mut written);
         assert_eq!(String::from_utf8(written).unwrap(), format!("{line}\n"));
     }
-    // These errors need a fault. Check that another test produces each error and compares it with the document.
+    // These errors occur only after an injected fault. Check that another test triggers each one and compares it with
+    // PROTOCOL.md.
     let tests = [include_str!("faults.rs"), include_str!("replication/members.rs")].concat();
     for code in IN_TROUBLE {
         let comparison = format!(", ErrorCode::{code:?});");

@@ -1,4 +1,4 @@
-//! RESP2 against a server: every command, split at every byte, and invalid input.
+//! Tests RESP2 against a running server: every command, input that is split at every byte, and invalid input.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use crate::support;
@@ -86,7 +86,7 @@ fn replies_are_the_same_for_every_pool_and_fragmentation() {
             client.send(&sent);
             assert_eq!(client.reply().unwrap(), expected, "{pool}: {}", sent.escape_ascii());
         }
-        // All commands at once, and in pieces that split every length and every word.
+        // Send all commands in one write, and also in small pieces that split every length prefix and every argument.
         let whole: Vec<u8> = scenario().into_iter().flat_map(|(sent, _)| sent).collect();
         for piece in [whole.len(), 1, 7] {
             whole.chunks(piece).for_each(|bytes| client.send(bytes));
@@ -156,7 +156,7 @@ fn commands_with_thousands_of_keys_keep_their_order_and_limits() {
     let keys: Vec<&str> = pairs.iter().step_by(2).map(String::as_str).collect();
     let with = |name: &str, rest: &[&str]| command(&[&[name], rest].concat());
     client.send(with("MSET", &pairs.iter().map(String::as_str).collect::<Vec<_>>()));
-    // More keys than the maximum number of pairs in an MSET.
+    // The following commands get more keys than a single MSET may have.
     let many = keys.repeat(TIMES);
     client.send(with("MGET", &many));
     client.send(with("EXISTS", &many));
@@ -182,8 +182,8 @@ fn a_command_with_more_keys_than_the_pipeline_limit_does_not_stall() {
     let server = Embedded::start(MemoryEngine::new(), PoolStrategy::Inline);
     let mut client = Client::connect(server.addr);
     let began = Instant::now();
-    // The server responds only after the last key, so no socket write wakes the connection in between. The server must
-    // still process the keys beyond `MAX_PIPELINE_REQUESTS`.
+    // DEL and EXISTS send one response after the last key, so no socket write wakes the connection before then. The
+    // server must still process all keys, even if there are more than `MAX_PIPELINE_REQUESTS`.
     for keys in [MAX_PIPELINE_REQUESTS, MAX_PIPELINE_REQUESTS + 1, 2 * MAX_PIPELINE_REQUESTS + 1] {
         for name in ["DEL", "EXISTS"] {
             let reply = client.ask(&[vec![name], vec!["k"; keys]].concat());
@@ -222,7 +222,7 @@ fn a_scan_finds_every_key_once_on_both_engines() {
             let mut found = BTreeSet::new();
             let mut cursor = "0".to_owned();
             loop {
-                // A new connection for each page, like a connection pool.
+                // Request each page on a new connection, as a client with a connection pool may do.
                 let mut client = Client::connect(server.addr);
                 let Reply::Array(page) = client.ask(&[&["SCAN", &cursor], &options[..]].concat()) else {
                     panic!("no page")

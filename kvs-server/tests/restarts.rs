@@ -59,8 +59,8 @@ fn write_until(over: &AtomicBool, addr: SocketAddr, client: usize, acknowledged:
     next
 }
 
-/// An address outside the range of ephemeral ports. Inside that range, a retrying client could get the stopped server's
-/// port as its source port, and connect to itself.
+/// Picks an address whose port is outside the ephemeral range. Otherwise, a retrying client could get the stopped
+/// server's port as its source port, and connect to itself.
 fn quiet_addr() -> SocketAddr {
     let offset = u16::try_from(std::process::id() % 10_000).unwrap();
     let free = (0..10_000).map(|next| SocketAddr::from(([127, 0, 0, 1], 15_000 + (offset + next) % 10_000)));
@@ -108,7 +108,7 @@ fn a_second_signal_cuts_the_drain_short() {
     let mut client = Wire::connect(server.addr);
     let large = "x".repeat(1_000_000);
     assert_eq!(client.ask(&format!("{{\"set\":{{\"key\":\"large\",\"value\":\"{large}\"}}}}")), r#"{"ok":null}"#);
-    // Far more than the kernel buffers for a client that reads nothing.
+    // Request far more data than the kernel will buffer for a client that does not read.
     client.send("{\"get\":{\"key\":\"large\"}}\n".repeat(100));
     let mut other = Wire::connect(server.addr);
     until("the server is sending responses", || {

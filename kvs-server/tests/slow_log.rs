@@ -86,7 +86,7 @@ impl Drop for Slow {
     }
 }
 
-/// One part of an entry's duration, in milliseconds.
+/// Reads the duration field `part` of a slow log entry, and converts it to milliseconds.
 fn ms(entry: &Value, part: &str) -> f64 {
     entry[part].as_f64().unwrap_or_else(|| panic!("no {part} in {entry}")) / 1e3
 }
@@ -111,7 +111,7 @@ fn a_slow_fsync_is_attributed_to_the_sync_phase() {
     let parts: f64 = ["queueUs", "indexUs", "logUs", "syncUs", "answerUs"].map(|part| ms(entry, part)).iter().sum();
     assert!((parts - ms(entry, "tookUs")).abs() < 1.0, "the parts add up to the total: {entry}");
     assert!(!log.to_string().contains("secret"), "{log}");
-    // The request for the slow log can itself be slow and increase the total, so the comparison is retried.
+    // Retry the comparison, because fetching the slow log can itself be slow and increase the total.
     until("metrics and log have the same number", || {
         let counted = format!("\nkvs_slow_requests_total {}\n", server.slow_log()["total"]);
         http_get(server.admin_addr, "/metrics").1.contains(&counted).then_some(())

@@ -1,4 +1,4 @@
-//! Runs the same tests over sockets for every strategy with every engine.
+//! Runs the same socket-level tests for every combination of pool strategy and engine.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use crate::support;
@@ -105,8 +105,8 @@ fn a_pipeline_reads_its_own_writes(server: &Embedded, strategy: &str) {
     });
 }
 
-/// A scan runs on another thread, so the write before it must request its own commit. Otherwise the write would wait up
-/// to a second for the log's periodic check.
+/// A scan runs on another thread, so the server must request a commit for the preceding write first. Otherwise, the
+/// write would wait up to a second for the log's periodic check.
 fn a_write_does_not_wait_for_the_scan_behind_it(server: &Embedded, strategy: &str) {
     const ROUNDS: u32 = 40;
     let mut client = Wire::connect(server.addr);
@@ -138,7 +138,7 @@ fn only_one_of_concurrent_removes_succeeds(server: &Embedded, strategy: &str) {
         }
         assert_eq!(done, 1, "{strategy}: round {round}");
     }
-    // Sets and removes are mixed: each successful remove has removed the value of one set.
+    // Mix sets and removes. Each successful remove needs its own preceding set.
     let (sets, removes) = (AtomicU64::new(0), AtomicU64::new(0));
     thread::scope(|scope| {
         for mut client in clients {

@@ -140,7 +140,7 @@ fn a_backup_streamed_during_writes_can_be_restored() {
     assert_eq!(code, Some(65), "{err}");
 }
 
-/// A separate thread makes the backup, regardless of the pool for requests.
+/// The backup runs on its own thread, whichever pool strategy serves the requests.
 #[test]
 fn requests_after_a_backup_wait_until_it_completes() {
     const BACKUP: &str = r#"{"backup":{}}"#;
@@ -163,8 +163,8 @@ fn requests_after_a_backup_wait_until_it_completes() {
     }
 }
 
-/// Creates a store with this number of 100 kB values. Writes through the engine directly. If a server wrote the values,
-/// the memory that it allocated would hide its growth during the backup.
+/// Creates a store with `values` values of 100 kB each, using the engine directly. A server that had written the values
+/// could reuse that memory, which would hide its memory growth during the backup.
 fn filled(directory: &Path, values: usize) {
     let options = Options { sync: SyncPolicy::Os, ..Options::default() };
     let store = KvStore::open_with(directory.join("kvs"), options).unwrap();

@@ -62,8 +62,8 @@ fn large_values_and_long_pipelines_work_over_tls() {
     let mut client = Talk::secure(server.addr, &config).unwrap();
     let value = "v".repeat(1024 * 1024);
     assert_eq!(client.ask(&format!("{{\"set\":{{\"key\":\"k\",\"value\":\"{value}\"}}}}")).unwrap(), r#"{"ok":null}"#);
-    // More responses than the buffers of both sides can hold. The client reads them only after it has sent all
-    // requests.
+    // Request more data than the client's and the server's buffers can hold. The client starts reading only after it
+    // has sent all requests.
     client.send("{\"get\":{\"key\":\"k\"}}\n".repeat(16));
     for _ in 0..16 {
         assert_eq!(client.line().unwrap().len(), value.len() + r#"{"ok":""}"#.len());
@@ -206,7 +206,8 @@ fn stalled_readers_are_disconnected_over_tls() {
     let value = "v".repeat(16 * 1024);
     let set = format!("{{\"set\":{{\"key\":\"k\",\"value\":\"{value}\"}}}}");
     assert_eq!(Talk::secure(server.addr, &config).unwrap().ask(&set).unwrap(), r#"{"ok":null}"#);
-    // One client whose responses fit into the buffers of the sockets, and one whose responses are far too large.
+    // Connect two clients that never read. The responses of one fit into the socket buffers, and those of the other do
+    // not.
     let mut silent = Vec::new();
     for responses in [1, 1000] {
         let mut stream = secured(server.addr, &config).unwrap();
@@ -220,8 +221,8 @@ fn stalled_readers_are_disconnected_over_tls() {
     drop(silent);
 }
 
-/// The response to a ping on a new connection, if there is one. With TLS 1.3, a client notices a refusal only when it
-/// reads.
+/// Sends a ping on a new TLS connection. Returns `None` if the server refuses the client. The ping is needed because a
+/// TLS 1.3 client detects a refusal only when it reads.
 fn ping(server: &Process, config: &Arc<rustls::ClientConfig>) -> Option<String> {
     Talk::secure(server.addr, config).ok()?.ask(PING)
 }
@@ -285,7 +286,7 @@ fn the_client_library_connects_and_verifies_the_server_name() {
     });
 }
 
-/// The certificate that a new connection receives.
+/// Opens a new connection, and returns the certificate that the server presents.
 fn certificate_met(server: &Process, config: &Arc<rustls::ClientConfig>) -> Vec<u8> {
     secured(server.addr, config).unwrap().conn.peer_certificates().unwrap()[0].to_vec()
 }

@@ -108,13 +108,13 @@ fn an_expired_key_is_missing_in_both_protocols_and_after_a_restart() {
 fn transactions_enforce_their_limits_and_release_their_memory() {
     let server = Embedded::start(MemoryEngine::new(), PoolStrategy::Inline);
     let mut client = Client::connect(server.addr);
-    // Too many keys.
+    // Exceed the maximum number of keys in a transaction.
     client.ask(&["MULTI"]);
     let many = [&["DEL"][..], &["k"; 1000]].concat();
     (0..MAX_TRANSACTION_KEYS / 1000).for_each(|_| assert_eq!(client.ask(&many), queued()));
     assert!(is_error_with(&client.ask(&["GET", "k"]), &["transaction", "100000"]));
     assert!(is_error(&client.ask(&["EXEC"]), "EXECABORT"));
-    // Too many bytes.
+    // Exceed the maximum size of a transaction.
     let value = "v".repeat(1_000_000);
     client.ask(&["MULTI"]);
     let refused = (0..17).map(|_| client.ask(&["SET", "k", &value])).find(|reply| *reply != queued());
@@ -124,7 +124,7 @@ fn transactions_enforce_their_limits_and_release_their_memory() {
     client.ask(&["MULTI"]);
     (0..8).for_each(|_| assert_eq!(client.ask(&["SET", "large", &value]), queued()));
     assert_eq!(client.ask(&["EXEC"]), Reply::Array(vec![ok(); 8]));
-    // Too many watched bytes.
+    // Exceed the maximum total size of watched keys.
     let long = "k".repeat(60_000);
     let refused = (0..10).map(|_| client.ask(&["WATCH", &long])).find(|reply| *reply != ok());
     assert!(refused.is_some_and(|reply| is_error_with(&reply, &["watched", &WATCHED_BYTES.to_string()])));

@@ -1,4 +1,5 @@
-//! Keeps the list of open connections, so that the server can evict idle ones and notify all of them of a shutdown.
+//! Tracks the open client connections in `Connections`. The server uses this list to evict idle connections and to
+//! announce a shutdown.
 //!
 //! Invariant: a client is evicted only after a minimum idle time.
 
@@ -21,9 +22,9 @@ pub(crate) struct Connections {
     open: Mutex<Open>,
     /// Whether the server is shutting down.
     draining: AtomicBool,
-    /// Notified when the last connection was removed.
+    /// Notified when the last connection is removed.
     emptied: Notify,
-    /// Limits the log lines about idle clients that were disconnected to make room for new clients.
+    /// Throttles the log message about evicting an idle client.
     idle_closed: LogThrottle,
 }
 
@@ -60,9 +61,9 @@ impl Connections {
         }
     }
 
-    /// Closes at most one connection. The first choice is a client that has sent no request within [`SILENT_DEADLINE`].
-    /// The second choice is the longest-idle client without pending requests, if it has been idle for at least
-    /// [`IDLE_WHEN_FULL`].
+    /// Closes at most one connection. Prefers a client that has sent no request within [`SILENT_DEADLINE`] of
+    /// connecting. Otherwise, picks the longest-idle client that has no pending requests. That client must have been
+    /// idle for at least [`IDLE_WHEN_FULL`].
     pub(super) fn evict_idle(&self, now: Instant) {
         let mut open = self.lock();
         let idle = open.clients.values_mut().filter_map(|entry| {
@@ -133,7 +134,7 @@ impl Connections {
         }
     }
 
-    /// The longest time for which any client has been waiting for a response.
+    /// The age of the oldest pending request across all connections.
     pub(crate) fn longest_wait(&self) -> Duration {
         let now = Instant::now();
         let open = self.lock();

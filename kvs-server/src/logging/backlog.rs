@@ -1,11 +1,11 @@
 //! Queues the lines of the server's log until a separate thread writes them to standard error.
 //!
 //! The writer of tracing-appender is unsuitable: it limits lines instead of bytes, and does not mark gaps in the log.
-//! It may also drop the last line, which names the cause of an exit.
+//! It may also drop the final line, which says why the program exited.
 //!
 //! Invariants:
 //! * a thread that logs never waits for the reader of standard error;
-//! * at exit, the program waits only briefly for that reader;
+//! * at exit, the program waits only briefly for queued lines to be written;
 //! * lines are complete and in order;
 //! * the size of the queue is limited;
 //! * dropped lines are counted, and the log shows where they are missing.
@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use crate::limits::{LOG_BACKLOG_BYTES, LOG_END_DEADLINE};
 
-/// The backlog of this process, which has one standard error.
+/// The log queue. It is global because a process has only one standard error stream.
 static BACKLOG: Backlog = Backlog::new();
 
 /// Whether a separate thread writes the log. Logging the first line starts that thread. If no thread can be started,
@@ -50,7 +50,7 @@ impl Backlog {
     }
 
     /// Adds a line. After a line was dropped, later lines are dropped too until the next [`take`](Self::take), so that
-    /// the log has only one gap.
+    /// the dropped lines form one contiguous gap.
     fn add(&self, line: &[u8]) {
         let mut waiting = self.lock();
         if waiting.lost > 0 || waiting.lines.len() + line.len() > LOG_BACKLOG_BYTES {
@@ -69,8 +69,8 @@ impl Backlog {
         self.changed.notify_all();
     }
 
-    /// Waits for the next lines. Returns them, and the number of lines that were dropped after them. The caller must
-    /// have written the lines of the previous call.
+    /// Waits for queued lines and takes them. Also returns how many lines were dropped after the queue filled up. The
+    /// caller must finish writing these lines before it calls `take` again.
     fn take(&self) -> (Vec<u8>, u64) {
         let mut waiting = self.lock();
         waiting.is_writing = false;
@@ -121,8 +121,8 @@ pub(crate) fn lost_lines() -> u64 {
     BACKLOG.lock().lost_total
 }
 
-/// On drop, waits until the log is written, but at most for [`LOG_END_DEADLINE`]. `main` holds this guard, so that the
-/// wait happens at every exit, including a panic.
+/// A guard that flushes the log on drop, waiting at most [`LOG_END_DEADLINE`]. `main` holds this guard, so the log is
+/// flushed on every exit, including a panic.
 pub struct WrittenLog;
 
 impl Drop for WrittenLog {
@@ -144,8 +144,8 @@ fn write_lines() {
     }
 }
 
-/// Writes to standard error. If its reader has exited (`kvs-server 2>&1 | head -1`), the line is lost, and the server
-/// continues. The macro `eprintln!` would panic, which would end the server.
+/// Writes to standard error. If the pipe's reader has exited (`kvs-server 2>&1 | head -1`), the line is lost, and the
+/// server continues. `eprintln!` is unsuitable, because it would panic in that case.
 fn write(line: &[u8]) {
     // After a partial write, the rest of the line is lost as well.
     let _ = io::stderr().write_all(line);

@@ -45,7 +45,7 @@ macro_rules! catalogue {
     ($($name:ident = $metric:expr;)+) => {
         $(pub(crate) const $name: Metric = $metric;)+
 
-        /// Every metric in the order of the documentation, except `process_*`, which comes from the operating system.
+        /// All metrics, in documentation order. Excludes the `process_*` metrics, which come from the operating system.
         pub const ALL: &[Metric] = &[$($name),+];
     };
 }

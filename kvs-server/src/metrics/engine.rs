@@ -23,7 +23,8 @@ pub(crate) struct EngineMetrics {
 
 impl EngineMetrics {
     pub(super) fn new(builder: &Builder, engine: EngineName) -> Self {
-        // Sled reports no compactions, so their metrics go to a registry that is not exported.
+        // Sled reports no compactions. With sled, the compaction metrics go to a throwaway registry and are not
+        // exported.
         let of_kvs = if engine == EngineName::Kvs { builder } else { &Builder::default() };
         Self {
             compaction_duration: of_kvs.histogram(&catalogue::COMPACTION_DURATION),

@@ -1,5 +1,5 @@
-//! Exports the counters and gauges that the engine, the thread pool and the connections maintain. Each scrape registers
-//! the current values again, so these metrics have no state.
+//! Exports the counters and gauges that the engine, the thread pool and the connections maintain. This module keeps no
+//! state: each scrape takes a new snapshot (`Figures`) and registers its values.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ pub(crate) struct Figures {
     pub(crate) longest_wait: Duration,
     /// The time that it took to open the store.
     pub(crate) open_time: Duration,
-    /// When an earlier server exited because of a storage failure, in seconds since 1970; otherwise 0.
+    /// The Unix time, in seconds, at which an earlier server process exited after a storage failure; 0 if none did.
     pub(crate) last_failure_s: u64,
     /// Whether the engine has stopped after a failed write or fsync.
     pub(crate) is_poisoned: bool,

@@ -1,5 +1,5 @@
-//! Builds the section `load` of the `info` response. From its counters, a client can compute rates, percentiles and the
-//! load of the pool without Prometheus.
+//! Builds the `load` section of the `info` response. With these counters, a client can compute rates, percentiles and
+//! thread pool utilization without Prometheus.
 //!
 //! Invariant: every counter of the section is also a metric.
 
@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::Metrics;
 
-/// The fields of the section.
+/// Builds the `load` section as a JSON object.
 pub(crate) fn load_section(metrics: &Metrics, threads: u32) -> Value {
     let [done, refused, failed] = metrics.requests.totals();
     json!({

@@ -34,7 +34,8 @@ impl PoolMetrics {
         }
     }
 
-    /// Counts a job whose requests fail with the error `busy`. A single failed attempt to queue a job does not count.
+    /// Counts a job that was finally rejected, so that its requests fail with `busy`. Queueing attempts that will be
+    /// retried are not counted.
     pub(crate) fn refused(&self) {
         self.rejected.inc();
     }

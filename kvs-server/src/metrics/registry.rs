@@ -12,7 +12,7 @@ use prometheus::{
 use super::catalogue::{Kind, Metric};
 
 /// The `expect` message for a registration. Registration can't fail, because the catalogue is constant, and a test
-/// exports every metric in it.
+/// registers all of its metrics.
 const CATALOGUE_IS_VALID: &str = "the catalogue's names are valid, and each is registered once";
 
 /// Fills a registry with metrics. A method with a plural name returns a metric family, which has one series for each

@@ -25,8 +25,8 @@ pub(super) fn export(to: &Builder, status: &Value) {
     to.values(&catalogue::REPLICATION_MISSING_ENTRIES, &missing);
 }
 
-/// The label of each member: its pod name, which is the first part of its host name. If the pod names are not unique,
-/// or if the members have IP addresses, the labels are the whole addresses.
+/// Returns the metric label of each member. The label is usually the pod name, which is the first part of the host
+/// name. If pod names collide or any member has an IP address, all labels are full addresses instead.
 fn names<'a>(addresses: &[&'a str]) -> Vec<&'a str> {
     let first = |address: &&'a str| address.split(['.', ':']).next().unwrap_or_default();
     let is_name = |part: &&str| part.contains(|letter: char| letter.is_ascii_alphabetic()) && !part.starts_with('[');

@@ -1,7 +1,7 @@
 //! Counts requests by operation and outcome, and records their durations.
 //!
-//! Invariants: serving a request never looks up a metric by the text of a label; every series exists from the first
-//! scrape on, so that a rate includes the first request.
+//! Invariants: the request path never looks up a metric by its label strings. Every series is created at zero in
+//! advance, so that Prometheus' `rate()` includes the first request.
 
 use std::time::Duration;
 
@@ -37,7 +37,7 @@ labels! {
     /// The result of a request, as the label `outcome`.
     Outcome {
         Ok => "ok",
-        /// The client must act: the request is invalid, not permitted, or for a missing key.
+        /// A client error: the request is invalid, is not permitted, or refers to a missing key.
         Refused => "refused",
         /// A server error.
         Failed => "failed",
@@ -140,18 +140,18 @@ impl RequestMetrics {
         [0, 1, 2].map(|outcome| self.operations.iter().map(|operation| operation.outcomes[outcome].get()).sum())
     }
 
-    /// The durations of operations that have a histogram of their own.
+    /// The duration histograms that are named after an operation. Each one appears once, even if operations share it.
     pub(super) fn durations(&self) -> impl Iterator<Item = &Histogram> {
         let of_keys = |(name, _): &(&OperationName, _)| name.duration_label() == name.as_str();
         OperationName::ALL.iter().zip(&self.operations).filter(of_keys).map(|(_, operation)| &operation.duration)
     }
 
-    /// Counts a request that took longer than the slow log's limit.
+    /// Counts a request that exceeded the slow log's threshold.
     pub(crate) fn was_slow(&self) {
         self.slow.inc();
     }
 
-    /// Counts requests that were received completely in this protocol.
+    /// Adds `count` to the number of complete requests received in `protocol`.
     pub(crate) fn received(&self, protocol: Protocol, count: u64) {
         match protocol {
             Protocol::Resp => self.resp_frames.inc_by(count),

@@ -26,7 +26,7 @@ impl TlsMetrics {
         }
     }
 
-    /// Sets the validity of the current certificate, if it is known.
+    /// Records the validity period of the current certificate. An unknown period is recorded as 0.
     pub(crate) fn serves(&self, validity: Option<Validity>) {
         self.expiry.set(validity.map_or(0, |validity| validity.not_after_s));
         self.start.set(validity.map_or(0, |validity| validity.not_before_s));

@@ -1,4 +1,4 @@
-//! Creates the thread pool that the settings select, and forwards each call to it.
+//! Defines `ChosenPool`, which wraps the configured thread pool and forwards each call to it.
 
 use kvs_protocol::names::PoolStrategy;
 
@@ -16,7 +16,7 @@ pub enum ChosenPool {
     Inline(InlinePool),
 }
 
-/// Calls the same method of the selected pool.
+/// Forwards a method call to the selected pool.
 macro_rules! each {
     ($self:expr, $pool:ident => $call:expr) => {
         match $self {

@@ -39,7 +39,7 @@ impl Pool for RayonPool {
 }
 
 impl Drop for RayonPool {
-    /// Waits for the jobs. Afterwards, rayon's own drop ends the idle threads.
+    /// Waits for the accepted jobs. Dropping the inner rayon pool then stops its idle threads.
     fn drop(&mut self) {
         self.shutdown();
     }

@@ -1,7 +1,8 @@
-//! Counts the jobs of a pool, catches their panics, starts its threads, and lets a shutdown wait for all jobs.
+//! Defines `Running`, the bookkeeping that all pools share. It counts jobs, catches their panics, starts threads, and
+//! lets a shutdown wait for all jobs.
 //!
 //! Invariants:
-//! * an admitted job counts as accepted until it has ended or was revoked;
+//! * `accepted` includes a job from `admit` until the job ends or `revoke` cancels it;
 //! * when the last job of a closed pool ends, the threads that wait in `shutdown` are woken;
 //! * counting takes no lock, because the `inline` pool counts a job for every request.
 
@@ -22,8 +23,8 @@ pub(super) struct Running {
     /// Number of queued jobs.
     queued: AtomicUsize,
     closed: AtomicBool,
-    /// The pool's own threads. The lock is also held between the check of `accepted` and the wait on `idle`, so that no
-    /// notification is missed.
+    /// The ids of the pool's threads. This mutex also pairs with the `idle` condition variable. `shutdown` holds it
+    /// while checking `accepted`, so that no notification is missed.
     threads: Mutex<HashSet<ThreadId>>,
     /// Notified when the last job of a closed pool has ended.
     idle: Condvar,
@@ -65,8 +66,8 @@ impl Running {
 
     /// Reserves room for one job. The caller must then call either [`run`](Self::run) or [`revoke`](Self::revoke).
     pub(super) fn admit(&self) -> Result<Instant, Busy> {
-        // The job is counted before `closed` is read. So either the closing pool sees this job, or this call sees that
-        // the pool is closed.
+        // Count the job before reading `closed`. Then either a concurrent `shutdown` sees this job, or this call sees
+        // that the pool is closed.
         let accepted = self.accepted.fetch_add(1, Ordering::SeqCst);
         let queued = self.queued.fetch_add(1, Ordering::SeqCst);
         if accepted >= self.max_accepted || queued >= self.options.queue_jobs || self.closed.load(Ordering::SeqCst) {
@@ -92,8 +93,8 @@ impl Running {
     pub(super) fn run_since(&self, admitted: Instant, began: Instant, job: impl FnOnce()) {
         self.queued.fetch_sub(1, Ordering::SeqCst);
         self.options.observer.began(began.duration_since(admitted));
-        // Catching the panic is safe. A job either owns its data, or borrows data that is consistent after each reply.
-        // Shared data is behind locks that stay usable after a panic.
+        // `AssertUnwindSafe` is justified: a job either owns its data, or borrows data that is consistent between
+        // replies. Shared data is behind locks that stay usable after a panic.
         let outcome = catch_unwind(AssertUnwindSafe(job));
         self.options.observer.ended(began.elapsed(), outcome.is_err());
         self.release();
@@ -104,8 +105,8 @@ impl Running {
         self.closed.store(true, Ordering::SeqCst);
     }
 
-    /// Refuses further jobs, and waits until the accepted ones have ended. A thread of the pool does not wait, because
-    /// it would wait for its own job.
+    /// Refuses further jobs, and waits until the accepted ones have ended. If called from one of the pool's own
+    /// threads, returns without waiting, to avoid a deadlock.
     pub(super) fn shutdown(&self) {
         self.close();
         let threads = self.threads();

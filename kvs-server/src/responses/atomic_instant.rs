@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-/// The stored value of `None`.
+/// The sentinel value that represents `None`.
 const NONE: u64 = u64::MAX;
 
 /// An `Option<Instant>` that is read and written atomically. It begins as `None`, and does not order other memory
@@ -41,7 +41,7 @@ impl AtomicInstant {
     }
 }
 
-/// A duration in nanoseconds, for an `AtomicU64`. The range is 584 years.
+/// Converts a duration to nanoseconds for an `AtomicU64`. Saturates at about 584 years.
 pub(super) fn nanoseconds(time: Duration) -> u64 {
     u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
 }

@@ -1,10 +1,10 @@
-//! Wakes each connection only once for all its requests in a commit group. The connection then writes all its responses
-//! together, and the thread that completes the group is not interrupted.
+//! Defines `CommitGroups`, which wakes each connection only once per commit group. The connection can then write all
+//! its responses together, and does not preempt the thread that is completing the group.
 //!
 //! The engine calls [`Observer::answers`], completes the requests of the group, and calls [`Observer::answered`].
-//! Between the two calls, wake-ups are held back, and all completed writes get the same [`CommitTimes`].
+//! Between the two calls, wake-ups are deferred, and all completed writes get the same [`CommitTimes`].
 //!
-//! Invariant: a connection whose wake-up was held back is woken when the group is complete.
+//! Invariant: every deferred wake-up is delivered when the group is complete.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -15,7 +15,8 @@ use kvs_engine::Observer;
 
 use super::atomic_instant::{AtomicInstant, nanoseconds};
 
-/// The commit group that the engine is completing. The times are outside of the lock, because every request reads them.
+/// The state of the commit group that the engine is completing. The times are atomics outside the lock, because every
+/// request reads them.
 #[derive(Default)]
 pub(crate) struct CommitGroups {
     /// Connections to wake when the group is complete; `None` between groups.

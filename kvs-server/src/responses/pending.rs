@@ -1,4 +1,4 @@
-//! Defines `PendingRequest`, a request that was read and has no response yet, and `ResponseFormat`.
+//! Defines `PendingRequest` and `ResponseFormat`. A request is pending from when it is read until it gets a response.
 
 use std::collections::VecDeque;
 use std::time::Instant;
@@ -10,7 +10,7 @@ use crate::operation::OperationName;
 
 /// A request without a response.
 pub(crate) struct PendingRequest {
-    /// The number of the request within its connection, from 1.
+    /// The sequence number of the request within its connection, starting at 1.
     pub(crate) number: u64,
     pub(crate) operation: OperationName,
     pub(crate) format: ResponseFormat,
@@ -22,14 +22,14 @@ pub(crate) struct PendingRequest {
 /// Requests that have not begun, in order. Each entry has the request's verb, or an error if the request is refused.
 pub(crate) type WaitingRequests = VecDeque<(PendingRequest, Result<Verb, WireError>)>;
 
-/// The format of the response, which is the protocol of the request.
+/// How to encode the response. A response uses the same protocol as its request.
 pub(crate) enum ResponseFormat {
     Json(Option<RequestId>),
     Resp(RespReply),
 }
 
 impl ResponseFormat {
-    /// The id that the client sent with the request, and that the response must include.
+    /// The request id that the client sent. The response must echo it.
     pub(crate) fn id(&self) -> Option<RequestId> {
         match self {
             Self::Json(id) => id.clone(),
@@ -50,7 +50,7 @@ impl ResponseFormat {
         }
     }
 
-    /// Additional memory of the format, in bytes.
+    /// The heap memory that this `ResponseFormat` holds, in bytes.
     pub(crate) fn held_bytes(&self) -> usize {
         match self {
             Self::Json(_) => 0,

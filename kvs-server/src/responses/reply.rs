@@ -20,7 +20,7 @@ pub(crate) enum Reply {
     Engine(Result<Outcome, Error>),
     /// A result that is ready for the client.
     Direct(Answer),
-    /// A response with many parts, which are sent as they are made.
+    /// A streamed backup. Each part is sent as soon as the backup thread produces it.
     Backup(BackupParts),
     /// The request was refused.
     Refused(WireError),
@@ -46,8 +46,8 @@ impl Reply {
         result.map_or_else(|error| Self::Engine(Err(error)), Self::Direct)
     }
 
-    /// Reduces the engine's result to what the operation returns. For example, `exists` and `length` drop the value,
-    /// and an unconditional `set` drops the flag of `Outcome::Stored`.
+    /// Strips the data that the operation does not return to the client. For example, `exists` and `length` drop the
+    /// value, and an unconditional `set` drops the flag in `Outcome::Stored`.
     pub(crate) fn without_unused_value(self, operation: OperationName) -> Self {
         match (operation, self) {
             (OperationName::Exists, Self::Engine(Ok(Outcome::Value(value)))) => {
@@ -64,7 +64,7 @@ impl Reply {
         }
     }
 
-    /// The body of the response. A backup has many parts, so its parts are returned in the outer `Err`.
+    /// Converts the reply to a response body. A backup has no single body, so the outer `Err` returns its part stream.
     pub(crate) fn into_body(self) -> Result<Result<Answer, WireError>, BackupParts> {
         Ok(match self {
             Self::Engine(result) => body_of(result),
@@ -75,7 +75,7 @@ impl Reply {
     }
 }
 
-/// The error of a request that a bug in the server interrupted, such as a panic.
+/// The error that a client receives when a server bug, such as a panic, interrupts its request.
 pub(crate) fn internal_error() -> WireError {
     WireError::new(ErrorCode::Internal, "internal error; see the server's log")
 }
@@ -95,7 +95,7 @@ fn all_bytes(results: &[Result<Outcome, Error>]) -> usize {
     size_of_val(results) + results.iter().flatten().map(outcome_bytes).sum::<usize>()
 }
 
-/// Converts a result of the engine.
+/// Converts an engine result to a response body.
 fn body_of(result: Result<Outcome, Error>) -> Result<Answer, WireError> {
     match result {
         Ok(Outcome::Value(Some(value))) => Ok(Answer::Bytes(value)),

@@ -13,12 +13,12 @@ use crate::limits::WATCHED_BYTES;
 pub(crate) struct Watched {
     /// The keys with their versions. The lock is held only to add or take keys.
     keys: Mutex<Vec<(Vec<u8>, Expected)>>,
-    /// The memory of the keys, in bytes.
+    /// The memory that the watched keys use, in bytes.
     bytes: AtomicUsize,
 }
 
 impl Watched {
-    /// Watches another key, which has this version.
+    /// Adds `key` to the watched keys, together with its current `version`.
     ///
     /// # Errors
     /// [`ErrorCode::TooLarge`] if the keys take too much memory.
@@ -33,13 +33,13 @@ impl Watched {
         Ok(())
     }
 
-    /// Takes the conditions for the transaction. Afterwards, no key is watched.
+    /// Removes all watched keys, and returns them as the preconditions of the transaction.
     pub(crate) fn take(&self) -> Vec<(Vec<u8>, Expected)> {
         self.bytes.store(0, Ordering::Relaxed);
         std::mem::take(&mut *self.keys.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// The memory of the keys, in bytes.
+    /// The memory that the watched keys use, in bytes.
     pub(crate) fn bytes(&self) -> usize {
         self.bytes.load(Ordering::Relaxed)
     }

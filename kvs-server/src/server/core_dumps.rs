@@ -4,8 +4,8 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::settings::Settings;
 
-/// Maximum size of a core dump of a server with secrets, in bytes. A limit of 1 disables core dumps completely. With 0,
-/// the kernel would still pipe them to a collector program.
+/// The `RLIMIT_CORE` value that disables core dumps completely. The value is 1 byte because, with 0, the kernel would
+/// still pipe core dumps to a collector program.
 const NO_CORE_DUMP: u64 = 1;
 
 /// Disables core dumps of this process if its memory will contain private keys or tokens.

@@ -1,4 +1,5 @@
-//! Raises the limit of open files to the system's maximum, and determines how many of them clients may use.
+//! Raises the open file limit (`RLIMIT_NOFILE`) to the hard limit, and decides how many file descriptors clients may
+//! use.
 //!
 //! Invariant: clients never use the file descriptors that the engine's log needs. If the engine can't open the next
 //! segment, it refuses writes.
@@ -8,8 +9,8 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use crate::limits::MAX_CONNECTIONS;
 
 /// File descriptors that the server needs in addition to those of clients: log files, the admin port and the runtime.
-/// Each segment of 8 MiB uses one descriptor, so this number is enough for a log of about 8 GiB. A larger log needs a
-/// higher limit of open files, which is usually available: Linux allows a service at least half a million.
+/// Each segment of 8 MiB uses one descriptor, so this number is enough for a log of about 8 GiB. A larger log needs
+/// more descriptors. These are usually available, because Linux lets a service open at least half a million files.
 const OTHER_DESCRIPTORS: u64 = 1024;
 
 /// Raises the limit of open files to the hard limit, and warns if the limit is still low.
@@ -25,8 +26,8 @@ pub fn raise_limit() {
     }
 }
 
-/// The number of connections, at most `wanted`, for which enough file descriptors are left. Even if the limit of open
-/// files is low, clients may use half of the descriptors.
+/// Caps `wanted` at the number of connections that the open file limit allows. Clients may always use at least half of
+/// the file descriptors, even if the limit is low.
 pub(crate) fn connections_allowed(wanted: usize) -> usize {
     let allowed = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     connections_within(allowed, wanted)

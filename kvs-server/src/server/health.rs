@@ -18,7 +18,7 @@ labels! {
     }
 }
 
-/// The current state, which never returns to an earlier state.
+/// The current `State` of the server. The state only moves forward.
 #[derive(Debug, Default)]
 pub(crate) struct Health(AtomicU8);
 

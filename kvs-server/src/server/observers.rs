@@ -1,4 +1,4 @@
-//! Passes each event of the engine to several independent observers, because the engine's options take only one.
+//! Forwards each engine event to several observers, because the engine's options accept only one observer.
 
 use std::sync::Arc;
 use std::time::Duration;

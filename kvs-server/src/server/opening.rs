@@ -22,13 +22,13 @@ use crate::error::ServerError;
 use crate::settings::{ReplicationSettings, Settings};
 use crate::store::{Store, open_sled};
 
-/// Information about an open store. The values are empty if the caller of `Server::serve` has opened the engine.
+/// Information about how the store was opened. `Server::serve` receives an already open engine, and uses the defaults.
 #[derive(Default)]
 pub(crate) struct Opened {
     pub(crate) identity: Option<Identity>,
     /// The time that it took to open the store.
     pub(crate) took: Duration,
-    /// When an earlier server exited because of a storage failure, in seconds since 1970; otherwise 0.
+    /// The Unix time, in seconds, at which an earlier server process exited after a storage failure; 0 if none did.
     pub(crate) last_failure_s: u64,
     pub(crate) replication: Option<ReplicationSource>,
 }
@@ -43,7 +43,7 @@ pub(crate) struct Replication {
     pub(crate) is_ready: bool,
 }
 
-/// Opens the store of a server, and writes its identity.
+/// Opens the store, and creates or updates `identity.json` in the data directory.
 pub(super) fn open(
     data_dir: &DataDir,
     settings: &Settings,
@@ -89,8 +89,8 @@ fn open_member(_path: &Path, _options: Options, _settings: &ReplicationSettings)
     Err(ServerError::Configuration("this server was built without replication; leave out its settings".into()))
 }
 
-/// Runs `open` on a separate thread. Returns `None` if the server is asked to stop first. The opening thread then
-/// continues, and the caller must end the process without waiting for that thread.
+/// Runs `open` on a separate thread. Returns `None` if the server is asked to stop first. In that case the thread keeps
+/// running, and the caller must exit the process without joining it.
 pub(super) fn unless_stopped<T: Send + 'static>(
     runtime: &Runtime,
     stop: &Stop,

@@ -32,7 +32,7 @@ pub(crate) struct Shared {
     pub(crate) fatal_error: Notify,
     pub(crate) failed_requests: FailedRequests,
     pub(crate) unsupported: UnsupportedCommands,
-    /// Limits the log lines about clients that were disconnected for not reading their responses in time.
+    /// Throttles the log message about disconnecting a client that did not read its responses in time.
     pub(crate) unread_closed: LogThrottle,
     /// The connections that use RESP.
     pub(crate) resp_clients: Arc<Clients>,

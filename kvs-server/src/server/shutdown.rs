@@ -25,16 +25,16 @@ pub(super) async fn drain(shared: &Shared, has_failed: bool, stop: &Stop) {
         () = stop.requested(Urgency::Now) => {}
         () = tokio::time::sleep(shared.limits().drain_deadline) => {}
     }
-    // Connections are aborted before the engine is closed. A lost connection correctly tells the client that the
-    // outcome of its request is unknown.
+    // Abort the connections before closing the engine. Clients treat a lost connection as an unknown outcome, which is
+    // correct for their pending requests.
     if let open @ 1.. = connections.abort_all() {
         tracing::warn!(connections = open, "closing connections that are still open");
     }
     let _ = tokio::time::timeout(RUNTIME_END_DEADLINE, connections.all_closed()).await;
 }
 
-/// The result with which the server exits. If a file of the store is missing, that error takes precedence over a
-/// failure of the engine. With files missing, a restart could create an empty store.
+/// Chooses the server's exit result. A missing store file takes precedence over an engine failure, because a restart
+/// with missing files could create an empty store.
 pub(super) fn exit_result(volume: &Volume, engine: Result<(), Error>) -> Result<(), ServerError> {
     let Some(file) = volume.state().missing.into_iter().next() else { return Ok(engine?) };
     if let Err(error) = engine {

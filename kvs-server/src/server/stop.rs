@@ -14,7 +14,7 @@ pub(crate) enum Urgency {
     Now,
 }
 
-/// Asks a running server to shut down. Clones belong to the same server.
+/// Asks a running server to shut down. All clones control the same server.
 #[derive(Debug, Clone, Default)]
 pub struct Stop {
     urgency: watch::Sender<Urgency>,

@@ -83,7 +83,7 @@ impl FromArgMatches for Arguments {
 }
 
 impl Arguments {
-    /// Arguments that consist of a configuration file alone.
+    /// Creates arguments that specify only a configuration file.
     pub(crate) fn of_file(path: PathBuf) -> Self {
         Self { given: Vec::new(), config: Some(ConfigFile::new(path)) }
     }
@@ -112,7 +112,7 @@ impl Arguments {
     /// [`ServerError::Configuration`] if the file can't be read, or if the file or a value is invalid.
     pub fn settings(&self) -> Result<Settings, ServerError> {
         let in_file = self.read_file()?;
-        // If the file causes the same error without flags and environment variables, the error names the file.
+        // If the file alone produces the same error, the mistake is in the file, so add the file's name to the error.
         Settings::from_config(self.apply_to(&in_file)).map_err(|error| {
             match (&self.config, Settings::from_config(in_file)) {
                 (Some(file), Err(alone)) if alone.to_string() == error.to_string() => file.error(error),
@@ -131,7 +131,7 @@ impl Arguments {
         self.given.iter().find(|given| given.field.path == path)
     }
 
-    /// The configuration of the file, overridden by these arguments.
+    /// Returns the configuration in `file`, with the flags and environment variables applied on top.
     fn apply_to(&self, file: &ServerConfig) -> ServerConfig {
         let mut config = serde_yaml::to_value(file).expect("a struct of strings and numbers always has a YAML form");
         for given in &self.given {
@@ -154,7 +154,7 @@ fn value_of(field: &Field, text: &str) -> Result<Value, serde_yaml::Error> {
         put(&mut config, field.path, value.clone());
         serde_yaml::from_value::<ServerConfig>(config).map(|_| value)
     };
-    // The text is tried as a string first, because a directory can have the name `1`.
+    // Try the text as a string first, because a value such as `1` can be a directory name.
     check(text.into()).or_else(|error| match serde_yaml::from_str(text) {
         Ok(value @ (Value::Number(_) | Value::Bool(_))) => check(value),
         _ => Err(error),

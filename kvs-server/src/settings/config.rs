@@ -16,8 +16,8 @@ use crate::error::ServerError;
 #[derive(Debug, Clone)]
 pub(super) struct ConfigFile {
     pub(super) path: PathBuf,
-    /// The content of a file that can be read only once, such as a pipe; `None` for other files. A read error is cached
-    /// too. If the content was too long, a second read would return the remainder, which could look like a complete
+    /// The cached content of a file that can be read only once, such as a pipe; `None` for other files. Errors are
+    /// cached too. Otherwise, after a "too long" error, a second read would mistake the rest of the pipe for the whole
     /// file.
     piped: OnceLock<Option<Result<String, String>>>,
 }
@@ -38,8 +38,8 @@ impl ConfigFile {
         })
     }
 
-    /// Finds the setting `terminationLog` without parsing the whole file, so that the server can write even a syntax
-    /// error to that log. Recognizes only an unindented line `terminationLog: PATH`, as the operator writes it.
+    /// Finds the setting `terminationLog` without parsing the YAML, so that even a syntax error can be written to the
+    /// termination log. Recognizes only an unindented line `terminationLog: PATH`, as the operator writes it.
     pub(super) fn termination_log(&self) -> Option<PathBuf> {
         let text = self.text().ok()?;
         let value = text.lines().find_map(|line| line.strip_prefix("terminationLog:"))?;

@@ -1,5 +1,5 @@
-//! Lists every setting with its flag, its environment variable, and whether a reload applies it. The command line and
-//! the table in docs/configuration.md are generated from this list.
+//! Lists every setting in `FIELDS`, with its flag, its environment variable, and whether it can be reloaded. The
+//! command line and the table in docs/configuration.md are generated from this list.
 //!
 //! Invariants: a setting has the same name in the file, as a flag and as an environment variable (`limits.queueJobs`,
 //! `--limits-queue-jobs`, `KVS_LIMITS_QUEUE_JOBS`); the list is complete.
@@ -14,8 +14,8 @@ use crate::error::ServerError;
 use crate::limits::Limits;
 use crate::pool::MAX_THREADS;
 
-/// The upper bound of most deadlines. The lower bound is 100 ms, because shorter deadlines disconnect normal clients of
-/// a busy server.
+/// The maximum value of most deadline settings. Their minimum is 100 ms, because a busy server would disconnect healthy
+/// clients with a shorter deadline.
 const HOUR_MS: u64 = 3_600_000;
 
 /// One setting.
@@ -31,7 +31,7 @@ pub struct Field {
     pub meaning: &'static str,
     /// Whether SIGHUP applies a new value; otherwise the server needs a restart.
     pub reloads: bool,
-    /// The minimum and maximum of a number. The default is allowed even if it is outside these bounds, such as `0`.
+    /// The allowed range of a numeric setting. As an exception, the default (such as `0`) may be outside this range.
     pub bounds: Option<(u64, u64)>,
 }
 
@@ -239,7 +239,7 @@ pub(super) fn check_bounds(config: &ServerConfig, max_value_bytes: usize) -> Res
         let (Some(number), Some((mut min, max))) = (number, field.bounds) else { continue };
         if field.path == "limits.inFlightBytes" {
             // The largest request must fit into `limits.inFlightBytes`. `maxValueBytes` comes earlier in `FIELDS`, so
-            // its bounds were already checked.
+            // this loop has already validated `max_value_bytes`.
             min = Limits::for_values(max_value_bytes).frame_bytes as u64;
         }
         if !(min..=max).contains(&number) {
@@ -250,7 +250,7 @@ pub(super) fn check_bounds(config: &ServerConfig, max_value_bytes: usize) -> Res
     Ok(())
 }
 
-/// The values of a configuration as text, by path such as `limits.queueJobs`.
+/// Flattens a configuration into a map from setting path, such as `limits.queueJobs`, to the value as text.
 pub(crate) fn flat(config: &ServerConfig) -> BTreeMap<&'static str, String> {
     let config = serde_yaml::to_value(config).expect("a struct of strings and numbers always has a YAML form");
     let text_at = |path: &str| match path.split('.').try_fold(&config, Value::get)? {

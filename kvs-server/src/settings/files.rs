@@ -1,9 +1,9 @@
 //! Reads configuration, certificate and token files, and polls them for changes (`WatchedFiles`).
 //!
 //! Invariants:
-//! * without SIGHUP, a change is reported only after two polls have seen it, because related files may be replaced one
-//!   by one;
-//! * without SIGHUP, a refused change is not retried;
+//! * polling reports a change only after two consecutive polls see the same content, because related files may be
+//!   replaced one by one. SIGHUP skips this wait;
+//! * a rejected change is retried only on SIGHUP;
 //! * files have a size limit;
 //! * a reload never blocks on a pipe.
 
@@ -20,7 +20,7 @@ use crate::digest::{Digest, digest};
 use crate::error::ServerError;
 use crate::limits::MAX_FILE_BYTES;
 
-/// The extra capacity of the read buffer, in bytes. With less capacity, the read would grow the buffer only to find the
+/// Extra capacity for the read buffer, in bytes. Without it, the read would reallocate the buffer just to detect the
 /// end of the file.
 const SPARE_BYTES: usize = 64;
 
@@ -32,7 +32,7 @@ pub(crate) fn read_file(setting: &str, path: &Path) -> Result<Zeroizing<Vec<u8>>
     read_bounded(path).map_err(|error| file_error(setting, path, error))
 }
 
-/// The error for a mistake in the file that a setting names.
+/// Builds an error that names a setting, the file that it refers to, and the problem with that file.
 pub(crate) fn file_error(setting: &str, path: &Path, cause: impl Display) -> ServerError {
     ServerError::Configuration(format!("{setting} {}: {cause}", path.display()))
 }
@@ -60,8 +60,8 @@ pub(super) fn read_again(path: &Path) -> io::Result<Zeroizing<Vec<u8>>> {
     read_bounded(path)
 }
 
-/// The text of a file without its byte order mark, which some editors add. With the mark, the YAML parser would report
-/// a wrong indentation, and the first token of a token file would include the mark.
+/// Decodes a file as UTF-8, and strips the byte order mark that some editors add. The mark would cause an indentation
+/// error in YAML, or become part of the first token in a token file.
 pub(crate) fn text_of(bytes: &[u8]) -> Result<&str, &'static str> {
     std::str::from_utf8(without_byte_order_mark(bytes)).map_err(|_| "is not UTF-8; save it as UTF-8 text")
 }
@@ -81,15 +81,15 @@ pub(crate) struct WatchedFiles {
     paths: Vec<PathBuf>,
     /// Whether one of the files can be read only once.
     has_pipe: bool,
-    /// The state that was last applied or refused.
+    /// The fingerprint of the files at the last reload attempt, whether or not it succeeded.
     handled: Fingerprint,
-    /// The state at the last poll.
+    /// The fingerprint of the files at the last poll.
     seen: Option<Fingerprint>,
 }
 
 impl WatchedFiles {
-    /// Watches files whose current content the caller has read or will read next. If one of the files is a pipe, no
-    /// change is ever reported: a reload reads all the files, and a pipe can be read only once.
+    /// Starts watching `paths`. Their current content does not count as a change, so the caller must load it. If any
+    /// path is a pipe, no change is ever reported, because a reload would have to read the pipe again.
     pub(crate) fn new(paths: impl IntoIterator<Item = PathBuf>) -> Self {
         let paths: Vec<PathBuf> = paths.into_iter().collect();
         Self { has_pipe: paths.iter().any(|path| is_pipe(path)), handled: Self::fingerprint(&paths), paths, seen: None }

@@ -2,7 +2,8 @@
 //!
 //! Invariants:
 //! * a failed reload changes nothing and is logged once;
-//! * the metrics show a failure until the failed `Part` is reloaded successfully;
+//! * settings, certificates and tokens reload independently. The metrics show a failure until the `Part` that failed is
+//!   reloaded successfully;
 //! * if a changed setting needs a restart, the change is logged and not applied;
 //! * open connections continue, unless their token was revoked.
 
@@ -25,7 +26,7 @@ use crate::metrics::Metrics;
 use crate::server::shared::Shared;
 use crate::tls::Tls;
 
-/// The source of the settings, at the start and at each reload.
+/// Where the server reads its settings from, at startup and on each reload.
 pub struct Source {
     arguments: Arguments,
     /// The configuration file, if it can be read more than once. Watching begins before the first read, so that no
@@ -70,7 +71,7 @@ pub(crate) struct Reloader {
 }
 
 impl Reloader {
-    /// Watches the source of the `current` settings.
+    /// Watches the configuration file. Each reload compares the new settings with `current`.
     pub(crate) fn watch_settings(&mut self, Source { arguments, file }: Source, mut current: Settings) {
         self.watch(file, Box::new(move |shared| Ok(apply(arguments.settings()?, &mut current, shared))));
     }
@@ -171,7 +172,7 @@ fn apply(mut new: Settings, current: &mut Settings, shared: &Shared) -> String {
             tracing::warn!("{} changed from {from} to {to}; restart the server to apply it", field.path);
         }
     }
-    // Changing these limits needs a restart. A unit test compares the list with `FIELDS`.
+    // Keep these limits, because changing them needs a restart. A unit test checks this list against `FIELDS`.
     let Limits { connections, frame_bytes, queue_jobs, .. } = current.limits;
     current.limits = Limits { connections, frame_bytes, queue_jobs, ..new.limits };
     current.log.level = new.log.level;
@@ -202,7 +203,8 @@ mod tests {
 
     #[tokio::test]
     async fn reload_applies_only_reloadable_limits() {
-        // With such a small maximum value size, the test can use the same number for every limit.
+        // A tiny `maxValueBytes` lowers the minimum of `limits.inFlightBytes`, so the test can set every limit to the
+        // same number.
         const SHORT: &str = "maxValueBytes: 1\n";
         let here = tempfile::tempdir().unwrap();
         let file = here.path().join("kvs.yaml");

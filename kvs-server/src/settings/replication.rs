@@ -21,13 +21,13 @@ pub struct ReplicationSettings {
     pub own: String,
     /// The file with the secrets of the members.
     pub secret_file: Option<PathBuf>,
-    /// Whether the store exists already, in which case members without data must not create an empty one.
+    /// Whether the replicated store already exists. If so, members without data must not create a new, empty store.
     pub is_founded: bool,
 }
 
 #[cfg(feature = "replication")]
 impl ReplicationSettings {
-    /// Reads the secrets, one from each line.
+    /// Reads the secret file, which has one secret per line.
     ///
     /// # Errors
     /// [`ServerError::Configuration`] if the file can't be read, or if a secret is too short.
@@ -48,7 +48,7 @@ impl ReplicationSettings {
     }
 }
 
-/// Converts and checks the settings of the members. The error describes the mistake.
+/// Converts and validates the replication settings. The error describes the invalid setting.
 pub(super) fn replication_settings(config: ReplicationConfig) -> Result<Option<ReplicationSettings>, String> {
     let ReplicationConfig { members, own, secret_file, founded } = config;
     let Some(MemberList(members)) = members else {

@@ -22,9 +22,9 @@ use crate::metrics::{Labels, Metrics};
 use crate::pool::{ChosenPool, PoolOptions};
 use crate::server::shared::Shared;
 
-/// Maximum size of a value, in bytes. It is small, so that the fuzzer reaches the limits.
+/// Maximum size of a value, in bytes. It is small, so that short fuzz inputs can exceed it.
 const MAX_VALUE_BYTES: usize = 256;
-/// The valid token of the server with authentication. The fuzzer's dictionary contains it.
+/// The token that the `Guard::Token` server accepts. The fuzzer's dictionary contains this token.
 const TOKEN: &str = "known-token";
 /// Size of the buffer between client and server, in bytes.
 const PIPE_BYTES: usize = 4096;

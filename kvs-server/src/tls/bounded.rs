@@ -1,8 +1,8 @@
-//! Limits how many bytes TLS may read from a socket without producing plaintext. TLS keeps an incomplete message in
-//! memory, and a client may never complete it. Limiting the number of concurrent handshakes would not be enough,
-//! because a client can also send an incomplete message after its handshake.
+//! Defines `SecureStream`, which limits how many bytes rustls may read from a socket without producing plaintext.
+//! Rustls buffers each incomplete message, and a client may never send the rest. Limiting the number of concurrent
+//! handshakes would not be enough, because a client can also send an incomplete message after its handshake.
 //!
-//! Invariant: the memory that a client can make TLS use is bounded. Clients that follow the protocol never reach the
+//! Invariant: TLS uses a bounded amount of memory per connection. Clients that follow the protocol never reach the read
 //! limit.
 
 use std::io;
@@ -40,7 +40,7 @@ impl SecureStream {
         Ok(stream)
     }
 
-    /// The socket below TLS.
+    /// The underlying TCP socket.
     pub(crate) fn socket(&self) -> &TcpStream {
         self.0.get_ref().0.writer().as_ref()
     }
@@ -66,7 +66,7 @@ impl AsyncRead for SecureStream {
         while space.remaining() > 0 {
             let data = match Pin::new(&mut self.0).poll_fill_buf(context) {
                 Poll::Ready(Ok(data)) if !data.is_empty() => data,
-                // Returns the available data first. The next call returns the end of the stream or the error.
+                // Return the data that was already read. The next call will report the end of the stream or the error.
                 _ if space.filled().len() > filled => break,
                 nothing => return nothing.map_ok(drop),
             };

@@ -1,4 +1,4 @@
-//! An administrator restarts servers with another list of members or another secret, while clients write.
+//! Tests restarts with a changed member list or a changed secret, while clients write.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,7 +10,7 @@ use crate::clients::{Client, work_during};
 use crate::group::{MEMBERS, Members};
 use crate::support::{Over, Wire, say, until};
 
-/// The number of acknowledged writes that the test waits for at each size of the group.
+/// How many acknowledged writes the test waits for at each group size.
 const WRITES: usize = 500;
 /// The number of writing clients on each member that is not restarted.
 const CLIENTS: usize = 4;

@@ -18,7 +18,7 @@ use crate::support::{Over, PATIENCE, say, until};
 const CLIENTS: u64 = 12;
 /// The maximum number of operations on one key. This limit bounds the search of the linearizability checker.
 const OPERATIONS_OF_KEY: u64 = 80;
-/// After this many operations, one client moves to the next member, so that all members always have clients.
+/// The number of operations between two moves of a client to the next member. The moves keep clients on all members.
 const OPERATIONS_TO_MOVE: u64 = 500;
 /// How long a client waits for a response.
 const CLIENT_PATIENCE: Duration = Duration::from_secs(5);
@@ -70,7 +70,7 @@ impl<'a> Client<'a> {
     }
 }
 
-/// Sends a random operation. Returns the operation with its result, and whether there was a response.
+/// Sends a random operation. Returns the resulting `Action`, and whether the server responded.
 fn act(client: &mut Client<'_>, random: u64, key: &str, value: &str) -> Option<(Action, bool)> {
     let text = |value: &Value| value.as_str().map(|text| text.as_bytes().to_vec());
     let new = || value.as_bytes().to_vec();
@@ -109,7 +109,7 @@ impl Histories {
         !self.is_over.load(Ordering::SeqCst) && self.operations.load(Ordering::SeqCst) < operations
     }
 
-    /// Waits until this many further writes are acknowledged.
+    /// Waits until `wanted` more writes are acknowledged.
     pub(crate) fn wait_for_writes(&self, wanted: usize) {
         let writes = || self.writes.lock().unwrap().len();
         let end = writes() + wanted;

@@ -102,7 +102,7 @@ fn a_member_without_space_for_a_copy_deletes_its_outdated_store() {
     // These values fill half of member 1's disk.
     write(0..1_000);
     members.take(1).stop();
-    // The leader purges its log several times meanwhile.
+    // While member 1 is down, write enough that the leader purges its log several times.
     write(0..2_500);
     members.start_one(1);
     let (status, log) = members.take(1).wait();

@@ -23,7 +23,7 @@ fn own_address() -> Ipv4Addr {
     Ipv4Addr::new(127, high, low, LAST.fetch_add(1, Ordering::Relaxed))
 }
 
-/// Members, each with its directory and its two addresses.
+/// A group of test servers. Each member has a data directory, a client address and a replication address.
 pub(crate) struct Members {
     /// The parent of the data directories, which are named after the members' numbers.
     pub(crate) directory: TempDir,
@@ -32,9 +32,9 @@ pub(crate) struct Members {
     /// The replication address of each member.
     pub(crate) peers: Vec<SocketAddr>,
     pub(crate) processes: Vec<RwLock<Option<Process>>>,
-    /// The length of the member list that a server gets when it starts. With 0, the server does not replicate.
+    /// How many members a starting server gets in `--replication-members`. With 0, the server does not replicate.
     pub(crate) listed: AtomicUsize,
-    /// With `None`, the members use loopback addresses.
+    /// The simulated network for partition tests. With `None`, the members use loopback addresses.
     pub(crate) network: Option<Network>,
 }
 

@@ -1,4 +1,5 @@
-//! The tests with several servers. They are a separate program, because they need two cores for a minute.
+//! Replication tests, which start several server processes. They form a separate test binary, because they keep two
+//! cores busy for a minute.
 
 mod changes;
 mod clients;

@@ -18,7 +18,7 @@ const OPERATIONS: u64 = 100_000;
 const OPERATIONS_IN_FULL: u64 = 500_000;
 /// The time between two faults.
 const CALM: Duration = Duration::from_millis(2_500);
-/// How long a member is down. This is longer than an election.
+/// How long a killed or paused member stays down. An election takes less time than this.
 const AWAY: Duration = Duration::from_millis(700);
 
 #[test]
@@ -63,7 +63,7 @@ fn a_member_without_a_leader_returns_outcome_unknown_or_no_leader() {
     let process = members.take(leader);
     process.signal(Signal::STOP);
     client.send(format!("{set}\n"));
-    // Time for the member to forward the request to the leader.
+    // Give the member time to forward the request to the leader.
     std::thread::sleep(Duration::from_millis(100));
     process.kill();
     assert_documented(&client.line().unwrap(), ErrorCode::OutcomeUnknown);

@@ -60,7 +60,7 @@ impl Network {
         Ipv4Addr::new(10, 0, u8::try_from(member).unwrap(), 1)
     }
 
-    /// Runs a function in the network of a member.
+    /// Runs `act` in the network namespace of `member`.
     pub(crate) fn inside<T: Send>(&self, member: usize, act: impl FnOnce() -> T + Send) -> T {
         let enter_and_act = || {
             setns(&self.namespaces[member], CloneFlags::CLONE_NEWNET).unwrap();

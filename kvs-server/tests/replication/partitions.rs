@@ -7,8 +7,8 @@ use crate::group::{MEMBERS, Members};
 use crate::network::Network;
 use crate::support::say;
 
-/// The partitions, each with the directions (from, to) in which packets are dropped. Member 0 is the leader at the
-/// beginning.
+/// The partitions to test. Each has a name and the (from, to) pairs of members whose packets are dropped. Member 0 is
+/// the leader when a partition begins.
 const LOSSES: [(&str, &[(usize, usize)]); 7] = [
     ("the leader is cut off", &[(0, 1), (1, 0), (0, 2), (2, 0)]),
     ("the leader receives nothing", &[(1, 0), (2, 0)]),

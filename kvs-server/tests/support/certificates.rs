@@ -28,7 +28,8 @@ impl Ca {
         self.issuer.pem()
     }
 
-    /// A certificate for these DNS names or IP addresses. A name that contains `:/` is a URI.
+    /// Issues a certificate for `names`, which are DNS names or IP addresses. A name that contains `:/` is a URI
+    /// instead.
     pub fn identity(&self, names: &[&str]) -> Identity {
         let (uris, hosts): (Vec<&str>, Vec<&str>) = names.iter().partition(|name| name.contains(":/"));
         let mut params = CertificateParams::new(hosts.into_iter().map(str::to_owned).collect::<Vec<_>>()).unwrap();
@@ -94,7 +95,7 @@ impl Files {
         vec!["--tls-cert".into(), text(&self.cert), "--tls-key".into(), text(&self.key)]
     }
 
-    /// The flags of a server that accepts client certificates of the same CA.
+    /// The flags of a server that accepts client certificates signed by the test CA.
     pub fn mutual_flags(&self, mode: &str) -> Vec<String> {
         let mut flags = self.flags();
         let more = ["--tls-client-ca", self.ca.to_str().unwrap(), "--tls-client-certificates", mode];

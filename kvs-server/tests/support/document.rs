@@ -4,7 +4,7 @@ use kvs_protocol::{ErrorCode, Response};
 
 pub const DOCUMENT: &str = include_str!("../../../PROTOCOL.md");
 
-/// The fenced code blocks of one kind, each with the line on which it begins.
+/// Returns the code blocks in PROTOCOL.md that are tagged `kind`, each with its starting line number.
 pub fn blocks(kind: &str) -> Vec<(usize, Vec<&'static str>)> {
     let mut blocks = Vec::new();
     let mut open: Option<(bool, usize, Vec<&str>)> = None;
@@ -40,7 +40,7 @@ pub fn fits(expected: &str, found: &str) -> bool {
     rest.ends_with(last)
 }
 
-/// Checks that a response is this error, with the message in the document.
+/// Checks that `response` is an error with this `code`, and that its message matches the example in PROTOCOL.md.
 pub fn assert_documented(response: &str, code: ErrorCode) {
     let error_of = |line: &str| Response::decode(line.as_bytes()).unwrap().body.expect_err("an error is documented");
     let found = error_of(response);
@@ -51,7 +51,7 @@ pub fn assert_documented(response: &str, code: ErrorCode) {
     assert!(fits(&expected.message, &found.message), "PROTOCOL.md says {:?}: {response}", expected.message);
 }
 
-/// The documented responses that need a fault, and are therefore produced by other tests.
+/// The example responses in PROTOCOL.md that occur only after a fault. The tests that inject faults check them.
 pub fn shown_by_others() -> Vec<&'static str> {
     let lines = blocks("response").into_iter().flat_map(|(_, lines)| lines);
     lines.map(|line| line.strip_prefix("< ").unwrap_or_else(|| panic!("not a response: {line}"))).collect()

@@ -1,4 +1,5 @@
-//! Shared helpers: a server as a process or within the test, a line client, and waiting with a deadline.
+//! Shared test helpers. `Process` runs a server as a child process, and `Embedded` runs one inside the test process.
+//! `Wire` is a line-based TCP client, and `until` polls with a deadline.
 #![allow(
     dead_code,
     clippy::unwrap_used,
@@ -26,7 +27,7 @@ use kvs_protocol::names::{EngineName, PoolStrategy};
 use kvs_server::{Server, ServerError, Settings, Stop};
 use rustix::process::{Pid, Signal, kill_process};
 
-/// Maximum time that a test waits for an event, on a busy machine.
+/// How long a test waits for an event. The timeout is long enough for a busy machine.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Whether `KVS_TORTURE=full` selects the long version of a test.
@@ -38,13 +39,13 @@ pub fn is_full() -> bool {
     }
 }
 
-/// Prints one line of figures. Writes directly to standard error, because the test runner hides the output of
+/// Prints one line of test statistics. Writes directly to standard error, because the test runner hides the output of
 /// successful tests.
 pub fn say(line: &str) {
     let _ = writeln!(std::io::stderr(), "    {line}");
 }
 
-/// Sets a flag on drop, even if the test fails. Otherwise the test's other threads would run forever.
+/// Sets a stop flag on drop. Without it, a failing test would leave its other threads running forever.
 pub struct Over<'a>(pub &'a AtomicBool);
 
 impl Drop for Over<'_> {
@@ -65,7 +66,7 @@ pub fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
     }
 }
 
-/// Checks that a message contains each of these names, such as a setting, a path or a number.
+/// Asserts that `message` contains all of `names`, such as a setting, a path or a number.
 #[track_caller]
 pub fn assert_names(message: &str, names: &[&str]) {
     for name in names {
@@ -78,7 +79,7 @@ pub fn reports_clean_shutdown(log: &str) -> bool {
     has_line_with(log, &["INFO", "durable"])
 }
 
-/// Whether one line of a log contains each of these names.
+/// Whether any single line of `log` contains all of `names`.
 pub fn has_line_with(log: &str, names: &[&str]) -> bool {
     log.lines().any(|line| names.iter().all(|name| line.contains(name)))
 }
@@ -117,7 +118,7 @@ pub struct Process {
     child: Child,
     log: Arc<Mutex<String>>,
     reader: Option<JoinHandle<()>>,
-    /// Whether the log is being read.
+    /// Whether the background thread reads the server's standard error. `read_log` changes this flag.
     is_read: Arc<AtomicBool>,
     pub addr: SocketAddr,
     pub admin_addr: Option<SocketAddr>,
@@ -240,7 +241,7 @@ impl Process {
         http_get(self.admin_addr.unwrap(), path)
     }
 
-    /// The value of one series of the metrics.
+    /// Fetches `/metrics`, and returns the value of `series`.
     pub fn metric(&self, series: &str) -> f64 {
         let (_, text) = self.admin("/metrics");
         let line = text.lines().find(|line| line.strip_prefix(series).is_some_and(|rest| rest.starts_with(' ')));

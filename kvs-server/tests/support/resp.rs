@@ -11,12 +11,12 @@ pub enum Reply {
     Error(String),
     Number(i64),
     Bulk(Vec<u8>),
-    /// Null in version 2.
+    /// The RESP2 null.
     Nil,
-    /// Null in version 3.
+    /// The RESP3 null.
     Null,
     Array(Vec<Reply>),
-    /// Names and values alternate.
+    /// A RESP3 map, as a flat list of alternating keys and values.
     Map(Vec<Reply>),
 }
 
@@ -43,7 +43,7 @@ pub fn is_error(reply: &Reply, beginning: &str) -> bool {
     error(reply).is_some_and(|text| text.starts_with(beginning))
 }
 
-/// Whether the reply is an error of the kind `ERR` that contains each of these names, such as a limit.
+/// Whether `reply` is an `ERR` error whose message contains all of `names`.
 pub fn is_error_with(reply: &Reply, names: &[&str]) -> bool {
     error(reply).is_some_and(|text| text.starts_with("ERR ") && names.iter().all(|name| text.contains(name)))
 }

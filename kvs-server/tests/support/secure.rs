@@ -42,7 +42,7 @@ pub fn config_of(
             builder.with_client_auth_cert(chain, key).unwrap()
         }
     };
-    // Each connection must get the current certificate of the server.
+    // Disable session resumption, so that each connection receives the server's current certificate.
     config.resumption = rustls::client::Resumption::disabled();
     Arc::new(config)
 }
@@ -52,7 +52,7 @@ impl Talk {
         Self::over(connected(addr))
     }
 
-    /// Fails if the handshake fails.
+    /// Connects over TLS. Returns an error if the handshake fails.
     pub fn secure(addr: SocketAddr, config: &Arc<ClientConfig>) -> std::io::Result<Self> {
         Ok(Self::over(secured(addr, config)?))
     }
@@ -93,7 +93,7 @@ fn connected(addr: SocketAddr) -> TcpStream {
     stream
 }
 
-/// A connection after the client's part of the handshake.
+/// Opens a TLS connection, and completes the client's side of the handshake.
 pub fn secured(
     addr: SocketAddr,
     config: &Arc<ClientConfig>,

@@ -1,4 +1,4 @@
-//! Generates the same keys and values, in the same order, for every peer.
+//! Defines `Data`, which generates the same keys and values, in the same order, for every store under test.
 //!
 //! Invariants: a key depends only on its index, so that a child process can read keys that another child stored.
 //! Sorting the keys by index gives a random key order. Values are incompressible.
@@ -57,7 +57,7 @@ impl Data {
         keys * (self.key_bytes + self.value_bytes) as u64
     }
 
-    /// Writes the key of an index into a buffer.
+    /// Generates key number `index` into the buffer `key`.
     pub fn key_into(&self, index: u64, key: &mut Vec<u8>) {
         key.clear();
         let mut state = index.wrapping_mul(0x2545_f491_4f6c_dd1d);
@@ -68,14 +68,14 @@ impl Data {
         key.truncate(self.key_bytes);
     }
 
-    /// The key of an index.
+    /// Generates key number `index`.
     pub fn key(&self, index: u64) -> Vec<u8> {
         let mut key = Vec::with_capacity(self.key_bytes + 16);
         self.key_into(index, &mut key);
         key
     }
 
-    /// The value for an index and a version.
+    /// Returns the value of key number `index`. Change `version` to get another value for the same key.
     pub fn value(&self, index: u64, version: u64) -> &[u8] {
         let offsets = (self.pool.len() - self.value_bytes) as u64;
         let place = mix(mix(index) ^ version) % offsets;
@@ -112,7 +112,7 @@ impl Random {
         ((mix(self.0) >> 32) * bound) >> 32
     }
 
-    /// All numbers below a bound, each once, in random order.
+    /// Returns the numbers `0..bound` in random order.
     pub fn permutation(&mut self, bound: u64) -> Vec<u64> {
         let mut numbers: Vec<u64> = (0..bound).collect();
         for place in (1..numbers.len()).rev() {

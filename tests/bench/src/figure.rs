@@ -22,9 +22,9 @@ pub struct Bench {
     pub directory: PathBuf,
     /// The size of the run.
     pub scale: Scale,
-    /// Stores that were loaded and closed cleanly, kept for later figures.
+    /// The directories of stores that were loaded and closed cleanly. Later figures reuse these stores.
     loaded: BTreeMap<(Name, Kind), PathBuf>,
-    /// Stores whose process was killed during writes, after the load. Figures open only copies of these stores.
+    /// The directories of stores that were loaded and then killed during writes. Figures open only copies of them.
     killed: BTreeMap<Name, PathBuf>,
 }
 
@@ -91,7 +91,7 @@ impl Bench {
         Ok(copy)
     }
 
-    /// Removes the stores that [`killed`](Self::killed) copies.
+    /// Deletes the original stores from which [`killed`](Self::killed) makes its copies.
     pub fn forget_killed(&mut self) -> Result<()> {
         while let Some((_, directory)) = self.killed.pop_first() {
             fs::remove_dir_all(directory)?;
@@ -138,7 +138,7 @@ pub trait Figure {
     /// Whether this figure measures the peer.
     fn takes(&self, peer: Name) -> bool;
 
-    /// Number of rounds for the peer in a full run.
+    /// How many rounds a full run measures `peer`.
     fn rounds(&self, peer: Name) -> usize;
 
     /// Whether the figure reports bytes written to the device, which some file systems do not expose.

@@ -16,7 +16,7 @@ use crate::figures;
 use crate::measure::Metrics;
 use crate::peer::Name;
 
-/// How long a child keeps writing between reporting its metrics and being killed.
+/// How long the parent lets a child keep writing after the child has reported its metrics. Then the parent kills it.
 const WRITING: Duration = Duration::from_millis(300);
 
 /// The measurement that a child runs.

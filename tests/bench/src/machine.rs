@@ -131,7 +131,8 @@ impl Probe {
         let directory = store.parent().unwrap_or(store);
         let path = directory.join("sync-probe");
         let mut file = File::create(&path)?;
-        // Avoid a large buffer: freeing it would change how the C library allocates memory, and so affect the store.
+        // Copy the zeros in small pieces. Freeing a large buffer would change the behaviour of `malloc`, which would
+        // affect the store under test.
         io::copy(&mut io::repeat(0).take(PROBE_FILE_BYTES as u64), &mut file)?;
         file.sync_all()?;
         // Unlink the file now, so that it is deleted when its descriptor is closed.
@@ -155,7 +156,7 @@ impl Probe {
         Ok(())
     }
 
-    /// The median of all runs so far, in microseconds.
+    /// The median latency of all probes so far, in microseconds.
     pub fn median_us(&self) -> f64 {
         let nanoseconds: Vec<u64> = self.times.iter().map(crate::measure::nanoseconds).collect();
         crate::measure::quantile(nanoseconds, 0.5) / 1e3

@@ -24,7 +24,7 @@ pub fn nanoseconds(duration: &Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// The quantile of the values for `share`, from 0 to 1; zero if there are no values.
+/// The `share` quantile of `values`, such as the median for 0.5. Returns zero if `values` is empty.
 pub fn quantile(mut values: Vec<u64>, share: f64) -> f64 {
     if values.is_empty() {
         return 0.0;
@@ -34,8 +34,8 @@ pub fn quantile(mut values: Vec<u64>, share: f64) -> f64 {
     values[(place as usize).min(values.len() - 1)] as f64
 }
 
-/// Measures the costs that accompany every row: elapsed time, CPU time, and bytes written to the device until
-/// [`finish`](Self::finish). Also probes the fsync latency before and after the measurement.
+/// Measures the elapsed time, CPU time and device writes between `start` and [`finish`](Self::finish). Also probes the
+/// fsync latency before and after the measurement.
 pub struct Meter {
     directory: PathBuf,
     probe: Probe,

@@ -1,4 +1,4 @@
-//! The interface that a store implements to be measured, and the list of stores.
+//! Defines the `Peer` trait, which each benchmarked store implements, and `Name`, which lists the stores.
 //!
 //! Invariants for every peer:
 //! - `set_durable`, `batch_durable` and `remove_durable` return when the change would survive a power loss, if the
@@ -14,7 +14,7 @@ use crate::data::Data;
 
 /// The cache size for stores that have their own cache. Two million keys and their values fit into the cache.
 pub const CACHE_BYTES: u64 = 2 << 30;
-/// Changes in one batch.
+/// The number of changes in one batch.
 pub const BATCH: usize = 1_000;
 
 /// An open store.
@@ -22,13 +22,14 @@ pub trait Peer: Send + Sync {
     /// Stores one value; durable on return.
     fn set_durable(&self, key: &[u8], value: &[u8]) -> Result<()>;
 
-    /// Stores the values for some indexes and a version, atomically if the store supports it; durable on return.
+    /// Writes the keys numbered `indexes`, with their values for `version`. The batch is durable on return, and is
+    /// atomic if the store supports that.
     fn batch_durable(&self, data: &Data, indexes: &[u64], version: u64) -> Result<()>;
 
     /// Removes existing keys with the store's fastest method; durable on return.
     fn remove_durable(&self, data: &Data, indexes: Range<u64>) -> Result<()>;
 
-    /// Stores a range of indexes with the store's fastest method; durable on return, but not necessarily earlier.
+    /// Writes the keys numbered `indexes` with the store's fastest method. The keys need to be durable only on return.
     fn bulk_load(&self, data: &Data, indexes: Range<u64>) -> Result<()>;
 
     /// Creates a reader for one thread. If the store has read transactions, the reader uses a single transaction for

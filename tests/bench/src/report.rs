@@ -175,7 +175,7 @@ pub fn document(path: &Path, command: &str, all: &[Row], measured: &[RowResult],
 
 /// The updated content of a generated section, without the description of the machine.
 fn updated_section(generated: &str, all: &[Row], measured: &[RowResult], below: Option<&str>) -> String {
-    // Empty lines separate the description, the table and the rest.
+    // Empty lines separate the machine description, the table and the text below the table.
     let mut parts = generated.trim().splitn(3, "\n\n").skip(1);
     let mut known = lines(parts.next().unwrap_or_default());
     known.extend(measured.iter().map(line));

@@ -1,4 +1,5 @@
-//! A row of the results: one value per store, its ratio to ours, and our goals.
+//! Defines `Row` and `RowResult`. A row of the results has one value per store, each store's ratio to our store, and
+//! the goals for our store.
 
 use std::collections::BTreeMap;
 
@@ -27,16 +28,16 @@ pub enum Better {
     Lower,
 }
 
-/// A goal for our value.
+/// A performance goal for our store in one row.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Goal {
     /// Our store is at least this many times better than the named peer.
     Times(&'static str, f64),
     /// Our store is at least this many times better than every durable peer.
     TimesEvery(f64),
-    /// Our value is at most this.
+    /// Our store's value must not exceed this number.
     AtMost(f64),
-    /// Our value is at least this.
+    /// Our store's value must reach this number.
     AtLeast(f64),
 }
 
@@ -141,7 +142,7 @@ impl Row {
 }
 
 impl Goal {
-    /// Whether the goal is met; `None` if its peer was not measured.
+    /// Whether the goal is met; `None` if the goal refers to a peer that was not measured.
     fn is_met(&self, value: f64, ratio: &BTreeMap<String, f64>) -> Option<bool> {
         match self {
             Self::Times(peer, factor) => ratio.get(*peer).map(|ratio| ratio >= factor),
@@ -178,7 +179,7 @@ pub struct RowResult {
     pub ours: f64,
     /// The peers' medians.
     pub peers: BTreeMap<String, f64>,
-    /// How many times better ours is than each peer: the median of the rounds' ratios.
+    /// For each peer, how many times better our store is. This is the median of the per-round ratios.
     pub ratio: BTreeMap<String, f64>,
     /// The number of rounds for our store.
     pub rounds: usize,

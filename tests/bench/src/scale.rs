@@ -3,7 +3,7 @@
 /// The size of a run.
 #[derive(Debug, Clone, Copy)]
 pub struct Scale {
-    /// Divides every count.
+    /// The number by which key and operation counts are divided: 1 in a full run, 20 in a quick run.
     divisor: u64,
     /// Overrides the number of rounds of every figure.
     rounds: Option<usize>,
@@ -25,7 +25,7 @@ impl Scale {
         if self.divisor > 1 { seconds / 4.0 } else { seconds }
     }
 
-    /// The number of rounds, given a figure's default.
+    /// The number of rounds to run: the override if there is one, and otherwise the figure's default `rounds`.
     pub fn rounds(self, rounds: usize) -> usize {
         self.rounds.unwrap_or(rounds)
     }

@@ -1,5 +1,5 @@
-//! Measures a bulk load: keys in random order, with the store's fastest method, all durable at the end. Other figures
-//! load their stores with the same code.
+//! Measures a bulk load. Each store inserts the keys in random order with its fastest method, and makes them durable at
+//! the end. Other figures load their stores with the same code.
 
 use std::time::Instant;
 
@@ -14,7 +14,7 @@ use crate::measure::{Meter, Metrics};
 use crate::peer::Name;
 use crate::row::{Better, Goal, Row};
 
-/// The child's action after the load.
+/// What the child process does after it has loaded the keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Then {
     /// Closes the store.

@@ -1,7 +1,7 @@
 //! Measures the latency of sets and gets during a full compaction, and the compaction's memory use.
 //!
-//! One thread sets values back to back. Another thread gets values at a fixed rate. If the reading thread never paused,
-//! the figure would measure how the kernel shares two cores among three threads.
+//! One thread writes without pausing. Another thread reads at a fixed rate. If the reading thread never paused, the
+//! figure would measure how the kernel shares two cores among three threads.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -17,14 +17,14 @@ use crate::measure::{Meter, Metrics, nanoseconds, quantile, wait_until_idle};
 use crate::peer::{BATCH, Name, Peer};
 use crate::row::{Better, Goal, Row};
 
-/// One in this many keys is overwritten before the measurement. Even with the later sets, the reclaimable space stays
-/// below our engine's threshold for an automatic compaction.
+/// The benchmark overwrites `keys / OVERWRITTEN_SHARE` keys before it measures. That share is small enough that our
+/// engine starts no automatic compaction, even after the measured sets.
 const OVERWRITTEN_SHARE: u64 = 12;
 const IDLE_SECONDS: f64 = 6.0;
 /// Time between two gets.
 const PACE: Duration = Duration::from_micros(100);
-/// Maximum number of samples in one phase. The sample buffers are touched in advance, so that they do not count as
-/// memory growth.
+/// Maximum number of samples in one phase. The sample buffers are pre-faulted, so that they do not count as memory
+/// growth.
 const SAMPLES: usize = 1 << 20;
 /// The sampling interval for memory use.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -47,7 +47,7 @@ impl Phase {
         Self { sets: vec![1; SAMPLES], gets: vec![1; SAMPLES] }
     }
 
-    /// Sets and gets until `wait` returns.
+    /// Runs sets and gets concurrently until `wait` returns.
     fn run(&mut self, store: &dyn Peer, data: &Data, keys: u64, wait: impl FnOnce() -> Result<()>) -> Result<()> {
         let is_over = AtomicBool::new(false);
         let (sets, gets) = std::thread::scope(|scope| -> Result<(usize, usize)> {
@@ -90,7 +90,7 @@ fn get_until(store: &dyn Peer, data: &Data, keys: u64, is_over: &AtomicBool, tim
         if due > now {
             std::thread::sleep(due - now);
         } else {
-            // Restart the schedule after a delay, so that the delay does not affect the next get.
+            // This thread is behind schedule. Restart the schedule instead of catching up with a burst of gets.
             due = now;
         }
         let key = data.key(random.below(keys));

@@ -1,5 +1,5 @@
-//! Measures the latency of a durable set on one thread, as a multiple of the latency of a plain write and fsync (the
-//! probe). Sets and probes alternate, because a disk's speed changes within seconds.
+//! Measures the latency of durable sets on one thread. The result is relative to the latency of the fsync probe, which
+//! is a plain write followed by an fsync. Sets and probes alternate, because a disk's speed changes within seconds.
 
 use std::fs;
 use std::time::Instant;
@@ -16,7 +16,7 @@ use crate::peer::Name;
 use crate::row::{Better, Goal, Row};
 
 const SETS: u64 = 3_000;
-/// Number of sets in one turn. Each turn also runs `TURN / 2` fsync probes.
+/// Number of consecutive sets in one turn. Each turn also runs `TURN / 2` fsync probes.
 const TURN: u64 = 20;
 
 /// The parameters of the child process.

@@ -14,7 +14,7 @@ use crate::peer::Name;
 use crate::row::{Better, Goal, Row};
 
 const KEYS: u64 = 10_000_000;
-/// The size of a key that is too long to keep in memory.
+/// The key size in the long-key variant. Keys of this size are too long to keep in memory.
 const LONG_KEY_BYTES: usize = 128;
 /// The value size for long keys. It is small, so that the load is fast.
 const SHORT_VALUE_BYTES: usize = 16;

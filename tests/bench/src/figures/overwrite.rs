@@ -18,7 +18,7 @@ use crate::row::{Better, Goal, Row};
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Number of keys that are checked at the end. Each must have the value of the last pass.
 const CHECKED_KEYS: u64 = 1_000;
-/// Number of passes for our store, and for a peer.
+/// Number of overwrite passes: (for our store, for any other store).
 const PASSES: (u64, u64) = (3, 1);
 
 /// The parameters of the child process.
@@ -28,7 +28,7 @@ pub struct Work {
 }
 
 impl Work {
-    /// Runs the passes and closes the store. Bytes written by the close are counted too.
+    /// Runs the passes and closes the store. The measurement includes the bytes that the store writes while closing.
     pub fn run(&self, job: &Job) -> Result<Metrics> {
         let data = job.data();
         let store = job.peer.open(&job.directory)?;

@@ -1,4 +1,4 @@
-//! Measures random reads of a loaded store that fits into memory: into the page cache or into the store's own cache.
+//! Measures random reads of a loaded store. All data fits into the page cache or into the store's own cache.
 
 use std::hint::black_box;
 use std::time::{Duration, Instant};
@@ -16,7 +16,7 @@ use crate::row::{Better, Goal, Row};
 const SECONDS: f64 = 2.0;
 /// Number of reads between two checks of the clock.
 const CHUNK: u64 = 1_000;
-/// The first pass compares one in this many values byte for byte.
+/// The first pass verifies the bytes of one value in every `COMPARED` values.
 const COMPARED: u64 = 16;
 
 /// The parameters of the child process.

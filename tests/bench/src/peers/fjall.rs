@@ -15,7 +15,7 @@ struct Fjall {
     keyspace: Keyspace,
 }
 
-/// Opens the store. Compression is off because this build of fjall has none.
+/// Opens the store. fjall is built without its compression feature, so no option is needed to turn it off.
 pub fn open(directory: &Path) -> Result<Box<dyn Peer>> {
     let database = Database::builder(directory).cache_size(CACHE_BYTES).open()?;
     let keyspace = database.keyspace("data", KeyspaceCreateOptions::default)?;
@@ -23,7 +23,7 @@ pub fn open(directory: &Path) -> Result<Box<dyn Peer>> {
 }
 
 impl Fjall {
-    /// Commits a range of indexes in batches without fsync, then fsyncs once.
+    /// Calls `put` for each index, and commits the changes in batches without fsync. Then fsyncs once.
     fn in_batches(&self, indexes: Range<u64>, mut put: impl FnMut(&mut OwnedWriteBatch, u64)) -> Result<()> {
         for start in indexes.clone().step_by(BATCH) {
             let mut batch = self.database.batch();

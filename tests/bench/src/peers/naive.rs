@@ -143,7 +143,7 @@ impl Reader for NaiveReader<'_> {
     fn get(&mut self, key: &[u8], on_value: &mut dyn FnMut(&[u8])) -> Result<bool> {
         let Some(pointer) = self.store.lock().index.get(std::str::from_utf8(key)?).copied() else { return Ok(false) };
         self.file.seek(SeekFrom::Start(pointer.offset))?;
-        // As in the textbook, parse directly from a reader that is limited to the line.
+        // Parse directly from the file, reading only this line's bytes, as the textbook implementation does.
         match serde_json::from_reader(BufReader::new((&self.file).take(pointer.bytes)))? {
             Line::Set { value, .. } => on_value(value.as_bytes()),
             Line::Remove { .. } => return Ok(false),

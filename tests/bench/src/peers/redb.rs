@@ -1,4 +1,4 @@
-//! redb: copy-on-write B-trees. Immediate durability, which is its default; a bulk load is one transaction.
+//! redb: copy-on-write B-trees. Commits use redb's default, `Durability::Immediate`. A bulk load is one transaction.
 
 use std::ops::Range;
 use std::path::Path;

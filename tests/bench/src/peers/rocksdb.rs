@@ -42,7 +42,7 @@ fn write_options(sync: bool) -> WriteOptions {
 }
 
 impl Rocksdb {
-    /// Commits a range of indexes in batches. Only the last batch is fsynced.
+    /// Calls `put` for each index, and commits the changes in batches. Only the last batch is fsynced.
     fn in_batches(&self, indexes: Range<u64>, mut put: impl FnMut(&mut WriteBatch, u64)) -> Result<()> {
         for start in indexes.clone().step_by(BATCH) {
             let end = indexes.end.min(start + BATCH as u64);

@@ -9,7 +9,7 @@ use kvs_load::{Reply, Wire, keys};
 
 /// The timeout for a response.
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// Number of sets in one batch of a load.
+/// Number of sets per batch in `load_in_batches`.
 const BATCH: u64 = 1_000;
 
 fn connect(addr: SocketAddr) -> Result<TcpStream> {
@@ -38,7 +38,7 @@ fn exchange(stream: &mut TcpStream, wire: Wire, request: &[u8]) -> Result<Reply>
     }
 }
 
-/// Gets a key.
+/// Sends a get for key number `index`.
 pub fn get(addr: SocketAddr, wire: Wire, index: u64) -> Result<Reply> {
     let mut request = Vec::new();
     wire.get(&keys::key(index), &mut request);
@@ -84,7 +84,7 @@ pub fn series(metrics: &str) -> usize {
     body.lines().filter(|line| !line.starts_with('#')).count()
 }
 
-/// The value of a series on an admin port.
+/// Fetches the metrics from the admin port, and returns the value of `series`.
 pub fn metric(admin: SocketAddr, series: &str) -> Result<f64> {
     let text = metrics(admin)?;
     let line = text.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' '));

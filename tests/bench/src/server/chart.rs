@@ -20,7 +20,7 @@ const FOOT: usize = 60;
 /// Colours that are readable on white and on black, and with red-green colour blindness.
 const COLOURS: [&str; STRATEGIES.len()] = ["#0072b2", "#e69f00", "#009e73", "#cc79a7"];
 
-/// Draws the rows.
+/// Renders `rows` as an SVG bar chart.
 pub fn draw(rows: &[RowResult]) -> String {
     let group_width = BAR * STRATEGIES.len() + GAP;
     let most = ENGINES.iter().map(|engine| rows.iter().filter(|row| names(row)[0] == *engine).count()).max();
@@ -60,7 +60,7 @@ pub fn draw(rows: &[RowResult]) -> String {
     svg
 }
 
-/// Draws the bars of one load and their labels.
+/// Draws and labels the group of bars for one workload.
 fn group(svg: &mut String, row: &RowResult, x: usize, floor: usize) {
     let rates = rates(row);
     let best = rates.iter().copied().fold(f64::MIN_POSITIVE, f64::max);

@@ -25,7 +25,7 @@ pub struct Bench {
     pub directory: PathBuf,
     pub scale: Scale,
     pub programs: Programs,
-    /// Running servers that hold all keys.
+    /// Running servers that are already loaded with keys. Figures share these servers.
     loaded: BTreeMap<Contestant, Running>,
 }
 
@@ -44,7 +44,7 @@ impl Bench {
         self.scale.count(LOADED_KEYS)
     }
 
-    /// A server that holds all keys. It is started and loaded on first use.
+    /// Returns a shared server that is loaded with keys. Starts and loads the server on first use.
     pub fn loaded(&mut self, contestant: Contestant) -> Result<&mut Running> {
         if !self.loaded.contains_key(&contestant) {
             let running = self.fresh(contestant, "loaded", Options::default())?;
@@ -107,7 +107,7 @@ pub trait Figure {
     fn rows(&self) -> Vec<Row>;
 }
 
-/// The names of some servers.
+/// Converts contestants to their names.
 pub fn names(contestants: &[Contestant]) -> Vec<&'static str> {
     contestants.iter().map(|contestant| contestant.as_str()).collect()
 }
@@ -147,7 +147,7 @@ pub fn run(figure: &dyn Figure, bench: &mut Bench, peers: &[String]) -> Measured
     measured
 }
 
-/// Builds metrics from names that are known only at run time.
+/// Builds `Metrics` from (name, value) pairs.
 pub fn metrics<const COUNT: usize>(named: [(&str, f64); COUNT]) -> Metrics {
     named.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
 }
@@ -169,7 +169,7 @@ pub fn with_cost<T>(
     Ok(done)
 }
 
-/// Runs a load on the generator's own core. Fails if any request fails.
+/// Runs the load generator, which has its own core. Fails if any request fails.
 pub fn drive(load: &Load) -> Result<Vec<Outcome>> {
     let outcomes = load.run()?;
     match outcomes.iter().find_map(Outcome::trouble) {

@@ -11,7 +11,7 @@ use crate::figure::{Bench, Figure, drive, load_of, with_cost};
 const SECONDS: f64 = 1.5;
 const CLIENTS: usize = 64;
 
-/// The loads: name, whether the requests are gets, and pipeline depth.
+/// The workloads, as (name, `true` for gets or `false` for sets, pipeline depth).
 const PARTS: [(&str, bool, usize); 4] =
     [("get-64", true, 1), ("get-64-pipeline-16", true, 16), ("set-64", false, 1), ("set-64-pipeline-16", false, 16)];
 

@@ -27,7 +27,7 @@ const SECONDS: f64 = 8.0;
 const BEGINS_AFTER: Duration = Duration::from_secs(2);
 /// The sampling interval for memory and progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// The lower bound for the reported growth, in MiB, because a ratio to zero is meaningless.
+/// The minimum memory growth that is reported, in MiB. This floor avoids a division by zero in the ratios.
 const LEAST_GROWTH_MIB: f64 = 1.0;
 /// A compaction threshold that is never reached, in bytes.
 const NEVER: u64 = 1 << 40;
