@@ -1,4 +1,4 @@
-//! Tests a power loss at any point of a small workload, where the disk keeps any subset of the unsynced data.
+//! Simulates a power loss at any point of a small workload. The disk may keep any subset of the unsynced data.
 //!
 //! Invariants, for every crash state:
 //! - The store opens, and has all acknowledged writes and no removed key.
@@ -22,15 +22,15 @@ use support::recording::{Note, Player, Promises, Recording, broken_promise};
 use support::workload::{EXPIRES_AT, apply, ask, changes, contents, expiring_key, options, options_at};
 use support::{Model, Random, content_of, figure, is_full, open_with, save_for_debugging};
 
-/// Number of states to check.
+/// Number of crash states to check.
 const STATES: u64 = 10_000;
 const STATES_IN_FULL: u64 = 100_000;
 /// Maximum number of crash states to create after one storage call.
 const STATES_PER_CALL: u64 = 12;
-/// Without `KVS_TORTURE=full`, the test creates crash states for only one in `CALLS_PER_SAMPLE` calls. The `STATES`
-/// states then cover several workloads.
+/// Without `KVS_TORTURE=full`, the test creates crash states for only one in `CALLS_PER_SAMPLE` calls. Sampling spreads
+/// the checked states over several workloads.
 const CALLS_PER_SAMPLE: u64 = 5;
-/// For one in `SECOND_CRASHES` states, the power fails again during recovery.
+/// The power fails again during recovery in one of every `SECOND_CRASHES` crash states.
 const SECOND_CRASHES: u64 = 8;
 const WRITERS: usize = 3;
 const STEPS: u64 = 30;
@@ -118,7 +118,7 @@ fn fingerprint(disk: &MemoryStorage) -> u64 {
     hasher.finish()
 }
 
-/// Opens a state and compares its contents with the acknowledged writes.
+/// Opens the store in a crash state, and compares the store's contents with the acknowledged writes.
 fn check(state: &MemoryStorage, promises: &Promises, context: &str) {
     let before = state.after_kill();
     let wrong = match open_with(state, &options()).and_then(|store| contents(&store, WRITERS)) {
@@ -131,7 +131,8 @@ fn check(state: &MemoryStorage, promises: &Promises, context: &str) {
     }
 }
 
-/// Opens a state, simulates a power loss at a random call of the recovery, and checks the result.
+/// Starts recovery from a crash state, and simulates a second power loss at a random storage call. Then checks the
+/// result.
 fn check_second_crash(state: &MemoryStorage, promises: &Promises, random: &mut Random, context: &str) {
     let recording = Recording::new(state.after_kill());
     match KvStore::open_storage(Arc::new(recording.clone()), options()) {
@@ -190,7 +191,7 @@ struct Counted<'a> {
     parts: &'a AtomicU64,
 }
 
-/// Creates states after each call of a workload until `go_on` returns `false`.
+/// Creates and checks crash states after the storage calls of a workload, until `go_on` returns `false`.
 fn check_workload(seed: u64, go_on: impl Fn() -> bool, counted: &Counted<'_>) {
     let notes = record_workload(seed);
     let mut random = Random(seed);

@@ -1,6 +1,6 @@
 //! Tests a process that has reached its limit of open files. Reads continue, and writes fail with an error that
-//! mentions `ulimit`. The store is not poisoned, and writes resume automatically. A store must also reopen with no more
-//! file descriptors than it used before.
+//! mentions `ulimit`. The store is not poisoned, and writes resume automatically. Reopening a store must not need more
+//! file descriptors than the running store used.
 //!
 //! The limit applies to the whole process, so these tests run one after another, in their own test binary.
 

@@ -21,7 +21,7 @@ use crate::support::recording::{Note, Player, Recording};
 use crate::support::workload::{EXPIRES_AT, options, options_at};
 use crate::support::{content_of, open_with, wait_until};
 
-/// Longer than the minimum interval between two expiry scans of a segment, in milliseconds.
+/// A time span in milliseconds that exceeds the minimum interval between two expiry scans of a segment.
 const LATER: u64 = 100_000;
 
 fn version(disk: &MemoryStorage) -> u64 {

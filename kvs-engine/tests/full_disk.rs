@@ -14,7 +14,7 @@ use kvs_engine::storage::{MemoryStorage, Storage as _};
 use kvs_engine::{Error, KvStore, KvsEngine as _, Mutation, Options};
 use support::{content_of, open_with, used_bytes, wait_until};
 
-/// Whether the ballast file has its full size: space for a compaction's output and for removals.
+/// Whether the ballast file has its full size, which covers a compaction's output plus removal records.
 fn has_ballast(disk: &MemoryStorage, segment_bytes: u64) -> bool {
     let wanted_bytes = segment_bytes + (segment_bytes / 8).max(4096) + segment_bytes.min(1024 * 1024);
     disk.open("RESERVE.compaction").and_then(|file| file.length()).is_ok_and(|length| length == wanted_bytes)
@@ -93,7 +93,8 @@ fn write_without_space_uses_the_ballast_and_later_sets_are_refused() {
 }
 
 /// A reopened store must extend its last segment to the full size before appending to it. If the disk lacks space for
-/// that, the store does not append to this segment. A partly extended segment would waste the space.
+/// that, the store does not append to this segment. The store must not leave the segment partly extended, because that
+/// would waste disk space.
 #[test]
 fn reopening_leaves_no_partly_extended_segment() {
     const MIB: u64 = 1024 * 1024;
@@ -112,8 +113,8 @@ fn reopening_leaves_no_partly_extended_segment() {
     assert_eq!(store.get("key").unwrap(), Some(b"value".to_vec()));
 }
 
-/// The disk is completely full when the store is opened, after a clean shutdown or a crash, with or without the
-/// ballast. The store must be readable, and writable once there is space.
+/// Opens a store on a completely full disk. The cases cover a clean shutdown and a crash, each with and without the
+/// ballast file. Reads must work at once, and writes must work once there is space.
 #[test]
 fn a_store_on_a_full_disk_can_be_opened() {
     let options = Options { segment_bytes: 8 * 1024, compaction_threshold_bytes: 8 * 1024, ..Options::default() };
@@ -162,7 +163,7 @@ fn set(store: &KvStore, number: usize) -> kvs_engine::Result<()> {
     store.set(format!("key-{number}"), vec![b'x'; 1000])
 }
 
-/// A store on a full disk, and its number of keys.
+/// Creates a store on a full disk. Returns the disk, the store and the number of keys.
 fn full_store() -> (MemoryStorage, KvStore, usize) {
     let disk = MemoryStorage::new();
     let options = Options { segment_bytes: 64 * 1024, compaction_threshold_bytes: 1, ..Options::default() };
@@ -174,7 +175,7 @@ fn full_store() -> (MemoryStorage, KvStore, usize) {
 }
 
 /// The error message for a full disk recommends removing keys. Freeing one segment's worth of data must be enough, even
-/// if that is far below the usual compaction threshold.
+/// if that amount is far below the usual compaction threshold.
 #[test]
 fn writes_resume_after_keys_are_removed() {
     let (_disk, store, count) = full_store();
@@ -202,8 +203,8 @@ fn remove_soon(store: &KvStore, key: &str) {
     wait_until("a removal is accepted", || store.remove(key).is_ok());
 }
 
-/// The values are short, so each removal frees little space. Even if removal records fill the ballast, they free less
-/// than one segment.
+/// The values are short, so each removal frees little space. Even enough removals to fill the ballast with their
+/// records free less than one segment.
 #[test]
 fn all_keys_can_be_removed_on_a_full_disk() {
     let disk = MemoryStorage::new();
@@ -232,7 +233,7 @@ fn all_keys_can_be_removed_on_a_full_disk() {
     assert_eq!(store.stats().keys, 0);
 }
 
-/// Compacted records are shorter than appended ones, so removing a key frees less space.
+/// A compacted record is shorter than an appended record, so removing a key from a compacted store frees less space.
 #[test]
 fn removals_succeed_in_a_compacted_store_on_a_full_disk() {
     let disk = MemoryStorage::new();
@@ -251,8 +252,8 @@ fn removals_succeed_in_a_compacted_store_on_a_full_disk() {
     (0..5_000).for_each(|number| remove_soon(&store, &format!("key-{number}")));
 }
 
-/// After opening on a full disk, the log can write only to the space of the ballast. The ballast's share for removals
-/// is far smaller than a segment.
+/// A store that is opened on a full disk can write only into space that it takes from the ballast. The part of the
+/// ballast that is reserved for removals is far smaller than a segment.
 #[test]
 fn removals_succeed_after_reopening_on_a_full_disk() {
     let disk = MemoryStorage::new();
@@ -333,7 +334,7 @@ fn large_value_without_a_descriptor_does_not_leave_the_store_read_only() {
 }
 
 /// Each retry of the large value triggers a check for free space, at most once a second. The check must not seal the
-/// active segment, or each retry would leave a short segment.
+/// active segment. Otherwise, each retry would leave a short segment.
 #[test]
 fn large_value_without_space_does_not_seal_the_active_segment() {
     let disk = MemoryStorage::new();
@@ -371,7 +372,7 @@ fn segment_is_deleted_if_the_manifest_update_fails() {
     // The second value goes into the next segment, which is ready.
     ["one", "two"].into_iter().for_each(|key| store.set(key, vec![b'x'; 40 * 1024]).unwrap());
     wait_until("the store is read-only", || store.stats().read_only);
-    // A third file exists only briefly, when the log tries again.
+    // A third segment file exists only briefly, while the log retries preparing the next segment.
     let segments = || disk.list().unwrap().iter().filter(|name| name.ends_with(".log")).count();
     wait_until("there are two files", || segments() == 2);
 }
@@ -419,7 +420,7 @@ fn ballast_space_is_shared_by_removals_and_denied_to_sets() {
                 // Long enough for both removals to reach the log.
                 std::thread::sleep(Duration::from_millis(200));
             }
-            // With this call, the log tries to restore the ballast space that the removals used.
+            // The log makes this call to grow the ballast again after removals have used some of its space.
             if (call, name) == ("reserve", "RESERVE.compaction") && is_used.load(Ordering::SeqCst) {
                 // Wait with a timeout: on a slow machine, a removal may be blocked until this call returns.
                 let end = Instant::now() + Duration::from_secs(2);

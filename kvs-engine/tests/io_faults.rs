@@ -50,8 +50,8 @@ struct Run {
     poisoned: bool,
 }
 
-/// Whether an fsync failed that the store depends on. This includes fsyncs of the directory and of segments that still
-/// exist.
+/// Whether one of the `failed` calls is an fsync that the store depends on. The store depends on fsyncs of the
+/// directory and of segments that still exist.
 fn lost_sync(failed: &[String], disk: &MemoryStorage) -> bool {
     let names = disk.list().unwrap();
     failed.iter().any(|call| match call.strip_prefix("sync ") {
@@ -82,14 +82,14 @@ fn run_workload(seed: u64, steps: u64, fault: Option<Fault>) -> Run {
             }
             run.poisoned |= store.fatal().is_some();
             if once && !run.poisoned {
-                // The fault is over. A store that is not poisoned must accept writes again by itself.
+                // The injected fault has ended. A store that is not poisoned must accept writes again by itself.
                 wait_until(&format!("{fault:?}: writing resumes, {:?}", faulty.failed()), || {
                     let change = vec![("0/0".to_owned(), Some("it goes on".to_owned()))];
                     let done = ask(&store, &change);
                     if done.is_ok() {
                         apply(&mut run.model, &change);
                     }
-                    // The fault may first occur during this write.
+                    // The injected fault may not have fired yet, so this write can be the one that poisons the store.
                     run.maybe = run.maybe.take().or_else(|| is_poisoned(&done).then_some(change));
                     run.poisoned |= is_poisoned(&done);
                     done.is_ok() || run.poisoned
@@ -119,7 +119,7 @@ fn run_step(store: &KvStore, faulty: &FaultyStorage, random: &mut Random, run: &
             assert!(!run.poisoned, "acknowledged by a poisoned store");
             apply(&mut run.model, &changes);
         }
-        // It is unknown whether the first failed write reached the disk. All later writes were refused.
+        // The write that poisoned the store may or may not have reached the disk. The store refused all later writes.
         Err(Error::Poisoned { .. }) => {
             if !run.poisoned {
                 run.maybe = Some(changes);
@@ -259,7 +259,7 @@ fn no_write_is_acknowledged_after_a_failed_fsync() {
 }
 
 /// An fsync fails, and the process exits. The next process finds data in the page cache that may be missing on the
-/// disk. That process must rewrite and fsync that data before returning it. If this fsync fails too, the store must
+/// disk. Recovery must rewrite and fsync this data before a read returns it. If this fsync fails too, the store must
 /// fail to open.
 #[test]
 fn recovery_makes_data_of_a_failed_fsync_durable_before_serving_it() {
@@ -291,7 +291,7 @@ fn recovery_makes_data_of_a_failed_fsync_durable_before_serving_it() {
     );
 }
 
-/// Small segments for workloads that write little, so that no compaction or checkpoint runs.
+/// Options with small segments. The workloads that use them write too little to trigger a compaction or checkpoint.
 fn quiet() -> Options {
     Options { segment_bytes: 8 * 1024, ..Options::default() }
 }
@@ -299,7 +299,7 @@ fn quiet() -> Options {
 /// A slot for the result of a submitted operation.
 type Response = Arc<Mutex<Option<kvs_engine::Result<Outcome>>>>;
 
-/// Submits a set, whose result is checked later.
+/// Submits a set without waiting. Returns the slot that receives the result.
 fn submit_set(store: &KvStore, key: &str) -> Response {
     let response = Response::default();
     let there = Arc::clone(&response);
@@ -378,8 +378,8 @@ fn failed_fsync_is_reported_as_poisoning_not_corruption() {
     assert_eq!(store.get("old").unwrap(), Some(b"value".to_vec()), "durable data stays readable");
 }
 
-/// A scan waits until the writes that its result depends on are durable, including removals. If those writes can't
-/// become durable, the scan must return an error. `count` must wait and fail in the same way.
+/// The result of a scan depends on earlier sets and removals, so the scan waits until those writes are durable. If
+/// those writes can't become durable, the scan must return an error. `count` must wait and fail in the same way.
 #[test]
 fn scan_and_count_fail_if_pending_writes_cannot_become_durable() {
     for remove in [false, true] {

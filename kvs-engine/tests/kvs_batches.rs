@@ -9,7 +9,8 @@ fn open(storage: &MemoryStorage) -> kvs_engine::Result<KvStore> {
     KvStore::open_storage(Arc::new(storage.clone()), Options { segment_bytes: 16 * 1024, ..Options::default() })
 }
 
-/// A batch of about 20 lines: `count` sets with the value `word`, and the removal of a key.
+/// Builds a batch that takes about 20 lines of the log. It sets `count` keys to values that start with `word`, and
+/// removes one key.
 fn batch(count: usize, word: &str) -> Vec<Mutation> {
     let set = |number| Mutation::Set {
         key: format!("key-{number}").into(),
@@ -18,7 +19,8 @@ fn batch(count: usize, word: &str) -> Vec<Mutation> {
     (0..count).map(set).chain([Mutation::Remove { key: b"removed".to_vec() }]).collect()
 }
 
-/// How many keys of a batch have the value `word`, and whether its removal took effect.
+/// Returns how many keys of the batch have a value that starts with `word`, and whether the batch's removal took
+/// effect.
 fn seen(store: &KvStore, count: usize, word: &str) -> (usize, bool) {
     let says = |number: &usize| {
         let value = store.get(format!("key-{number}")).expect("readable");
@@ -56,7 +58,7 @@ fn batch_torn_at_any_byte_is_discarded() {
         let store = open(&disk).unwrap_or_else(|error| panic!("cut at {cut}: {error}"));
         assert_eq!(seen(&store, 40, "new"), (0, false), "cut at {cut}");
         assert_eq!(store.stats().torn_bytes, (cut - old.len()) as u64);
-        // The discarded bytes must not reappear, and the log must accept appends at that offset.
+        // The discarded bytes must not reappear, and the log must accept appends at the truncation point.
         if cut % 50 == 0 {
             store.write_batch(batch(40, "later")).unwrap();
             let store = open(&disk.after_kill()).unwrap();
@@ -114,7 +116,7 @@ fn batches_survive_restarts_overwrites_and_compactions() {
     assert_eq!(seen(&store, 60, "round 5"), (51, true));
 }
 
-/// If a batch has several mutations of one key, the last one applies, both immediately and after a restart.
+/// If a batch changes one key several times, the last mutation wins, both immediately and after a restart.
 #[test]
 fn last_mutation_of_a_key_in_a_batch_wins() {
     let storage = MemoryStorage::new();

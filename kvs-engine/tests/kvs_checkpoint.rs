@@ -30,7 +30,8 @@ fn open_small(storage: &MemoryStorage, checkpoint_bytes: u64) -> KvStore {
     KvStore::open_storage(Arc::new(storage.clone()), options).expect("the store opens")
 }
 
-/// A store that compacts only on request. After `fill`, its checkpoint is large enough for deltas to be appended.
+/// A store that compacts only on request. After `fill`, the checkpoint is large enough that the store appends deltas
+/// instead of rewriting it.
 fn open_large(storage: &MemoryStorage, checkpoint_bytes: u64) -> KvStore {
     open_large_on(Arc::new(storage.clone()), checkpoint_bytes)
 }
@@ -51,7 +52,7 @@ fn fill(store: &KvStore, model: &mut Model) {
     store.write_batch(mutations.collect()).expect("written");
 }
 
-/// Changes some of 200 keys, by single operations and batches. `round` selects the keys.
+/// Changes some keys out of a set of 200, using single operations and batches. `round` selects the keys.
 fn work(store: &KvStore, model: &mut Model, round: u64) {
     for step in 0..60_u64 {
         let number = (round * 7919 + step * 104_729) % 200;
@@ -98,7 +99,7 @@ fn checkpoint_triggered_by_a_compaction_is_written() {
     let store = open_small(&MemoryStorage::new(), 64 * 1024);
     let set = |key: u32| store.set(format!("key-{key}"), "x".repeat(400)).unwrap();
     (0..90).for_each(set);
-    // Change something in each segment, so that all of them are rewritten.
+    // Overwrite some keys in each segment, so that the compaction rewrites every segment.
     (0..90).step_by(5).for_each(set);
     store.compact().unwrap();
     (1_000..3_000).for_each(set);
@@ -112,8 +113,7 @@ fn content_of(storage: &MemoryStorage) -> Vec<u8> {
     bytes
 }
 
-/// The end offsets of the parts of a checkpoint: the full checkpoint and its deltas. Each part ends with a `covered`
-/// line.
+/// Returns the end offset of the full checkpoint and of each delta. Each of these sections ends with a `covered` line.
 fn ends_of(checkpoint: &[u8]) -> Vec<usize> {
     let is_last_line = |start: &usize| checkpoint[*start..].starts_with(b"{\"covered\":{");
     let end_of = |start: usize| Some(start + checkpoint[start..].iter().position(|byte| *byte == b'\n')? + 1);
@@ -195,8 +195,8 @@ fn changes_after_a_checkpoint_are_replayed() {
     check(&open_large(&disk, 1), &model, "after a clean shutdown");
 }
 
-/// The log still has the removed values, and the full checkpoint has their locations. Only the delta records the
-/// removals.
+/// The log still contains the values of the removed keys, and the full checkpoint still points to those values. In the
+/// checkpoint file, only the delta records the removals.
 #[test]
 fn removals_in_a_checkpoint_delta_survive_a_crash() {
     let disk = MemoryStorage::new();
@@ -222,8 +222,8 @@ fn removals_in_a_checkpoint_delta_survive_a_crash() {
     check(&store, &model, "with two parts");
 }
 
-/// The index passes each removal to the checkpoint writer only once. So after a delta has failed, the store must write
-/// a full checkpoint, because another delta would lack these removals.
+/// The index passes each removal to the checkpoint writer only once. If writing a delta fails, the next delta would
+/// lack the removals of the failed one. So the store must write a full checkpoint instead.
 #[test]
 fn removals_survive_a_failed_checkpoint_delta() {
     let disk = MemoryStorage::new();
@@ -253,8 +253,9 @@ fn removals_survive_a_failed_checkpoint_delta() {
     assert_eq!(open_large(&disk.after_kill(), 1).get("filler-7").unwrap(), None);
 }
 
-/// Recovery must ignore a torn or damaged delta and all later deltas. It must also truncate them from the file.
-/// Otherwise, a later read might return the correct bytes, and the ignored deltas would become valid again.
+/// Recovery must ignore a torn or damaged delta and all later deltas. Recovery must also truncate the ignored deltas
+/// from the file. Otherwise, a later read might return the correct bytes, and the ignored deltas would become valid
+/// again.
 #[test]
 fn torn_or_damaged_delta_loses_no_data() {
     let disk = MemoryStorage::new();
@@ -325,8 +326,8 @@ fn a_checkpoint_with_any_flipped_bit_is_not_used() {
     work(&store, &mut model, 1);
     store.close().unwrap();
     let bits = content_of(&disk).len() as u64 * 8;
-    // Opening a store for each bit is slow. So without `KVS_TORTURE=full`, the test flips every bit in the first and
-    // last 200 bytes, and every 37th bit in between.
+    // Reopening the store after each flipped bit is slow. So without `KVS_TORTURE=full`, the test flips every bit in
+    // the first and last 200 bytes, and every 37th bit in between.
     let step = |bit: u64| if is_full() || bit < 1600 || bit > bits - 1600 { 1 } else { 37 };
     let mut bit = 0;
     while bit < bits {
@@ -447,7 +448,7 @@ fn checkpoint_covers_only_durable_records() {
 }
 
 /// A checkpoint refers to segments by number. Even after these segments are deleted, a new segment must not get one of
-/// their numbers: the index entries would point into other records.
+/// their numbers. Otherwise, the checkpoint's index entries would point to the wrong records.
 #[test]
 fn segment_numbers_in_a_checkpoint_are_not_reused() {
     let storage = MemoryStorage::new();
@@ -460,7 +461,8 @@ fn segment_numbers_in_a_checkpoint_are_not_reused() {
     drop(store);
     let checkpoint = content_of(&storage);
 
-    // From here on, no checkpoint is written, and compactions delete all segments that the last checkpoint lists.
+    // From here on, the store writes no checkpoint. Compactions then delete every segment that the last checkpoint
+    // lists.
     let store = open(u64::MAX);
     (0..60).for_each(|number| store.remove(key(number)).expect("removed"));
     store.compact().expect("compacted");
@@ -481,15 +483,15 @@ fn segment_numbers_in_a_checkpoint_are_not_reused() {
     assert_eq!(store.stats().keys, 60);
 }
 
-/// After a store is emptied, newer checkpoints omit the old segment numbers, so new segments may reuse them. The test
-/// then restores an older checkpoint. Recovery must not mistake a new segment for an old segment that had the same
-/// number and length.
+/// After a store is emptied, newer checkpoints omit the old segment numbers, so new segments may reuse those numbers.
+/// The test then restores an older checkpoint. Recovery must not mistake a new segment for an old segment that had the
+/// same number and length.
 #[test]
 fn outdated_checkpoint_does_not_hide_data_of_a_refilled_store() {
     let storage = MemoryStorage::new();
     let options = Options { compaction_threshold_bytes: u64::MAX, ..Options::default() };
     let open = || support::open_with(&storage, &options).expect("the store opens");
-    // Write enough that the close writes a checkpoint.
+    // Write enough data that closing the store writes a checkpoint.
     let fill = |store: &KvStore, name: &str| {
         (0..1_000).for_each(|key| store.set(format!("{name}-{key:04}"), "x".repeat(1_200)).expect("written"));
     };
@@ -562,7 +564,7 @@ fn swapped_records_are_reported_as_corruption() {
         let open = || support::open_with(&storage, &options).expect("the store opens");
         let store = open();
         ["aaa", "bbb"].into_iter().for_each(|key| store.set(key, key).expect("written"));
-        // Write enough for a compaction, and for a checkpoint at the close.
+        // Write enough data to trigger a compaction, and a checkpoint when the store closes.
         let fill = |count| (0..count).for_each(|_| store.set("filler", "x".repeat(600 * 1024)).expect("written"));
         fill(3);
         if compacted {

@@ -21,7 +21,7 @@ const EIO: i32 = 5;
 /// Timeout for a real disk to rewrite and fsync a few hundred small segments.
 const DISK_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Small segments, so that a short workload fills and compacts several.
+/// Options with small segments, so that a short workload fills and compacts several segments.
 fn options() -> Options {
     Options { segment_bytes: 8 * 1024, compaction_threshold_bytes: 8 * 1024, ..Options::default() }
 }
@@ -30,13 +30,14 @@ fn open(disk: &MemoryStorage) -> kvs_engine::Result<KvStore> {
     open_with(disk, &options())
 }
 
-/// Whether a file contains this text.
+/// Whether the file `name` contains `text`.
 fn holds(disk: &MemoryStorage, name: &str, text: &str) -> bool {
     String::from_utf8_lossy(&content_of(disk, name)).contains(text)
 }
 
 /// Keys that never change fill the oldest segments, so these segments have no reclaimable space. Other keys are then
-/// set and removed. The oldest segments must not keep the removal records alive forever.
+/// set and removed. Compactions must eventually drop the removal records, although the oldest segments never need a
+/// compaction.
 #[test]
 fn removals_do_not_accumulate_behind_static_data() {
     let disk = MemoryStorage::new();
@@ -94,8 +95,8 @@ fn dropping_removals_does_not_double_the_disk_usage() {
         store.set(format!("goes-{number}"), "y").unwrap();
         store.remove(format!("goes-{number}")).unwrap();
     }
-    // Overwritten records and removal records each trigger a compaction at this percentage of the log, so allow twice
-    // the percentage.
+    // Overwritten records and removal records can each take up `compaction_dead_percent` of the log before a compaction
+    // starts. So allow twice that percentage.
     let most_percent = 2 * u64::from(Options::default().compaction_dead_percent);
     wait_within(DISK_TIMEOUT, "most removals are gone", || {
         let stats = store.stats();
@@ -124,8 +125,8 @@ impl Observer for Neighbour {
     }
 }
 
-/// A compaction recycles files: a step takes a file that the previous step made obsolete, and renames it to the name of
-/// the next segment.
+/// A compaction recycles an obsolete file by renaming it to the name of the next segment. That rename must not
+/// overwrite a user's file.
 #[test]
 fn compaction_never_renames_over_a_foreign_file() {
     let disk = MemoryStorage::new();
@@ -165,7 +166,8 @@ fn requested_compaction_drops_removals_once_they_are_obsolete() {
     store.remove("goes").unwrap();
     store.compact().unwrap();
     assert!(holds_removal(), "without the removal, the old value would come back");
-    // Overwrite the keys in all segments older than the removal, but no key in the removal's own segment.
+    // Overwrite the keys in all segments that are older than the removal record. Leave the keys in the removal's own
+    // segment unchanged.
     fill(28);
     store.compact().unwrap();
     assert!(!holds_removal());
@@ -182,7 +184,7 @@ fn retained_removals_do_not_create_an_oversized_segment() {
     for number in 0..100 {
         store.set(format!("key-{number}"), "x".repeat(60)).unwrap();
     }
-    // The store can't rule out that the earlier segments contain these keys, so it must keep the removals.
+    // The store must keep these removal records, because it can't rule out that earlier segments contain the keys.
     for number in 0..400 {
         let removals = (0..10).map(|at| Mutation::Remove { key: format!("nothing-{number}-{at}").into() });
         store.write_batch(removals.collect()).unwrap();
@@ -230,15 +232,16 @@ fn framing_of_live_batches_is_not_counted_as_reclaimable() {
     assert_eq!(store.stats().keys, 400);
 }
 
-/// No other compaction runs during a requested full compaction, so the space that becomes reclaimable meanwhile must
-/// stay bounded.
+/// No other compaction runs during a requested full compaction. The reclaimable space that concurrent writes create in
+/// that time must still stay bounded.
 ///
-/// The writer writes only while the rate limiter pauses the compaction. Otherwise, the test could not distinguish a
-/// compaction that gets no CPU time from a compaction whose rate is too low.
+/// The writer writes only while the rate limiter pauses the compaction. Otherwise, a compaction that is starved of CPU
+/// time would look like a compaction with too low a rate limit.
 #[test]
 fn disk_usage_is_bounded_during_a_full_compaction_of_a_busy_store() {
     const MIB: u64 = 1024 * 1024;
-    /// The writer writes one 2 KB value for each `PAUSED_US` microseconds of pause, which is 8 MB/s.
+    /// The writer writes one 2 KB value for every `PAUSED_US` microseconds that the compaction is paused. This equals 8
+    /// MB/s.
     const PAUSED_US: u64 = 250;
     // These options make the test fail if the compaction rate never rises:
     // - Space that is reclaimable at the start does not raise the rate.
@@ -357,7 +360,7 @@ fn failed_compaction_is_retried_without_a_write() {
     let store = KvStore::open_storage(storage, small).unwrap();
     while !began.load(Ordering::SeqCst) {
         store.set("key", "x".repeat(300)).unwrap();
-        // Wait for the compaction to begin, so that no second request is queued behind the first.
+        // Wait for the compaction to begin, so that the store does not queue a second compaction request.
         std::thread::sleep(Duration::from_millis(20));
     }
     written.store(true, Ordering::SeqCst);

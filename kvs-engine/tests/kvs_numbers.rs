@@ -51,7 +51,8 @@ fn number_of_a_checkpointed_segment_is_never_reused() {
         checkpoint_lists_an_empty_segment(&killed)
     });
     let mut disk = killed;
-    // Without its ballast, the log prepares no new segment, so no file takes the number of the dropped segment.
+    // The log prepares a new segment only if the ballast file exists. Without that file, the number of the dropped
+    // segment stays unused.
     let opened = |disk: &MemoryStorage| {
         for name in disk.list().unwrap().iter().filter(|name| name.starts_with("RESERVE")) {
             disk.remove(name).unwrap();

@@ -1,4 +1,5 @@
-//! The largest configuration: values of 64 MiB, at the limit and above it, in every encoding of a record.
+//! Tests the largest value limit that can be configured, 64 MiB. The tests write values at and above the limit, in
+//! every record encoding.
 
 use kvs_engine::limits::{HIGHEST_MAX_VALUE_BYTES, MAX_KEY_BYTES};
 use kvs_engine::{Error, KvStore, KvsEngine as _, Limits, Mutation, Options};
@@ -37,7 +38,7 @@ fn largest_values_round_trip_and_larger_ones_are_refused() {
     store.close().unwrap();
     drop(store);
 
-    // Existing values can be read whatever the current limit is.
+    // Existing values stay readable after the store is reopened with a lower value limit.
     let store = KvStore::open(directory.path()).unwrap();
     assert!(store.get(key).unwrap() == Some(vec![0xff; HIGHEST_MAX_VALUE_BYTES]));
     assert_eq!(store.get("over").unwrap(), None);

@@ -1,4 +1,4 @@
-//! The thread that runs a completion may drop the last handle of the store, for example when a server closes a
+//! The thread that runs a completion callback may drop the last handle of the store, for example when a server closes a
 //! connection. The store must close cleanly, whatever its background threads are doing.
 
 use crate::support;
@@ -67,8 +67,8 @@ fn last_handle_can_be_dropped_in_a_completion() {
     assert_eq!(found.expect("the store reopened").get("key").unwrap(), Some(b"value".to_vec()));
 }
 
-/// The test blocks a background thread before a storage call, until a completion holds the last handle. Depending on
-/// the test case, the storage call then succeeds or fails.
+/// The test blocks a background thread before a storage call, until a completion callback holds the store's last
+/// handle. Depending on the test case, the storage call then succeeds or fails.
 #[test]
 fn last_handle_can_be_dropped_during_a_directory_change() {
     for (thread, call, fails) in
@@ -102,7 +102,8 @@ fn last_handle_can_be_dropped_during_a_directory_change() {
         let (last, copied) = (store.clone(), disk.clone());
         let on_result = move |result| {
             drop(last);
-            // Take a snapshot of the directory. It must open with all data, whether or not the close has finished.
+            // Take a snapshot of the directory. The snapshot must open with all data, whether or not the close has
+            // finished.
             sender.send((result, copied.after_kill())).unwrap();
         };
         store.enqueue(set("key"), Completion::call(on_result));

@@ -1,7 +1,8 @@
 //! Tests linearizability across power losses, with many threads on few keys.
 //!
 //! Invariants:
-//! - If an operation returned before a crash, its effect survives the crash. So does any value that a read returned.
+//! - If an operation returned before a crash, its effect survives the crash. Any value that a read returned is also
+//!   durable.
 //! - If a crash interrupted an operation, the operation took effect either before the crash or never.
 //! - A batch counts as one operation on all its keys.
 //! - A scan or a clear counts as one operation per key, in any order.
@@ -51,17 +52,18 @@ enum Request {
     Add(&'static str, i64),
     /// Compare-and-swap: reads a key, then sets or removes it if its value is unchanged.
     Compare(&'static str, Option<Vec<u8>>),
-    /// A batch of sets and removals, and the size in bytes of a filler value that follows the first mutation.
+    /// A batch of sets and removals. The second field is the size in bytes of a filler value, inserted after the first
+    /// mutation.
     Batch(Step, usize),
     Scan,
     Clear,
 }
 
-/// Chooses the next operation of a worker, given a new value.
+/// Chooses a worker's next operation. The second argument is the value to use if the operation is a write.
 type Choice = fn(&mut Random, Vec<u8>) -> Request;
 
 impl Request {
-    /// An operation on one key.
+    /// Chooses an operation on one key.
     fn single(random: &mut Random, value: Vec<u8>) -> Self {
         let key = KEYS[random.index(KEYS.len())];
         match random.below(11) {
@@ -95,7 +97,7 @@ impl Request {
         }
     }
 
-    /// The steps to record if a crash interrupted this operation before it returned.
+    /// The steps to record if a crash interrupted this operation before the operation returned.
     fn steps(self) -> Vec<Step> {
         match self {
             Self::Get(_) | Self::Show(_) | Self::Scan => Vec::new(),

@@ -77,7 +77,8 @@ fn fill(store: &KvStore) {
     (0..50).for_each(|number| store.set(format!("key-{}", number % 30), vec![b'v'; 500]).unwrap());
 }
 
-/// A compaction deletes, renames and rewrites segment files after the check for missing files has listed the segments.
+/// The check for missing files first lists the segments. A compaction then deletes, renames and rewrites segment files
+/// before the check finishes.
 #[test]
 fn files_deleted_by_a_concurrent_compaction_are_not_reported_missing() {
     let directory = tempfile::tempdir().unwrap();

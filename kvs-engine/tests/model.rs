@@ -1,9 +1,9 @@
 //! Compares the store with a `BTreeMap` under random operations, restarts, compactions, crashes and power losses. If a
 //! sequence of operations fails, proptest shrinks it.
 //!
-//! The model is the list of the store's states, starting with the last one that is certainly durable. After a clean
-//! shutdown or a process crash, the store must be in the last state. After a power loss, it may be in any state of the
-//! list. All results must match the map, with every sync policy.
+//! The model is a list of the store's successive states. The list starts with the newest state that is known to be
+//! durable. After a clean shutdown or a process crash, the store must be in the last state. After a power loss, it may
+//! be in any state of the list. All results must match the map, with every sync policy.
 
 use crate::support;
 
@@ -21,7 +21,7 @@ const CASES: u32 = 1_000;
 const CASES_IN_FULL: u32 = 100_000;
 /// Maximum number of operations in one sequence.
 const LONGEST: usize = 40;
-/// Threads that run the sequences.
+/// Number of threads that run sequences of operations.
 const THREADS: u32 = 2;
 
 type Map = BTreeMap<Vec<u8>, Vec<u8>>;
@@ -93,7 +93,7 @@ struct Pair {
     options: Options,
     disk: MemoryStorage,
     store: KvStore,
-    /// The possible states after a power loss, oldest first. The first one is certainly durable.
+    /// The possible states after a power loss, oldest first. The first state is known to be durable.
     states: Vec<Map>,
 }
 

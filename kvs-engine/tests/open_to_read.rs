@@ -27,7 +27,8 @@ fn open_to_read(disk: &MemoryStorage) -> kvs_engine::Result<KvStore> {
     KvStore::open_storage_to_read(Arc::new(ReadOnly(disk.clone())), tiny())
 }
 
-/// The directory of a closed store, or of one that a power loss interrupted.
+/// Writes random data to a store and returns its directory. If `is_closed`, the store is closed cleanly. Otherwise, it
+/// suffers a power loss.
 fn left(random: &mut Random, is_closed: bool) -> MemoryStorage {
     let disk = MemoryStorage::new();
     let store = open_with(&disk, &kvs_engine::Options { sync: SyncPolicy::Os, ..tiny() }).unwrap();

@@ -33,7 +33,7 @@ fn is_output(disk: &MemoryStorage, name: &str) -> bool {
     !listed && content.len() > 1_000 && content.ends_with(b"\n")
 }
 
-/// Blocks a compaction after it has copied everything, and before the index refers to a copy.
+/// Blocks a compaction after it has copied all records, but before it updates the index.
 #[derive(Default)]
 struct Hold {
     armed: AtomicBool,
@@ -110,8 +110,8 @@ fn a_write_during_a_compaction_wins() {
     check(&open_with(&disk.after_kill(), &options).unwrap(), "opened again");
 }
 
-/// During a full compaction, the store ignores wake-ups for new reclaimable space. It must reclaim that space
-/// afterwards, without another write.
+/// During a full compaction, the store ignores requests to compact newly reclaimable space. The store must reclaim that
+/// space afterwards, even if no further write arrives.
 #[test]
 fn records_overwritten_during_a_full_compaction_are_reclaimed_when_idle() {
     let (storage, hold) = holding(&MemoryStorage::new());
@@ -125,8 +125,8 @@ fn records_overwritten_during_a_full_compaction_are_reclaimed_when_idle() {
     wait_until("the reclaimable space is freed", || store.stats().dead_bytes == 0);
 }
 
-/// A compaction that only copies retained removal records frees almost nothing, so it stops after that step. The store
-/// must still reclaim the records that were overwritten during the compaction.
+/// A compaction that only copies retained removal records frees almost nothing, so the compaction stops after that
+/// step. The store must still reclaim the records that were overwritten during the compaction.
 #[test]
 fn records_overwritten_during_a_futile_compaction_are_reclaimed_when_idle() {
     let write_all = |store: &KvStore| {
@@ -142,7 +142,7 @@ fn records_overwritten_during_a_futile_compaction_are_reclaimed_when_idle() {
         // their keys.
         write_all(&store);
         hold.armed.store(true, Ordering::SeqCst);
-        // One batch, so that the compaction is requested only once.
+        // Use one batch, so that the removals request only one compaction.
         let removal = |number| Mutation::Remove { key: format!("nothing-{number}-{}", "x".repeat(100)).into() };
         store.write_batch((0..200).map(removal).collect()).unwrap();
         wait_until("the compaction has copied all records", || hold.held.load(Ordering::SeqCst));

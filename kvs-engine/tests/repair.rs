@@ -1,5 +1,5 @@
-//! Tests that a repair saves every intact record, uses the newest record of each key, reports losses, and leaves the
-//! source unchanged.
+//! Tests `repair`. It must save every intact record, use the newest record of each key, report losses, and leave the
+//! source directory unchanged.
 
 #![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
@@ -170,7 +170,8 @@ fn lost_binary_keys_are_reported() {
     assert_eq!(reported, [("key64:/wA=", Then::OlderValue), ("key64:/g==", Then::RemovedKeyComesBack)]);
 }
 
-/// Damage can make keys unreadable: zeros overwrite several lines, or a bit flips between the keys of a batch.
+/// Damage can destroy the key names themselves, so that a repair can't list every lost key. The cases are zeros over
+/// several lines, and a flipped bit between the keys of a batch.
 #[test]
 fn loss_reports_that_further_keys_are_unreadable() {
     let (zeroed, _) = written();
@@ -195,7 +196,7 @@ fn loss_reports_that_further_keys_are_unreadable() {
     }
 }
 
-/// The output of a compaction has gaps in its sequences, so a repair can't count how many records were damaged.
+/// The output of a compaction has gaps in its sequence numbers, so a repair can't count how many records were damaged.
 #[test]
 fn loss_in_a_compacted_file_reports_that_further_keys_are_unreadable() {
     for filler in [0xff, b'x'] {
@@ -214,8 +215,8 @@ fn loss_in_a_compacted_file_reports_that_further_keys_are_unreadable() {
     }
 }
 
-/// The output of a compaction has gaps in its sequences. So the sequence of the damaged record is unknown, but it is
-/// certainly older than the key's current record.
+/// The output of a compaction has gaps in its sequence numbers, so the number of the damaged record is unknown. But the
+/// damaged record is certainly older than the key's current record.
 #[test]
 fn damaged_overwritten_value_in_a_compacted_file_is_not_a_loss() {
     let disk = MemoryStorage::new();
@@ -233,7 +234,7 @@ fn damaged_overwritten_value_in_a_compacted_file_is_not_a_loss() {
 }
 
 /// After a crash, recovery reads the active segment only up to the first damage. A repair must continue past the
-/// damage, although it can't predict the sequences of the later records.
+/// damage, although it can't predict the sequence numbers of the later records.
 #[test]
 fn every_damaged_record_is_reported_after_a_kill() {
     let disk = MemoryStorage::new();
@@ -322,8 +323,8 @@ fn truncated_extended_and_swapped_files_are_repaired() {
     assert!(saved(&copy) == contents, "the names of two files are swapped");
 }
 
-/// The highest sequence of a compacted file may be in the middle of the file. So finding that sequence does not prove
-/// that the file is complete.
+/// The highest sequence number of a compacted file may be in the middle of the file. So finding that number does not
+/// prove that the file is complete.
 #[test]
 fn truncated_compacted_file_is_a_loss_even_if_its_highest_sequence_remains() {
     let disk = MemoryStorage::new();
@@ -334,8 +335,8 @@ fn truncated_compacted_file_is_a_loss_even_if_its_highest_sequence_remains() {
     set(0..17, "x");
     set(46..63, "x");
     store.compact().unwrap();
-    // The merged file has sequences both before and after those of the second file. The next compaction merges these
-    // two files.
+    // The merged file has sequence numbers both below and above those of the second file. The next compaction merges
+    // these two files.
     set(17..18, "x");
     set(23..40, "x");
     store.compact().unwrap();
@@ -400,8 +401,8 @@ fn records_of_another_store_are_not_saved() {
     assert!(found.len() > 10 && found.keys().all(|key| contents.contains_key(key)), "{:?}", found.keys());
 }
 
-/// Without a manifest, repair can't determine which of the two stores to save. The newest record of a key could be from
-/// the other store.
+/// A directory without a manifest contains the files of two stores, so a repair can't determine which store to save.
+/// Merging them would be wrong, because the newest record of a key could be from the other store.
 #[test]
 fn files_of_two_stores_without_a_manifest_are_not_merged() {
     let (disk, contents) = written();
@@ -454,7 +455,7 @@ fn damaged_checkpoint_is_not_a_loss() {
     assert_eq!((plan.saved_keys, plan.losses.len()), (60, 0), "{plan:?}");
 }
 
-/// The new directory is on the same volume as the damaged one, and the volume may be only slightly larger than the
+/// A repair writes its output to the same volume as the damaged store. That volume may be only slightly larger than the
 /// store.
 #[test]
 fn a_small_store_is_repaired_in_little_space() {
@@ -538,7 +539,8 @@ fn repair_saves_more_keys_than_fit_in_one_batch() {
     assert_eq!(repaired.keys, MAX_BATCH_OPERATIONS as u64 + 1);
 }
 
-/// While a repair is running, the error for its target directory must not advise the user to delete that directory.
+/// While a repair is running, the error from opening its target directory must not advise the user to delete that
+/// directory.
 #[test]
 fn directory_of_a_running_repair_is_reported_as_locked() {
     let target = MemoryStorage::new();

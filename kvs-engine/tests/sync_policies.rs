@@ -1,5 +1,5 @@
-//! Tests the guarantees of each sync policy after a process crash and after a power loss, for a store and for a
-//! standalone log.
+//! Tests the guarantees of each sync policy after a process crash and after a power loss. The tests cover both a store
+//! and a standalone log.
 //!
 //! With every policy, the recovered data is a prefix of the acknowledged writes, without gaps or additional data.
 
@@ -17,9 +17,9 @@ use kvs_engine::storage::MemoryStorage;
 use kvs_engine::{Complete, Completion, KvStore, KvsEngine, Observer, Operation, Options, Outcome, SyncPolicy};
 use support::{Random, wait_until};
 
-/// Longer than any test takes, so that no fsync is caused by the interval.
+/// An fsync interval that is longer than any test, so that the periodic fsync never runs.
 const NEVER: Duration = Duration::from_secs(3_600);
-/// Short enough that the periodic fsync runs during a test.
+/// An fsync interval that is short enough for the periodic fsync to run during a test.
 const SOON: Duration = Duration::from_millis(20);
 
 fn store(disk: &MemoryStorage, sync: SyncPolicy) -> KvStore {
@@ -46,7 +46,7 @@ fn acknowledged(sync: SyncPolicy, numbers: std::ops::Range<u64>) -> (MemoryStora
     (disk, store)
 }
 
-/// Opens a store and returns its number of keys. Asserts that they are a prefix of the written keys.
+/// Opens a store and returns its number of keys. Asserts that the recovered keys are a prefix of the written keys.
 fn found(disk: &MemoryStorage) -> u64 {
     let store = store(disk, SyncPolicy::Always);
     let count = store.stats().keys;
@@ -60,8 +60,8 @@ fn found(disk: &MemoryStorage) -> u64 {
     count
 }
 
-/// Simulates several power losses, and returns the number of surviving keys for each. The power losses keep none, all
-/// or random parts of the unsynced data.
+/// Simulates several power losses, and returns the number of surviving keys after each power loss. The power losses
+/// keep none, all or random parts of the unsynced data.
 fn losses(disk: &MemoryStorage) -> Vec<u64> {
     let mut random = Random(3);
     let mut left = vec![found(&disk.after_power_loss(|| false)), found(&disk.after_power_loss(|| true))];

@@ -163,8 +163,8 @@ fn missing_records_are_damage_even_if_all_lines_are_valid() {
     }
 }
 
-/// The output of a compaction has gaps in its sequences. So if a copy of one record overwrites another record, only the
-/// duplicate sequence reveals the damage.
+/// The output of a compaction has gaps in its sequence numbers. So if a copy of one record overwrites another record,
+/// only the duplicate sequence number reveals the damage.
 #[test]
 fn duplicate_record_in_a_compacted_file_is_damage() {
     let disk = MemoryStorage::new();
@@ -184,8 +184,8 @@ fn duplicate_record_in_a_compacted_file_is_damage() {
     assert_eq!(opening(&disk), Err(()));
 }
 
-/// With `SyncPolicy::Os`, no log line marks an earlier line as durable. The first unsealed segment must still start
-/// with the sequence that follows the sealed segments, because a torn write can't cause a gap at the start.
+/// With `SyncPolicy::Os`, no log line marks an earlier line as durable. The first unsealed segment must still continue
+/// the sequence numbers of the sealed segments. A gap there is damage, because a torn write can't cause it.
 #[test]
 fn wrong_first_sequence_after_a_kill_is_damage() {
     const NAME: &str = "00000001.log";
@@ -208,7 +208,7 @@ fn wrong_first_sequence_after_a_kill_is_damage() {
     }
 }
 
-/// The process wrote only a part of a batch with several lines. Both verification and recovery must treat the whole
+/// The process crashed partway through writing a multi-line batch. Both verification and recovery must treat the whole
 /// batch as torn.
 #[test]
 fn verification_and_opening_agree_about_a_torn_batch() {
@@ -269,7 +269,7 @@ fn line(sequence: u64, payload: &str) -> Vec<u8> {
     format!("{:08x}{rest}\n", crc32c::crc32c(rest.as_bytes())).into_bytes()
 }
 
-/// A line with a valid checksum can still have an invalid record or the wrong sequence.
+/// A line with a valid checksum can still have an invalid record or the wrong sequence number.
 #[test]
 fn invalid_record_with_a_valid_checksum_is_damage() {
     let disk = MemoryStorage::new();
@@ -426,7 +426,8 @@ fn foreign_files_are_kept_and_do_not_advance_segment_numbers() {
     }
     assert_eq!(kinds(&verify_storage(&disk).unwrap()), [FindingKind::UnknownFile; 2]);
     assert!(names.iter().all(|name| content_of(&disk, name) == b"a note\n"));
-    // Empty files are the exception: a crash can leave one behind, so the store deletes it.
+    // Empty files are the exception. The store deletes an empty file with a segment name, because a crash can leave
+    // such a file behind.
     disk.remove(names[1]).and_then(|()| disk.create(names[1])).unwrap();
     for number in 12..18 {
         open(&disk).unwrap().set(number.to_string(), "x".repeat(1000)).unwrap();
@@ -522,9 +523,9 @@ fn damaged_checkpoint_is_reported_and_loses_no_data() {
     assert_eq!(store.entries("").filter(|entry| entry.is_ok()).count(), 40);
 }
 
-/// With `SyncPolicy::Os`, no log line marks an earlier line as durable. But a checkpoint proves that the records it
-/// covers were durable, because the store fsyncs the log first. So recovery, verification and repair must all report
-/// damage, not a torn tail, if a covered record is missing.
+/// With `SyncPolicy::Os`, no log line marks an earlier line as durable. But the store fsyncs the log before it writes a
+/// checkpoint, so every record that the checkpoint covers was durable. If such a record is missing, recovery,
+/// verification and repair must all report damage, not a torn tail.
 #[test]
 fn damage_before_a_checkpoint_is_not_a_torn_tail() {
     let disk = MemoryStorage::new();

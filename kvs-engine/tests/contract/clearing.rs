@@ -1,4 +1,4 @@
-//! Counting and clearing.
+//! Tests `count` and `clear`.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -32,7 +32,7 @@ pub(crate) fn cleared_store_is_empty_and_accepts_writes<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open();
     engine.clear().unwrap();
-    // So many keys that `clear` needs more than one batch.
+    // Write enough keys that `clear` needs more than one batch.
     fill(&engine, "key", 2_500);
     engine.set(b"\xff\x00".to_vec(), "not text").unwrap();
     engine.set("", "the empty key").unwrap();

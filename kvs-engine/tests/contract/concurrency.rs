@@ -128,7 +128,8 @@ pub(crate) fn histories_on_few_keys_are_linearizable<F: Fixture>() {
                 scope.spawn(move || {
                     start.wait();
                     for action in 0..ACTIONS {
-                        // A mix of operations that differs between rounds, but is the same in every run.
+                        // Pick an operation. The mix of operations differs between rounds, but is the same in every
+                        // test run.
                         let dice = (round * 31 + worker * 17 + action * 7).wrapping_mul(2_654_435_761) >> 16;
                         let key = if dice & 1 == 0 { "even" } else { "odd" };
                         // The value is numeric, so that `add` works on it.

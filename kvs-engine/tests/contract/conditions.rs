@@ -60,7 +60,7 @@ pub(crate) fn conditional_set_returns_the_old_value<F: Fixture>() {
         assert_eq!(engine.execute(operation).unwrap(), response, "step {number}");
         assert_eq!(engine.get("key").unwrap().as_deref(), after.map(str::as_bytes), "step {number}");
     }
-    // A value in a batch must be read like any other.
+    // A conditional set must also find a value that a batch wrote.
     engine
         .write_batch(vec![
             crate::contract::pipeline::batch_set("x", "1"),
@@ -147,8 +147,8 @@ pub(crate) fn exactly_one_concurrent_set_if_missing_succeeds<F: Fixture>() {
     }
 }
 
-/// Many threads swap in distinct values and take the current one. Each value must be returned exactly once, by a take
-/// or by the swap that overwrites it.
+/// Many threads call swap and take on one key. Each swap writes a unique value. Each value must be returned exactly
+/// once, by a take or by the swap that overwrites it.
 pub(crate) fn every_set_is_taken_at_most_once<F: Fixture>() {
     const ROUNDS: usize = 100;
     let fixture = F::new();

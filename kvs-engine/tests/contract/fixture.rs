@@ -1,4 +1,4 @@
-//! How the suite opens each engine.
+//! Defines `Fixture`, which the contract tests use to open each engine. Persistent engines get a temporary directory.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,10 +9,10 @@ use kvs_engine::{Clock, KvStore, KvsEngine, MemoryEngine, Options, Result};
 pub(crate) trait Fixture: Sized {
     type Engine: KvsEngine + std::fmt::Debug;
 
-    /// A new, empty location.
+    /// Creates an empty location for a store.
     fn new() -> Self;
 
-    /// Opens the store with `options`. A fixture may override some of them.
+    /// Opens the store with `options`. A fixture may override some options.
     fn try_open_with(&self, options: Options) -> Result<Self::Engine>;
 
     /// Opens the store with the default options.
@@ -47,7 +47,7 @@ impl Fixture for Memory {
     }
 }
 
-/// A directory that is deleted with the fixture.
+/// The `sled` engine, in a temporary directory that is deleted with the fixture.
 #[cfg(feature = "sled")]
 pub(crate) struct Sled(tempfile::TempDir);
 
@@ -64,7 +64,7 @@ impl Fixture for Sled {
     }
 }
 
-/// A directory that is deleted with the fixture.
+/// The `kvs` engine, in a temporary directory that is deleted with the fixture.
 pub(crate) struct Kvs(tempfile::TempDir);
 
 impl Fixture for Kvs {

@@ -1,9 +1,9 @@
 //! Records the operations of concurrent callers on keys, and checks that the history is linearizable: some sequential
 //! order of the operations must explain the results.
 //!
-//! The search is that of Wing and Gong ("Testing and verifying concurrent objects", 1993), with Lowe's cache of visited
-//! configurations. Keys are checked one by one, because linearizability is compositional. If a batch changes several
-//! keys in one step, all keys are checked as one object.
+//! The search uses the algorithm of Wing and Gong ("Testing and verifying concurrent objects", 1993), with Lowe's cache
+//! of visited configurations. Keys are checked one by one, because linearizability is compositional. The exception is a
+//! history with multi-key batches, where all keys are checked as one object.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -27,7 +27,7 @@ pub(crate) enum Action {
     SetIf(Condition, Vec<u8>, bool),
     /// A conditional set, and the old value that it returned.
     Swapped(Condition, Vec<u8>, Option<Vec<u8>>),
-    /// An addition, and the sum if it was returned. A missing key counts as zero.
+    /// An addition: the amount, and the sum if the store returned one. A missing key counts as zero.
     Added(i64, Option<i64>),
     /// A compare-and-swap: the expected value, the new value (`None` removes the key), and whether it succeeded.
     Compared(Vec<u8>, Option<Vec<u8>>, bool),
@@ -36,18 +36,18 @@ pub(crate) enum Action {
 /// An atomic operation: an action on one key or, in a batch, on several.
 pub(crate) type Step = Vec<(&'static str, Action)>;
 
-/// A step with the times of its call and its result.
+/// A `Step`, with the times at which it was called and returned.
 #[derive(Debug, Clone)]
 pub(crate) struct Event {
     pub(crate) called: u64,
     pub(crate) answered: u64,
     pub(crate) step: Step,
-    /// Whether the store crashed before it returned a result. If so, `answered` is the time of the crash, and the
-    /// operation took effect either before the crash or never.
+    /// Whether a crash interrupted the operation. If so, `answered` is the time of the crash, and the operation took
+    /// effect either before the crash or never.
     pub(crate) optional: bool,
 }
 
-/// The events of all keys.
+/// Collects the events of all keys.
 #[derive(Debug, Default)]
 pub(crate) struct Recorder {
     /// A logical clock: each call and each result gets the next number.
@@ -69,7 +69,7 @@ impl Recorder {
         });
     }
 
-    /// Whether some order of the key's events, beginning without a value, explains all results.
+    /// Whether some order of the events of `key` explains all their results. The key is initially missing.
     pub(crate) fn is_linearizable(&self, key: &str) -> bool {
         let events = self.events.lock().expect("no thread panics while holding the lock");
         events.get(key).is_none_or(|events| is_explained(events))
@@ -79,7 +79,7 @@ impl Recorder {
 /// The current value of each existing key.
 type Values<'a> = BTreeMap<&'a str, Cow<'a, [u8]>>;
 
-/// Whether some order of the events, beginning without any values, explains all results.
+/// Whether some order of `events` explains all their results. All keys are initially missing.
 pub(crate) fn is_explained(events: &[Event]) -> bool {
     search(events, 0, &Values::new(), &mut HashSet::new())
 }
@@ -101,7 +101,7 @@ fn search<'a>(events: &'a [Event], done: u128, values: &Values<'a>, seen: &mut H
     let ready = |optional| open().filter(move |(_, event)| event.optional == optional && event.called < first_response);
     ready(false).chain(ready(true)).any(|(index, event)| {
         // If `event` was called after a crash, the operations that the crash interrupted can't take effect later. So
-        // mark them as done.
+        // mark the interrupted operations as done.
         let too_late = open().filter(|(_, other)| other.optional && other.answered < event.called);
         let done = too_late.fold(done | 1 << index, |done, (index, _)| done | 1 << index);
         let mut next = values.clone();
@@ -109,10 +109,10 @@ fn search<'a>(events: &'a [Event], done: u128, values: &Values<'a>, seen: &mut H
     })
 }
 
-/// Applies an action to a key; returns whether its result matches the old value.
+/// Applies `action` to `key`. Returns whether the action's recorded result is consistent with the key's previous value.
 fn apply<'a>(values: &mut Values<'a>, key: &'a str, action: &'a Action) -> bool {
     let value = values.get(key).map(Cow::as_ref);
-    // `left` is `None` if the key is unchanged, and `Some(None)` if it is removed.
+    // `left` is the key's new state: `None` if the key is unchanged, and `Some(None)` if it is removed.
     let leaves = |new: &'a [u8]| Some(Some(Cow::Borrowed(new)));
     let (fits, left) = match action {
         Action::Set(new) => (true, leaves(new)),

@@ -45,7 +45,7 @@ pub(crate) fn every_operation_completes_once_during_close<F: Fixture>() {
                 scope.spawn(move || {
                     let mut pipeline = Pipeline::new(&engine);
                     let mut operations = 0;
-                    // Submit until the store is closed. The cap on the number of operations keeps the test fast on a
+                    // Submit until the store is closed. The number of operations is capped to keep the test fast on a
                     // slow disk.
                     while !closed.load(Ordering::Relaxed) {
                         if operations == 20_000 {

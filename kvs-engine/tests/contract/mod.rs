@@ -1,4 +1,4 @@
-//! The contract of all engines: each test defines a guarantee that callers have with any engine.
+//! The contract tests. Each test checks a guarantee that every engine must provide.
 //!
 //! To add an engine, implement [`Fixture`](fixture::Fixture) and add a line at the end of this file.
 
@@ -18,7 +18,7 @@ mod scan;
 mod updates;
 mod values;
 
-/// Declares a module of tests for one engine: each generic test function, with the engine's fixture.
+/// Declares a test module for one engine. The module runs each generic test function with that engine's fixture.
 macro_rules! tests {
     ($fixture:ty; $($module:ident: $($test:ident),+;)+) => {
         $($(

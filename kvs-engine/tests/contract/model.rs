@@ -20,7 +20,7 @@ const SEQUENCES: u32 = 40;
 
 /// The value and the expiry time of each key.
 type Map = BTreeMap<Vec<u8>, (Vec<u8>, Option<u64>)>;
-/// The time at which a sequence begins.
+/// The initial time of the test clock, in milliseconds.
 const BEGIN: u64 = 1_000;
 
 /// One step of a sequence.
@@ -76,7 +76,7 @@ fn run<F: Fixture>(sequences: BoxedStrategy<Vec<Step>>) {
     }
 }
 
-/// Submits the operations to the engine and applies them to the map. All results must match.
+/// Submits the operations to the engine and applies them to the map. The engine and the map must give the same results.
 fn play<E: kvs_engine::KvsEngine>(
     engine: &E,
     map: &mut Map,
@@ -187,7 +187,8 @@ fn wait() -> impl Strategy<Value = Step> {
     (1..20_u64).prop_map(Step::Wait)
 }
 
-/// Generates updates of keys that hold a number, hold text or are missing. Some expiry times are in the past.
+/// Generates update operations. The target key may hold a number, hold text or be missing. Some expiry times are in the
+/// past.
 fn update() -> impl Strategy<Value = Operation> {
     let expiry = || (0..80_u64).prop_map(|after| Expiry::At(BEGIN + after));
     let action = prop_oneof![

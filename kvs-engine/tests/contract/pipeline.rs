@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use kvs_engine::{Complete, Completion, KvsEngine, Mutation, Operation, Outcome, Result};
 
-/// The deadline for expected events. It can be long, because only a failing test waits for it.
+/// How long to wait for an expected event. The timeout can be long, because only a failing test reaches it.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(120);
 
 /// Pending operations and their results.
@@ -15,7 +15,8 @@ pub(crate) struct Pipeline<'a, E> {
     submitted: usize,
 }
 
-/// The results by token. All results of a token are kept, so that a duplicate is detected.
+/// The results of the operations, indexed by completion token. Every result is kept, so that the test can detect a
+/// duplicate.
 #[derive(Default)]
 struct Responses {
     by_token: Mutex<Vec<Vec<Result<Outcome>>>>,

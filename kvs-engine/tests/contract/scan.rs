@@ -10,7 +10,7 @@ use kvs_engine::{Cursor, Entry, Error, KvsEngine, Scan};
 use crate::contract::fixture::Fixture;
 use crate::contract::pipeline::{Pipeline, batch_remove, batch_set, set};
 
-/// All entries of a scan, which must not return a key twice.
+/// Runs `scan` to the end and returns all entries. Asserts that no key is returned twice.
 fn all(engine: &impl KvsEngine, mut scan: Scan) -> BTreeMap<Vec<u8>, Option<Vec<u8>>> {
     let mut found = BTreeMap::new();
     loop {
@@ -65,7 +65,7 @@ pub(crate) fn a_scan_finds_every_key_with_its_prefix_once<F: Fixture>() {
 }
 
 /// Redis clients may add a pattern in the middle of a scan. The scan must still return every matching key after the
-/// cursor, in whatever order the engine scans.
+/// cursor, regardless of the engine's scan order.
 pub(crate) fn prefix_added_between_pages_finds_the_remaining_keys<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open();
@@ -189,7 +189,8 @@ pub(crate) fn scan_finds_unchanged_keys_exactly_once_during_concurrent_writes<F:
     });
 }
 
-/// For each key, a scan must return a complete value that the key had during the scan, never an older value.
+/// Each value that a scan returns must be complete, and must have been the key's current value at some time during the
+/// scan.
 pub(crate) fn scan_returns_complete_and_current_values<F: Fixture>() {
     let fixture = F::new();
     let engine = fixture.open();

@@ -15,7 +15,7 @@ use crate::contract::pipeline::{DEADLINE, Pipeline};
 
 /// Number of threads in each test: more than most build machines have cores.
 const THREADS: usize = 8;
-/// The time at which the clocks of these tests begin.
+/// The initial time of the test clocks, in milliseconds.
 const BEGIN: u64 = 1_000_000;
 
 fn update(key: &str, condition: Expected, action: Action) -> Operation {
@@ -169,7 +169,7 @@ pub(crate) fn transaction_is_atomic<F: Fixture>() {
     assert_eq!(engine.execute(transaction(&[], &[])).unwrap(), Outcome::All(Vec::new()));
 }
 
-/// Threads move amounts between accounts. The sum stays the same for every reader.
+/// Threads move amounts between accounts. Every reader must see the same total.
 pub(crate) fn concurrent_transactions_preserve_the_total<F: Fixture>() {
     const ACCOUNTS: usize = 6;
     const ROUNDS: usize = 60;

@@ -69,7 +69,8 @@ pub(crate) fn show_values_agrees_with_get<F: Fixture>() {
     let keys: Vec<Vec<u8>> = (0..100_u32).map(|number| format!("key {number}").into_bytes()).collect();
     let mut pipeline = Pipeline::new(&engine);
     for (number, key) in keys.iter().enumerate() {
-        // Values are text, text with escapes, or binary. Keys are set alone, set in a batch, or left missing.
+        // Values are text, text with escapes, or binary. Each key is written by a single set, written by a batch, or
+        // left missing.
         let value = [&b"text"[..], b"\"text\"\n", b"\xff"][number % 3].repeat(number);
         match number % 5 {
             0 => {}
@@ -86,7 +87,7 @@ pub(crate) fn show_values_agrees_with_get<F: Fixture>() {
     let mut asked: Vec<&[u8]> = keys.iter().map(Vec::as_slice).collect();
     assert_eq!(shown(&engine, &asked, usize::MAX), expected);
     assert_eq!(shown(&engine, &asked, 40), expected[..40]);
-    // A get of this key returns an error.
+    // A get of this key would fail, so `show_values` must stop before this key.
     let too_long = vec![b'k'; MAX_KEY_BYTES + 1];
     asked[50] = &too_long;
     assert_eq!(shown(&engine, &asked, usize::MAX), expected[..50]);
@@ -105,8 +106,8 @@ impl Observer for Gate {
     }
 }
 
-/// `show_values` does not wait, and can't retract a value. So `show_values` must stop at a key with a pending write.
-/// The caller then reads that key with a get, which waits.
+/// `show_values` must stop at a key with a pending write, because it never blocks and can't retract a value that it has
+/// yielded. The caller then reads that key with a get, which waits.
 pub(crate) fn show_values_yields_only_durable_values<F: Fixture>() {
     let fixture = F::new();
     let gate = Arc::new(Gate::default());

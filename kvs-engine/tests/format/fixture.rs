@@ -1,4 +1,5 @@
-//! Writes the fixture of a store: its directory after a process crash, and its expected contents.
+//! Generates a store fixture, which consists of the store's directory after a process crash and the expected keys and
+//! values.
 //!
 //! Invariants: a fixture has
 //! - every kind of segment: compacted, sealed, active and prepared;
@@ -20,7 +21,7 @@ use crate::format::log;
 /// How long to wait for the store's background threads.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// When the expiring keys of a fixture expire: in the year 2286, in milliseconds since 1970.
+/// The expiry time of a fixture's expiring keys, in milliseconds since 1970. This time is in the year 2286.
 pub(crate) const EXPIRES_AT: u64 = 10_000_000_000_000;
 
 /// Keys with their values.
@@ -40,7 +41,7 @@ impl Held {
     }
 }
 
-/// The smallest segments, an early checkpoint, and no compaction except on request.
+/// Options with the smallest segments and an early checkpoint. Compactions run only on request.
 pub(crate) fn options() -> Options {
     Options {
         segment_bytes: 4 * 1024,
@@ -134,14 +135,15 @@ pub(crate) fn write() -> (MemoryStorage, Contents) {
     (disk.after_kill(), contents)
 }
 
-/// The number of parts in a checkpoint: the full checkpoint and its deltas. Each part ends with a `covered` line.
+/// Counts the sections of a checkpoint file: the full checkpoint plus its deltas. Each section ends with a `covered`
+/// line.
 pub(crate) fn parts_of(checkpoint: &[u8]) -> usize {
     let last_line = b"{\"covered\":{";
     checkpoint.windows(last_line.len()).filter(|bytes| bytes.starts_with(last_line)).count()
 }
 
-/// Backs up the store that [`write()`] creates, in memory. The backup includes a file that does not belong to the
-/// engine.
+/// Creates an in-memory backup of the store from [`write()`]. The backup includes `identity.json`, which is not an
+/// engine file.
 pub(crate) fn write_backup() -> (MemoryStorage, Contents) {
     let (disk, contents) = write();
     disk.create("identity.json").and_then(|file| file.write_at(b"{}", 0)).expect("the directory is in memory");
@@ -151,7 +153,8 @@ pub(crate) fn write_backup() -> (MemoryStorage, Contents) {
     (backup, contents)
 }
 
-/// Waits until the threads of a store or a standalone log have sealed and prepared all segments.
+/// Waits until the background threads have sealed all full segments and prepared the next one. Works for a store and
+/// for a standalone log.
 pub(crate) fn await_quiet(disk: &MemoryStorage) {
     let deadline = Instant::now() + TIMEOUT;
     loop {
@@ -186,7 +189,7 @@ pub(crate) fn content_of(disk: &MemoryStorage, name: &str) -> Vec<u8> {
     bytes
 }
 
-/// How a store differs from the expected contents, key by key.
+/// Lists the differences between `store` and the expected `contents`, key by key.
 pub(crate) fn differences(store: &KvStore, contents: &Contents) -> Vec<String> {
     let mut found = Vec::new();
     for (key, held) in contents {

@@ -1,4 +1,5 @@
-//! Writes the fixture of a standalone log: the log is purged, truncated and appended to, and then its process crashes.
+//! Generates the fixture of a standalone log. The generator purges the log, truncates it, appends to it, and then
+//! simulates a process crash.
 
 use std::sync::Arc;
 
@@ -7,7 +8,7 @@ use kvs_engine::storage::MemoryStorage;
 
 use crate::format::fixture::await_quiet;
 
-/// The smallest segments: eight entries fill one.
+/// Options with the smallest segments. Eight entries fill a segment.
 pub(crate) fn options() -> LogOptions {
     LogOptions { segment_bytes: 4 * 1024, ..LogOptions::default() }
 }
@@ -45,7 +46,7 @@ pub(crate) fn entries_of(log: &FramedLog) -> Vec<Entry> {
     }
 }
 
-/// Sequences and payloads as lines of JSON.
+/// Formats the sequence number and payload of each entry as a line of JSON.
 pub(crate) fn to_lines(entries: &[Entry]) -> String {
     let pair = |entry: &Entry| (entry.sequence, String::from_utf8(entry.payload.clone()).expect("JSON text"));
     entries.iter().map(|entry| serde_json::to_string(&pair(entry)).expect("a number and text") + "\n").collect()

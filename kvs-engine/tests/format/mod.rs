@@ -4,7 +4,7 @@
 //! `KVS_FIXTURE_FOLDER=kvs-engine/tests/fixtures/format-N cargo test -p kvs-engine --test integration
 //! -- --ignored format::`. Then add a line to `upgrade.rs`.
 //!
-//! The name of the directory determines the contents:
+//! The name of the fixture's directory determines what the command generates:
 //! - `format-N`: a store;
 //! - `checkpoint-N`: a store whose checkpoint has deltas;
 //! - `backup-N`: a backup of a store;

@@ -13,7 +13,8 @@ use crate::format::upgrade::directory_of;
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/format/verify.py");
 
-/// Flips every bit of a segment in turn, in one process, and counts how many flips the script detects.
+/// Python code that flips every bit of a segment in turn, and counts the flips that the script from FORMAT.md detects.
+/// All flips run in one process.
 const FLIP_EVERY_BIT: &str = r#"
 import sys
 source = open(sys.argv[2]).read().rsplit("\n", 2)[0]
@@ -52,8 +53,7 @@ fn format_document_contains_the_script_verbatim() {
     assert_eq!(script.lines().count(), 20);
 }
 
-/// Uses the segments of a crashed store: a compacted segment, a sealed segment, and a segment with zeros after its
-/// records.
+/// Uses three segments of a crashed store: one compacted, one sealed, and one with trailing zeros.
 #[test]
 fn script_accepts_segments_written_by_the_engine() {
     let (disk, _) = fixture::write();

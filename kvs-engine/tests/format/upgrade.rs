@@ -27,7 +27,7 @@ const BACKUPS: &[(&str, u32)] = &[("backup-1", 1)];
 /// The fixtures of standalone logs, each with the version of its manifest.
 const LOGS: &[(&str, u32)] = &[("log-3", 3)];
 
-/// The expected contents of a fixture, as lines.
+/// Reads the expected contents of a fixture from its `.jsonl` file.
 fn lines_of(format: &str) -> String {
     std::fs::read_to_string(directory_of(&format!("{format}.jsonl"))).expect("text")
 }
@@ -112,7 +112,7 @@ fn every_backup_version_verifies_restores_and_opens() {
         assert_eq!(verify(copy.path()).expect("an old backup is read").findings, [], "{backup}");
         let restored = tempfile::tempdir().expect("a temporary directory");
         restore(copy.path(), restored.path()).expect("an old backup is restored");
-        // A backup that is opened in place becomes a store.
+        // Open both the restored directory and the backup itself. Opening a backup in place turns it into a store.
         for directory in [restored.path(), copy.path()] {
             let store = KvStore::open_with(directory, options()).expect("an old backup opens");
             assert_eq!(differences(&store, &from_lines(&lines_of(backup))), Vec::<String>::new(), "{backup}");
@@ -143,7 +143,7 @@ fn every_standalone_log_version_opens_with_all_its_entries() {
     }
 }
 
-/// Fails if the format of the files was changed without a new version, or if a version has no fixture.
+/// Fails if the file format changed without a version bump, or if a version has no fixture.
 #[test]
 fn current_format_versions_have_fixtures() {
     let ((store, _), (backup, _), (log, _)) = (write(), write_backup(), log::write());
@@ -170,7 +170,7 @@ fn every_fixture_is_used_by_a_test() {
     }
 }
 
-/// A newer format is refused with an error that names its version, whatever else the manifest contains.
+/// The store must refuse a newer format, whatever else the manifest contains. The error must name the format version.
 #[test]
 fn newer_format_is_refused_and_the_error_names_its_version() {
     let directory = tempfile::tempdir().expect("a temporary directory");

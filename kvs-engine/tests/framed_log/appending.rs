@@ -16,8 +16,8 @@ use crate::support::{content_of, wait_until};
 /// The error number of an I/O error.
 const EIO: i32 = 5;
 
-/// Opens a log and returns it with a flag and a counter. The flag blocks every fsync of the first segment while it is
-/// set. The counter counts these fsyncs.
+/// Opens a log and returns it with a flag and a counter. While the flag is set, every fsync of the first segment
+/// blocks. The counter counts these fsyncs.
 fn gated(storage: &MemoryStorage) -> (FramedLog, Arc<AtomicBool>, Arc<AtomicU64>) {
     let (shut, syncs) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
     let (hook_shut, hook_syncs) = (Arc::clone(&shut), Arc::clone(&syncs));
@@ -144,7 +144,7 @@ fn enqueued_entry_becomes_durable_without_a_waiter() {
     wait_until("the entry is durable", || log.durable_sequence() == 1);
 }
 
-/// Each waiter takes memory, so their number is limited. Notified waiters stop counting towards the limit.
+/// Each waiter takes memory, so the log limits the number of waiters. Notified waiters stop counting towards the limit.
 #[test]
 fn number_of_waiters_is_limited() {
     const MOST: u64 = 100_000;
@@ -204,8 +204,8 @@ fn entry_larger_than_a_segment_gets_a_larger_segment() {
 }
 
 /// Sealing the first segment fails once, and meanwhile the second segment fills up. Recovery derives the first sequence
-/// of the unsealed segments from the sealed segments. So segments must be sealed in order and with all their entries,
-/// even if no fsync was requested.
+/// number of the unsealed segments from the sealed segments. So segments must be sealed in order and with all their
+/// entries, even if no fsync was requested.
 #[test]
 fn full_segments_are_sealed_in_order_with_all_their_entries() {
     let storage = MemoryStorage::new();
@@ -222,7 +222,7 @@ fn full_segments_are_sealed_in_order_with_all_their_entries() {
             if fails { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
         }))
     };
-    // Seven entries fill a segment. Once the next segment is ready, the log writes nothing else.
+    // Seven entries fill a segment. After the log has prepared the next segment, it makes no further writes.
     for (segments, last) in [(2, 8), (3, 15)] {
         wait_until("the next segment is prepared", || log.stats().segments == segments);
         for sequence in log.last_sequence() + 1..=last {
@@ -301,7 +301,7 @@ fn close_wakes_all_waiters_and_makes_all_entries_durable() {
     assert_eq!(contents(&open(&storage.after_power_loss(|| false))), entries(1, 1, 1));
 }
 
-/// After a failed close, a second call must return the error as well.
+/// After a failed close, a second call of `close` must return the error as well.
 #[test]
 fn closing_a_poisoned_log_fails_each_time() {
     let fails = Arc::new(AtomicBool::new(false));
@@ -333,7 +333,7 @@ fn panicking_callback_does_not_block_other_callbacks() {
 }
 
 /// If a background thread of the log panics, every waiting caller must get an error. A caller may be waiting for that
-/// thread or for a sequence.
+/// thread or for a sequence number to become durable.
 #[test]
 fn panic_in_a_background_thread_fails_all_waiters() {
     let armed = Arc::new(AtomicBool::new(false));
@@ -369,8 +369,8 @@ fn open_log_cannot_be_opened_again() {
     assert_eq!(FramedLog::open(directory.path(), options()).unwrap().last_sequence(), 1);
 }
 
-/// A store would treat the entries of a standalone log as damaged records. A standalone log would append entries that a
-/// store can't parse.
+/// A store and a standalone log must refuse each other's directories. Otherwise, the store would treat log entries as
+/// damaged records, and the log would append entries that the store can't parse.
 #[test]
 fn store_and_log_refuse_each_others_directories() {
     let directory = tempfile::tempdir().unwrap();

@@ -26,7 +26,7 @@ const CUTS: [Cut; 9] = [
     ("a purge beyond the end", |log| log.purge_before(100)),
 ];
 
-/// Possible directories after a crash at this moment: with all unsynced data, with none, and with parts of it.
+/// Returns directories that a crash at this moment could leave. They keep all, none or some of the unsynced data.
 fn crashes(disk: &MemoryStorage, random: &mut Random) -> Vec<MemoryStorage> {
     let mut disks = vec![disk.after_kill(), disk.after_power_loss(|| false)];
     for _ in 0..if is_full() { 20 } else { 3 } {
@@ -58,7 +58,7 @@ fn crash_during_truncation_or_purge_leaves_the_old_or_the_new_log() {
         fill(&log, 1, 30);
         let old = contents(&log);
         let between = {
-            // With two truncations, the intermediate log is also a valid result.
+            // A crash between two truncations leaves an intermediate log, which is also a valid result.
             let disk = MemoryStorage::new();
             let log = open(&disk);
             fill(&log, 1, 30);

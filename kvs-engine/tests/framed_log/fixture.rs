@@ -1,11 +1,12 @@
-//! Helpers for these tests: logs with small segments, and entries whose payloads contain their sequences.
+//! Helpers for the tests of the standalone log. They create logs with small segments, and entries whose payload
+//! contains the entry's sequence number.
 
 use std::sync::Arc;
 
 use kvs_engine::log::{Entry, FramedLog, LogOptions, ReadLimits};
 use kvs_engine::storage::{MemoryStorage, Storage};
 
-/// Segments with room for a few entries, so that a short test fills several.
+/// Options for segments that hold only a few entries, so that a short test fills several segments.
 pub(crate) fn options() -> LogOptions {
     LogOptions { segment_bytes: 4 * 1024, ..LogOptions::default() }
 }
@@ -23,12 +24,12 @@ pub(crate) fn open_on(storage: Arc<dyn Storage>) -> FramedLog {
 }
 
 /// A payload of about 500 bytes, so that seven entries fill a segment. `history` is a generation number: it
-/// distinguishes entries that get the same sequence before and after a truncation.
+/// distinguishes entries that get the same sequence number before and after a truncation.
 pub(crate) fn payload(history: u64, number: u64) -> Vec<u8> {
     format!(r#"{{"history":{history},"number":{number},"padding":"{}"}}"#, "x".repeat(450)).into_bytes()
 }
 
-/// Appends entries up to the sequence `last` and flushes them. Each payload contains its sequence.
+/// Appends entries up to sequence number `last` and flushes them. Each payload contains the entry's sequence number.
 pub(crate) fn fill(log: &FramedLog, history: u64, last: u64) {
     for sequence in log.last_sequence() + 1..=last {
         assert_eq!(log.enqueue(&payload(history, sequence)).expect("the disk works"), sequence);

@@ -39,8 +39,8 @@ impl Model {
         self.durable = self.entries.len();
     }
 
-    /// Purges the log and copies its new first sequence into the model, because a purge may keep more entries than
-    /// requested.
+    /// Purges the log, and copies the log's new first sequence number into the model. The model can't predict that
+    /// number, because a purge may keep more entries than requested.
     fn purge(&mut self, log: &FramedLog, before: u64) {
         log.purge_before(before).expect("the disk works");
         if before >= self.next {

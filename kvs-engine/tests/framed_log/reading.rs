@@ -93,7 +93,7 @@ fn read_detects_every_flipped_bit() {
     assert_eq!(contents(&log), expected);
 }
 
-/// A truncation must not copy a damaged entry. It fails, and the log stays unchanged.
+/// A truncation must not copy a damaged entry. The truncation must fail and leave the log unchanged.
 #[test]
 fn truncation_does_not_copy_a_damaged_entry() {
     let storage = MemoryStorage::new();
@@ -116,7 +116,8 @@ fn truncation_does_not_copy_a_damaged_entry() {
 /// number. All entries of one read must come from one state of the log.
 #[test]
 fn read_sees_a_consistent_state_during_truncations() {
-    /// The last sequence that the log keeps when it is truncated for refill number `history`: between 20 and 42.
+    /// The last sequence number that survives the truncation before refill number `history`. The result is between 20
+    /// and 42.
     fn kept(history: u64) -> u64 {
         20 + history * 7 % 23
     }

@@ -41,7 +41,7 @@ fn log_can_be_truncated_at_any_entry_and_appended_to() {
     }
 }
 
-/// A segment may have the maximum size already. If a truncation made the segment longer, the log could not be opened
+/// A segment may already be at its maximum size. If a truncation made the segment longer, the log could not be opened
 /// again.
 #[test]
 fn truncation_never_lengthens_a_segment() {
@@ -62,8 +62,8 @@ fn truncation_never_lengthens_a_segment() {
     }
 }
 
-/// A truncation copies the remaining entries into a new segment. Here, foreign files already have the next segment
-/// names.
+/// A truncation copies the remaining entries into a new segment. Here, files of another program already use the names
+/// of the next segments.
 #[test]
 fn truncation_skips_file_names_that_are_taken() {
     let storage = MemoryStorage::new();
@@ -86,7 +86,7 @@ fn truncation_skips_file_names_that_are_taken() {
 }
 
 /// If no caller blocks on an entry, the background thread commits it. After a truncation, that thread must still detect
-/// queued entries, although their sequences are lower than before.
+/// queued entries, although their sequence numbers are lower than before the truncation.
 #[test]
 fn background_commits_continue_after_truncation() {
     let log = open(&MemoryStorage::new());
@@ -153,8 +153,8 @@ fn truncation_past_the_end_is_a_no_op_and_before_the_start_is_refused() {
     assert_eq!((log.first_sequence(), log.last_sequence()), (first, first - 1));
 }
 
-/// If a truncation removes an entry, the entry's callbacks must run before the truncation. They must not run again for
-/// a new entry with the same sequence.
+/// If a truncation removes an entry, the entry's callbacks must run before the truncation. The callbacks must not run
+/// again for a new entry with the same sequence number.
 #[test]
 fn truncation_waits_for_pending_callbacks() {
     let storage = MemoryStorage::new();
@@ -175,7 +175,7 @@ fn truncation_waits_for_pending_callbacks() {
         let (entered, notified, truncating) = (Arc::clone(&entered), Arc::clone(&notified), Arc::clone(&truncating));
         log.submit(&payload(1, number), move |result| {
             entered.store(true, Ordering::SeqCst);
-            // If the truncation did not wait for this callback, it would start before this deadline.
+            // If the truncation did not wait for this callback, the truncation would start before this deadline.
             let deadline = Instant::now() + Duration::from_millis(100);
             while !truncating.load(Ordering::SeqCst) && Instant::now() < deadline {
                 std::thread::sleep(Duration::from_millis(1));
@@ -192,7 +192,7 @@ fn truncation_waits_for_pending_callbacks() {
     assert_eq!(contents(&log), entries(1, 1, 2));
 }
 
-/// An append during a truncation must wait, and then continue after the new last entry.
+/// An append during a truncation must wait for the truncation. The appended entry must then follow the new last entry.
 #[test]
 fn append_during_truncation_follows_the_new_last_entry() {
     let storage = MemoryStorage::new();
@@ -203,7 +203,7 @@ fn append_during_truncation_follows_the_new_last_entry() {
         open_on(Hooked::new(&storage, move |call, name| {
             if call == "create" && name == "00000003.log" {
                 truncating.store(true, Ordering::SeqCst);
-                // If the append did not wait for the truncation, it would finish before this deadline.
+                // If the append did not wait for the truncation, the append would finish before this deadline.
                 let deadline = Instant::now() + Duration::from_millis(200);
                 while appended.load(Ordering::SeqCst) == 0 && Instant::now() < deadline {
                     std::thread::sleep(Duration::from_millis(1));
@@ -229,9 +229,9 @@ fn append_during_truncation_follows_the_new_last_entry() {
     assert_eq!(contents(&open(&storage.after_power_loss(|| false))), expected);
 }
 
-/// Several threads append while the log is truncated again and again. Sequences must have no gaps. The log must contain
-/// every entry that was appended after the last truncation. After a crash, the log must be in one of its earlier
-/// states.
+/// Several threads append while the log is truncated again and again. Sequence numbers must have no gaps. The log must
+/// contain every entry that was appended after the last truncation. After a crash, the log must be in one of its
+/// earlier states.
 #[test]
 fn concurrent_appends_and_truncations_leave_no_gaps() {
     let storage = MemoryStorage::new();
@@ -327,8 +327,8 @@ fn purge_past_the_end_restarts_the_log_at_that_sequence() {
     }
 }
 
-/// A purge past the end skips sequences, which never get an entry. Without a notification, callers that wait for these
-/// sequences would block until the log is closed.
+/// A purge past the end of the log skips sequence numbers, which never get an entry. The purge must notify callers that
+/// wait for these numbers. Otherwise, they would block until the log is closed.
 #[test]
 fn purge_wakes_waiters_for_purged_sequences() {
     let log = open(&MemoryStorage::new());
@@ -338,8 +338,8 @@ fn purge_wakes_waiters_for_purged_sequences() {
     assert_eq!(notified.recv_timeout(Duration::from_secs(10)).expect("the callback runs").unwrap(), 10);
 }
 
-/// A caller might pass `u64::MAX` to remove everything. If the log accepted that value as its next sequence, it could
-/// not be opened again.
+/// A caller might pass `u64::MAX` to remove everything. If the log accepted that value as its next sequence number, the
+/// log could not be opened again.
 #[test]
 fn purge_to_an_unreachable_sequence_is_refused() {
     let storage = MemoryStorage::new();

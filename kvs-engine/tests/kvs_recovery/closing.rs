@@ -7,7 +7,7 @@ use kvs_engine::{Error, KvStore, KvsEngine as _};
 
 use crate::kvs_recovery::{open, options};
 
-/// Remaining handles, for example in a thread that ends late, must not keep the directory locked.
+/// `close` must unlock the directory even if other handles to the store still exist, for example in a slow thread.
 #[test]
 fn close_unlocks_the_directory() {
     let storage = MemoryStorage::new();
@@ -26,8 +26,9 @@ fn closing_a_poisoned_store_fails_each_time() {
         let faulty = FaultyStorage::new(Arc::new(MemoryStorage::new()), fault);
         (faulty.clone(), KvStore::open_storage(Arc::new(faulty), options()))
     };
-    // The store prepares the ballast and the next segment in the background. So count the storage calls of a run
-    // without faults, and start the fault at twice that count, after the store has opened.
+    // The fault must start after the store has opened. The number of storage calls during opening varies, because the
+    // store prepares the ballast and the next segment in the background. So count the calls of a fault-free run, and
+    // start the fault at twice that count.
     let (faulty, store) = opened(None);
     drop(store.unwrap());
     let call = faulty.calls() * 2;

@@ -59,7 +59,7 @@ fn a_removed_key_stays_removed_through_any_number_of_compactions() {
 enum Holder {
     /// A segment that was never compacted.
     Appended,
-    /// The output of a compaction before the removal.
+    /// The output of a compaction that finished before the key was removed.
     Compacted,
     /// The output of a compaction that had already copied the value when the key was removed.
     BeingCompacted,
@@ -97,7 +97,7 @@ fn removal_is_kept_while_an_older_segment_holds_the_value() {
             store.set(format!("key-{key}"), "v".repeat(300)).unwrap();
         }
         if holder != Holder::Appended {
-            // With reclaimable space in each segment, all of them are rewritten.
+            // Create reclaimable space in each segment, so that the compaction rewrites every segment.
             ["key-0", "key-29"].into_iter().for_each(|key| store.set(key, "v".repeat(300)).unwrap());
             *remover.lock().unwrap() = (holder == Holder::BeingCompacted).then(|| store.clone());
             store.compact().unwrap();

@@ -88,7 +88,7 @@ fn acknowledged_writes_survive_power_loss() {
             let disk = storage.after_power_loss(|| random.below(100) < kept);
             let found = open(&disk).unwrap_or_else(|error| panic!("seed {seed}: {error}"));
             assert_eq!(contents(&found), model, "seed {seed}");
-            // The data that the recovery has written must survive the next power loss, too.
+            // The data that recovery wrote must survive the next power loss, too.
             drop(found);
             let again = open(&disk.after_power_loss(|| false)).unwrap_or_else(|error| panic!("seed {seed}: {error}"));
             assert_eq!(contents(&again), model, "seed {seed}, second time");
@@ -139,7 +139,7 @@ fn acknowledged_writes_of_concurrent_writers_survive_power_loss() {
     }
 }
 
-/// A crash during a write leaves a part of a line, of any length.
+/// A crash during a write can leave a partial line of any length.
 #[test]
 fn torn_tail_of_any_length_is_truncated() {
     let storage = MemoryStorage::new();

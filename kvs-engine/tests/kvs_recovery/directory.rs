@@ -8,8 +8,8 @@ use kvs_engine::{Error, KvStore, KvsEngine as _, Limits, Options};
 use crate::kvs_recovery::{contents, open, options, segments};
 use crate::support::wait_until;
 
-/// A foreign directory has the name of the first segment. Foreign files with the names of later segments appear while
-/// the store is open.
+/// Another program has created a directory with the name of the first segment. While the store is open, that program
+/// also creates files with the names of later segments.
 #[test]
 fn file_names_that_are_taken_are_skipped() {
     let directory = tempfile::tempdir().unwrap();
@@ -28,7 +28,7 @@ fn file_names_that_are_taken_are_skipped() {
     assert_eq!(KvStore::open_with(directory.path(), options()).unwrap().stats().keys, 10);
 }
 
-/// The ballast file holds no data, so the store must replace a ballast file that it can't open.
+/// The ballast file holds no data, so the store must replace the ballast if the file can't be opened.
 #[test]
 fn dangling_ballast_symlink_does_not_block_writes() {
     let directory = tempfile::tempdir().unwrap();
@@ -47,7 +47,7 @@ fn dangling_ballast_symlink_does_not_block_writes() {
     link();
     let report = kvs_engine::verify::verify(directory.path()).unwrap();
     assert!(report.is_sound() && report.findings.len() == 1, "{report:?}");
-    // A directory with the ballast's name may contain a user's files, so the store must not replace it.
+    // A directory with the ballast's name may contain a user's files, so the store must not replace that directory.
     std::fs::remove_file(&path).and_then(|()| std::fs::create_dir(&path)).unwrap();
     let error = open().unwrap_err().to_string();
     assert!(error.contains("RESERVE.compaction") && error.contains("move"), "{error}");
@@ -99,8 +99,8 @@ fn oversized_sealed_segment_is_corruption() {
     assert!(matches!(refused, Error::Corruption { .. }), "{refused}");
 }
 
-/// The directory is moved, and another store takes its path. This happens if a user restores a backup while the server
-/// is running. Each store must use only its own files.
+/// The directory of an open store is moved, and a second store is opened at the old path. This happens if a user
+/// restores a backup while the server is running. Each store must use only its own files.
 #[test]
 fn store_keeps_using_its_directory_after_a_move() {
     let here = tempfile::tempdir().unwrap();

@@ -52,8 +52,8 @@ fn writing_resumes_as_soon_as_a_compaction_has_made_room() {
         KvStore::open_storage(Arc::new(storage.clone()), Options { compaction_threshold_bytes: u64::MAX, ..options() })
             .unwrap();
     storage.set_capacity(Some(96 * 1024));
-    // The periodic check for free space could resume writes by chance, and so hide a bug. That is unlikely to happen in
-    // all four rounds.
+    // The periodic check for free space could resume writes by chance, and so hide a bug. Run four rounds, because that
+    // is unlikely to happen in every round.
     for round in 0..4 {
         while store.set("key", "v".repeat(300)).is_ok() {}
         assert!(matches!(store.set("key", "v".repeat(300)), Err(Error::NoSpace)), "round {round}");

@@ -1,5 +1,5 @@
 //! Guarantees of the `kvs` engine after failures: crashes, damage, failing calls, and a full disk. Every test ends with
-//! the same check: everything that was acknowledged is there, and nothing else.
+//! the same check: the store contains all acknowledged writes and no other data.
 
 mod closing;
 mod compaction;
@@ -15,7 +15,7 @@ use kvs_engine::storage::{MemoryStorage, Storage as _};
 use kvs_engine::{Error, KvStore, KvsEngine as _, Mutation, Options};
 use support::{Model, Random};
 
-/// Small segments, so that a short test rotates, compacts and writes checkpoints.
+/// Options with small segments, so that a short test rotates segments, compacts and writes checkpoints.
 fn options() -> Options {
     let (segment_bytes, checkpoint_bytes) = (8 * 1024, 4 * 1024);
     Options { segment_bytes, checkpoint_bytes, compaction_threshold_bytes: 8 * 1024, ..Options::default() }
@@ -25,7 +25,7 @@ fn open(storage: &MemoryStorage) -> kvs_engine::Result<KvStore> {
     KvStore::open_storage(Arc::new(storage.clone()), options())
 }
 
-/// Applies one random operation to the store; returns the model after it, or the error.
+/// Applies one random operation to the store. Returns the updated model, or the operation's error.
 fn step(store: &KvStore, random: &mut Random, model: &Model) -> kvs_engine::Result<Model> {
     let mut next = model.clone();
     let key = format!("key-{}", random.below(20));
@@ -58,7 +58,7 @@ fn step(store: &KvStore, random: &mut Random, model: &Model) -> kvs_engine::Resu
     Ok(next)
 }
 
-/// All values of the keys that the tests use.
+/// Reads every key that the tests use, and returns the existing keys with their values.
 fn contents(store: &KvStore) -> Model {
     let text = |bytes| String::from_utf8(bytes).expect("the tests write text");
     (0..20)

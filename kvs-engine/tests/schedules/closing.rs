@@ -31,7 +31,7 @@ fn write_racing_with_close_is_durable_or_refused() {
         };
         let closing = go(&store, |store| store.close().unwrap());
         join([submitting, blocking, closing]);
-        // No wait is needed: the close has delivered the results of all writes submitted before it.
+        // No wait is needed, because `close` delivers the results of all previously submitted writes before it returns.
         let acknowledged = (1..=3).filter(|value| !is_closed(&responses.of(*value))).max();
         let found = get_after_power_loss(&disk, "submitted");
         assert!(found >= acknowledged, "{acknowledged:?} was acknowledged, but the store has {found:?}");

@@ -31,7 +31,7 @@ struct Faults {
     length_fails: bool,
 }
 
-/// Lets the scheduler choose the next thread.
+/// Yields, so that the Shuttle scheduler can switch to another thread.
 fn choose() {
     shuttle::thread::sleep(Duration::ZERO);
 }
@@ -42,7 +42,7 @@ impl Disk {
         Self { memory: self.memory.after_power_loss(|| false), faults: Arc::default() }
     }
 
-    /// Makes one fsync of a file fail, after this many successful ones.
+    /// Makes one file fsync fail, after `syncs` successful fsyncs.
     pub(crate) fn fail_sync_after(&self, syncs: u32) {
         self.faults.lock().unwrap().sync_fails_after = Some(syncs);
     }
@@ -57,7 +57,7 @@ impl Disk {
         !self.faults.lock().unwrap().lost.is_empty()
     }
 
-    /// Whether a text is in a segment, and would survive a power loss.
+    /// Whether some segment would still contain `text` after a power loss.
     pub(crate) fn is_durable(&self, text: &str) -> bool {
         let durable = self.memory.after_power_loss(|| false);
         let names = durable.list().unwrap();

@@ -1,5 +1,6 @@
 //! Runs the engine's own code under thousands of thread schedules. At every lock, atomic, wait and storage call, a
-//! scheduler chooses the next thread. This detects lost, early and wrong results, and deadlocks.
+//! scheduler chooses the next thread. The tests detect deadlocks, and results that are lost, wrong or delivered too
+//! early.
 //!
 //! Requires a special build: `RUSTFLAGS="--cfg shuttle" cargo test -p kvs-engine --test schedules`, with its own target
 //! directory. With `KVS_TORTURE=full`, the tests run a hundred times as many schedules. A failure prints its seed; to
@@ -41,7 +42,8 @@ const STACK_BYTES: usize = 256 * 1024;
 /// The smallest segment size of the engine, in bytes.
 const SMALL_SEGMENT_BYTES: u64 = 4 * 1024;
 
-/// Runs a scenario under many schedules: half of them are random, and the other half have few preemptions.
+/// Runs a scenario under many thread schedules. Half of the schedules are random, and the other half come from the PCT
+/// scheduler.
 fn try_schedules(scenario: impl Fn() + Copy + Send + Sync + 'static) {
     let torture = std::env::var("KVS_TORTURE").is_ok_and(|level| level == "full");
     let count = if torture { TORTURE_SCHEDULES } else { SCHEDULES };
@@ -71,8 +73,8 @@ fn go(store: &KvStore, job: impl FnOnce(&KvStore) + Send + 'static) -> JoinHandl
     thread::spawn(move || job(&store))
 }
 
-/// Delays this thread by a random number of scheduling points. Otherwise, a short thread would nearly always finish
-/// before a long thread reaches the point where they can conflict.
+/// Delays this thread by a random number of scheduling points. Otherwise, a thread with little work would nearly always
+/// finish before a busier thread reaches the conflicting step.
 fn start_late() {
     for _ in 0..thread_rng().gen_range(0..LATEST_START) {
         thread::sleep(Duration::ZERO);

@@ -1,4 +1,4 @@
-//! Checks the result of each write against the disk at the moment when the result is delivered.
+//! Checks that each acknowledged write is already durable when its result is delivered.
 //!
 //! Invariants: each write returns one result, and a write succeeds only after its record is durable.
 
@@ -10,7 +10,7 @@ use shuttle::sync::{Condvar, Mutex};
 
 use crate::disk::Disk;
 
-/// The results of submitted writes. The token of a write is its value.
+/// The results of submitted writes. Each write uses the value that it writes as its completion token.
 pub(crate) struct Responses {
     disk: Disk,
     given: Mutex<BTreeMap<u64, Result<Outcome>>>,
@@ -28,7 +28,7 @@ impl Responses {
         store.submit(Operation::Set { key: key.into(), value: value.to_string().into() }, completion);
     }
 
-    /// Enqueues a write with a unique value, as one of many that are committed together.
+    /// Enqueues a write with a unique value, so that the store can commit it together with other writes.
     pub(crate) fn enqueue(self: &Arc<Self>, store: &KvStore, key: &str, value: u64) {
         let completion = Completion::new(Arc::clone(self) as Arc<dyn Complete>, value);
         store.enqueue(Operation::Set { key: key.into(), value: value.to_string().into() }, completion);
@@ -42,12 +42,12 @@ impl Responses {
         }
     }
 
-    /// Whether a write has returned.
+    /// Whether the write of `value` has returned.
     pub(crate) fn has_returned(&self, value: u64) -> bool {
         self.given.lock().unwrap().contains_key(&value)
     }
 
-    /// The result of a write, which must have returned.
+    /// The result of the write of `value`. Panics if that write has not returned.
     pub(crate) fn of(&self, value: u64) -> Result<Outcome> {
         self.given.lock().unwrap().get(&value).unwrap_or_else(|| panic!("write {value} never returned")).clone()
     }
@@ -71,7 +71,7 @@ pub(crate) fn set(store: &KvStore, disk: &Disk, key: &str, value: u64) -> Result
     })
 }
 
-/// The value of a key, which must be durable when it is returned.
+/// Reads a key, and asserts that the returned value is durable.
 pub(crate) fn get(store: &KvStore, disk: &Disk, key: &str) -> Option<u64> {
     let bytes = store.get(key).expect("nothing is damaged")?;
     let value = String::from_utf8(bytes).unwrap().parse().unwrap();
@@ -84,7 +84,7 @@ fn is_durable(disk: &Disk, value: u64) -> bool {
     disk.is_durable(&format!(r#""value":"{value}"}}"#)) || disk.is_durable(&format!(r#"","{value}"]"#))
 }
 
-/// The value of a key after a power loss at this moment.
+/// The value that `key` would have after a power loss at this moment.
 pub(crate) fn get_after_power_loss(disk: &Disk, key: &str) -> Option<u64> {
     let disk = disk.after_power_loss();
     let store = crate::open(&disk);

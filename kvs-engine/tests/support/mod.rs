@@ -38,7 +38,7 @@ impl Random {
         self.next() % bound
     }
 
-    /// An index into a collection of this length.
+    /// A random index below `length`.
     pub(crate) fn index(&mut self, length: usize) -> usize {
         usize::try_from(self.below(length as u64)).expect("the index is less than the length")
     }
@@ -65,7 +65,8 @@ pub(crate) fn figure(text: &str) {
     }
 }
 
-/// Options with small segments, eager compaction and frequent checkpoints, so that a short test exercises all three.
+/// Options with small segments, eager compaction and frequent checkpoints. Even a short test then rotates, compacts and
+/// writes checkpoints.
 pub(crate) fn tiny() -> Options {
     Options {
         segment_bytes: 4 * 1024,
@@ -77,7 +78,7 @@ pub(crate) fn tiny() -> Options {
     }
 }
 
-/// Opens the store of a directory in memory.
+/// Opens a store in an in-memory directory.
 pub(crate) fn open_with(disk: &MemoryStorage, options: &Options) -> kvs_engine::Result<KvStore> {
     KvStore::open_storage(Arc::new(disk.clone()), options.clone())
 }
@@ -87,7 +88,7 @@ pub(crate) fn wait_until(what: &str, condition: impl FnMut() -> bool) {
     wait_within(TIMEOUT, what, condition);
 }
 
-/// Waits at most `timeout` until a condition is true. Use it for events that take long on a real disk.
+/// Waits at most `timeout` until a condition is true. Use this function for events that are slow on a real disk.
 pub(crate) fn wait_within(timeout: Duration, what: &str, mut condition: impl FnMut() -> bool) {
     let deadline = Instant::now() + timeout;
     while !condition() {

@@ -2,8 +2,8 @@
 //! acknowledgements of writers. [`Player`] replays the calls up to any point.
 //!
 //! Invariants: the recorded events (notes) are in the order in which the calls took effect. A request is recorded
-//! before it is submitted, and an acknowledgement after it is delivered. So at any point of a replay, every write with
-//! a recorded acknowledgement was certainly acknowledged.
+//! before it is submitted, and an acknowledgement after it is delivered. So once a replay reaches the acknowledgement
+//! of a write, that write must survive a crash.
 
 use std::collections::{BTreeMap, HashMap};
 use std::io;
@@ -18,7 +18,7 @@ use super::workload::{Change, apply};
 /// A recorded event.
 #[derive(Debug, Clone)]
 pub(crate) enum Note {
-    /// A file was created or opened; later notes refer to it by its number.
+    /// A file was created or opened; later notes refer to the file by the number in the second field.
     Create(String, usize),
     Open(String, usize),
     Write(usize, u64, Vec<u8>),
@@ -44,7 +44,8 @@ struct Notes {
 #[derive(Clone)]
 pub(crate) struct Recording {
     inner: MemoryStorage,
-    /// Held across each call, so that notes and effects have the same order.
+    /// This lock is held during each storage call, so that notes are recorded in the order in which the calls take
+    /// effect.
     notes: Arc<Mutex<Notes>>,
 }
 
@@ -62,12 +63,12 @@ impl Recording {
         self.lock().notes.push(note);
     }
 
-    /// All notes up to now.
+    /// All notes recorded so far.
     pub(crate) fn notes(&self) -> Vec<Note> {
         self.lock().notes.clone()
     }
 
-    /// Makes a call and records it, if it was successful.
+    /// Runs `call`, and records `note` if the call succeeds.
     fn noted<T>(&self, note: Note, call: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
         let mut notes = self.lock();
         let result = call();
@@ -166,14 +167,14 @@ impl StorageFile for RecordedFile {
     }
 }
 
-/// Repeats recorded calls in a directory, and tracks which writes were acknowledged.
+/// Replays recorded calls on a directory, and tracks which writes were acknowledged.
 pub(crate) struct Player {
     pub(crate) disk: MemoryStorage,
     files: HashMap<usize, Arc<dyn StorageFile>>,
     writers: BTreeMap<usize, Writer>,
 }
 
-/// The guaranteed state of one writer's keys, which no other writer changes.
+/// The acknowledged and pending changes of one writer. Each writer has its own keys.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Writer {
     acknowledged: Model,
@@ -193,11 +194,11 @@ impl Writer {
     }
 }
 
-/// The guaranteed state of all writers' keys at one moment.
+/// The acknowledged and pending changes of all writers at one moment, by writer number.
 pub(crate) type Promises = BTreeMap<usize, Writer>;
 
-/// Describes how the found state violates the guarantees, if it does. Keys begin with their writer's number and a
-/// slash.
+/// Describes how `found` violates `promises`; `None` if there is no violation. Each key begins with its writer's number
+/// and a slash.
 pub(crate) fn broken_promise(promises: &Promises, found: &Model) -> Option<String> {
     let of = |writer: usize| -> Model {
         let prefix = format!("{writer}/");
@@ -246,8 +247,8 @@ impl Player {
                 let writer = self.writers.get_mut(writer).expect("the writer has a pending request");
                 let changes = writer.asked.take().expect("the writer has a pending request");
                 apply(&mut writer.acknowledged, &changes);
-                // No file changed, but an acknowledgement changes the guarantees. So the test must check the directory
-                // again.
+                // No file changed, but one more write must survive a crash after this acknowledgement. So the test must
+                // check the directory again.
                 return true;
             }
         }

@@ -19,16 +19,16 @@ pub(crate) const KEYS: u64 = 6;
 /// When keys expire, in milliseconds since 1970.
 pub(crate) const EXPIRES_AT: u64 = 1_000;
 
-/// The beginning of a value that expires.
+/// The prefix of every expiring value.
 const EXPIRING: &str = "expiring ";
 
-/// The smallest segments, and a clock that reads its time from `now`.
+/// Options with the smallest segments, and a clock that reads its time from `now`.
 pub(crate) fn options_at(now: &Arc<AtomicU64>) -> Options {
     let now = Arc::clone(now);
     Options { clock: Clock::new(move || now.load(Ordering::SeqCst)), ..tiny() }
 }
 
-/// The smallest segments, and a clock that stays at 0, so that no key expires.
+/// Options with the smallest segments, and a clock that stays at 0, so that no key expires.
 pub(crate) fn options() -> Options {
     options_at(&Arc::default())
 }
@@ -104,7 +104,7 @@ fn mutation((key, value): &Change) -> Mutation {
     }
 }
 
-/// Applies the changes of [`ask`] to a model.
+/// Applies changes to a model, as [`ask`] applies them to a store.
 pub(crate) fn apply(model: &mut Model, changes: &[Change]) {
     for (key, value) in changes {
         match value {
