@@ -31,8 +31,8 @@ use crate::store::observe::Observer;
 use crate::store::validate::Settings;
 use crate::telemetry::metrics::Metrics;
 
-/// Reconciles until `shutdown`, then lets the reconciles in progress finish. No reconcile starts before `leads` is
-/// true.
+/// Runs the controllers until `shutdown` completes, then lets the reconciles in progress finish. No reconcile starts
+/// before `leads` is true.
 pub async fn run(
     client: Client,
     arguments: RunArguments,

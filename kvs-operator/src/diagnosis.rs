@@ -17,11 +17,11 @@ use crate::pod_layout::{BACKUP_CONTAINER, RESTORE_CONTAINER, SERVER_CONTAINER};
 use crate::problem::{PodFailure, Problem};
 use crate::quantity::capacity;
 
-/// The reason for a full volume.
+/// The condition reason for a full volume.
 pub const VOLUME_FULL: &str = "VolumeFull";
-/// The reason for an image that a node can't pull.
+/// The condition reason for an image that a node can't pull.
 pub const IMAGE_PULL_FAILED: &str = "ImagePullFailed";
-/// The reason for a pod that has no problem but is not ready.
+/// The condition reason for a pod that is not ready, but shows no specific problem.
 pub const WAITING_FOR_MEMBERS: &str = "WaitingForMembers";
 
 /// A container counts as crash-looping once it has restarted this many times.
@@ -29,7 +29,7 @@ const LOOP_RESTARTS: i32 = 2;
 /// After a container restarts, a busy node may take this long to report that the pod is not ready.
 const REPORT_DELAY: SignedDuration = SignedDuration::from_secs(10);
 
-/// Diagnoses a pod; `None` if it is ready, starting or stopping normally. `claim` is the PVC of its data.
+/// Diagnoses a pod; `None` if it is ready, starting or stopping normally. `claim` is the pod's data PVC.
 #[must_use]
 pub fn explain(pod: &Pod, claim: Option<&PersistentVolumeClaim>) -> Option<Problem> {
     let name = pod.name_any();
@@ -52,8 +52,8 @@ pub fn explain(pod: &Pod, claim: Option<&PersistentVolumeClaim>) -> Option<Probl
         return Some(Problem::waits("ReadinessGatesNotReady", message));
     }
     if has(pod, "ContainersReady") {
-        // Ready is not True, although the containers are ready. Only the node controller causes this state, when a node
-        // stops responding.
+        // The containers are ready, but the pod's Ready condition is not True. This happens only when a node stops
+        // responding and the node controller marks its pods as not ready.
         let message = format!(
             "{name}: node {node} does not respond, so the pod receives no requests; see kubectl describe node {node}"
         );
@@ -79,7 +79,7 @@ fn has(pod: &Pod, name: &str) -> bool {
     condition(pod, name).is_some_and(|condition| condition.status == "True")
 }
 
-/// The message of a condition, if the condition has this reason.
+/// The message of the pod condition `name`, if that condition has the given `reason`.
 fn message_of<'a>(pod: &'a Pod, name: &str, reason: &str) -> Option<&'a str> {
     let condition = condition(pod, name).filter(|condition| condition.reason.as_deref() == Some(reason))?;
     condition.message.as_deref()
@@ -108,7 +108,7 @@ fn of_scheduling(pod: &Pod) -> Option<Problem> {
 }
 
 /// Explains why a PVC has no volume. Kubernetes fills in the default storage class, so a PVC without a class means that
-/// the cluster has no default.
+/// the cluster has no default class.
 fn of_claim(claim: &PersistentVolumeClaim) -> Option<Problem> {
     let (name, spec) = (claim.name_any(), claim.spec.as_ref()?);
     let class = spec.storage_class_name.as_deref().unwrap_or_default();
@@ -138,8 +138,8 @@ fn of_container(pod: &str, status: &ContainerStatus) -> Option<Problem> {
     let degrades = |reason, text: String| Problem::degrades(reason, format!("{pod}: {text}"));
     let ContainerStatus { name, image, .. } = status;
     let is_server = name == SERVER_CONTAINER;
-    // The operator defines these containers. Their image comes from the store's spec, and they write the cause of an
-    // exit to their termination message.
+    // The operator, not the user, defines these containers. Their image comes from the store's spec, and they write the
+    // cause of an exit to their termination message.
     let is_ours = is_server || name == RESTORE_CONTAINER || name == BACKUP_CONTAINER;
     let subject = if is_server { "the server".to_owned() } else { format!("container {name}") };
     let end = last_exit(status);
@@ -190,8 +190,8 @@ fn reason_of(message: &TerminationMessage) -> &'static str {
     }
 }
 
-/// Describes the last exit of the server while the kubelet is restarting it. A single exit is not a problem, but
-/// explains why the pod is not ready.
+/// Describes the server's last exit, for a pod that is not ready because the server is restarting. A single exit does
+/// not degrade the store.
 fn last_exit_of_server(pod: &Pod) -> Option<Problem> {
     let statuses = pod.status.as_ref()?.container_statuses.as_ref()?;
     let server = statuses.iter().find(|status| status.name == SERVER_CONTAINER)?;
@@ -208,8 +208,8 @@ fn last_exit_of_server(pod: &Pod) -> Option<Problem> {
     Some(Problem { pod_failure: Some(PodFailure::ServerExit), ..Problem::waits(WAITING_FOR_MEMBERS, message) })
 }
 
-/// Whether the current server process has been ready. The field `started` does not show this, because /livez succeeds
-/// while the server is still reading its log.
+/// Whether the current server process has ever been ready. The container status field `started` can't tell, because
+/// /livez already succeeds during log replay.
 fn was_ready(pod: &Pod, server: &ContainerStatus) -> bool {
     let began = server.state.as_ref().and_then(|state| state.running.as_ref()?.started_at.as_ref());
     let changed = condition(pod, "Ready").and_then(|ready| ready.last_transition_time.as_ref());

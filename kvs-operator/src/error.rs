@@ -8,17 +8,18 @@ use std::time::Duration;
 // Aliases with the names of version 0.1.0.
 pub use with_timeout as in_time;
 
-/// The time limit of a call. A reconcile that waited longer would delay other reconciles.
+/// The time limit for one call to the API server. A longer wait would delay other reconciles.
 pub const CALL_LIMIT: Duration = Duration::from_secs(15);
 
-/// The start of the API server's message if it can't merge a body, for example because a list contains a key twice.
+/// The prefix of the API server's error message for a patch that can't be merged, for example because a list has a
+/// duplicate key.
 const NOT_MERGED: &str = "failed to create typed patch object";
 
 /// How many characters of the API server's response an error message includes. The response may quote a rejected value
 /// of any length.
 const MESSAGE_LIMIT: usize = 2_000;
 
-/// The status reports a possibly temporary failure only after this many consecutive failures. The number is high enough
+/// How many consecutive timeouts or server errors must occur before the status reports them. The number is high enough
 /// that a restart of the API server is not reported.
 const FAILURES_BEFORE_REPORT: u32 = 3;
 
@@ -83,7 +84,8 @@ impl Error {
         self.is_reportable(failures_before)
     }
 
-    /// The message for the status. It does not change while the failure lasts, even if the responses differ.
+    /// The error message to show in the status. The message stays the same across retries, even if the API server's
+    /// responses differ.
     #[must_use]
     pub fn stable_message(&self) -> String {
         match self {
@@ -100,7 +102,7 @@ impl Error {
         self.stable_message()
     }
 
-    /// The reason as a metric label.
+    /// The kind of failure, as the value of a metric label.
     #[must_use]
     pub fn reason(&self) -> &'static str {
         match self.status_code() {
@@ -125,8 +127,8 @@ impl Error {
     }
 }
 
-/// The message of the API server with its causes in sorted order. The API server lists the causes in a random order.
-/// Without sorting, the status would keep changing, and each change would trigger another reconcile.
+/// Returns the API server's error message, with the listed causes sorted. The API server lists the causes in a random
+/// order. Without sorting, the status would keep changing, and each change would trigger another reconcile.
 fn describe(error: &kube::Error) -> String {
     let kube::Error::Api(status) = error else { return error.to_string() };
     let causes = status.details.iter().filter(|_| status.code == 422).flat_map(|details| &details.causes);

@@ -1,6 +1,6 @@
 //! The Kubernetes operator of Aryavarth KVS. For each `KvsStore`, it manages a StatefulSet, two Services, a ConfigMap,
-//! a ServiceAccount and a NetworkPolicy. It also manages optional objects if the spec enables them and the cluster
-//! supports their kinds.
+//! a ServiceAccount and a NetworkPolicy. It also manages optional objects, such as a PodMonitor, if the spec enables
+//! them and the cluster supports them.
 //!
 //! | module | contents |
 //! |---|---|

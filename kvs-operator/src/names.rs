@@ -17,29 +17,30 @@ pub use MANAGED_SELECTOR as ALL_CHILDREN;
 pub const OPERATOR: &str = "kvs-operator";
 /// The label that names the program which created an object.
 pub const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
-/// The label that names an object's store. If an object has this label and no owner, Argo CD assigns the object to the
-/// application that has the store's name. Argo CD then prunes the object.
+/// The label that names an object's store. Argo CD reads this label as an application name. If an application has the
+/// store's name, Argo CD prunes any object that has this label and no owner.
 pub const INSTANCE: &str = "app.kubernetes.io/instance";
 /// The label that replaces [`INSTANCE`] on objects that must outlive their store: PVCs, and KvsBackups of a schedule.
 pub const STORE: &str = "kvs.aryavarth.io/store";
 /// The annotation with a hash of the manifest that the operator last applied.
 pub const APPLIED_HASH: &str = "kvs.aryavarth.io/applied-hash";
-/// The annotation of a StatefulSet with a hash of everything that restarts its pods, including the pod template.
+/// The StatefulSet annotation that holds a hash of the pod template and of all other settings whose change restarts the
+/// pods.
 pub const TEMPLATE_HASH: &str = "kvs.aryavarth.io/template-hash";
-/// The annotation with the number of pods of a replicated store. It is set on the StatefulSet and on the first member's
-/// PVC.
+/// The annotation that holds a replicated store's number of pods. It is set on the StatefulSet and on the first
+/// member's PVC.
 pub const MEMBERS: &str = "kvs.aryavarth.io/members";
-/// The annotation of a StatefulSet whose members have formed their group.
+/// The annotation that marks a StatefulSet once its members have formed their Raft group.
 pub const FOUNDED: &str = "kvs.aryavarth.io/founded";
-/// The annotation of a pod with a hash of the configuration that the server reads when it starts.
+/// The pod annotation that holds a hash of the server's startup configuration.
 pub const CONFIG_HASH: &str = "kvs.aryavarth.io/config-hash";
-/// The label of a Job and its pods that names their KvsBackup.
+/// The label that links a Job and its pods to their KvsBackup.
 pub const BACKUP: &str = "kvs.aryavarth.io/backup";
 /// The label in which Kubernetes stores the uid of a pod's Job.
 pub const BACKUP_JOB_UID: &str = "batch.kubernetes.io/controller-uid";
-/// The label of a KvsBackup that names the KvsBackupSchedule which created it.
+/// The label that links a KvsBackup to the KvsBackupSchedule that created it.
 pub const BACKUP_SCHEDULE: &str = "kvs.aryavarth.io/backup-schedule";
-/// The annotation of a KvsBackup with its scheduled time.
+/// The annotation that holds a KvsBackup's scheduled time.
 pub const SCHEDULED_AT: &str = "kvs.aryavarth.io/scheduled-at";
 
 /// The maximum number of members in a store. Each pod's ordinal is lower than this number.
@@ -70,14 +71,14 @@ pub fn config_map(store: &str) -> String {
     format!("{store}-config")
 }
 
-/// The service account of the server. The name has a suffix. Otherwise, a store named `default` would collide with the
+/// The service account of the server. Without the suffix in the name, a store named `default` would collide with the
 /// account `default` that every namespace has.
 #[must_use]
 pub fn service_account(store: &str) -> String {
     format!("{store}-server")
 }
 
-/// The Secret in which cert-manager stores the certificate of a store that names an issuer.
+/// The Secret in which cert-manager stores the server's certificate, if `spec.tls.issuerRef` is set.
 #[must_use]
 pub fn tls_secret(store: &str) -> String {
     format!("{store}-tls")
@@ -89,8 +90,8 @@ pub fn member(store: &str, ordinal: u8) -> String {
     format!("{store}-{ordinal}")
 }
 
-/// Whether this is a valid object name, so that it can be used in the path of a call. A name in a spec may contain
-/// spaces or slashes, which would make the path invalid or address another object.
+/// Whether `name` is a valid Kubernetes object name, and so is safe in the URL path of an API call. A name from a spec
+/// may contain spaces or slashes, which could make the path invalid or address another object.
 #[must_use]
 pub fn is_object_name(name: &str) -> bool {
     let is_inner = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
@@ -142,14 +143,14 @@ pub fn pod_selector(store: &str) -> LabelSelector {
     LabelSelector { match_labels: Some(selector_labels(store)), match_expressions: None }
 }
 
-/// The owner reference that makes Kubernetes delete an object with `owner`. It does not block the deletion of the
-/// owner, so that the operator needs no permission for finalizers.
+/// Builds an owner reference, so that Kubernetes deletes the object when `owner` is deleted. The reference does not
+/// block the owner's deletion, so the operator needs no permission for finalizers.
 #[must_use]
 pub fn owner_reference(owner: &impl Resource<DynamicType = ()>) -> OwnerReference {
     OwnerReference { block_owner_deletion: Some(false), ..owner.controller_owner_ref(&()).unwrap_or_default() }
 }
 
-/// The labels that select the pods that back up a store.
+/// The labels that select the backup pods of a store.
 #[must_use]
 pub fn backup_selector_labels(store: &str) -> BTreeMap<String, String> {
     let mut labels = selector_labels(store);
@@ -157,7 +158,7 @@ pub fn backup_selector_labels(store: &str) -> BTreeMap<String, String> {
     labels
 }
 
-/// The labels of every managed resource. They contain no version; otherwise an upgrade of the operator would write
+/// The labels of every managed resource. The labels omit the operator's version, so that an upgrade does not rewrite
 /// every object.
 #[must_use]
 pub fn labels(store: &str) -> BTreeMap<String, String> {

@@ -1,6 +1,6 @@
 //! Defines the paths, ports, volumes and security settings that are common to the pods of stores and backups.
 //!
-//! Caution: a change of a value here changes the pod template of every store, so the upgrade of the operator restarts
+//! Caution: changing a value here changes the pod template of every store. Upgrading the operator would then restart
 //! all pods.
 
 use k8s_openapi::api::core::v1::{
@@ -14,34 +14,34 @@ pub const SERVER_BINARY: &str = "/kvs-server";
 pub const CONFIG_MOUNT: &str = "/etc/kvs";
 /// The configuration's file name.
 pub const CONFIG_FILE: &str = "config.yaml";
-/// The volume of the configuration.
+/// The name of the volume that holds the configuration.
 pub const CONFIG_VOLUME: &str = "config";
 /// The mount path of the token file.
 pub const AUTH_MOUNT: &str = "/etc/kvs-auth";
 /// The name of the token file.
 pub const AUTH_FILE: &str = "tokens";
-/// The volume of the tokens.
+/// The name of the volume that holds the token file.
 pub const AUTH_VOLUME: &str = "auth";
 /// The mount path of the certificate and private key.
 pub const TLS_MOUNT: &str = "/etc/kvs-tls";
-/// The volume of the certificate and private key.
+/// The name of the volume that holds the certificate and private key.
 pub const TLS_VOLUME: &str = "tls";
-/// The mount path of the secret that the members share.
+/// The mount path of the Secret with which the members authenticate each other.
 pub const PEERS_MOUNT: &str = "/etc/kvs-peers";
-/// The volume of the secret that the members share.
+/// The name of the volume that is mounted at `PEERS_MOUNT`.
 pub const PEERS_VOLUME: &str = "kvs-peers";
-/// The key in the Secret that the members share, and the name of its file.
+/// The name of the Secret entry that holds the members' shared key. The mounted file has the same name.
 pub const PEERS_KEY: &str = "key";
-/// The operator adds this key to the ConfigMap when the members have formed their group.
+/// The operator adds this key to the ConfigMap when the members have formed their Raft group.
 pub const FOUNDED_KEY: &str = "founded";
-/// The volume of the data, and the prefix of its PVCs.
+/// The name of the data volume. The names of the data PVCs start with this name.
 pub const DATA_VOLUME: &str = "data";
 /// The mount path of the data volume.
 pub const DATA_MOUNT: &str = "/var/lib/kvs";
 /// The data directory. It is not the root of the volume, because a new ext4 file system contains a directory
 /// `lost+found` there.
 pub const DATA_DIRECTORY: &str = "/var/lib/kvs/data";
-/// The volume of the backups.
+/// The name of the volume that holds the backups.
 pub const BACKUP_VOLUME: &str = "kvs-backups";
 /// The mount path of the backups.
 pub const BACKUP_MOUNT: &str = "/backups";
@@ -62,16 +62,17 @@ pub const PEER_PORT_NAME: &str = "peer";
 /// The name of the port for health checks and metrics.
 pub const ADMIN_PORT_NAME: &str = "admin";
 
-/// The key of a TLS Secret that holds the server's certificate chain.
+/// The name of the TLS Secret entry that holds the server's certificate chain.
 pub const CERTIFICATE_KEY: &str = "tls.crt";
-/// The key of a TLS Secret that holds the private key.
+/// The name of the TLS Secret entry that holds the private key.
 pub const PRIVATE_KEY_KEY: &str = "tls.key";
-/// The key of a TLS Secret that holds the CA certificates.
+/// The name of the TLS Secret entry that holds the CA certificates.
 pub const CA_KEY: &str = "ca.crt";
 
 /// The user id and group id of all images of this project.
 const USER_ID: i64 = 65532;
-/// The mode of files from a Secret, 0440. The server can read them because it runs in the pod's group.
+/// The permissions of files that are mounted from a Secret. The server can read the files because it runs in the pod's
+/// group.
 const SECRET_FILE_MODE: i32 = 0o440;
 
 /// The security settings of each pod.
@@ -82,8 +83,8 @@ pub fn pod_security() -> PodSecurityContext {
         run_as_user: Some(USER_ID),
         run_as_group: Some(USER_ID),
         fs_group: Some(USER_ID),
-        // With the default policy, each start of a pod would change the owner of every file, which takes minutes on a
-        // large volume.
+        // With the default policy, Kubernetes would change the owner of every file at each pod start. That takes
+        // minutes on a large volume.
         fs_group_change_policy: Some("OnRootMismatch".to_owned()),
         seccomp_profile: Some(SeccompProfile { type_: "RuntimeDefault".to_owned(), localhost_profile: None }),
         ..PodSecurityContext::default()
@@ -118,7 +119,7 @@ pub fn secret_volume(name: &str, secret: &str, items: &[(&str, &str)]) -> Volume
     }
 }
 
-/// The volume of the backups.
+/// Builds the backup volume from the PVC named `claim`.
 #[must_use]
 pub fn backup_volume(claim: &str) -> Volume {
     Volume {

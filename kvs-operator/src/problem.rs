@@ -4,17 +4,18 @@
 /// A reason why a store or a backup does not match its spec.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Problem {
-    /// The reason for a condition, as a code for programs.
+    /// The machine-readable `reason` of the resulting condition.
     pub reason: &'static str,
     /// The message for the user, which says what is wrong, where, and how to fix it.
     pub message: String,
     /// The effect on the store or backup.
     pub effect: Effect,
-    /// Identifies the pod failures that other modules treat specially, so that those modules need not compare `reason`.
+    /// Set for pod failures that other modules handle specially. Those modules match on this field instead of comparing
+    /// `reason` strings.
     pub pod_failure: Option<PodFailure>,
 }
 
-/// A failure of a pod that changes a decision of the operator.
+/// A kind of pod failure that the operator handles specially.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PodFailure {
     /// The node can't pull the image of a container.
@@ -28,7 +29,7 @@ pub enum PodFailure {
 pub enum Effect {
     /// The problem resolves without a user's action. The pods wait until then.
     Waits,
-    /// Pods are neither created nor changed until a user resolves the problem.
+    /// The operator does not create or change pods until a user resolves the problem.
     Blocks,
     /// A user must resolve the problem, but it blocks nothing else.
     Degrades,

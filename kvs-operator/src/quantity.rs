@@ -1,8 +1,8 @@
 //! Parses Kubernetes quantities such as `1Gi`, `500m` and `2`, and compares them by value.
 //!
 //! Invariants: different notations of a value are equal, because the API server stores `1024Mi` as `1Gi`. Like the API
-//! server, `Amount` stores a value in billionths, rounded up, with a maximum of 2^63 - 1. It accepts everything that
-//! the CRD's validation rules accept (`isQuantity`).
+//! server, `Amount` stores a value in billionths, rounded up, with a maximum of 2^63 - 1. The parser accepts everything
+//! that the CRD's validation rules accept (`isQuantity`).
 
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
@@ -11,9 +11,9 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 const NANOS: u128 = 1_000_000_000;
 /// The maximum value, 2^63 - 1, in billionths.
 const MOST_NANOS: u128 = i64::MAX as u128 * NANOS;
-/// Each decimal suffix is 1,000 times as large as the previous one. The first means one billionth.
+/// The decimal suffixes, starting with `n` (one billionth). Each suffix is 1,000 times the previous one.
 const DECIMAL_SUFFIXES: [&str; 10] = ["n", "u", "m", "", "k", "M", "G", "T", "P", "E"];
-/// Each binary suffix is 1,024 times as large as the previous one.
+/// The binary suffixes, starting with `Ki` (1,024). Each suffix is 1,024 times the previous one.
 const BINARY_SUFFIXES: [&str; 6] = ["Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
 
 /// The text is not a valid quantity.
@@ -62,7 +62,7 @@ impl Amount {
     }
 }
 
-/// Returns the value of a suffix in billionths, as a factor and an exponent of ten.
+/// Returns `(factor, exponent)`, where the suffix stands for `factor * 10^exponent` billionths.
 fn unit_nanos(suffix: &str) -> Option<(u128, i32)> {
     if let Some((thousands, _)) = (0..).zip(DECIMAL_SUFFIXES).find(|(_, known)| *known == suffix) {
         return Some((1, 3 * thousands));
@@ -71,8 +71,8 @@ fn unit_nanos(suffix: &str) -> Option<(u128, i32)> {
         return Some((1024_u128.pow(power), 9));
     }
     let exponent: i64 = suffix.strip_prefix(['e', 'E'])?.parse().ok()?;
-    // Clamp the exponent. Beyond -99 or 99, a nonzero value rounds up to one billionth or is capped at `MOST_NANOS`
-    // anyway.
+    // Clamping the exponent does not change the result. Below -99, a nonzero value rounds up to one billionth. Above
+    // 99, the value is capped at `MOST_NANOS`.
     Some((1, i32::try_from(exponent.clamp(-99, 99)).ok()? + 9))
 }
 

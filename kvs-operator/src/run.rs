@@ -29,15 +29,15 @@ use crate::selftest;
 use crate::telemetry::health;
 use crate::telemetry::metrics::Metrics;
 
-/// The time limit from SIGTERM to the exit. The next operator repeats a reconcile that was interrupted.
+/// How long the process may take to exit after SIGTERM. If the exit interrupts a reconcile, the next leader repeats it.
 ///
 /// The limit is short, because no operator starts a reconcile during the shutdown. Another operator takes about a
 /// second to notice that the Lease is free, so stores are without an operator for about 2 s at most.
 const SHUTDOWN_LIMIT: Duration = Duration::from_millis(1500);
 /// The time limit for connecting to the API server.
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
-/// The time limit for the next bytes of a response. A watch may be silent until the API server ends it after 5 minutes.
-/// The initial list request of a watch has no other time limit.
+/// How long to wait for the next bytes of a response. The timeout is long, because a watch may be silent until the API
+/// server ends it after 5 minutes. This is also the only timeout for a watch's initial list request.
 const SILENCE_LIMIT: Duration = Duration::from_mins(6);
 
 /// The reason why the program exits with an error.
@@ -54,7 +54,8 @@ pub enum Error {
         /// The error of the operating system.
         source: std::io::Error,
     },
-    /// Another process may be the leader. No action is needed: Kubernetes restarts this process, which then stands by.
+    /// This process lost the Lease, so another process may be the leader. No action is needed: Kubernetes restarts this
+    /// process, which then stands by.
     #[error("the Lease {lease} was not renewed in time, or another operator holds it")]
     LeaseLost {
         /// The namespace and name of the Lease.
@@ -66,7 +67,7 @@ pub enum Error {
     /// Standard output is closed.
     #[error("can't write to the standard output: {0}")]
     Output(#[source] std::io::Error),
-    /// The operating system refused something that the program needs to start.
+    /// The program could not register its metrics or its signal handler.
     #[error("{0}")]
     Start(#[source] Box<dyn std::error::Error + Send + Sync>),
 }
@@ -81,7 +82,7 @@ pub async fn run(cli: Cli) -> Result<(), Error> {
         Command::StoreValuesSchema => print(&store_values_schema()),
         Command::Run(arguments) => run_operator(arguments).await,
         Command::Selftest(arguments) => {
-            // A failure to print a line must not keep the test from deleting its store.
+            // Ignore print errors, so that the self-test still deletes its store.
             let print_line = |line: &str| drop(print(&format!("{line}\n")));
             Ok(selftest::run(client().await?, arguments, print_line).await?)
         }
@@ -93,7 +94,8 @@ async fn run_operator(mut arguments: RunArguments) -> Result<(), Error> {
     // The Helm chart passes an empty value for "all namespaces".
     arguments.watch_namespace.take_if(|namespace| namespace.is_empty());
     let write_deadline = Arc::new(WriteDeadline::default());
-    // The client for the Lease bypasses the write fence, because a process must write the Lease to become the leader.
+    // The write fence blocks writes unless this process is the leader. The Lease client must bypass the fence, because
+    // a process becomes the leader by writing the Lease.
     let (lease_client, client) = (client().await?, fenced_client(&write_deadline).await?);
     let metrics = Arc::new(Metrics::new().map_err(|error| Error::Start(error.into()))?);
     let is_ready = Arc::new(AtomicBool::new(false));

@@ -10,8 +10,8 @@
 //! implementations do the same.
 //!
 //! Invariants: if the change to daylight saving time skips a scheduled time, the backup runs at the next time that
-//! exists. An hour that repeats in autumn counts once. The search for a scheduled time terminates even if the schedule
-//! matches no date.
+//! exists. If a scheduled time occurs twice because the clocks go back, the backup runs once. The search for a
+//! scheduled time terminates even if the schedule matches no date.
 
 use std::ops::RangeInclusive;
 
@@ -42,7 +42,7 @@ pub struct Cron {
 }
 
 impl Cron {
-    /// Reads the five fields.
+    /// Parses a cron schedule with five fields.
     ///
     /// # Errors
     /// A message that names the invalid field and lists its valid values.
@@ -66,8 +66,8 @@ impl Cron {
         Ok(cron)
     }
 
-    /// The first scheduled time after `after`; `None` if there is none within `MOST_DAYS` days or before the end of the
-    /// calendar.
+    /// The first scheduled time after `after`. Returns `None` if the search reaches `MOST_DAYS` days or the end of the
+    /// calendar without a match.
     #[must_use]
     pub fn next(&self, after: Timestamp, zone: &TimeZone) -> Option<Timestamp> {
         let dates = after.to_zoned(zone.clone()).date().series(1.day()).take(MOST_DAYS);
@@ -112,7 +112,7 @@ fn has(set: u64, number: i8) -> bool {
     u32::try_from(number).is_ok_and(|number| (set >> number) & 1 == 1)
 }
 
-/// Parses a field. `names` are aliases of the numbers, beginning with the first number of the range.
+/// Parses one cron field into a bit set. `names` are aliases for the numbers of `range` in order, such as JAN for 1.
 fn set(field: &str, text: &str, range: RangeInclusive<usize>, names: &[&str]) -> Result<u64, String> {
     text.split(',').try_fold(0, |set, item| Some(set | list_item(item, &range, names)?)).ok_or_else(|| {
         let (least, most) = (range.start(), range.end());
@@ -135,7 +135,7 @@ fn list_item(text: &str, range: &RangeInclusive<usize>, names: &[&str]) -> Optio
     let (first, last) = match span.split_once('-') {
         Some((first, last)) => (number(first)?, number(last)?),
         None if span == "*" => (*range.start(), *range.end()),
-        // As in other cron implementations, a number with a step starts a range that extends to the maximum.
+        // As in other cron implementations, `a/n` means every `n`th number from `a` to the field's maximum.
         None if text.contains('/') => (number(span)?, *range.end()),
         None => (number(span)?, number(span)?),
     };

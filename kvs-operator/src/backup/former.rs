@@ -1,11 +1,12 @@
-//! Finds the backups of a former store. A store gets a new storeId when it loses its data, is replaced or is restored.
-//! Backups with an earlier storeId then belong to a former store.
+//! Finds the backups of a former store, meaning an earlier incarnation of a `KvsStore`. A store gets a new storeId when
+//! it loses its data, is replaced or is restored. Backups with an earlier storeId then belong to a former store.
 //!
-//! Invariant: such a backup may be the only copy of its data, so no schedule counts or removes it.
+//! Invariant: such a backup may be the only copy of its data, so a schedule never removes it or counts it towards
+//! `keep.last`.
 //!
-//! A backup without a recorded storeId counts as a backup of the current store at first. Before a Job removes a backup,
-//! it reads the storeId from the volume. If that storeId differs, the Job keeps the backup, which then counts as a
-//! backup of a former store.
+//! A backup without a recorded storeId is initially attributed to the current store. Before a Job removes a backup, the
+//! Job reads the backup's storeId from the volume. If that storeId differs from the current one, the Job keeps the
+//! backup, which then counts as a backup of a former store.
 
 use std::collections::BTreeMap;
 
@@ -15,8 +16,8 @@ use kube::ResourceExt;
 use crate::crd::KvsBackup;
 use crate::names;
 
-/// Returns the backups whose storeId differs from the newest known one. `complete` contains the complete backups of a
-/// schedule, the newest first.
+/// Returns the backups whose storeId differs from the newest recorded storeId. `complete` lists the complete backups of
+/// one schedule, newest first.
 pub(crate) fn of_former_store<'a>(complete: &[&'a KvsBackup]) -> Vec<&'a KvsBackup> {
     let present = complete.iter().find_map(|backup| store_id(backup));
     let is_former = |backup: &KvsBackup| match store_id(backup) {

@@ -26,24 +26,24 @@ pub use crate::pod_layout::{BACKUP_CONTAINER as CONTAINER, BACKUP_MOUNT as MOUNT
 
 /// The path of the client in the server's image.
 const CLIENT_BINARY: &str = "/kvs-client";
-/// The time limit of a backup with all retries, in seconds: six hours.
+/// The time limit for a backup, including all retries, in seconds (six hours).
 const ACTIVE_DEADLINE_SECONDS: i64 = 6 * 3600;
-/// The maximum number of retries. The first one follows after ten seconds; the delay doubles each time.
+/// The maximum number of retries. The first retry starts after ten seconds; the delay doubles each time.
 const RETRIES: i32 = 4;
-/// The time for which a finished Job is kept so that users can read its log, in seconds: one day.
+/// How long Kubernetes keeps a finished Job so that users can read its log, in seconds (one day).
 const TTL_SECONDS: i32 = 24 * 3600;
-/// The time for which a finished search Job is kept, in seconds.
+/// How long Kubernetes keeps a finished Job from `build_search`, in seconds.
 const SEARCH_TTL_SECONDS: i32 = 300;
-/// The time limit for the server's next response during a backup, in seconds.
+/// How long the backup client waits for the server's next response, in seconds.
 const SILENCE_SECONDS: u32 = 60;
 
-/// If this environment variable is set, the client looks for a complete backup from an earlier KvsBackup of the same
-/// name. If one exists, the client reports it and makes no new backup. This option, `EXISTING_ONLY` and
+/// If this environment variable is set, `kvs-client backup` looks for a complete backup from an earlier KvsBackup of
+/// the same name. If one exists, the client reports it and makes no new backup. This option, `EXISTING_ONLY` and
 /// `REMOVE_SAME_STORE` are environment variables, because an older client would reject an unknown flag.
 const REPORT_EXISTING: &str = "KVS_BACKUP_REPORT_EXISTING";
 /// If this environment variable is set, the client only searches for an existing backup and never makes a new one.
 const EXISTING_ONLY: &str = "KVS_BACKUP_EXISTING_ONLY";
-/// If set, the client does not remove backups with another storeId.
+/// If this environment variable is set, the client keeps old backups whose storeId differs from that of the store.
 const REMOVE_SAME_STORE: &str = "KVS_BACKUP_REMOVE_SAME_STORE";
 
 /// How many characters of the KvsBackup's uid appear in the name of the backup's directory.
@@ -64,7 +64,7 @@ pub fn path(backup: &KvsBackup) -> String {
     format!("{}/{}-{part}", backup.spec.folder(), backup.name_any())
 }
 
-/// Builds the Job that backs up this store.
+/// Builds the Job that backs up `store`.
 #[must_use]
 pub fn build(backup: &KvsBackup, store: &ValidStore) -> Job {
     build_with(backup, store, environment(backup))

@@ -1,5 +1,6 @@
 //! Reads the state of a backup from the API server, and writes nothing. If the backup has a Job, this module reads the
-//! Job and the reports of its pods. Otherwise it reads the objects that a new Job needs.
+//! Job and the reports of its pods. Otherwise it reads the objects that a new Job needs: the store, the PVC and the
+//! Secrets.
 
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, PersistentVolumeClaim, Pod};
@@ -19,10 +20,10 @@ use crate::runtime::cluster::Cluster;
 use crate::store::secrets::Secrets;
 use crate::store::validate::{Settings, validate};
 
-/// How long a backup waits for its missing store before the operator searches the volume for an existing backup.
+/// If a backup's store is missing, the operator waits this long before it searches the volume for an existing backup.
 const STORE_MISSING: SignedDuration = SignedDuration::from_mins(1);
 
-/// Reads the input of the plan. `stores` is the cache of all stores.
+/// Reads the state that `plan.rs` needs to decide the next step. `stores` is the cache of all stores.
 ///
 /// # Errors
 /// When the API server does not respond.
@@ -84,7 +85,7 @@ async fn prerequisites(
 }
 
 /// Finds a store that waits to be restored from this backup. Returns `None` while the backup is younger than
-/// [`STORE_MISSING`], because the store that the backup names may still be starting.
+/// [`STORE_MISSING`], because the store in the backup's `spec.storeRef` may still be starting.
 fn awaiting(stores: &Store<KvsStore>, backup: &KvsBackup) -> Option<KvsStore> {
     let created = backup.metadata.creation_timestamp.as_ref()?.0;
     let store = stores.state().into_iter().find(|store| store.awaits(backup));

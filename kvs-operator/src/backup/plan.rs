@@ -19,12 +19,12 @@ use crate::store::validate::{ValidStore, ValidationError};
 pub use self::{PodResult as Words, Prerequisites as Ground};
 pub use crate::problem::Problem as Obstacle;
 
-/// The input of a plan.
+/// The cluster state from which `plan` decides the next step.
 #[derive(Debug, Default)]
 pub struct Observed {
     /// The backup's Job.
     pub job: Option<Job>,
-    /// The result of the Job's pods, if there is one.
+    /// The result of the Job's pods; `None` if there is no result yet.
     pub pod_result: Option<PodResult>,
     /// The prerequisites of a Job. Read only while there is no Job.
     pub prerequisites: Option<Prerequisites>,
@@ -35,17 +35,17 @@ pub struct Observed {
 pub enum PodResult {
     /// The backup is complete.
     Report(Report),
-    /// The last attempt failed for this reason.
+    /// The last attempt failed. The value is the cause.
     Failed(String),
-    /// The pod can't start for this reason.
+    /// The pod can't start. The value is the cause.
     Waiting(String),
 }
 
 /// The prerequisites of a Job.
 #[derive(Debug, Default)]
 pub struct Prerequisites {
-    /// The store to back up, and the result of validating its spec. If that store is unavailable, this may be another
-    /// store that waits to be restored from the backup.
+    /// The store to back up, and the result of validating its spec. If that store is unavailable, this field may
+    /// instead hold a store that is waiting to be restored from the backup.
     pub store: Option<(KvsStore, Result<ValidStore, Vec<ValidationError>>)>,
     /// Whether the PVC exists and is not being deleted.
     pub has_claim: bool,
@@ -58,9 +58,9 @@ pub struct Prerequisites {
 pub enum Step {
     /// Do nothing, because the backup has ended, or its Job is still running.
     Nothing,
-    /// Check again later.
+    /// A problem keeps the Job from being created. Check again later.
     Wait(Problem),
-    /// The backup fails, because waiting would not help.
+    /// Mark the backup as failed, because waiting would not resolve the problem.
     Refuse(Problem),
     /// Create the backup's Job.
     Start(Box<Job>),
@@ -95,7 +95,7 @@ fn is_ours(job: &Job, backup: &KvsBackup) -> bool {
     }
 }
 
-/// Whether a Job has finished, and if so, whether it succeeded.
+/// Returns `None` while a Job runs, `Some(Ok(()))` if it succeeded, and `Some(Err(reason))` if it failed.
 #[must_use]
 pub fn ended(job: &Job) -> Option<Result<(), &str>> {
     let conditions = job.status.as_ref()?.conditions.as_ref()?;
@@ -132,8 +132,8 @@ fn check(prerequisites: &Prerequisites, backup: &KvsBackup) -> Result<Job, Probl
         return wait("ClaimMissing", message);
     }
     if let (true, Ok(valid)) = (store.awaits(backup), validation) {
-        // The store waits to be restored from this backup, and a new backup needs a running store. To avoid this
-        // deadlock, search the volume for an existing backup.
+        // The store is waiting to be restored from this backup, but making the backup needs a running store. To break
+        // this deadlock, search the volume for an existing backup.
         return Ok(job::build_search(backup, valid));
     }
     if store.spec.desired_state == DesiredState::Hibernated {
@@ -143,8 +143,8 @@ fn check(prerequisites: &Prerequisites, backup: &KvsBackup) -> Result<Job, Probl
     let Ok(valid) = validation else {
         return wait("StoreRefused", format!("the spec of KvsStore {name} is invalid; see its condition SpecAccepted"));
     };
-    // If the operator lacks permission to read a Secret, start the Job anyway. The Job shows whether the Secret is
-    // usable.
+    // If the operator lacks permission to read a Secret, start the Job anyway. If the Secret is unusable, the Job's pod
+    // will reveal the problem.
     if let Some(problem) = secrets.problems().find(|problem| problem.effect != Effect::Degrades) {
         return wait(problem.reason, problem.message.clone());
     }

@@ -10,7 +10,7 @@ use super::job;
 use crate::crd::KvsBackup;
 use crate::pod_layout::BACKUP_MOUNT;
 
-/// A complete backup.
+/// The client's report of a complete backup.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub struct Report {
     /// The fields that every version of the client reports.
@@ -18,7 +18,7 @@ pub struct Report {
     pub backup: BackupReport,
     /// The id of the store that was backed up.
     pub store_id: Option<String>,
-    /// The time at which the backup was made, if it existed before the Job.
+    /// When the backup was made. Set only if the Job found an existing backup instead of making one.
     pub made_at: Option<Timestamp>,
     /// Backups in `spec.replaces` that the Job kept, because they belong to another store.
     #[serde(default)]
@@ -26,7 +26,7 @@ pub struct Report {
 }
 
 impl Report {
-    /// The backup's directory on the volume. An earlier KvsBackup of the same name may have made it.
+    /// The backup's directory on the volume. An earlier KvsBackup of the same name may have created this directory.
     #[must_use]
     pub fn path(&self, backup: &KvsBackup) -> String {
         let directory = backup.spec.folder();

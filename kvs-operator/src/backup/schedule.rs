@@ -1,13 +1,14 @@
-//! Decides what a schedule does at a given time, based on its backups.
+//! Computes the `Plan` for a `KvsBackupSchedule`: which `KvsBackup` to create and which ones to delete at a given time.
 //!
 //! Invariants:
 //! * This module is pure.
-//! * A schedule runs one backup at a time. After several missed times, it makes one backup, for the last of them.
+//! * A schedule runs one backup at a time. If several scheduled times were missed, the schedule makes one backup, for
+//!   the latest missed time.
 //! * The name of a backup is derived from its scheduled time, so a retry does not create a second backup.
 //! * An old backup is deleted when the backup that replaces it is complete. A failed backup is deleted when a newer
 //!   one is complete.
-//! * A new backup never replaces a backup that a pending restore needs, or a backup of a former store (see
-//!   `former.rs`).
+//! * A new backup never replaces a backup that a pending restore needs, or a backup with an earlier storeId (a "former
+//!   store", see `former.rs`).
 
 use std::sync::Arc;
 
@@ -23,11 +24,11 @@ use crate::names;
 use crate::runtime::condition::{ConditionValue, Conditions, Trigger};
 use crate::runtime::reporter::Event;
 
-/// The maximum length of `spec.replaces`. If more old backups than this are due for removal, the following backups
+/// The maximum length of `spec.replaces`. If more old backups than this are due for removal, the Jobs of later backups
 /// remove the rest.
 const MOST_REPLACED: usize = 32;
 
-/// The condition that shows that a schedule keeps backups of a former store.
+/// The type of the condition that reports retained backups of a former store (see `former.rs`).
 const STORE_REPLACED: &str = "StoreReplaced";
 
 /// The actions that one reconcile of a schedule must perform.
@@ -35,18 +36,19 @@ const STORE_REPLACED: &str = "StoreReplaced";
 pub struct Plan {
     /// The backup to create, if one is due.
     pub create: Option<Box<KvsBackup>>,
-    /// Superseded backups to delete, by name and uid. Their data was removed, or they never had any.
+    /// The KvsBackup objects to delete, by name and uid. Each one either failed, or had its data removed by a newer
+    /// backup.
     pub delete: Vec<(String, String)>,
     /// The new status, assuming that these actions succeed.
     pub status: KvsBackupScheduleStatus,
-    /// The events for the actions.
+    /// The events to record for this plan.
     pub events: Vec<Event>,
     /// The time of the next reconcile; `None` if no further backup is due.
     pub next: Option<Timestamp>,
 }
 
-/// Decides the actions. `backups` contains the backups with the schedule's label, and `stores` contains all stores.
-/// Both lists can be in any order.
+/// Decides which backups to create and delete. `backups` contains the backups with the schedule's label, and `stores`
+/// contains all stores. Both lists can be in any order.
 #[must_use]
 pub fn plan(schedule: &KvsBackupSchedule, backups: &[KvsBackup], stores: &[Arc<KvsStore>], now: Timestamp) -> Plan {
     let spec = &schedule.spec;
@@ -108,7 +110,7 @@ pub fn plan(schedule: &KvsBackupSchedule, backups: &[KvsBackup], stores: &[Arc<K
     Plan { create, delete, status, events, next }
 }
 
-/// The condition StoreReplaced. `former` contains the backups of former stores, the newest first.
+/// Builds the StoreReplaced condition. `former` contains the backups of former stores, the newest first.
 fn store_replaced(former: &[&KvsBackup]) -> ConditionValue {
     let Some(newest) = former.first() else {
         return ConditionValue::no("SameStore", "all complete backups have the storeId of the newest one");
@@ -128,7 +130,7 @@ fn backup(schedule: &KvsBackupSchedule, complete: &[&KvsBackup], due: Timestamp)
     let KvsBackupSchedule { spec, .. } = schedule;
     let name = schedule.name_any();
     let new = KvsBackupSpec { store_ref: spec.store_ref.clone(), target: spec.target.clone(), replaces: Vec::new() };
-    // After a change of the target, the new Job can't access the backups on the previous volume or path.
+    // After a change of `spec.target`, the new Job can't access the backups on the previous volume or path.
     let reachable = complete.iter().filter(|backup| {
         backup.spec.target.persistent_volume_claim.claim_name == new.target.persistent_volume_claim.claim_name
             && backup.spec.folder() == new.folder()
@@ -162,8 +164,8 @@ fn superseded(backups: &[&KvsBackup], complete: &[&KvsBackup]) -> Vec<(String, S
     old.map(|backup| (backup.name_any(), backup.uid().unwrap_or_default())).collect()
 }
 
-/// Whether a backup is still in progress. A backup with a completion time never delays the next one, even if its report
-/// is missing.
+/// Whether a backup is still in progress. A backup with a completion time counts as finished even if its report is
+/// missing, so that it does not delay the next backup.
 fn is_active(backup: &KvsBackup) -> bool {
     backup.status.as_ref().is_none_or(|status| !status.is_final() && status.completed_at.is_none())
 }

@@ -30,13 +30,13 @@ const LONGEST_WITHOUT_POD: SignedDuration = SignedDuration::from_mins(1);
 
 /// The state of a backup.
 enum State<'a> {
-    /// The backup is running or waiting. The value is the condition Complete.
+    /// The backup is running or waiting. The value is the backup's `Complete` condition.
     InProgress(ConditionValue),
-    /// The Job completed, but its report is lost. The value is the condition Complete.
+    /// The Job completed, but its report is lost. The value is the backup's `Complete` condition.
     Unreported(ConditionValue),
-    /// The backup is on its volume.
+    /// The backup was written to its volume.
     Complete(&'a Report),
-    /// The backup failed for this reason, with this message.
+    /// The backup failed. The values are the reason and the message of the condition.
     Failed(&'static str, String),
 }
 
@@ -53,8 +53,7 @@ pub fn report(
         return (previous, None);
     }
     let mut status = KvsBackupStatus { completed_at: None, ..previous.clone() };
-    // If the backup is waiting although a Job exists, that Job belongs to another owner. Ignore the start time of such
-    // a Job.
+    // If the step is `Wait` although a Job exists, that Job belongs to another owner. Ignore its start time.
     if let Some(job) = observed.job.as_ref().filter(|job| !matches!(step, Step::Wait(_)) && !job::is_search(job)) {
         status.started_at = status.started_at.or(job.creation_timestamp().map(|time| time.0.to_string()));
     }
@@ -141,8 +140,8 @@ fn state<'a>(backup: &KvsBackup, observed: &'a Observed, step: &Step, now: Times
     }
 }
 
-/// The condition Complete of a backup that is on its volume. If an earlier KvsBackup of the same name made the backup,
-/// the event is a warning.
+/// Builds the `Complete` condition of a successful backup. If the Job only found a backup from an earlier KvsBackup of
+/// the same name, the condition creates a warning event.
 fn completed(backup: &KvsBackup, report: &Report) -> ConditionValue {
     let (claim, path) = (&backup.spec.target.persistent_volume_claim.claim_name, report.path(backup));
     let BackupReport { files, bytes, .. } = report.backup;

@@ -154,7 +154,7 @@ pub struct KvsBackupStatus {
 }
 
 impl KvsBackupStatus {
-    /// Whether a condition is True.
+    /// Whether the condition of type `condition` is True.
     #[must_use]
     pub fn says(&self, condition: &str) -> bool {
         self.conditions.iter().any(|candidate| candidate.type_ == condition && candidate.status == "True")

@@ -37,7 +37,8 @@ fn tidy(value: &mut Value) {
             fields.remove("nullable");
             for (name, field) in fields.iter_mut() {
                 match (name.as_str(), field.as_f64()) {
-                    // schemars stores bounds as floats; the API server prints 1, not 1.0.
+                    // schemars stores bounds as floats. Convert them to match the API server, which prints 1 instead of
+                    // 1.0.
                     #[expect(clippy::cast_possible_truncation, reason = "bounds in our types are small whole numbers")]
                     ("minimum" | "maximum", Some(bound)) if bound.fract() == 0.0 => *field = Value::from(bound as i64),
                     _ => tidy(field),

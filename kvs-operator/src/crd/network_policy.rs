@@ -66,7 +66,7 @@ pub struct AddressBlock {
     pub except: Option<Vec<String>>,
 }
 
-/// A label selector of Kubernetes.
+/// The schema of a Kubernetes label selector.
 pub(super) fn selector_schema(_generator: &mut schemars::SchemaGenerator) -> schemars::Schema {
     schemars::json_schema!({
         "type": "object",

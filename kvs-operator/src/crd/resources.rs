@@ -22,7 +22,7 @@ pub struct Resources {
     pub limits: Option<BTreeMap<String, Quantity>>,
 }
 
-/// A map of at most 16 quantities, each a number or a string with a non-negative quantity.
+/// The schema of a map with at most 16 quantities. Each quantity is a non-negative number or string.
 fn quantities_schema(_generator: &mut schemars::SchemaGenerator) -> schemars::Schema {
     schemars::json_schema!({
         "type": "object",

@@ -80,7 +80,7 @@ pub(super) fn any_object_schema(_generator: &mut schemars::SchemaGenerator) -> s
     schemars::json_schema!({"type": "object", "x-kubernetes-preserve-unknown-fields": true})
 }
 
-/// Tolerations of a pod.
+/// The schema of a pod's tolerations.
 fn tolerations_schema(_generator: &mut schemars::SchemaGenerator) -> schemars::Schema {
     schemars::json_schema!({
         "type": "array",
@@ -98,7 +98,7 @@ fn tolerations_schema(_generator: &mut schemars::SchemaGenerator) -> schemars::S
     })
 }
 
-/// Topology spread constraints of a pod.
+/// The schema of a pod's topology spread constraints.
 fn constraints_schema(generator: &mut schemars::SchemaGenerator) -> schemars::Schema {
     let selector = selector_schema(generator);
     schemars::json_schema!({

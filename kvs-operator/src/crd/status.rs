@@ -1,7 +1,7 @@
 //! Defines the `status` of a `KvsStore`. `store/status.rs` computes its content.
 //!
-//! Invariants: the status of an idle store never changes, so numbers that change often are metrics instead. Each
-//! condition records the generation of the spec that it refers to.
+//! Invariants: the status of an idle store never changes. Frequently changing numbers are exported as metrics instead.
+//! Each condition records the generation of the spec that it refers to.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use schemars::JsonSchema;

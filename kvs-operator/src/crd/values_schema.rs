@@ -1,8 +1,8 @@
 //! Generates the schema for the values of the chart kvs-store from the spec of `KvsStore`.
 //!
-//! Invariants: the schema rejects an unknown field in every object whose fields the CRD lists. It accepts the values
-//! `global` and `enabled`, so that another chart can depend on this chart. The schema also accepts every spec that the
-//! API server and the operator accept.
+//! Invariants: if the CRD lists the fields of an object, the schema rejects any other field in that object. The schema
+//! accepts the values `global` and `enabled`, so that another chart can depend on this chart. The schema also accepts
+//! every spec that the API server and the operator accept.
 
 use serde_json::{Map, Value, json};
 
@@ -14,7 +14,7 @@ use super::definition::definition;
 const OPERATOR_CHART: &str = include_str!("../../../charts/kvs-operator/values.schema.json");
 
 /// Fields for which the chart uses a shared definition, because the CRD's schema does not check their format. Each
-/// entry is the end of the field's path and the name of the definition.
+/// entry pairs a suffix of the field's path with the name of the definition.
 const SHAPES: [(&str, &str); 26] = [
     ("affinity", "affinity"),
     ("tolerations", "tolerations"),

@@ -12,7 +12,8 @@ fn server(state: &str) -> Pod {
     pod(&format!("{{containerStatuses: [{{{status}}}]}}"))
 }
 
-/// Asserts that a pod degrades its store for this reason, and that the message contains each of these names.
+/// Asserts that the pod's problem has the effect `Degrades` and the given `reason`. The message must contain the pod's
+/// name and all of `names`.
 fn assert_degrades(pod: &Pod, reason: &str, names: &[&str]) {
     let problem = explain(pod, None).unwrap();
     assert_eq!((problem.reason, problem.effect), (reason, Effect::Degrades), "{problem:?}");

@@ -1,7 +1,7 @@
 //! Computes the delay before a failed reconcile is retried, with exponential back-off and jitter.
 //!
-//! Invariants: an object that keeps failing is retried once in five minutes, and does not delay others. A change of the
-//! object triggers a reconcile at once.
+//! Invariants: an object that keeps failing is retried at least every five minutes, and does not delay other objects. A
+//! change of the object triggers a reconcile at once.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
@@ -32,7 +32,7 @@ pub struct Backoff {
 }
 
 impl Backoff {
-    /// Starts without any failures.
+    /// Creates a `Backoff` with no recorded failures.
     #[must_use]
     pub fn new(metrics: Arc<Metrics>) -> Self {
         Self { failures: Mutex::default(), metrics }
@@ -56,12 +56,12 @@ impl Backoff {
         self.map().get(&key_of(object)).copied().unwrap_or(0)
     }
 
-    /// Resets the failures of an object that was reconciled.
+    /// Resets an object's failure count after a successful reconcile.
     pub fn reset<K: Resource<DynamicType = ()>>(&self, object: &K) {
         self.reset_name::<K>(&object.namespace().unwrap_or_default(), &object.name_any());
     }
 
-    /// Resets the failures of the object with this name, for example after its deletion.
+    /// Resets the failure count of the object `name`, for example after the object was deleted.
     pub fn reset_name<K: Resource<DynamicType = ()>>(&self, namespace: &str, name: &str) {
         let mut failures = self.map();
         failures.remove(&(K::kind(&()).into_owned(), namespace.to_owned(), name.to_owned()));
@@ -69,7 +69,7 @@ impl Backoff {
     }
 
     fn map(&self) -> MutexGuard<'_, HashMap<Key, u32>> {
-        // The map is consistent between any two calls, so it is usable after a panic in another thread.
+        // Ignore lock poisoning. A panic in another thread can't leave the map inconsistent.
         self.failures.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -78,13 +78,13 @@ fn key_of<K: Resource<DynamicType = ()>>(object: &K) -> Key {
     (K::kind(&()).into_owned(), object.namespace().unwrap_or_default(), object.name_any())
 }
 
-/// The delay after this number of consecutive failures, before jitter.
+/// The delay after `failures` consecutive failures, before jitter: `first * 2^(failures - 1)`, capped at `LONGEST`.
 fn exponential(first: Duration, failures: u32) -> Duration {
     let doublings = failures.saturating_sub(1).min(16);
     first.saturating_mul(1 << doublings).min(LONGEST)
 }
 
-/// A random time between half and all of `time`, so that objects that failed together are not retried together.
+/// A random duration between `time / 2` and `time`, so that objects that failed together are not retried together.
 #[must_use]
 pub fn jittered(time: Duration) -> Duration {
     // Each RandomState has random keys. This is random enough for jitter, and needs no further dependency.

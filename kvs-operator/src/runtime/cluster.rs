@@ -1,8 +1,8 @@
 //! Reads and writes objects in the API server on behalf of the reconcilers.
 //!
-//! Invariants: each call has a time limit. Each write is counted, except for dry runs. Reads and applies are retried
-//! after a transient failure. A reconcile makes about 20 calls. Without these retries, one failure would force the
-//! operator to repeat all of them.
+//! Invariants: each call has a time limit. Each write is counted in the metrics, except for dry runs. Reads and applies
+//! are retried after a transient failure. A reconcile makes about 20 calls. Without the retries, one failure would
+//! force the operator to repeat the whole reconcile.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use crate::error::{Error, with_timeout};
 use crate::names;
 use crate::telemetry::metrics::Metrics;
 
-/// The maximum number of attempts for a call that can be repeated.
+/// The maximum number of attempts for an idempotent call.
 const ATTEMPTS: u32 = 4;
 /// The delay before the second attempt. It grows with each attempt.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
@@ -48,7 +48,7 @@ pub enum Mode {
 pub struct Cluster {
     /// The client for watches and events, which make their own calls.
     pub client: Client,
-    /// Counts the writes.
+    /// The metrics in which writes are counted.
     pub metrics: Arc<Metrics>,
     /// The name of the operator's pod, as the source of events.
     pub pod_name: Option<String>,
@@ -107,15 +107,15 @@ impl<K: Object> Objects<K> {
     /// # Errors
     /// When the API server refuses the call or does not respond.
     pub async fn get(&self, name: &str) -> Result<Option<K>, Error> {
-        // Older CRDs accept any text as the name of a Secret or backup. In the path of a call, such a name could
-        // address another object.
+        // Older CRDs accept any text as the name of a Secret or backup. In the URL path of an API call, an invalid name
+        // could address another object.
         if !names::is_object_name(name) {
             return Ok(None);
         }
         with_retries(self.action("reading", name), || self.api.get_opt(name)).await
     }
 
-    /// Reads the objects with these labels.
+    /// Lists the objects that match the label selector `labels`.
     ///
     /// # Errors
     /// When the API server refuses the call or does not respond.
@@ -176,7 +176,8 @@ impl<K: Object> Objects<K> {
         let deleted = with_timeout(self.action("deleting", name), self.api.delete(name, &parameters)).await;
         self.metrics.count_write(&self.kind, "delete", deleted.as_ref().map(drop));
         match deleted {
-            // A conflict means that the name belongs to an object with another uid.
+            // A conflict (409) means that another object has taken the name, so the object with this uid is already
+            // deleted.
             Err(error) if matches!(error.status_code(), Some(404 | 409)) => Ok(()),
             deleted => deleted.map(drop),
         }

@@ -12,7 +12,7 @@ use k8s_openapi::jiff::Timestamp;
 use super::reporter::Event;
 use crate::problem::Problem;
 
-/// The maximum length of a condition's message in the API server, in characters.
+/// The maximum length that the API server accepts for a condition's message, in characters.
 const MESSAGE_LIMIT: usize = 32_768;
 
 /// Selects which changes of a condition create an event.
@@ -49,7 +49,7 @@ impl ConditionValue {
         Self { status: None, ..Self::yes(reason, message) }
     }
 
-    /// A condition that is False because of this problem.
+    /// Builds a False condition with the reason and message of `problem`.
     pub(crate) fn because_of(problem: &Problem) -> Self {
         Self::no(problem.reason, &problem.message)
     }
@@ -70,7 +70,7 @@ impl ConditionValue {
         self.with_event(trigger, event)
     }
 
-    /// Reports a change of this condition with this event.
+    /// Reports a change of this condition as `event`.
     pub(crate) fn with_event(self, trigger: Trigger, event: Event) -> Self {
         Self { event: Some((trigger, event)), ..self }
     }
@@ -96,7 +96,7 @@ impl<'a> Conditions<'a> {
         let ConditionValue { status, reason, message, event } = value;
         let as_text = |status: bool| if status { "True" } else { "False" };
         let (status, opposite) = (status.map_or("Unknown", as_text), status.map(|status| as_text(!status)));
-        // A message can contain user input of any length.
+        // Truncate the message, because it can contain user input of any length.
         let message: String = message.chars().take(MESSAGE_LIMIT).collect();
         let previous = self.previous.iter().find(|previous| previous.type_ == name);
         let same_status = previous.filter(|previous| previous.status == status);
