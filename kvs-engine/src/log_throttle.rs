@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use crate::sync::{Lock as _, Mutex};
 
-/// The time between two log lines about the same kind of event.
+/// The minimum time between two log lines about the same kind of event.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Throttles the log lines for one kind of event.

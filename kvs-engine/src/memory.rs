@@ -17,7 +17,7 @@ use crate::sync::{Arc, Lock as _, Mutex, MutexGuard};
 /// An engine that stores all entries in one map in memory. A write counts as durable as soon as it is in the map.
 #[derive(Debug, Clone, Default)]
 pub struct MemoryEngine {
-    /// One lock for everything. It is never held across I/O, because there is none.
+    /// One lock for the whole state. This engine does no I/O, so the lock is never held across I/O.
     map: Arc<Mutex<State>>,
     limits: Limits,
     clock: Clock,
@@ -38,13 +38,13 @@ impl MemoryEngine {
         Self::default()
     }
 
-    /// An empty engine whose keys expire by this clock.
+    /// Creates an empty engine that uses `clock` to expire keys.
     #[must_use]
     pub fn with_clock(clock: Clock) -> Self {
         Self { clock, ..Self::default() }
     }
 
-    /// The state, without the expired keys.
+    /// Locks the state and removes the expired keys.
     fn state(&self) -> MutexGuard<'_, State> {
         let mut state = self.map.locked();
         if state.has_expiry {
@@ -54,7 +54,7 @@ impl MemoryEngine {
         state
     }
 
-    /// The state, or [`Error::Closed`].
+    /// Locks the state; returns [`Error::Closed`] if the engine is closed.
     fn open_state(&self) -> Result<MutexGuard<'_, State>> {
         Some(self.state()).filter(|state| !state.closed).ok_or(Error::Closed)
     }

@@ -9,13 +9,13 @@ use crate::text;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum Operation {
-    /// The value of a key.
+    /// Reads the value of a key.
     Get {
         /// The key.
         #[serde(with = "text")]
         key: Vec<u8>,
     },
-    /// Stores a value, and replaces an older one.
+    /// Stores a value, replacing any existing value.
     Set {
         /// The key.
         #[serde(with = "text")]
@@ -66,12 +66,12 @@ pub enum Operation {
     /// either all of their changes have taken effect or none. The result is [`Outcome::All`], or [`Outcome::Stored`]
     /// with `false` if a condition does not hold.
     ///
-    /// An operation that fails changes nothing, but the earlier operations still take effect.
+    /// If an operation fails, it changes nothing, but the earlier operations are not rolled back.
     Transaction {
         /// Conditions on keys, checked before the first operation. If one fails, nothing is changed.
         #[serde(with = "text::pairs")]
         conditions: Vec<(Vec<u8>, Expected)>,
-        /// The operations. If one of them is a transaction whose conditions do not hold, the others still take effect.
+        /// The operations. If a nested transaction's conditions do not hold, the other operations still take effect.
         operations: Vec<Operation>,
         /// Whether to skip all operations after the first failure. The error is then the last result.
         stops_at_error: bool,
@@ -149,7 +149,7 @@ pub enum Expiry {
     Keep,
     /// The key expires at this time. A time in the past removes the key.
     At(u64),
-    /// The key expires this many milliseconds later than its current expiry. A key that never expires stays as it is.
+    /// Postpones the key's expiry by this many milliseconds. A key without an expiry is unchanged.
     Later(u64),
 }
 
@@ -172,15 +172,15 @@ impl Expiry {
 pub enum ExpiryCondition {
     /// No condition.
     Always,
-    /// The key never expires.
+    /// The key has no expiry time.
     Missing,
-    /// The key expires.
+    /// The key has an expiry time.
     Present,
-    /// The new expiry is later.
+    /// The new expiry is later than the current one.
     Later,
-    /// The new expiry is earlier.
+    /// The new expiry is earlier than the current one.
     Earlier,
-    /// The key expires, and the new expiry is earlier.
+    /// The key has an expiry time, and the new expiry is earlier.
     PresentAndEarlier,
 }
 

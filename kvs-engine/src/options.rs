@@ -17,9 +17,9 @@ use crate::stats::{NoObserver, Observer};
 /// | `Interval(t)` | nothing is lost | writes of the last `t`, plus those during a sync, are lost |
 /// | `Os` | nothing is lost | all writes that the operating system had not written yet are lost |
 ///
-/// After a crash, the store always has a prefix of the acknowledged writes: the last ones may be missing, but none in
-/// between. `flush`, a clean shutdown and the sealing of a full file make all earlier writes durable under every
-/// policy. After a crash of the process, the recovered writes are made durable before they are visible.
+/// After a crash, the store always has a prefix of the acknowledged writes: the newest writes may be missing, but there
+/// are no gaps. Under every policy, `flush`, a clean shutdown and the sealing of a full file make all earlier writes
+/// durable. After a crash of the process, recovery fsyncs the recovered writes before they become visible.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum SyncPolicy {
     /// Each write is fsynced before it is acknowledged.
@@ -43,17 +43,17 @@ pub struct Options {
     /// A compaction starts only when at least this many bytes are reclaimable; default 1 MiB. With [`u64::MAX`],
     /// compactions only run on request.
     pub compaction_threshold_bytes: u64,
-    /// The percentage of the log that must be reclaimable as well before a compaction starts; default 14, so that a
-    /// large log is not rewritten for a few bytes.
+    /// A compaction also requires that at least this percentage of the log is reclaimable; default 14. This avoids
+    /// rewriting a large log to free a few bytes.
     pub compaction_dead_percent: u8,
     /// The size of one file of the log, in bytes; default 8 MiB, at least 4 KiB, at most 256 MiB.
     ///
-    /// On disk, an empty store takes three times this size plus 2 MiB, for the active file, the next file, and the
-    /// ballast. All files stay open. A store of 8 GB has about 1,000 files, which is the default limit of open files on
-    /// most systems (`ulimit -n`).
+    /// On disk, an empty store takes `3 * segment_bytes + 2 MiB`, for the active file, the next file, and the ballast
+    /// file. The store keeps all files open. A store of 8 GB has about 1,000 files, which reaches the default limit of
+    /// open files on most systems (`ulimit -n`).
     pub segment_bytes: u64,
-    /// How fast a compaction reads, in bytes per second; default 64 MiB, so that requests can use the disk as well. If
-    /// keys are overwritten faster than that, compactions run faster.
+    /// The read rate limit of a compaction, in bytes per second; default 64 MiB. It leaves disk bandwidth for requests.
+    /// If clients overwrite keys at a higher rate, compactions exceed the limit to keep up.
     pub compaction_bytes_per_second: u64,
     /// The checkpoint of the index is updated each time the log has grown by this many bytes; default 24 MiB. For a
     /// large index, the log must also have grown by half the size of the checkpoint. After a crash, opening the store
@@ -64,10 +64,11 @@ pub struct Options {
     pub sled_cache_bytes: u64,
     /// Receives events about fsyncs and compactions.
     pub observer: Arc<dyn Observer>,
-    /// The clock by which keys expire; by default, the system clock.
+    /// The clock that decides when keys expire; by default, the system clock.
     pub clock: Clock,
-    /// Runs the operations that remove expired keys; by default, the store applies them itself. A replicated store
-    /// appends them to its Raft log, because all replicas must remove a key at the same log position.
+    /// A hook that runs the operations that remove expired keys. By default, the store applies these operations itself.
+    /// A replicated store appends them to its Raft log, because all replicas must remove a key at the same log
+    /// position.
     pub remove_expired: Option<RemoveExpired>,
 }
 

@@ -13,8 +13,8 @@ pub(crate) fn threads() -> usize {
 }
 
 /// Distributes the task numbers `0..count` to `threads` threads, including the calling thread. Each thread calls `work`
-/// once, with an iterator over that thread's task numbers. If one thread fails, the others get no more numbers. If the
-/// system can't start all threads, fewer do the work.
+/// once, with an iterator over that thread's task numbers. If one thread fails, the others get no more numbers. If some
+/// threads can't be started, the remaining threads do all the work.
 ///
 /// # Errors
 /// The error of a failed thread. If several threads fail, the calling thread's error takes priority.

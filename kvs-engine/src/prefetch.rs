@@ -1,11 +1,13 @@
 //! Prefetches memory into the CPU cache before it is needed, so that the memory latencies overlap.
 //!
-//! Besides `storage/real/map.rs`, this is the only unsafe code of the engine. With a million records in the page cache,
-//! a get spent a third of its time waiting for the index slot and then for the record. Prefetching for some dozens of
-//! keys at a time removes most of that wait. An ordinary load in place of the prefetch would not help. The engine takes
-//! locks between two keys, and lock operations wait for earlier loads but not for prefetches.
+//! Besides `storage/real/map.rs`, this is the only unsafe code of the engine. Without prefetching, a get spends a third
+//! of its time on cache misses for the index slot and the record. (This was measured with a million records in the page
+//! cache.) Prefetching for a few dozen keys at a time removes most of that wait.
 //!
-//! Invariants: only the speed changes; CPUs other than x86-64 do not prefetch.
+//! An ordinary load in place of the prefetch would not help. The engine takes a lock before it handles the next key,
+//! and a lock instruction waits for earlier loads but not for prefetches.
+//!
+//! Invariants: prefetching affects only speed. On CPUs other than x86-64, these functions do nothing.
 
 use std::ops::Range;
 

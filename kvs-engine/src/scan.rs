@@ -1,10 +1,11 @@
-//! Defines scans, which return all entries whose keys begin with a prefix, one page at a time, in no guaranteed order.
+//! Defines `Scan`, `Page` and `Cursor`. A scan returns all entries whose keys begin with a prefix, one page at a time
+//! and in no guaranteed order.
 //!
 //! The guarantees of a complete scan, for every engine:
 //! * a key that exists during the whole scan is returned exactly once, whatever is written or compacted meanwhile. A
 //!   key that is overwritten during the scan is returned with a value that it had during that time;
 //! * a key that is set or removed during the scan may be returned or not;
-//! * only durable data is returned, and no key is missing because of a removal that is not durable;
+//! * a scan returns only durable data, and omits a removed key only once the removal is durable;
 //! * a scan is not a snapshot: two entries may come from different moments.
 //!
 //! [`PageBuilder`] applies the limits of a page, which are the same for every engine.
@@ -68,16 +69,16 @@ pub struct Page {
     pub next: Option<Cursor>,
 }
 
-/// The position at which a scan continues. Opaque: only the engine that created it can use it, and only until the store
-/// is closed. As text, it has only letters, digits, `-` and `_`.
+/// The position at which a scan continues. A cursor is opaque. It is valid only in the engine that created it, and only
+/// until the store is closed. As text, it has only letters, digits, `-` and `_`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cursor(Vec<u8>);
 
-/// The first byte of a cursor with a key, for engines with sorted keys.
+/// The tag byte of a cursor that holds a key. Engines with sorted keys use such cursors.
 const AFTER_KEY: u8 = b'k';
-/// The first byte of a cursor with a hash, for the `kvs` engine, which scans in hash order.
+/// The tag byte of a cursor that holds a hash. The `kvs` engine uses such cursors, because it scans in hash order.
 const AT_HASH: u8 = b'h';
-/// The first byte of a cursor that was restored from the result of [`Cursor::to_number`].
+/// The tag byte of a cursor that `from_number` created.
 const AT_NUMBER: u8 = b'n';
 /// The number of low bits of a numeric cursor that hold the shard and the hash. The higher bits hold part of the
 /// fingerprint that identifies the index.
@@ -99,8 +100,8 @@ impl Cursor {
         Self(bytes.into())
     }
 
-    /// The cursor as a number between 1 and 2^53 - 1, for protocols with numeric cursors. It consists of a part of the
-    /// index's fingerprint, the shard and the hash. `None` for a cursor with a key.
+    /// The cursor as a number between 1 and 2^53 - 1, for protocols with numeric cursors. The number encodes the shard,
+    /// the hash and part of the index's fingerprint. Returns `None` if the cursor holds a key instead of a hash.
     #[must_use]
     pub fn to_number(&self) -> Option<u64> {
         let (fingerprint, shard, bits) = self.hash().ok()?;
@@ -120,13 +121,14 @@ impl Cursor {
         self.0.strip_prefix(&[AFTER_KEY]).ok_or(Error::WrongCursor)
     }
 
-    /// A cursor that continues at a hash, with the fingerprint of the index.
+    /// Creates a cursor that continues at the hash `bits` in `shard`. `fingerprint` identifies the index.
     pub(crate) fn at_hash(fingerprint: u32, shard: u16, bits: u32) -> Self {
         let shard = shard.to_be_bytes();
         Self([&[AT_HASH][..], &fingerprint.to_be_bytes(), &shard, &bits.to_be_bytes()].concat())
     }
 
-    /// The shard and hash at which the scan continues, if the index with this fingerprint created the cursor.
+    /// The shard and hash at which the scan continues. Fails if the cursor comes from an index with another
+    /// fingerprint.
     pub(crate) fn position_in(&self, fingerprint: u32) -> Result<(u16, u32)> {
         let (found, shard, bits) = self.hash()?;
         let mask = if self.0[0] == AT_NUMBER { FINGERPRINT_MASK } else { u32::MAX };
@@ -170,8 +172,8 @@ impl Scan {
     }
 
     /// Checks the page limits, and returns where the page begins in an engine with sorted keys. The page usually begins
-    /// after the cursor's key. If that key sorts before the prefix, the page begins at the prefix: the previous page
-    /// may have used another prefix.
+    /// after the cursor's key. But that key may sort before the prefix, if the previous page used another prefix. The
+    /// page then begins at the prefix.
     pub(crate) fn start_bound(&self) -> Result<Bound<Vec<u8>>> {
         let after = self.checked()?.map(Cursor::key).transpose()?.filter(|key| **key >= *self.prefix);
         Ok(after.map_or_else(|| Bound::Included(self.prefix.clone()), |key| Bound::Excluded(key.to_vec())))
@@ -193,7 +195,7 @@ impl<'a> PageBuilder<'a> {
     }
 
     /// Adds entries that must be on the same page, and counts `records` as read. If the page is full, adds nothing and
-    /// returns `false`. The first entries of a page may exceed `max_keys` and `max_bytes`.
+    /// returns `false`. An empty page accepts the entries even if they exceed `max_keys` or `max_bytes`.
     pub(crate) fn push_group(&mut self, records: usize, entries: Vec<Entry>) -> bool {
         let bytes_of = |entry: &Entry| entry.key.len() + entry.value.as_ref().map_or(0, Vec::len);
         let bytes = entries.iter().map(bytes_of).sum::<usize>();
@@ -213,7 +215,7 @@ impl<'a> PageBuilder<'a> {
         Page { entries: self.entries, next }
     }
 
-    /// Builds the page from sorted entries, which must begin at the page's start.
+    /// Builds the page from sorted entries. The entries must begin at `Scan::start_bound`.
     pub(crate) fn fill_from_sorted<K: AsRef<[u8]>, V: AsRef<[u8]>>(
         mut self,
         entries: impl Iterator<Item = Result<(K, V, Option<u64>)>>,

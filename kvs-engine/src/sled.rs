@@ -1,4 +1,5 @@
-//! `SledEngine` implements [`KvsEngine`] on top of the `sled` crate.
+//! `SledEngine` implements [`KvsEngine`] on top of the `sled` crate. It locks a data directory, in which sled keeps its
+//! files.
 //!
 //! The invariants of the trait apply, but sled alone does not guarantee durability. So the engine applies a write to
 //! sled at once, and queues the result. A committer thread flushes sled, fsyncs sled's files, and then returns the
@@ -7,8 +8,8 @@
 //!
 //! # What sled does and does not guarantee
 //! * sled's `flush` does not do a full fsync. A power loss can still lose data in the disk's cache, a change of the
-//!   file size, and the separate files (blobs) in which sled stores large values. So the engine fsyncs sled's files
-//!   through separate file handles. The kernel reports write errors on these handles too.
+//!   file size, or a blob. (A blob is a separate file for a large value.) So the engine fsyncs sled's files through its
+//!   own file handles. The kernel reports write errors on these handles too.
 //! * sled buffers writes in user space. So with the policies [`Interval`](crate::SyncPolicy::Interval) and
 //!   [`Os`](crate::SyncPolicy::Os), the engine still calls sled's `flush` before it acknowledges a write, and skips
 //!   only the fsync. This ensures that a crash of the process loses no acknowledged write.
@@ -19,9 +20,8 @@
 //!   engine distinguishes the two cases and refuses to open damaged data.
 //! * A full disk or any other failed write poisons the store, so reads fail too. The `kvs` engine still serves reads on
 //!   a full disk.
-//! * Keys are not counted, because counting would read the whole store, including the values, each time the store is
-//!   opened. sled does not report reclaimable bytes and compactions. So this engine's statistics are
-//!   [partial](Stats::is_partial).
+//! * The engine does not count keys, because every open would have to read all keys and values. sled does not report
+//!   reclaimable bytes and compactions. So this engine's statistics are [partial](Stats::is_partial).
 //! * sled needs more disk space and memory than the size of the data, and its format may change between versions.
 //! * sled does its own file I/O, so the fault injection tests do not cover it.
 
@@ -54,7 +54,7 @@ use commit::{Committer, Queue, Queued};
 use database::Database;
 use files::{Barrier, Files, NamedFile};
 
-/// A sled database: a handle that is cheap to clone. Dropping the last handle closes the store.
+/// A sled database. This handle is cheap to clone. Dropping the last handle closes the store.
 #[derive(Clone)]
 pub struct SledEngine {
     inner: Arc<Inner>,
@@ -68,8 +68,8 @@ struct Inner {
     /// shard's lock.
     database: Arc<RwLock<Option<Database>>>,
     queue: Arc<Queue>,
-    /// The data directory and, in `named_files`, sled's files with fixed names. The engine keeps them open to detect if
-    /// another program removes them.
+    /// The data directory. The engine keeps the directory and `named_files` open, to detect if another program removes
+    /// them.
     storage: RealStorage,
     named_files: Vec<NamedFile>,
     /// The committer thread; `None` after it was joined. Locked while joining, so that a second `close` waits too.
@@ -150,7 +150,7 @@ impl KvsEngine for SledEngine {
         let checked = self.inner.limits.check_operation(&operation);
         let result = checked
             .and_then(|()| self.inner.database().as_ref().ok_or(Error::Closed)?.apply(operation, &mut completion));
-        // The completion runs code of the caller, so no lock may be held here.
+        // The completion runs the caller's code, so no lock may be held here.
         if let (Some(completion), Some(result)) = (completion, result.transpose()) {
             completion.complete(result);
         }
@@ -224,13 +224,13 @@ impl std::fmt::Debug for SledEngine {
 }
 
 impl Inner {
-    /// The resources of the store; `None` if it is closed. A close waits while the guard exists.
+    /// Read-locks the database, which is `None` if the store is closed. `close` blocks until the guard is dropped.
     fn database(&self) -> RwLockReadGuard<'_, Option<Database>> {
         self.database.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Runs `work` and keeps the store open meanwhile. For a closed store, returns its fatal error or
-    /// [`Error::Closed`].
+    /// Runs `work` and keeps the store open meanwhile. If the store is closed, returns the error that poisoned it, or
+    /// else [`Error::Closed`].
     fn while_open<T>(&self, work: impl FnOnce(&Database) -> Result<T>) -> Result<T> {
         self.database().as_ref().map_or_else(|| self.queue.check().and(Err(Error::Closed)), work)
     }

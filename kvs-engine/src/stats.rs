@@ -47,7 +47,7 @@ pub struct Stats {
     pub compaction_failures: u64,
     /// Whether a compaction is running.
     pub compacting: bool,
-    /// The amount by which the reclaimable space exceeds the compaction threshold, in bytes.
+    /// The number of reclaimable bytes above the compaction threshold.
     pub compaction_backlog_bytes: u64,
     /// How long compactions have waited because of their rate limit, in microseconds.
     pub compaction_throttled_us: u64,
@@ -59,7 +59,7 @@ pub struct Stats {
     pub replayed_bytes: u64,
     /// Bytes of torn writes that were truncated when the store was opened.
     pub torn_bytes: u64,
-    /// Whether writes are refused because of missing disk space.
+    /// Whether writes are refused because the disk is full.
     pub read_only: bool,
 }
 
@@ -79,16 +79,18 @@ impl Stats {
 /// Receives an engine's events. Every method has an empty default body. The methods are called on the engine's own
 /// threads, and on threads that wait for a write: they must be fast and must not call the engine.
 pub trait Observer: Send + Sync + 'static {
-    /// A group of `bytes` bytes was written to its file. If it is also fsynced, `synced` follows on the same thread.
+    /// A commit group of `bytes` bytes was written to the log. If the group is also fsynced, the same thread calls
+    /// `synced` next.
     fn written(&self, _took: Duration, _bytes: u64) {}
 
     /// An fsync has made `records` records of `bytes` bytes durable. `took` is the duration of the fsync alone.
     fn synced(&self, _took: Duration, _records: u64, _bytes: u64) {}
 
-    /// The results of a group are about to be returned, one after another on this thread.
+    /// The engine is about to return the results of a commit group, one after another on this thread.
     fn answers(&self) {}
 
-    /// All results of the group were returned. An observer can now do work that it has deferred for the group.
+    /// The engine has returned all results of a commit group. An observer can do any work that it deferred for the
+    /// group.
     fn answered(&self) {}
 
     /// A compaction has ended, after reading and writing this many bytes.

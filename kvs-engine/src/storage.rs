@@ -3,7 +3,7 @@
 //!
 //! The contract between an implementation and the engine:
 //! * bytes are on stable storage only after [`StorageFile::sync_data`] of that file returned;
-//! * a created, renamed or removed name is on stable storage only after [`Storage::sync_folder`] returned;
+//! * the creation, renaming or removal of a file is durable only after [`Storage::sync_folder`] returned;
 //! * a failed call may have done part of its work.
 
 mod memory;
@@ -68,8 +68,8 @@ pub trait Storage: Send + Sync + 'static {
         self.open(name)
     }
 
-    /// Creates a hard link to a file of another directory, with the same name. After that, neither directory may write
-    /// to the file.
+    /// Hard-links the file `name` of `source` into this directory, under the same name. Afterwards, the file must not
+    /// be written through either link.
     ///
     /// # Errors
     /// `Unsupported` if there are no hard links, `CrossesDevices`, and other I/O errors.
@@ -90,7 +90,7 @@ pub trait Storage: Send + Sync + 'static {
     /// I/O errors.
     fn list(&self) -> io::Result<Vec<String>>;
 
-    /// Renames a file atomically, and replaces an existing one.
+    /// Renames a file atomically. Replaces the file `to` if it exists.
     ///
     /// # Errors
     /// I/O errors.
@@ -141,15 +141,15 @@ pub trait StorageFile: Send + Sync + 'static {
     /// I/O errors. After an error, any byte written since the last success may be lost, even if a later call succeeds.
     fn sync_data(&self) -> io::Result<()>;
 
-    /// Starts writing bytes from the cache to the device, as a hint without guarantees. This shortens a later
-    /// [`sync_data`](Self::sync_data), which would otherwise delay the fsyncs of other files.
+    /// Hints that the kernel should start writing these cached bytes to the device. This shortens a later
+    /// [`sync_data`](Self::sync_data). A long fsync would delay the fsyncs of other files.
     fn begin_writeback(&self, _offset: u64, _bytes: u64) {}
 
-    /// Starts reading the whole file into the cache, without waiting. A hint that all of it will be used soon.
+    /// Hints that the whole file will be read soon, so that the kernel starts caching it. Does not wait.
     fn begin_reading(&self) {}
 
-    /// Makes the file system overwrite the file's blocks in place, so that overwriting needs no new space. Call it only
-    /// for an empty file. The call has no effect on file systems that always overwrite in place, or that never can.
+    /// Disables copy-on-write for the file, so that overwriting needs no new space. Call it only for an empty file. The
+    /// call has no effect if the file system does not use copy-on-write or can't disable it.
     fn write_in_place(&self) {}
 
     /// Reserves space for the first `bytes` bytes, and makes the file at least that long. Unwritten parts read as zero.
@@ -161,8 +161,8 @@ pub trait StorageFile: Send + Sync + 'static {
         Err(io::ErrorKind::Unsupported.into())
     }
 
-    /// Maps the file into memory. Call it only for a file that is never written or truncated again. `None` if that is
-    /// not possible; the file can still be read.
+    /// Maps the file into memory. Call it only for a file that is never written or truncated again. Returns `None` if
+    /// mapping is not possible; `read_at` still works in that case.
     fn map(&self) -> Option<Mapped> {
         None
     }
@@ -178,7 +178,7 @@ pub trait StorageFile: Send + Sync + 'static {
     /// The number of hard links of the file. If there are several, another directory shares it.
     ///
     /// # Errors
-    /// `Unsupported`, in which case the file may be shared, and other I/O errors.
+    /// `Unsupported`, and other I/O errors. After `Unsupported`, assume that the file may be shared.
     fn links(&self) -> io::Result<u64> {
         Err(io::ErrorKind::Unsupported.into())
     }
@@ -201,8 +201,8 @@ pub trait StorageFile: Send + Sync + 'static {
     fn set_length(&self, bytes: u64) -> io::Result<()>;
 }
 
-/// How often an interrupted call is repeated. Signals are rare, so the limit only stops a file that always returns
-/// `Interrupted` from blocking a thread forever.
+/// The maximum number of retries after `Interrupted`. Signals are rare, so only a faulty file reaches this limit.
+/// Without the limit, such a file would block a thread forever.
 const MAX_INTERRUPTIONS: u32 = 100;
 
 /// Runs a file operation, and retries it if a signal interrupts it.

@@ -4,9 +4,9 @@
 //! With `--cfg shuttle`, every lock, atomic and wait is a point where a scheduler chooses the next thread. So
 //! `tests/schedules/main.rs` runs the same code in thousands of chosen orders, and detects deadlocks.
 //!
-//! Invariants: `kvs`, `log`, `completion` and `memory` use no other locks, atomics and threads. As an exception, the
-//! model tests use the standard [`OnceLock`], because the engine only sets and reads it, which never blocks. [`StdArc`]
-//! is for values that are shared with other libraries.
+//! Invariant: the modules `kvs`, `log`, `completion` and `memory` take all their locks, atomics and threads from here.
+//! As an exception, the model tests use the standard [`OnceLock`], because the engine never blocks on it. [`StdArc`] is
+//! for values that are shared with other libraries.
 
 #[cfg(shuttle)]
 mod testing {

@@ -56,7 +56,7 @@ impl<'a> Visitor<'a> for Bytes {
     }
 }
 
-/// The same encoding for the keys in a list of `(key, T)` pairs.
+/// Applies this module's encoding to the keys in a list of `(key, T)` pairs.
 pub(crate) mod pairs {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 

@@ -19,7 +19,8 @@ pub(crate) trait Service: Send + Sync + 'static {
     /// The result of a successful close.
     type Sealed: Clone;
 
-    /// Poisons the log after this thread has panicked, because other threads may be waiting for its work.
+    /// Poisons the log after the named thread has panicked, because other threads may be waiting for that thread's
+    /// work.
     fn panicked(&self, thread: &str);
 
     /// Refuses further calls and makes the threads end.

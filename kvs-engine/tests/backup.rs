@@ -107,8 +107,8 @@ fn a_backup_shares_no_file_with_its_source() {
     assert!(contents(&KvStore::open_with(&source, options()).unwrap()) == wanted);
 }
 
-/// A backup with hard links shares the sealed segments. It must not change when the source compacts, restarts and
-/// writes.
+/// A backup with hard links shares the sealed segments with its source. The backup must stay unchanged when the source
+/// compacts, restarts and writes.
 #[test]
 fn source_never_overwrites_linked_segments() {
     let here = tempfile::tempdir().unwrap();
@@ -156,7 +156,7 @@ fn source_never_overwrites_linked_segments() {
 }
 
 /// A store opened from a linked backup shares files with the source. Either store may still read a file after unlinking
-/// it. So a store must never overwrite such a file, even when that store holds the last link.
+/// it. So the other store must never overwrite the file, even if it holds the last link.
 #[test]
 fn formerly_shared_file_is_never_overwritten() {
     for source_is_deleted in [true, false] {
@@ -386,7 +386,7 @@ fn missing_backup_file_is_detected() {
     }
 }
 
-/// A backup verifies every file while it copies the file.
+/// Creating a backup verifies every file as it is copied.
 #[test]
 fn backup_of_a_damaged_store_fails() {
     let disk = MemoryStorage::new();
@@ -448,7 +448,7 @@ fn backup_interrupted_by_power_loss_never_opens_as_an_empty_store() {
                 assert!(call > 10, "{call} calls");
                 break;
             }
-            // Keep only one of the unsynced directory entries.
+            // In each power loss, exactly one of the unsynced directory entries survives.
             for kept in 1..4 {
                 let mut asked = 0;
                 let left = target.after_power_loss(|| {

@@ -1,9 +1,9 @@
-//! Flips every single bit of every file of a small store, and opens the store: no wrong data may be returned, and
-//! damage must be reported with file, offset and sequence.
+//! Flips every single bit of every file of a small store, and opens the store after each flip. The store must never
+//! return wrong data, and must report damage with file, offset and sequence.
 //!
-//! After a clean shutdown, every flip in a record is corruption. Opening the store may not report the flip, because
-//! recovery skips the records that a checkpoint covers. Reading the record or verifying the store then reports it.
-//! Recovery ignores a damaged checkpoint and reads the log instead.
+//! After a clean shutdown, every flip in a record is corruption. Opening the store might miss the flip, because
+//! recovery skips the records that a checkpoint covers. Reading the record or verifying the store then reports the
+//! flip. Recovery ignores a damaged checkpoint and reads the log instead.
 //!
 //! After kill -9, a damaged complete line is corruption too. If a bit flips in the zeros after the last record,
 //! recovery truncates the file and counts the bytes as torn. `src/log/tests/every_bit.rs` tests only the segment
@@ -24,20 +24,20 @@ use support::{Model, Random, content_of, data_files, figure, is_full, open_with,
 
 /// Number of threads that flip bits. Each thread has its own copy of the store.
 const FLIPPERS: usize = 2;
-/// Bytes of a line before its JSON.
+/// The length of a line's prefix, which precedes the JSON.
 const PREFIX_BYTES: usize = 40;
-/// Bytes appended to the store that is shut down cleanly. A compaction runs after the first third.
+/// How many bytes are appended to the example store. A compaction runs after the first third.
 const BYTES: u64 = 1_000;
 const BYTES_IN_FULL: u64 = 104 * 1024;
-/// Each flip requires reading the whole store. So the long version (`KVS_TORTURE=full`) flips all bits of only one line
-/// in `WHOLE_LINES`. In the other lines, it flips one bit in `BIT_STEP`.
+/// Each flip requires reading the whole store. So the long version (`KVS_TORTURE=full`) flips all bits only in every
+/// `WHOLE_LINES`th line. In the other lines, it flips every `BIT_STEP`th bit.
 const WHOLE_LINES: usize = 8;
 const BIT_STEP: usize = 31;
 /// The short version flips every `TAIL_STEP`th bit of the zeros after the log. `src/log/tests/every_bit.rs` flips all
 /// of these bits.
 const TAIL_STEP: usize = 61;
 
-/// Options that keep the set of files constant: compaction only on request, and always a checkpoint.
+/// Options that keep the set of files constant: compactions run only on request, and a checkpoint always exists.
 fn options() -> Options {
     Options { compaction_threshold_bytes: u64::MAX, checkpoint_bytes: 1, ..tiny() }
 }
@@ -96,7 +96,7 @@ fn lines_of(name: &str, content: &[u8]) -> Vec<Range<usize>> {
     lines
 }
 
-/// The bits of a line to flip.
+/// The positions of the bits to flip in line `number`.
 fn bits_of(number: usize, line: &Range<usize>) -> impl Iterator<Item = usize> {
     let step = if is_full() && !number.is_multiple_of(WHOLE_LINES) { BIT_STEP } else { 1 };
     // Each line starts at a different bit, so that the lines together cover every position.
@@ -139,8 +139,8 @@ impl Damage {
     }
 }
 
-/// Opens a damaged store, reads everything, and verifies it. Returns the reported damage; wrong data must never be
-/// returned.
+/// Opens a damaged store, reads every key, and verifies the store. Panics if a read returns wrong data. Returns the
+/// reported damage.
 fn reported(disk: &MemoryStorage, model: &Model, context: &str) -> Option<Damage> {
     let copy = disk.after_kill();
     let store = match open_with(&copy, &options()) {

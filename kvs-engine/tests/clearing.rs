@@ -13,14 +13,15 @@ use kvs_engine::{KvStore, KvsEngine, Mutation, Options, Scan, SyncPolicy};
 use support::recording::{Note, Player, Recording};
 use support::{Random, figure};
 
-/// More keys than one batch of `clear` removes, so that a crash can happen between two batches.
+/// This exceeds the batch size of `clear`, so that a crash can happen between two batches.
 const KEYS: usize = CLEAR_BATCH_KEYS + 100;
 
 fn key(number: usize) -> Vec<u8> {
     format!("key-{number}").into_bytes()
 }
 
-/// Fills and clears a store. Returns the recorded calls, and the positions at which `clear` began and returned.
+/// Fills and clears a store. Returns the recorded storage calls, and the indexes in that list at which `clear` began
+/// and returned.
 fn record_workload(options: &Options) -> (Vec<Note>, usize, usize) {
     let recording = Recording::new(MemoryStorage::new());
     let store = KvStore::open_storage(Arc::new(recording.clone()), options.clone()).unwrap();

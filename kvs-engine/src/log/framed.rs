@@ -1,7 +1,8 @@
 //! `FramedLog` exposes the log as a separate component, for programs that store something other than keys and values.
+//! It locks a directory, keeps segment files and a manifest there, and runs two background threads.
 //!
 //! Invariants:
-//! * sequences increase by one with each entry, starting at 1 or at the sequence of a purge;
+//! * sequences increase by one with each entry. They start at 1, or at `before` after `purge_before` emptied the log;
 //! * an entry is reported as durable only after its fsync;
 //! * truncated and purged entries never reappear.
 
@@ -24,10 +25,10 @@ pub use options::Entry;
 use options::{LogOptions, LogStats, ReadLimits};
 use waiters::Listener;
 
-/// A durable, checksummed log of JSON texts: a handle that is cheap to clone. Dropping the last handle closes the log.
+/// A durable, checksummed log of JSON texts. This handle is cheap to clone. Dropping the last handle closes the log.
 ///
-/// It is the log of [`KvStore`](crate::KvStore), with the same files, recovery and group commit. Use it to store other
-/// data, such as the log of a consensus protocol. Entries have consecutive sequence numbers.
+/// [`KvStore`](crate::KvStore) uses the same files, recovery and group commit. Use a `FramedLog` to store other data,
+/// such as the log of a consensus protocol. Entries have consecutive sequence numbers.
 ///
 /// ```
 /// use kvs_engine::log::{FramedLog, LogOptions, ReadLimits};
@@ -67,7 +68,7 @@ impl FramedLog {
     /// Opens the log in a directory, which is created if it is missing.
     ///
     /// # Errors
-    /// [`Error::Locked`] if another process has opened it, [`Error::Corruption`] if a durable entry is damaged,
+    /// [`Error::Locked`] if another process has opened the log, [`Error::Corruption`] if a durable entry is damaged,
     /// [`Error::WrongFolder`] if the directory has other data, and I/O errors.
     pub fn open(dir: impl AsRef<Path>, options: LogOptions) -> Result<Self> {
         Self::open_storage(Arc::new(existing_or_new(dir.as_ref())?), options)
@@ -97,8 +98,8 @@ impl FramedLog {
     /// when the entry is durable, or with an error if the entry can't be made durable.
     ///
     /// The callback runs on the thread that made the entry durable or on the thread that closes the log. It must not
-    /// block and must not call the log. When it runs, all earlier entries are durable as well. Callbacks of several
-    /// entries may overlap and come in any order: to track how far the log is durable, keep the highest sequence.
+    /// block and must not call the log. When it runs, all earlier entries are durable as well. Callbacks of different
+    /// entries may run concurrently and in any order. To track how far the log is durable, keep the highest sequence.
     ///
     /// # Errors
     /// As [`append`](Self::append). `durable` is not called in that case.
@@ -109,9 +110,9 @@ impl FramedLog {
         Ok(sequence)
     }
 
-    /// Appends an entry and returns its sequence immediately, without a notification. To append a batch, use this
-    /// method for all entries except the last. The entry becomes durable together with a later entry, at the latest
-    /// during the next blocking call.
+    /// Appends an entry and returns its sequence immediately, without a callback. To append a batch, use this method
+    /// for all entries except the last. The entry becomes durable together with a later entry, at the latest during the
+    /// next blocking call.
     ///
     /// # Errors
     /// As [`append`](Self::append).
@@ -153,8 +154,8 @@ impl FramedLog {
 
     /// Reads durable entries, beginning with the sequence `from`. The result is empty if that entry is not durable yet.
     ///
-    /// The checksum and sequence of each entry are verified on every read. All entries are from one state of the log,
-    /// even if it is truncated meanwhile. The result may be shorter than the limits allow.
+    /// Every read verifies the checksum and sequence of each entry. The result never mixes entries from before and
+    /// after a concurrent truncation. It may have fewer entries than `limits` allows.
     ///
     /// # Errors
     /// [`Error::NotInLog`] if `from` is below the first sequence, [`Error::Corruption`], and I/O errors.
@@ -176,9 +177,9 @@ impl FramedLog {
     /// reappears after a crash. The next entry has the sequence `after + 1`. If `after` is the last sequence or higher,
     /// nothing happens.
     ///
-    /// Appends wait meanwhile. The call first fsyncs the entries that are not durable yet, and their callbacks run
-    /// before it returns. So the caller must not hold a lock that a callback takes. A concurrent read sees the log as
-    /// it was before the truncation. The call copies the remaining lines of the truncated segment.
+    /// Appends block during the call. The call first fsyncs the entries that are not durable yet, and their callbacks
+    /// run before it returns. So the caller must not hold a lock that a callback takes. A concurrent read sees the log
+    /// as it was before the truncation. The call copies the surviving entries of the truncated segment to a new file.
     ///
     /// # Errors
     /// [`Error::NotInLog`] if `after` is more than one below the first sequence, [`Error::NoSpace`],
@@ -188,20 +189,21 @@ impl FramedLog {
         truncate::truncate(&self.handle.core, after)
     }
 
-    /// Removes entries below `before` to free disk space, by deleting whole sealed segments. If a segment also has
-    /// later entries or is not sealed, all its entries stay readable. The removal is durable when this returns.
+    /// Removes entries below `before` to free disk space, by deleting whole sealed segments. A segment is kept if it is
+    /// unsealed or has an entry at or above `before`. The removal is durable when this returns.
     ///
     /// If `before` is above the last sequence, all entries are removed, and the next entry has the sequence `before`.
     /// Use this to start a log after a snapshot from another node. To remove all entries and continue counting, pass
     /// [`last_sequence`](Self::last_sequence) plus one.
     ///
-    /// If all entries are removed, appends wait meanwhile. Callbacks for existing entries and for skipped sequences run
-    /// before this returns, so the caller must not hold a lock that a callback takes.
+    /// A call that removes all entries blocks appends while it runs. Callbacks for existing entries and for skipped
+    /// sequences run before it returns, so the caller must not hold a lock that a callback takes.
     ///
     /// # Errors
-    /// [`Error::NotInLog`] if `before` is above 2^61, which no log reaches; [`Error::NoSpace`] (rare, because this may
-    /// use the ballast file), [`Error::Closed`] and I/O errors: the log is unchanged. [`Error::Poisoned`]: the next
-    /// open finds either all of these entries or none of them.
+    /// * [`Error::NotInLog`] if `before` is above 2^61, which no log reaches. The log is unchanged.
+    /// * [`Error::NoSpace`], [`Error::Closed`] and I/O errors. The log is unchanged. `NoSpace` is rare, because a purge
+    ///   may use the ballast file, which reserves space for a full disk.
+    /// * [`Error::Poisoned`]. The next open finds either all of the purged entries or none of them.
     pub fn purge_before(&self, before: u64) -> Result<()> {
         truncate::purge(&self.handle.core, before)
     }
@@ -212,7 +214,7 @@ impl FramedLog {
         self.handle.core.index.locked().first_sequence()
     }
 
-    /// The highest sequence that was appended; one less than the first if the log is empty.
+    /// The highest sequence that was appended; `first_sequence() - 1` if the log is empty.
     #[must_use]
     pub fn last_sequence(&self) -> u64 {
         self.handle.core.index.locked().next_sequence - 1
@@ -247,7 +249,7 @@ impl FramedLog {
         }
     }
 
-    /// The error that poisoned the log, if it is poisoned. No entry is acknowledged any more in that case.
+    /// The error that poisoned the log, if any. A poisoned log acknowledges no more entries.
     #[must_use]
     pub fn fatal(&self) -> Option<Error> {
         self.handle.core.log.commit.poisoned()

@@ -1,9 +1,9 @@
 //! `Lines` reads the lines of a segment in order and verifies each one. Lines that are not in the file yet come from
 //! memory.
 //!
-//! Invariants: a line is returned only if its checksum is right and its sequence is the next one; the size of a read is
-//! bounded, even if a length field is damaged. The exception is the output of a compaction: its sequences have gaps, so
-//! they are not checked.
+//! Invariants: a line is returned only if it has a valid checksum and the expected sequence; the size of a read is
+//! bounded, even if a length field is damaged. As an exception, sequences are not checked in the output of a
+//! compaction, because they have gaps there.
 
 use super::Log;
 use super::commit::Waiter;
@@ -13,8 +13,8 @@ use crate::error::{Error, Result};
 use crate::storage::read_exact_at;
 use crate::sync::atomic::Ordering;
 
-/// The size of the first read from a given position, in bytes. It is twice the distance between entries of the sparse
-/// index, so that finding one entry usually takes one small read.
+/// The size of an iterator's first read, in bytes. It is twice the distance between entries of the sparse index, so
+/// that finding one entry usually takes one small read.
 const FIRST_READ_BYTES: usize = 8 * 1024;
 /// The size of all other reads, in bytes, unless a line is longer.
 const READ_BYTES: usize = 256 * 1024;
@@ -50,7 +50,7 @@ pub(crate) struct Found<'a> {
 }
 
 impl<'a, W: Waiter> Lines<'a, W> {
-    /// Iterates over the lines from a position on.
+    /// Iterates over the lines that begin at or after `start`.
     pub(crate) fn new(log: &'a Log<W>, segment: &'a Segment, start: Position) -> Self {
         let Position { sequence: next, offset: base } = start;
         Self { log, segment, buffer: Vec::new(), base, position: 0, next, read_bytes: FIRST_READ_BYTES }
@@ -68,7 +68,7 @@ impl<'a, W: Waiter> Lines<'a, W> {
         Position { sequence: self.next, offset: self.base + self.position as u64 }
     }
 
-    /// The bytes of the next lines that are in memory already. They are not verified yet.
+    /// The buffered bytes that follow the last returned line. They are not verified yet.
     pub(crate) fn buffered(&self) -> &[u8] {
         &self.buffer[self.position..]
     }
@@ -124,7 +124,8 @@ impl<'a, W: Waiter> Lines<'a, W> {
                 self.buffer.extend_from_slice(&bytes);
                 return Ok(true);
             }
-            // The bytes are not in memory: either they were written meanwhile, or they never will be.
+            // The write buffer does not have the bytes. Either they have just been written to the file, or they will
+            // never be written.
             if offset >= self.segment.written.load(Ordering::Acquire) {
                 return self.log.commit.poisoned().map_or(Ok(false), Err);
             }

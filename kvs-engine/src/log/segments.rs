@@ -13,7 +13,7 @@
 //!
 //! The file of one compacted input may be reused for the output of the next compaction; see `reuse.rs`.
 //!
-//! Invariant: a thread that holds the manifest's lock finds every listed segment in the table.
+//! Invariant: while a thread holds the manifest's lock, the `SegmentTable` has every segment that the manifest lists.
 //!
 //! After a method returns [`Error::Poisoned`], the state on disk is unknown: the caller must poison the log.
 
@@ -50,9 +50,9 @@ pub(crate) struct SegmentManager {
     /// The current manifest. This lock has rank 1 in the lock order, and is held across I/O while the manifest is
     /// written.
     manifest: Mutex<Manifest>,
-    /// Whether the manifest has the format version that allows expiry.
+    /// Whether the manifest's format version allows records with an expiry time.
     has_expiry: AtomicBool,
-    /// The highest fsynced sequence, which each new manifest records.
+    /// The highest fsynced sequence. Each new manifest stores this number.
     synced_sequence: Arc<AtomicU64>,
     /// Maps slots to segments. Readers access it without a lock.
     table: ArcSwap<SegmentTable>,
@@ -126,9 +126,8 @@ impl SegmentManager {
         next.segments.sort_by_key(|entry| entry.id);
         next.generation += 1;
         next.stage(self.storage.as_ref()).map_err(|error| self.failure("writing the manifest", &error))?;
-        // From here on, it is unknown which manifest a crash would leave. So any failure poisons the log, even a
-        // failure caused by a full disk. The exception: if another program removed the staged manifest, the previous
-        // manifest is still the current one.
+        // From here on, a crash could leave either manifest. So any failure poisons the log, even a full disk. There is
+        // one exception: if another program removed `MANIFEST.new`, the previous manifest is certainly still current.
         Manifest::commit(self.storage.as_ref()).map_err(|error| match error.kind() {
             io::ErrorKind::NotFound if !next.is_current(self.storage.as_ref()) => {
                 self.failure("replacing the manifest", &error)
@@ -159,8 +158,8 @@ impl SegmentManager {
         Ok(())
     }
 
-    /// Classifies the error of a step that can be repeated: a temporary error is retried later, and any other error
-    /// poisons the log.
+    /// Classifies the I/O error of a retryable step. A temporary error allows a later retry. Any other error becomes
+    /// `Error::Poisoned`.
     pub(super) fn failure(&self, context: &str, error: &io::Error) -> Error {
         // `NotFound` means that another program is removing the data directory. The open files may become the last copy
         // of the data. Treat the error as a full disk instead of poisoning the log, so that reads and backups still
@@ -170,7 +169,7 @@ impl SegmentManager {
         transient.unwrap_or_else(|| Error::Poisoned { reason: format!("{context} failed: {error}") })
     }
 
-    /// Whether the data directory was removed: it has no links left, and no file can be created in it.
+    /// Whether the data directory was removed. Its link count is then zero, and no file can be created in it.
     pub(super) fn is_removed(&self) -> bool {
         let directory = self.storage.descriptor().map(fstat);
         directory.is_some_and(|found| found.is_ok_and(|directory| directory.st_nlink == 0))
@@ -192,7 +191,8 @@ impl SegmentManager {
         Ok(segment)
     }
 
-    /// Truncates a full, fsynced segment to its records and marks it as sealed. Deletes a segment without records.
+    /// Truncates a full, fsynced segment after its last record and marks it as sealed. If the segment has no records,
+    /// deletes it instead.
     pub(super) fn seal(&self, Unsealed { segment, contents: sealed }: &Unsealed) -> Result<()> {
         if sealed.records == 0 {
             let empty = std::slice::from_ref(segment);
@@ -200,7 +200,7 @@ impl SegmentManager {
         }
         let failed = "sealing a segment";
         segment.file.set_length(sealed.bytes).map_err(|error| self.failure(failed, &error))?;
-        // A failed fsync must poison the log: if a second fsync succeeded, the data could still be lost.
+        // A failed fsync must poison the log, because a retry could report success although the data is lost.
         segment.file.sync_data().map_err(|error| Error::Poisoned { reason: format!("{failed} failed: {error}") })?;
         self.change_manifest(None, |manifest| {
             manifest.seal(segment.id, *sealed);
@@ -231,8 +231,8 @@ impl SegmentManager {
         }
     }
 
-    /// Creates the file for the output of a compaction. The manifest does not list it yet. The file is either new and
-    /// has only a header, or it is reused and may be longer than the output.
+    /// Creates the file for the output of a compaction. The manifest does not list it yet. A new file has only a
+    /// header. A reused file keeps its old length, which may exceed the length of the output.
     ///
     /// # Errors
     /// I/O errors.

@@ -1,8 +1,9 @@
-//! `SpaceManager` decides which writes are accepted as the volume fills up.
+//! `SpaceManager` decides which writes are accepted as the volume fills up. It also grows and releases the ballast
+//! file, which reserves disk space.
 //!
 //! Invariants:
-//! * while the ballast file is smaller than its full size, no write that makes the data larger is accepted;
-//! * space that was released for a compaction stays reserved until that compaction has ended.
+//! * while the ballast file is below its full size, writes that make the data larger are refused;
+//! * ballast space that was released for a compaction is not used for anything else until that compaction has ended.
 
 use super::segments::ballast::{self, Sizes};
 use crate::error::{Error, Result};
@@ -25,8 +26,8 @@ pub(crate) enum Purpose {
 pub(super) enum SpaceState {
     /// All writes are accepted.
     Available,
-    /// Writes that make the data larger are refused. The log lacked disk space or a file descriptor for the ballast or
-    /// the next segment.
+    /// Writes that make the data larger are refused. The log could not create the ballast or the next segment, because
+    /// it ran out of disk space or file descriptors.
     GrowthRefused(Error),
     /// All writes are refused, except removals that still fit into the active segment.
     AllRefused(Error),
@@ -44,7 +45,8 @@ pub(crate) struct SpaceManager {
     state: Mutex<SpaceState>,
     /// Whether `state` is `Available`. A write checks this flag to avoid locking `state`. Set while `state` is locked.
     is_available: AtomicBool,
-    /// Rate-limits the warning that a compaction uses the ballast: on a full disk, every compaction uses it.
+    /// Rate-limits the warning that a compaction is using the ballast. On a full disk, every compaction would log this
+    /// warning.
     loan_warnings: LogThrottle,
 }
 
@@ -116,14 +118,15 @@ impl SpaceManager {
     pub(crate) fn missing_bytes(&self) -> u64 {
         match *self.state.locked() {
             SpaceState::Available => return 0,
-            // Any freed space lets some removals succeed, and those removals make more space reclaimable.
+            // Ask for just one byte. Any freed space lets some removals succeed, and those removals make more space
+            // reclaimable.
             SpaceState::AllRefused(_) => return 1,
             SpaceState::GrowthRefused(_) => {}
         }
         // Wait for a thread that is reserving space: its attempt may fill the volume temporarily.
         let _guard = self.lock();
-        // Writes need the full ballast and a new segment. `for_compactions` is also the space for that segment, because
-        // it covers one segment and a new manifest.
+        // Writes need the full ballast and a new segment. Use `for_compactions` as the size of that segment, because it
+        // has room for one segment and a new manifest.
         let wanted_bytes = self.sizes.sum().saturating_sub(self.ballast_bytes()) + self.sizes.for_compactions;
         wanted_bytes.saturating_sub(self.storage.free_bytes())
     }
@@ -144,8 +147,8 @@ impl SpaceManager {
         *self.lock().is_lent = false;
     }
 
-    /// Restores the ballast after a compaction has used it, if there is space. If there is no space, the next attempt
-    /// to prepare a segment restores the ballast first.
+    /// Restores the ballast after a compaction has used it. If the disk is still too full, the segment thread restores
+    /// the ballast before it prepares the next segment.
     pub(super) fn restore_after_loan(&self) {
         if self.ballast_bytes() < self.sizes.sum() {
             let _ = self.lock().restore_ballast();
@@ -175,7 +178,7 @@ impl SpaceGuard<'_> {
         })
     }
 
-    /// Releases the part of the ballast that is for removals. Returns the size for the next segment, which is
+    /// Releases the part of the ballast that is reserved for removals. Returns the size for the next segment, which is
     /// `for_removals / 2`. Other files, such as a growing checkpoint, may take the other half.
     pub(super) fn release_for_removals(&self) -> std::io::Result<u64> {
         let Sizes { for_compactions, for_removals } = self.space.sizes;

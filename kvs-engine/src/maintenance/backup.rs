@@ -1,12 +1,14 @@
-//! Defines and restores backups. A backup is a copy of a store in a separate directory, taken while the store serves
+//! Creates and restores backups. A backup is a copy of a store in a separate directory, taken while the store serves
 //! requests.
 //!
-//! A backup has every mutation that was acknowledged before the call, and may have some later ones. A batch is included
-//! completely or not at all. The backup's files are copies. If the file system supports reflinks, the copies share
-//! their blocks with the source. [`KvStore::backup_linked`](crate::KvStore::backup_linked) makes hard links to sealed
-//! segments instead, because those files never change. The exception is the last segment: it is always copied, because
-//! a store may append to it after the next open. Every byte is read and verified during the backup, so that damage is
-//! found while the source still exists. The file `BACKUP` lists every file with its checksum.
+//! A backup has every mutation that was acknowledged before the backup began, and may have some later ones. A batch is
+//! included completely or not at all. Every byte is read and verified during the backup, so that damage is found while
+//! the source still exists. The file `BACKUP` lists every file with its checksum.
+//!
+//! By default, the files are copied, as reflinks if the file system supports them.
+//! [`KvStore::backup_linked`](crate::KvStore::backup_linked) hard-links the sealed segments instead, because those
+//! files never change. The exception is the last segment: it is always copied, because a store may append to it after
+//! the next open.
 //!
 //! Invariants: the manifest is written last, so that an incomplete backup can't be opened; a file that the backup
 //! shares with its source is never written again.
@@ -18,8 +20,8 @@
 //! | `MANIFEST.new` is written           | the same                                             |
 //! | `MANIFEST.new` is renamed           | the same, or the complete backup                     |
 //!
-//! Opening a backup turns it into a store: `BACKUP` is deleted, because the files will change. To keep the backup,
-//! [`restore`] it instead.
+//! Opening a backup turns it into a store and deletes the file `BACKUP`, because the checksums would become outdated.
+//! To keep the backup intact, [`restore`] it instead of opening it.
 //!
 //! ```
 //! use kvs_engine::{KvStore, KvsEngine, backup, verify};
@@ -53,7 +55,7 @@ pub const GROUP_KEYS: [&[u8]; 3] = [b"\0raft/members", b"\0raft/position", b"\0r
 /// The contents of a backup.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct Backup {
-    /// Every mutation up to this sequence is included.
+    /// The backup includes every mutation up to this sequence.
     pub last_sequence: u64,
     /// Number of files.
     pub files: u64,

@@ -12,10 +12,10 @@ use crate::error::{Error, Result};
 use crate::kvs::record;
 use crate::scan::Entry;
 
-/// The output buffer is written when it has this many bytes.
+/// The output buffer is flushed once it holds this many bytes.
 const WRITE_BYTES: usize = 256 * 1024;
 
-/// The line for an entry, newline included. An entry without a value gives a line with only the key.
+/// Formats an entry as a JSON line, newline included. If the entry has no value, the line has only the key.
 #[must_use]
 pub fn line_of(entry: &Entry) -> Vec<u8> {
     let mut line = Vec::new();

@@ -4,15 +4,15 @@
 //! The damaged directory is never changed, because it may be the user's only copy.
 //!
 //! As in recovery, the intact record with the highest sequence determines the state of a key. So if the newest record
-//! of a key is damaged, the previous record applies: an older value or a removed key reappears. Each damaged range has
-//! a [`Loss`], which lists the effect on every key that is still legible in the range. It also says whether other keys
-//! may be affected.
+//! of a key is damaged, the previous record applies: an older value or a removed key reappears. The repair reports a
+//! [`Loss`] for each damaged byte range. A loss lists the effect on every key that is still legible in the range, and
+//! says whether other keys may be affected.
 //!
 //! A batch can span several lines. If one of them is damaged, the repair still saves the intact lines, so the batch is
 //! saved only in part.
 //!
-//! Invariants: every record with a valid checksum is used, except those in a torn tail, which were never acknowledged;
-//! the result has no data that was not in the store.
+//! Invariants: the repair uses every record with a valid checksum, except the unacknowledged records in a torn tail;
+//! the new store contains only data from the damaged store.
 //!
 //! A repair needs memory for two copies of all keys.
 //!
@@ -58,7 +58,8 @@ use crate::storage::Storage;
 
 /// The size limit for the keys and values in one batch that is written to the new store, in bytes.
 const BATCH_BYTES: usize = MAX_BATCH_BYTES / 16;
-/// The new store's log is split into at least this many segments, unless they would be too small.
+/// The new store's log is split into at least this many segments, unless they would be smaller than
+/// `SMALLEST_SEGMENT_BYTES`.
 const FEWEST_SEGMENTS: u64 = 16;
 /// The minimum segment size of the new store. Smaller segments would save too little space.
 const SMALLEST_SEGMENT_BYTES: u64 = 1024 * 1024;
@@ -69,7 +70,7 @@ pub struct Plan {
     salvage: salvage::Salvage,
     /// The losses, one for each damaged range.
     pub losses: Vec<Loss>,
-    /// Number of damaged ranges beyond [`MAX_FINDINGS`](verify::MAX_FINDINGS), which are not in the list.
+    /// Number of damaged ranges that `losses` omits because of [`MAX_FINDINGS`](verify::MAX_FINDINGS).
     pub further_damage: u64,
     /// Number of keys that are saved, with their newest intact values.
     pub saved_keys: u64,
@@ -130,8 +131,8 @@ pub fn plan_storage(storage: Arc<dyn Storage>) -> Result<Plan> {
     })
 }
 
-/// The segment size for the new store. The size is small because the new store may share a volume with the damaged one.
-/// That volume rarely has space for a second set of preallocated segments and ballast.
+/// The segment size for the new store. The size is small because the new store may share a volume with the damaged
+/// store. That volume rarely has space for a second set of preallocated segments and a second ballast file.
 fn segment_bytes_beside(log_bytes: u64) -> u64 {
     (log_bytes / FEWEST_SEGMENTS).clamp(SMALLEST_SEGMENT_BYTES, Options::default().segment_bytes)
 }
@@ -162,8 +163,8 @@ impl Plan {
         self.salvage.entries(self.storage.as_ref(), &mut show)
     }
 
-    /// Deletes the ballast file of the damaged directory. The ballast holds no data, and a repaired copy on the same
-    /// volume needs the space.
+    /// Deletes the ballast file of the damaged directory. That file only reserves disk space, and a repaired copy on
+    /// the same volume needs the space.
     pub fn release_ballast(&self) {
         ballast::release(self.storage.as_ref());
     }

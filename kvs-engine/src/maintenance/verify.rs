@@ -1,9 +1,12 @@
 //! Verifies a store by reading and checking every byte of its files. It never changes a file.
 //!
-//! Invariants: [`verify`] reports damage in every directory that can't be opened because of corruption. It also reports
-//! damage that recovery does not detect: in records that a checkpoint covers, and in an unused checkpoint. It continues
-//! after the first damage, so that a user sees all of it at once. The report includes notes for torn tails and orphaned
-//! files, which recovery removes.
+//! Invariants:
+//! * if corruption prevents a store from opening, [`verify`] reports damage;
+//! * it also reports damage that recovery does not detect, in records that a checkpoint covers or in an unused
+//!   checkpoint;
+//! * it continues after the first damage, so that one report shows all damage.
+//!
+//! The report also has notes for torn tails and orphaned files, which recovery removes.
 
 mod finding;
 pub(crate) mod online;
@@ -28,8 +31,7 @@ use crate::storage::{Storage, read_exact_at};
 
 /// A ballast file is read in chunks of this many bytes, which limits the memory that the check needs.
 const CHUNK_BYTES: usize = 1024 * 1024;
-/// Files that are expected in the directory, but do not belong to the engine: the lock file and three files of the
-/// server.
+/// Files that the verification expects but does not read: the lock file, and three files that the server writes.
 const KNOWN_NAMES: [&str; 4] = ["LOCK", "identity.json", "restored.json", "last-failure.json"];
 
 /// Verifies the store in a directory that no process has opened. The directory is locked meanwhile, and no file is
@@ -75,7 +77,7 @@ pub(crate) fn check_directory(storage: &dyn Storage, names: &[String]) -> Result
     Ok((report, manifest))
 }
 
-/// Compares a backup with the list of its files. Skips files whose damage was already reported.
+/// Compares a backup's files with their entries in `BACKUP`. Skips files whose damage was already reported.
 fn check_backup(storage: &dyn Storage, report: &mut Report) -> Result<()> {
     let Some((contents, bytes)) = report.catch(FindingKind::DamagedBackup, Contents::read(storage))?.flatten() else {
         return Ok(());
@@ -117,7 +119,7 @@ fn unlisted_data(storage: &dyn Storage, names: &[String], manifest: &Manifest, l
     Ok(None)
 }
 
-/// Checks all files that are not listed segments, and reports files that recovery would delete.
+/// Checks every file other than the segments in the manifest, and reports the files that recovery would delete.
 fn check_other_files(
     storage: &dyn Storage,
     names: &[String],
@@ -167,7 +169,7 @@ fn check_other_files(
 fn check_checkpoint(storage: &dyn Storage, manifest: &Manifest, report: &mut Report) -> io::Result<()> {
     let found = |kind, reason| Finding::of(kind, storage.path(CHECKPOINT_NAME), reason);
     match checkpoint::read(storage, manifest) {
-        // A torn part and a damaged part are indistinguishable.
+        // At the end of the checkpoint, a torn delta and a damaged delta are indistinguishable.
         Ok(start) if start.torn_bytes > 0 => report.add(found(FindingKind::TornTail, "its last part is incomplete")),
         Ok(_) => {}
         Err(Unusable::Missing) => return Ok(()),
@@ -220,7 +222,8 @@ mod tests {
         assert!(!report.is_sound());
     }
 
-    /// The damaged record is also missing from the segment's totals, which must not count as a second finding.
+    /// The damaged record also makes the segment's totals differ from the manifest. That difference must not count as a
+    /// second finding.
     #[test]
     fn damaged_record_beyond_the_findings_limit_is_counted_once() {
         let mut bytes = Vec::new();

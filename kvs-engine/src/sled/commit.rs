@@ -40,15 +40,15 @@ pub(super) struct Queue {
     pub(super) appended_bytes: AtomicU64,
 }
 
-/// The results that are returned after one flush and one fsync. The group has no size limit, because `submit` neither
-/// waits nor refuses operations.
+/// A commit group: the results that the committer returns after one flush and one fsync. The group has no size limit,
+/// because `submit` never blocks or refuses an operation.
 #[derive(Default)]
 struct Group {
     generation: u64,
     responses: Vec<(Completion, Result<Outcome>)>,
     /// Number of writes among the results.
     records: u64,
-    /// Bytes of keys and values of these writes.
+    /// Total size of the keys and values that the group writes, in bytes.
     bytes: u64,
     /// Whether `flush` was called, so that the group must be fsynced regardless of the sync policy.
     is_flush_requested: bool,
@@ -57,7 +57,7 @@ struct Group {
 
 /// The reason why a result is queued.
 pub(super) enum Queued {
-    /// The result belongs to a write of this many bytes of keys and values.
+    /// The result belongs to a write. The number is the size of its keys and values, in bytes.
     Write(u64),
     /// The result depends on a write that is not durable yet.
     Read,
@@ -108,7 +108,7 @@ impl Queue {
         self.visible_generation.load(Ordering::Acquire)
     }
 
-    /// Returns the first failure, if there was one.
+    /// Returns the error that poisoned the store, if any.
     pub(super) fn check(&self) -> Result<()> {
         self.poison.get().cloned().map_or(Ok(()), Err)
     }
@@ -162,7 +162,7 @@ impl Committer {
             self.queue.set_poison(format!("the committer panicked: {}", panic_message(&*panic)));
         }
         if self.queue.poison.get().is_some() {
-            // Do not drop sled's handle: that would flush and fsync again, and panic if that fails again.
+            // Leak sled's handle. Dropping it would flush and fsync again, and sled panics if that fails.
             std::mem::forget(self.db);
         }
     }

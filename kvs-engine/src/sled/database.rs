@@ -1,10 +1,11 @@
-//! `Database` applies operations to sled. Other threads see the effect at once, so the results of writes wait for the
-//! next fsync. The result of a read that saw such a write waits for that fsync too.
+//! `Database` applies operations to sled. sled makes a write visible to other threads before it is durable. So the
+//! write's result is queued until the next fsync, as is the result of any read that saw the write.
 //!
 //! Invariants:
 //! * a writer locks its key's shard in `PendingKeys` before it changes the key. It unlocks the shard only after it has
 //!   queued the result and marked the key as pending;
-//! * a reader either checks the shard after reading the value, or holds the shard's lock during the read.
+//! * a reader either reads the value first and then checks whether the key is pending, or holds the shard's lock during
+//!   the read.
 
 use std::ops::Bound;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -34,7 +35,7 @@ pub(super) struct Database {
     dir: PathBuf,
     pub(super) options: Options,
     pub(super) db: ::sled::Db,
-    /// When keys expire, in milliseconds since 1970, as eight bytes in big-endian order.
+    /// Maps keys to their expiry times. Each time is in milliseconds since 1970, as eight bytes in big-endian order.
     pub(super) expiry: ::sled::Tree,
     /// Whether `expiry` may have entries.
     has_expiry: AtomicBool,
@@ -89,7 +90,8 @@ impl Database {
         Ok(page)
     }
 
-    /// Applies an operation to sled. Returns its result, or takes `completion`, queues the result and returns `None`.
+    /// Applies an operation to sled and returns its result. If the result must wait for a commit, queues it with
+    /// `completion` and returns `None`.
     pub(super) fn apply(&self, operation: Operation, completion: &mut Option<Completion>) -> Result<Option<Outcome>> {
         self.queue.check()?;
         match operation {
@@ -101,7 +103,7 @@ impl Database {
         }
     }
 
-    /// The value of a key that never expires, and whether the key has a change that is not durable.
+    /// Reads a key's value without checking its expiry. Also returns whether the key has a change that is not durable.
     ///
     /// Reads the value first, and locks the shard afterwards. A writer keeps the shard locked while it changes the key
     /// and marks the key as pending. So if this read saw a change, either the key is marked as pending or the change is
@@ -207,7 +209,7 @@ impl Database {
     }
 }
 
-/// Whether the operation does not depend on the current values of its keys.
+/// Whether the operation only sets values unconditionally, and so does not depend on the current values.
 fn only_sets(operation: &Operation) -> bool {
     match operation {
         Operation::Set { .. } => true,

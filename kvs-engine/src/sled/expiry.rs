@@ -11,7 +11,7 @@ use super::database::Database;
 use crate::completion::Completion;
 use crate::operation::Operation;
 
-/// The shortest pause after the whole tree was read.
+/// The minimum pause after a complete scan of the expiry tree.
 const PAUSE: Duration = Duration::from_secs(1);
 /// After a scan that found no expired key, the thread pauses for at least `scan duration * PAUSE_FACTOR`.
 const PAUSE_FACTOR: u32 = 20;
@@ -41,8 +41,8 @@ pub(super) fn run(database: &RwLock<Option<Database>>) {
 /// Removes expired keys, starting at `begin`. Sets `begin` to the key where the next scan continues, or to `None` at
 /// the end of the tree. Returns whether any key had expired. Does not wait until the removals are durable.
 fn remove_expired(database: &Database, begin: &mut Option<Vec<u8>>) -> bool {
-    // Reading an expired key removes it, so only reads are submitted. A fatal error poisons the store; after any other
-    // error, the next scan finds the keys again.
+    // Reading an expired key removes it, so submitting reads is enough. Errors can be ignored here. A fatal error
+    // poisons the store, and after any other error the next scan finds the keys again.
     let remove = |reads| drop(database.apply(Operation::all(reads), &mut Some(Completion::call(drop))));
     let (began, now) = (Instant::now(), database.options.clock.now());
     let (mut reads, mut has_expired) = (Vec::new(), false);

@@ -1,4 +1,4 @@
-//! Checks the directory of a sled store and fsyncs its files, which sled itself does not do reliably.
+//! Checks the directory of a sled store and fsyncs its files, because sled does not fsync them reliably.
 //!
 //! ```text
 //! <dir>/LOCK       created by this engine; locked while the store is open
@@ -23,8 +23,8 @@ use crate::error::{Error, Result};
 use crate::storage::{RealStorage, Storage as _, StorageFile, give_to_owner};
 
 /// If a file or directory has not been modified for this long, the engine assumes that sled has finished writing it.
-/// The modification time has a low resolution (up to 10 ms on Linux, 2 s on old file systems), and a blob is written by
-/// two or three calls.
+/// The margin is large because sled writes a blob with two or three calls, and modification times are coarse. Their
+/// resolution is up to 10 ms on Linux, and 2 s on old file systems.
 const COMPLETE_AFTER: Duration = Duration::from_secs(60);
 
 /// Fsyncs the data that sled's flush has written. The tests use barriers that block or fail.
@@ -68,8 +68,8 @@ pub(super) fn open_named(storage: &RealStorage) -> Result<Vec<NamedFile>> {
     files.collect::<io::Result<_>>().map_err(failed)
 }
 
-/// The engine's own handles for sled's files, opened before the first write. So the kernel reports every failed write
-/// to the engine, even if sled's own thread got the error and only logged it.
+/// The engine's own handles for sled's files. They are opened before the first write, so the kernel reports every
+/// failed write to the engine. That includes errors that sled's own thread received and only logged.
 pub(super) struct Files {
     db: File,
     blobs: PathBuf,
@@ -126,7 +126,7 @@ impl Barrier for Files {
                 Some(blob) if blob.complete => blob,
                 _ => match sync_blob(&entry.path(), known.map_or(0, |blob| blob.durable_bytes), now) {
                     Ok(blob) => blob,
-                    // sled deletes a blob that is no longer referenced.
+                    // sled may have deleted the blob, because nothing refers to it any more.
                     Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
                     Err(error) => return Err(error),
                 },

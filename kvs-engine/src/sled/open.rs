@@ -18,7 +18,7 @@ pub(super) fn open_sled(dir: &Path, cache_bytes: u64) -> Result<::sled::Db> {
     let deadline = Instant::now() + SLED_LOCK_TIMEOUT;
     loop {
         let config = ::sled::Config::new().path(dir).cache_capacity(cache_bytes);
-        // sled uses assertions instead of checks while opening, so convert panics to errors.
+        // sled panics on some problems while opening, so convert panics to errors.
         match catch_unwind(AssertUnwindSafe(|| config.open())) {
             Ok(Ok(db)) => return Ok(db),
             Ok(Err(error)) if !is_lock_failure(&error) => return Err(from_sled(dir, error)),
@@ -38,7 +38,7 @@ fn is_lock_failure(error: &::sled::Error) -> bool {
     matches!(error, ::sled::Error::Io(error) if error.to_string().contains("could not acquire lock"))
 }
 
-/// Converts an error of sled.
+/// Converts a sled error to an engine error.
 pub(super) fn from_sled(dir: &Path, error: ::sled::Error) -> Error {
     match error {
         ::sled::Error::Io(source) => Error::io(format!("sled in {}", dir.display()), source),

@@ -1,7 +1,7 @@
 //! `PendingKeys` tracks the keys of writes that are not durable yet.
 //!
-//! Invariants: once a reader can see a change, the key is pending until the change is durable. Two keys can share a
-//! hash, so a key may appear pending for longer than necessary. The reader's result then waits for one more fsync.
+//! Invariant: once a reader can see a change, the key is pending until the change is durable. After a hash collision,
+//! an unchanged key may also appear pending. That only delays a read of the key by one fsync.
 //!
 //! At most two commit groups are pending at a time: the group that the committer is fsyncing, and the next group, which
 //! is collecting writes. So each shard has two sets of hashes, and old entries need no cleanup.
@@ -17,8 +17,9 @@ const SHARDS: usize = 64;
 
 /// The hashes of keys with changes that are not durable, in shards.
 pub(super) struct PendingKeys {
-    /// Each lock orders the writes to its keys: it is held while a write is applied to sled and its result queued.
-    /// These locks are taken before the queue's lock, and in ascending order. sled may do I/O while one is held.
+    /// Each shard's lock orders the writes to the shard's keys. A writer holds the lock while it applies a write to
+    /// sled and queues the result. These locks are taken before the queue's lock, and in ascending order. sled may do
+    /// I/O while one is held.
     shards: Vec<Mutex<Shard>>,
     hasher: RandomState,
 }
@@ -26,7 +27,7 @@ pub(super) struct PendingKeys {
 /// The keys of one shard with changes that are not durable.
 #[derive(Default)]
 pub(super) struct Shard {
-    /// The generation of the hashes in `current`; `previous` belongs to the group before it.
+    /// The commit group that the hashes in `current` belong to. `previous` holds the hashes of the preceding group.
     generation: u64,
     current: HashSet<u64>,
     previous: HashSet<u64>,
@@ -48,12 +49,13 @@ impl PendingKeys {
         self.shards[index(hash)].locked()
     }
 
-    /// Waits until every write that is in progress now has marked its key.
+    /// Waits until every write in progress has marked its key as pending.
     pub(super) fn wait_for_writers(&self) {
         self.shards.iter().for_each(|shard| drop(shard.locked()));
     }
 
-    /// Locks the shards of several keys, each once, in ascending order to prevent deadlocks between batches.
+    /// Locks the shards of several keys. Locks each shard once, in ascending order, to prevent deadlocks between
+    /// batches.
     pub(super) fn lock_all(&self, hashes: &[u64]) -> Locked<'_> {
         let mask = hashes.iter().fold(0_u64, |mask, &hash| mask | 1 << index(hash));
         let shards = self.shards.iter().enumerate();
@@ -65,7 +67,7 @@ impl PendingKeys {
 pub(super) struct Locked<'a>(Vec<Option<MutexGuard<'a, Shard>>>);
 
 impl Locked<'_> {
-    /// The shard of one of the locked hashes.
+    /// The shard of `hash`, which must be one of the hashes passed to `lock_all`.
     pub(super) fn of(&mut self, hash: u64) -> &mut Shard {
         self.0[index(hash)].as_mut().expect("the shards of all hashes were locked")
     }

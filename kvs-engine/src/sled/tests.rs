@@ -1,5 +1,5 @@
-//! Tests of behaviour that is specific to this engine: results wait for the fsync, a failed fsync ends writing, and the
-//! directory is locked.
+//! Tests behaviour that is specific to `SledEngine`: results wait for the fsync, a failed fsync stops all writes, and
+//! the directory is locked.
 
 use std::fs;
 use std::io;
@@ -10,13 +10,13 @@ use super::*;
 use crate::operation::{Condition, Mutation, Outcome};
 use crate::options::SyncPolicy;
 
-/// The deadline for expected events. It is long, because it is only reached if something is broken.
+/// How long to wait for an expected event. The timeout is generous, because only a failing test reaches it.
 const DEADLINE: Duration = Duration::from_secs(30);
 /// How long to wait for an event that must not happen.
 const WATCH: Duration = Duration::from_millis(100);
 
-/// A barrier whose fsync blocks until the test sends its result. After the test has dropped the sender, all fsyncs
-/// succeed.
+/// A barrier whose fsync blocks until the test sends the result to return. After the test has dropped the sender, all
+/// fsyncs succeed.
 struct Gate {
     reached: Sender<()>,
     results: Receiver<io::Result<()>>,

@@ -1,8 +1,8 @@
 //! `MemoryStorage` simulates a directory in memory. It can lose unsynced changes, as a disk does when the power fails.
 //!
 //! Invariants after a crash:
-//! * each 512-byte sector holds one of its versions since the file's last fsync, chosen independently of other sectors.
-//!   So writes can be lost, reordered or torn;
+//! * each 512-byte sector holds one of the versions that it has had since the file's last fsync. The version is chosen
+//!   independently for each sector, so writes can be lost, reordered or torn;
 //! * the length of a file is one that it had since its last fsync;
 //! * each creation, rename or removal since the last fsync of the directory is kept or lost, independently of other
 //!   names. Changes of one name keep their order;
@@ -37,9 +37,9 @@ type Change = Vec<(String, Option<MemoryFile>)>;
 
 #[derive(Default)]
 struct Directory {
-    /// The names as programs see them.
+    /// The current directory entries, including unsynced changes.
     names: BTreeMap<String, MemoryFile>,
-    /// The names after a crash that loses every unsynced change.
+    /// The directory entries as of the last fsync of the directory.
     durable: BTreeMap<String, MemoryFile>,
     /// Changes since the last fsync of the directory, in order.
     changes: Vec<Change>,
@@ -93,8 +93,8 @@ impl MemoryStorage {
         self.directory.locked().capacity_bytes = bytes;
     }
 
-    /// Makes one fsync of a file fail, after this many successful ones. Later fsyncs succeed, but do not write the data
-    /// of the failed one.
+    /// Lets `syncs` file fsyncs succeed, and makes the next one fail. Later fsyncs succeed, but do not write the data
+    /// that the failed fsync should have written.
     pub fn fail_sync_after(&self, syncs: u64) {
         self.directory.locked().syncs_until_failure = Some(syncs);
     }
@@ -146,7 +146,7 @@ impl MemoryStorage {
         Self { directory: Arc::new(Mutex::new(Directory { names, durable, changes, ..Directory::default() })) }
     }
 
-    /// Silently flips one bit of a file, in its durable content as well.
+    /// Silently flips one bit of a file, in both its current and its durable content.
     ///
     /// # Panics
     /// If there is no such file or no such bit.

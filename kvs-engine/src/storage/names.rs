@@ -8,8 +8,9 @@ use rustix::fs::{AtFlags, CWD, FileType, fstat, statat};
 
 use super::{Storage, StorageFile};
 
-/// The length of an open file in bytes, if `name` refers to it; `None` if the name is missing or refers to another
-/// file. A storage without file descriptors is not checked, because other programs can't change it.
+/// Returns the length of `file` in bytes if `name` still refers to it, and `None` if the name is missing or refers to
+/// another file. Skips the name check for a storage without file descriptors, because other programs can't change such
+/// a storage.
 ///
 /// # Errors
 /// I/O errors.
@@ -35,7 +36,7 @@ struct NotRegularFile(String);
 /// another program opens its other end.
 ///
 /// # Errors
-/// If the path is not a regular file. A missing path is not an error here: opening it returns one.
+/// Fails if the path is not a regular file. A missing path passes the check, because opening it reports that error.
 pub fn check_file(path: &Path) -> io::Result<()> {
     check_file_in(CWD, path)
 }

@@ -1,4 +1,4 @@
-//! `Overlay` is a copy-on-write view of a directory, which keeps every change in memory.
+//! `Overlay` is a copy-on-write view of a directory. It keeps every change in memory.
 //!
 //! Opening a store runs recovery, which cuts off a torn tail and writes the manifest and the first segment. With an
 //! `Overlay`, the same recovery code can open a closed or crashed store without changing the directory on disk.
@@ -154,7 +154,7 @@ impl StorageFile for OverlayFile {
     }
 
     fn links(&self) -> io::Result<u64> {
-        // Bytes in memory have no file name on disk.
+        // A file that was changed or created exists only in memory, so it has no links.
         self.unchanged().map_or(Ok(0), |below| below.links())
     }
 

@@ -3,8 +3,8 @@
 //! Root may run a command, or a server, on the data directory of a service user. The files that root creates there get
 //! the owner and group of the directory, because the service could not open them otherwise.
 //!
-//! Invariant: only files that this process has just created change their owner. This is a security rule: an existing
-//! name could be a link to another user's file, placed there by the directory's owner.
+//! Invariant: this process changes the owner only of files that it has just created. This is a security rule. The
+//! directory's owner could have replaced an existing file with a link to another user's file.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write as _};
@@ -66,8 +66,8 @@ pub(crate) fn give_to_owner(directory: &File) -> io::Result<()> {
     Ok(())
 }
 
-/// The directory from which a new directory in `parent` inherits its owner. This is usually `parent`. If root owns
-/// `parent`, as with `/var/lib`, the owner comes from `source`, the directory whose data is copied.
+/// Chooses the directory whose owner a new subdirectory of `parent` gets. This is usually `parent`. If root owns
+/// `parent`, as with `/var/lib`, it is `source`, the directory whose data is copied.
 pub(super) fn owner_for_new<'a>(parent: &'a Path, source: Option<&'a Path>) -> &'a Path {
     let is_of_root = parent.metadata().is_ok_and(|found| found.uid() == 0);
     source.filter(|source| is_of_root && source.is_dir()).unwrap_or(parent)
@@ -86,8 +86,8 @@ pub fn create_directory(path: &Path, like: &Path) -> io::Result<File> {
     Ok(created)
 }
 
-/// Writes a small file in a data directory, and replaces an existing one. A new file gets the owner and group of the
-/// directory. Does not fsync.
+/// Creates or overwrites a small file in a data directory. A new file gets the owner and group of the directory. Does
+/// not fsync.
 ///
 /// # Errors
 /// If the name belongs to something other than a file, and other I/O errors.

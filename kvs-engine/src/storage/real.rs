@@ -110,7 +110,7 @@ fn create_durably(dir: &Path, source: Option<&Path>) -> io::Result<()> {
 /// Disables updates of a file's access time. Otherwise, the first read after each write updates the access time, and
 /// may block on a journal commit.
 fn data_file(file: File) -> Arc<dyn StorageFile> {
-    // This fails for a file of another user, which only costs speed.
+    // This call fails if another user owns the file. Ignore the error, because it only affects speed.
     let _ = fcntl_setfl(&file, OFlags::NOATIME);
     Arc::new(file)
 }
@@ -119,7 +119,7 @@ impl Storage for RealStorage {
     fn lock(&self) -> io::Result<Option<Box<dyn Send + Sync>>> {
         check_file_in(&self.handle, LOCK_NAME.as_ref())?;
         let file = self.create_file(LOCK_NAME, OFlags::WRONLY).or_else(|error| match error.kind() {
-            // `CREATE` covers the case that the lock file was deleted meanwhile.
+            // Pass `CREATE`, because another program may have deleted the lock file meanwhile.
             io::ErrorKind::AlreadyExists => self.open_file(LOCK_NAME, OFlags::CREATE | OFlags::WRONLY),
             _ => Err(error),
         })?;
@@ -174,7 +174,7 @@ impl Storage for RealStorage {
                 }
                 kind => kind,
             };
-            // Include symbolic links to files, even if the file is missing at present.
+            // Include symbolic links to files, and dangling symbolic links.
             if kind.is_file() || kind.is_symlink() && check_file_in(&self.handle, name.as_ref()).is_ok() {
                 names.push(name.to_owned());
             }

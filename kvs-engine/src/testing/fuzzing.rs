@@ -11,7 +11,7 @@ use crate::log::format::frame;
 use crate::log::format::manifest::Manifest;
 use crate::storage::Storage;
 
-/// A line in the log's frame.
+/// Frames `payload` as a log line.
 #[must_use]
 pub fn line(sequence: u64, durable_sequence: u64, payload: &[u8]) -> Vec<u8> {
     let mut line = Vec::new();
@@ -56,7 +56,7 @@ pub fn block(entries: &[(u32, u64)]) -> Vec<u8> {
     checkpoint::block_of(entries)
 }
 
-/// Checks that a valid line is exactly what this program would write.
+/// If `bytes` begins with a valid line, checks that re-encoding the line gives the same bytes.
 pub fn check_line(bytes: &[u8]) {
     let announced = frame::announced_bytes(bytes);
     if let Ok(read) = frame::read_line(bytes) {
@@ -68,7 +68,7 @@ pub fn check_line(bytes: &[u8]) {
     }
 }
 
-/// Checks that a record stays the same when it is written and read again, in its short form as well.
+/// Checks that a record survives a write-and-read round trip, in both its long and its short form.
 pub fn check_record(payload: &[u8], key: &[u8]) {
     let _ = (record::has_key(payload, key), record::last_element(payload, key), record::check(payload));
     let Some(wanted) = writes(payload) else { return };

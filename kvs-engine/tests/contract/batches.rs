@@ -1,4 +1,4 @@
-//! Batches: applied in order, atomic, and never partly visible.
+//! Tests that a batch is applied in order and atomically, and is never partly visible.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -69,8 +69,8 @@ pub(crate) fn a_batch_over_a_limit_changes_nothing<F: Fixture>() {
     assert_eq!(engine.get((MAX_BATCH_OPERATIONS - 1).to_string()).unwrap(), Some(b"value".to_vec()));
 }
 
-/// Each batch of the writer stores one number under several keys. A reader that has seen a number under one key must
-/// not find an older number under the next key.
+/// In each batch, the writer stores the same number under several keys. A reader that has seen a number under one key
+/// must not find an older number under the next key.
 pub(crate) fn readers_never_see_a_partial_batch<F: Fixture>() {
     const KEYS: [&str; 4] = ["apple", "banana", "cherry", "date"];
     const BATCHES: u32 = 150;

@@ -104,7 +104,7 @@ impl Core {
     pub(super) fn when_durable(&self, sequence: u64, listener: Listener) -> Result<()> {
         let number = self.waiters.register(sequence, listener)?;
         // The sequence may have become durable before the waiter was registered. Check for this case under the write
-        // buffer's lock. If the sequence is not visible yet, its notification is certain to come later.
+        // buffer's lock. If the sequence is not durable yet, a later commit notifies the waiter.
         if sequence <= self.log.commit.visible_sequence_now() {
             self.waiters.notify_one(number);
         }

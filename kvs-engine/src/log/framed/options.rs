@@ -20,9 +20,9 @@ pub struct LogOptions {
     pub segment_bytes: u64,
     /// The longest payload, in bytes; default 32 MiB, at most 512 MiB.
     pub payload_bytes: usize,
-    /// Whether entries may use the space that is reserved for a full disk; default `false`. With this option, the
-    /// caller must check [`is_read_only`](crate::log::FramedLog::is_read_only). While the log is read-only, append only
-    /// entries that help to free space.
+    /// Whether appends may use the disk space that the log reserves for a full disk; default `false`. With this option,
+    /// the caller must check [`is_read_only`](crate::log::FramedLog::is_read_only). While the log is read-only, append
+    /// only entries that help to free space.
     pub uses_reserve: bool,
     /// Receives events about writes and fsyncs.
     pub observer: Arc<dyn Observer>,
@@ -93,7 +93,7 @@ pub struct LogStats {
     pub syncs: u64,
     /// Bytes of an incomplete write that were cut off when the log was opened.
     pub torn_bytes: u64,
-    /// Whether appends are refused because of missing disk space.
+    /// Whether appends are refused because the disk is full.
     pub read_only: bool,
 }
 

@@ -11,8 +11,8 @@ use crate::log::lines::Position;
 use crate::log::segments::segment::Segment;
 use crate::sync::Arc;
 
-/// The shortest distance between two index entries, in bytes. So the index needs 16 bytes of memory for each 4 KiB of
-/// log.
+/// The minimum distance between two indexed lines, in bytes. At this distance, the index needs 16 bytes of memory for
+/// each 4 KiB of log.
 const ENTRY_DISTANCE_BYTES: u64 = 4 * 1024;
 
 /// The index of one non-empty segment.
@@ -33,7 +33,7 @@ impl SegmentIndex {
         self.entries[0].sequence
     }
 
-    /// Adds one more line of this segment.
+    /// Indexes the segment's next line, unless it is closer than `ENTRY_DISTANCE_BYTES` to the last indexed line.
     pub(super) fn add(&mut self, entry: Position) {
         let last = self.entries.last().expect("the first line is always indexed");
         if entry.offset - last.offset >= ENTRY_DISTANCE_BYTES {
@@ -65,7 +65,7 @@ pub(super) struct SparseIndex {
 }
 
 impl SparseIndex {
-    /// The index of an empty log whose next entry has this sequence.
+    /// Creates the index of an empty log.
     pub(super) const fn new(next_sequence: u64) -> Self {
         Self { segments: VecDeque::new(), next_sequence, end_changes: 0 }
     }
@@ -105,12 +105,12 @@ impl SparseIndex {
         Some(Start { segment: Arc::clone(&part.segment), entry, first: part.entries[0], last })
     }
 
-    /// The sequence that follows the last entry of `segments[number]`.
+    /// The sequence number after the last entry of `segments[number]`.
     fn end_of(&self, number: usize) -> u64 {
         self.segments.get(number + 1).map_or(self.next_sequence, SegmentIndex::first)
     }
 
-    /// The segments whose entries are all below a sequence, oldest first.
+    /// The segments whose entries are all below `sequence`, oldest first.
     pub(super) fn below(&self, sequence: u64) -> Vec<Arc<Segment>> {
         let count = (0..self.segments.len()).take_while(|number| self.end_of(*number) <= sequence).count();
         self.segments.iter().take(count).map(|part| Arc::clone(&part.segment)).collect()
@@ -121,7 +121,7 @@ impl SparseIndex {
         self.segments.drain(..count);
     }
 
-    /// Replaces all segments that begin at or after `from` by `last`; the next entry has the sequence `next_sequence`.
+    /// Removes all segments that begin at or after `from`, appends `last` if there is one, and sets `next_sequence`.
     pub(super) fn move_end(&mut self, from: u64, last: Option<SegmentIndex>, next_sequence: u64) {
         self.segments.retain(|part| part.first() < from);
         self.segments.extend(last);
@@ -140,7 +140,7 @@ mod tests {
         Arc::new(Segment::create(storage, "log", id, 4096, Preallocation::Zeros).unwrap())
     }
 
-    /// Entries 10 to 19 in one segment and 20 to 24 in the next, 2 KiB each.
+    /// An index with entries 10 to 19 in one segment and 20 to 24 in the next. Each entry takes 2 KiB.
     fn example() -> SparseIndex {
         let storage = MemoryStorage::new();
         let segments = [segment(&storage, 1), segment(&storage, 2)];

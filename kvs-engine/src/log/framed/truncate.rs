@@ -1,12 +1,12 @@
 //! Removes entries from a [`FramedLog`](super::FramedLog). A truncation removes the newest entries, and a purge removes
 //! the oldest entries by deleting whole segments.
 //!
-//! A truncation takes effect in one step. It copies the remaining lines of the truncated segment to a new segment. A
-//! single manifest change then replaces the truncated segment and all later segments with the copy. No existing segment
-//! is modified, so a crash leaves either the old log or the new one.
+//! A truncation is atomic. It copies the surviving lines of the truncated segment to a new segment. A single manifest
+//! change then replaces the truncated segment and all later segments with the copy. No existing segment is modified, so
+//! a crash leaves either the old log or the new one.
 //!
-//! Copying also ensures that no listed file has a line after the new end. Such a line could reappear as an entry. The
-//! line's prefix could also mark removed sequences as durable, and recovery would then report those sequences as
+//! Copying also ensures that no file in the manifest has a line beyond the new end of the log. Such a line could
+//! reappear as an entry. Its prefix also stores a durable sequence, so recovery could report the removed entries as
 //! missing.
 //!
 //! | crash after …                             | leaves …                        | next open …                     |
@@ -37,16 +37,15 @@ use crate::sync::{Arc, Lock as _};
 
 /// The size of the writes that fill the copy, in bytes.
 const WRITE_BYTES: usize = 256 * 1024;
-/// The highest sequence that a log can be purged up to. Recovery refuses sequences above `MAX_NUMBER`, so this limit
-/// leaves half of the valid range for further entries.
+/// The highest `before` that a purge accepts. Recovery refuses sequences above `MAX_NUMBER`, so this limit leaves half
+/// of the valid range for further entries.
 const MAX_FIRST: u64 = MAX_NUMBER / 2;
 
 /// The new end of the log.
 struct NewEnd {
     /// The segments that begin at or after this sequence are removed.
     removed_from: u64,
-    /// The lines to copy from the first removed segment: the segment, the first line to copy, and the first line not to
-    /// copy.
+    /// The lines to copy from the first removed segment, as `(segment, start, end)`. `end` is exclusive.
     kept: Option<(Arc<Segment>, Position, Position)>,
     /// The sequence of the next entry.
     next_sequence: u64,
@@ -58,7 +57,7 @@ fn bounds(core: &Core) -> (u64, u64) {
     (index.first_sequence(), index.next_sequence)
 }
 
-/// Blocks appends, makes all entries durable, and waits until their waiters have been notified.
+/// Blocks appends, makes all entries durable, and waits until their callbacks have run.
 fn block_appends(core: &Core) -> Result<AppendBlock<'_, EntryWaiter>> {
     let block = core.log.commit.block_appends();
     core.log.commit.wait_until_synced()?;
@@ -112,7 +111,7 @@ pub(super) fn purge(core: &Core, before: u64) -> Result<()> {
                 move_end(core, &NewEnd { removed_from: 0, kept: None, next_sequence: before })?;
             }
             drop(block);
-            // No entry will have one of the skipped sequences, so notify their waiters here.
+            // The purge skips the sequences below `before`, so no commit would ever notify their waiters.
             core.waiters.notify(before - 1, &Ok(()));
             return Ok(());
         }
@@ -153,13 +152,12 @@ fn copy_failed(error: std::io::Error) -> Error {
 fn create_end(core: &Core, end: &NewEnd, room_bytes: u64) -> Result<Arc<Segment>> {
     let kept_bytes = end.kept.as_ref().map_or(0, |(_, first, stop)| stop.offset - first.offset);
     // Allow for the longest possible header, because the segment's number is not known yet. The capacity still stays
-    // within the maximum file size. The copy omits at least one line, and that saves more bytes than a longer header
-    // adds.
+    // within the maximum file size: the copy omits at least one line, which outweighs the longer header.
     let capacity = room_bytes.max(header_line(core.log.segments.log(), MAX_NUMBER).len() as u64 + kept_bytes);
     core.log.segments.create(capacity, Preallocation::Zeros).map_err(copy_failed)
 }
 
-/// Copies the lines to keep to the new segment, verifies each one, and fsyncs them.
+/// Copies the surviving lines to the new segment, verifies each line, and fsyncs the file.
 fn copy(core: &Core, end: &NewEnd, Unsealed { segment, contents }: &mut Unsealed) -> Result<Option<SegmentIndex>> {
     let Some((source, first, stop)) = &end.kept else { return Ok(None) };
     let mut lines = Lines::new(&core.log, source, *first);
@@ -180,9 +178,9 @@ fn copy(core: &Core, end: &NewEnd, Unsealed { segment, contents }: &mut Unsealed
     Ok(Some(part))
 }
 
-/// Replaces the removed segments by the new one in the manifest, activates the new segment, and deletes the old files.
+/// Replaces the removed segments with `active` in the manifest, directs appends to `active`, and deletes the old files.
 fn commit_end(core: &Core, end: &NewEnd, active: Unsealed, copied: Option<SegmentIndex>) -> Result<()> {
-    // Remove empty segments as well: they would come before the new segment, and must not take appends.
+    // Remove empty segments as well. They would precede the new segment, so they must not receive appends.
     let kept: Vec<u64> = core.index.locked().below(end.removed_from).iter().map(|segment| segment.id).collect();
     let mut removed = core.log.segments.all();
     removed.retain(|segment| !kept.contains(&segment.id));

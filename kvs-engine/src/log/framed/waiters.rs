@@ -1,5 +1,5 @@
-//! `DurabilityWaiters` runs callbacks when entries become durable. A callback belongs either to an appended entry or to
-//! a caller that waits for a sequence.
+//! `DurabilityWaiters` runs callbacks when entries become durable. A caller either passes a callback with an append, or
+//! registers one for a given sequence number.
 //!
 //! Invariants: every callback is called exactly once. If the entry can't become durable, the callback gets
 //! [`Error::Closed`] or the cause of the failure. No lock is held during a callback.
@@ -10,7 +10,7 @@ use crate::log::commit::{Waiter, run_callback};
 use crate::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use crate::sync::{Arc, Condvar, Lock as _, Mutex, PoisonError};
 
-/// The limit for callbacks that wait for sequences: each callback takes memory until its sequence is durable.
+/// The maximum number of `SequenceWaiter`s. Each waiter takes memory until its sequence number is durable.
 const MAX_SEQUENCE_WAITERS: usize = 100_000;
 
 /// Receives the sequence of an entry once the entry is durable, or an error if the entry can't become durable.
@@ -19,13 +19,13 @@ pub(super) type Listener = Box<dyn FnOnce(Result<u64>) + Send>;
 /// The waiter for one appended entry.
 pub(super) struct EntryWaiter {
     sequence: u64,
-    /// How to deliver the result; `None` after it was delivered.
+    /// The callback; `None` after it was called.
     listener: Option<Listener>,
     waiters: Arc<DurabilityWaiters>,
 }
 
 impl EntryWaiter {
-    /// The waiter for an entry that is being appended. It counts as pending until it is dropped.
+    /// Creates the waiter for an entry that is being appended. The waiter counts as pending until it is dropped.
     pub(super) fn new(waiters: &Arc<DurabilityWaiters>, sequence: u64, listener: Listener) -> Self {
         waiters.pending.fetch_add(1, Ordering::SeqCst);
         Self { sequence, listener: Some(listener), waiters: Arc::clone(waiters) }
@@ -56,19 +56,19 @@ impl Drop for EntryWaiter {
     }
 }
 
-/// A caller that waits for a sequence.
+/// A callback that waits for a given sequence number to become durable.
 struct SequenceWaiter {
     number: u64,
     sequence: u64,
     listener: Listener,
 }
 
-/// The callers that wait for sequences, and the number of entries with a pending notification.
+/// Holds the registered `SequenceWaiter`s, and counts the `EntryWaiter`s that are still pending.
 #[derive(Default)]
 pub(super) struct DurabilityWaiters {
-    /// Number of notifications that are still pending.
+    /// Number of `EntryWaiter`s that have not been dropped yet.
     pending: AtomicU64,
-    /// Number of threads that wait until no notification is pending.
+    /// Number of threads that wait in `drain` for `pending` to reach zero.
     draining_threads: AtomicUsize,
     drained: Condvar,
     /// This lock is the last in the lock order (rank 4). No callback runs and no lock is taken while it is held.
@@ -85,13 +85,14 @@ struct Registry {
 }
 
 impl DurabilityWaiters {
-    /// Registers a waiter for a sequence; returns the number of the waiter.
+    /// Registers a callback for the moment when `sequence` becomes durable; returns the waiter's ID.
     ///
     /// The sequence may have become durable before the registration. So the caller must then check the sequence under
     /// the write buffer's lock, and call [`notify_one`](Self::notify_one) if it is already durable.
     ///
     /// # Errors
-    /// [`Error::TooLarge`] if too many callers wait; the error that was set when the log was closed or poisoned.
+    /// [`Error::TooLarge`] if too many waiters are registered. After the log was closed or poisoned, the error that was
+    /// passed to `end`.
     pub(super) fn register(&self, sequence: u64, listener: Listener) -> Result<u64> {
         let mut registry = self.registry.locked();
         if let Some(error) = &registry.ended {
@@ -104,7 +105,7 @@ impl DurabilityWaiters {
         Ok(number)
     }
 
-    /// Notifies one waiter that its sequence is durable, unless that was done already.
+    /// Notifies the waiter with the ID `number` that its sequence is durable. Does nothing if it was notified already.
     pub(super) fn notify_one(&self, number: u64) {
         self.notify_where(|waiter| waiter.number == number, &Ok(()));
     }
@@ -129,7 +130,7 @@ impl DurabilityWaiters {
         self.notify(0, &Err(error.clone()));
     }
 
-    /// Waits until all notifications were delivered. Call it only while nothing is appended, and after a flush.
+    /// Waits until the callbacks of all appended entries have run. Call it only after a flush, while no thread appends.
     pub(super) fn drain(&self) {
         self.draining_threads.fetch_add(1, Ordering::SeqCst);
         let mut registry = self.registry.locked();

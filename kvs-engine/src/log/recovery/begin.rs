@@ -1,4 +1,4 @@
-//! Chooses the segment in which an opened log continues, and seals the other unsealed segments.
+//! Chooses the segment that a newly opened log appends to, seals the other unsealed segments, and writes the manifest.
 //!
 //! Invariant: the new manifest is durable before anything is appended, and before any file in the old manifest is
 //! deleted.
@@ -71,8 +71,8 @@ pub(super) fn begin(
     Ok(active)
 }
 
-/// Creates the first segment for appends. If the disk is full, the segment gets no room for records. The store can then
-/// still be read, and the running log keeps checking for space.
+/// Creates the first segment for appends. On a full disk, creates a segment without room for records instead. The store
+/// can then still be read, and the running log keeps checking for space.
 fn create_first(storage: &dyn Storage, log: &str, next_id: &AtomicU64, segment_bytes: u64) -> io::Result<Segment> {
     let create = |capacity| Segment::create_next(storage, log, next_id, capacity, Preallocation::Zeros);
     match create(segment_bytes) {

@@ -11,15 +11,15 @@ use crate::log::format::manifest::Sealed;
 pub(crate) struct CheckpointState {
     /// Every record up to this sequence is covered, and was durable.
     pub(crate) sequence: u64,
-    /// The segments that existed at the checkpoint, by number. Records in any other segment are not covered, whatever
-    /// their sequence: a compaction may have moved them there.
+    /// The segments that existed at the checkpoint, by number. A record in any other segment is not covered, even if
+    /// its sequence is low, because a compaction may have moved it there after the checkpoint.
     pub(crate) segments: BTreeMap<u64, Covered>,
-    /// The highest segment number in the checkpoint, deleted segments included. A new segment must get a higher number,
-    /// or the checkpoint's entries for the old segment would apply to the new one.
+    /// The highest segment number in the checkpoint, deleted segments included. A new segment must get a higher number.
+    /// Otherwise, it could reuse the number of a deleted segment and inherit that segment's checkpoint entries.
     pub(crate) highest_segment: u64,
 }
 
-/// A segment that a checkpoint covers, as the checkpoint's file lists it.
+/// The checkpoint file's entry for one covered segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Covered {

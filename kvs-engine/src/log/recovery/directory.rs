@@ -12,7 +12,7 @@ use crate::log::format::{BACKUP_NAME, FORMAT_VERSION, MAX_NUMBER, id_of};
 use crate::log::segments::ballast;
 use crate::storage::Storage;
 
-/// Reads the manifest of a log with this kind of payloads; creates a log without segments if the directory is new.
+/// Reads the manifest and checks that its payload kind is `holds`. In a new directory, creates a log without segments.
 pub(crate) fn read_or_create(storage: &dyn Storage, holds: Holds) -> Result<Manifest> {
     if let Some(manifest) = Manifest::read(storage)? {
         manifest.check_holds(holds, storage)?;
@@ -35,9 +35,9 @@ pub(crate) fn read_or_create(storage: &dyn Storage, holds: Holds) -> Result<Mani
     Ok(manifest)
 }
 
-/// Deletes files that the manifest does not list. Fails without deleting if such a file proves that the manifest is
-/// outdated or from another store. Returns a segment number that is higher than any existing segment number of this
-/// log. `last` is the last sequence in the listed segments.
+/// Deletes files that the manifest does not list. If such a file proves that the manifest is outdated or from another
+/// store, fails and deletes nothing. Returns a number above all existing segment numbers of this log. `last` is the
+/// last sequence in the listed segments.
 pub(super) fn remove_orphans(storage: &dyn Storage, manifest: &Manifest, last: u64) -> Result<u64> {
     let failed = |error| Error::io("deleting orphaned files", error);
     let mut highest = manifest.segments.iter().map(|entry| entry.id).max().unwrap_or(0);
@@ -46,8 +46,8 @@ pub(super) fn remove_orphans(storage: &dyn Storage, manifest: &Manifest, last: u
         match id_of(&name).filter(|id| !manifest.lists(*id)) {
             Some(id) => match orphans::classify(storage, manifest, id, last)? {
                 Orphan::Deletable => {
-                    // Ignore very high numbers: only a user can have named a file that way. Numbering new segments from
-                    // there would soon reach `MAX_NUMBER`.
+                    // Ignore very high numbers, which can only come from a file that a user named. If new segments were
+                    // numbered from there, they would soon reach `MAX_NUMBER`.
                     highest = if id <= MAX_NUMBER / 2 { highest.max(id) } else { highest };
                     deletable.push(name);
                 }

@@ -10,11 +10,11 @@ use crate::log::format::manifest::{MANIFEST_NAME, Manifest};
 use crate::parallel;
 use crate::storage::write_all_at;
 
-/// How many records of an unsealed segment one reader takes at a time.
+/// The number of records in one task, when several threads visit an unsealed segment in parallel.
 const SHARED_RECORDS: usize = 32 * VISIT_RECORDS;
 
-/// Decides how the log ends, cuts off a torn tail, fsyncs the remaining records again and passes them to the `visit`
-/// callback. Returns the number of bytes that were cut off.
+/// Finds the end of the log and cuts off a torn tail. Then fsyncs the remaining records again and passes them to the
+/// `visit` callback. Returns the number of bytes that were cut off.
 pub(super) fn recover_end(opening: &Opening<'_>, manifest: &Manifest, open: &mut [Open]) -> Result<u64> {
     let durable = manifest.durable.max(opening.known.sequence);
     let durable = open.iter().map(|open| open.scan.durable).fold(durable, u64::max);
@@ -80,7 +80,7 @@ fn write_again(opening: &Opening<'_>, open: &Open, durable: u64) -> Result<()> {
         .map_err(|error| Error::io(format!("making {} durable", open.segment.path(opening.storage).display()), error))
 }
 
-/// Drops the records from an offset on; returns the number of bytes that were cut off.
+/// Drops the records at or after the offset `from`, in memory only; returns the number of bytes that were cut off.
 fn truncate(open: &mut Open, from: usize, expected: u64) -> u64 {
     let end = open.scan.used_end.max(from);
     open.bytes[from..end].fill(0);

@@ -2,8 +2,8 @@
 //! segment for appends.
 //!
 //! Invariants after `open` returns:
-//! * `visit` has received every acknowledged record that the checkpoint does not cover, or an error names the damaged
-//!   record;
+//! * `visit` has received every acknowledged record that the checkpoint does not cover. If such a record is damaged,
+//!   `open` fails with an error that names the record;
 //! * every record that `visit` received is durable;
 //! * records that were cut off cannot reappear.
 
@@ -26,9 +26,9 @@ use crate::storage::Storage;
 use crate::sync::atomic::AtomicU64;
 use crate::sync::{Arc, Mutex};
 
-/// Opens the log of a directory; returns it with the number of torn bytes that were cut off. `visit` is called with
-/// every record that the checkpoint `known` does not cover. One reader thread visits the segments in the order of their
-/// numbers, but several reader threads visit them in any order. Records of unsealed segments always come last.
+/// Opens the log in a directory; returns the log and the number of torn bytes that were cut off. Calls `visit` with
+/// every record that the checkpoint `known` does not cover. With one reader thread, segments are visited in numeric
+/// order. With several, the order is arbitrary. Records of unsealed segments always come last.
 ///
 /// # Errors
 /// [`Error::Corruption`], [`Error::WrongFolder`], errors of `visit`, and I/O errors.
@@ -48,8 +48,7 @@ pub(crate) fn open<W: Waiter>(
     let mut opening = Opening { storage: storage.as_ref(), known, readers, visit, table: SegmentTable::default() };
     let mut open = opening.read_segments(&manifest)?;
     let torn_bytes = recover_end(&opening, &manifest, &mut open)?;
-    // Delete files only after all checks have passed: if the directory is refused, a user may still need every file in
-    // it.
+    // Delete files only after all checks have passed. If a check fails, a user may need every file in the directory.
     let last = last_sequence(&manifest, &open);
     let next_id = AtomicU64::new(remove_orphans(storage.as_ref(), &manifest, last)?.max(known.highest_segment + 1));
     let active = begin(&mut opening, &mut manifest, open, &next_id, options.segment_bytes)?;

@@ -3,8 +3,8 @@
 //! contain the data. An orphan can also be a user's own file that is named like a segment, such as `20260131.log`.
 //!
 //! Invariants: never delete a file that may hold the only copy of a record, or that this log did not create. An orphan
-//! from a crash is either empty or holds only records that a compaction copied, which also exist in listed segments. So
-//! such an orphan has no record after the end of the log.
+//! from a crash is either empty or duplicates records of listed segments, because of a compaction. So such an orphan
+//! has no record after the end of the log.
 
 use std::io;
 
@@ -17,7 +17,7 @@ use crate::storage::Storage;
 /// The classification of a segment file that the manifest does not list.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Orphan {
-    /// A crash left the file.
+    /// The file is left over from a crash.
     Deletable,
     /// The file belongs to another log, is not a segment, or is unreadable and obsolete. This log must ignore it.
     Foreign,
@@ -46,8 +46,8 @@ pub(crate) fn classify(storage: &dyn Storage, manifest: &Manifest, id: u64, last
         }
     };
     if log != manifest.log {
-        // Ignore a file of another log. The exception is a new manifest, with no segments and no durable sequence. A
-        // user may have replaced a lost manifest with a new one, and then the file holds the real data. A store whose
+        // Ignore a file of another log, except if the manifest is new (no segments and no durable sequence). A new
+        // manifest may be a user's replacement for a lost one, and then the file holds the real data. A store whose
         // keys were all removed does not count as new, because its durable sequence is above zero.
         if !manifest.segments.is_empty() || manifest.durable > 0 {
             return Ok(Orphan::Foreign);
@@ -58,7 +58,8 @@ pub(crate) fn classify(storage: &dyn Storage, manifest: &Manifest, id: u64, last
         );
         return Ok(Orphan::Data(reason));
     }
-    // Only a store is checked. In a standalone log, a truncation can leave orphans with records after the new end.
+    // This check applies only to a store. In a `FramedLog`, a truncation can leave orphans with records after the new
+    // end.
     if manifest.holds == Holds::Records && first > last {
         let reason = format!("it is an older manifest: it does not list {name}, which has later records");
         return Ok(Orphan::Data(reason));

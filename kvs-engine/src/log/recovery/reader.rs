@@ -1,5 +1,5 @@
-//! Reads the segment files while a log is being opened. A sealed segment must be complete to its last byte; `end.rs`
-//! decides where the unsealed segments end.
+//! `Opening` reads the segment files while a log is being opened. A sealed segment must be complete to its last byte;
+//! `end.rs` decides where the unsealed segments end.
 
 use std::io;
 
@@ -16,15 +16,15 @@ use crate::parallel;
 use crate::storage::{Storage, read_exact_at};
 use crate::sync::Arc;
 
-/// A callback that receives all records except group announcements. Each call passes a batch of records from one
-/// segment, and a table of all listed segments.
+/// A callback that receives all records except the lines that announce a group. Each call passes a batch of records
+/// from one segment, and a table of all listed segments.
 pub(crate) type Visit<'a> = dyn Fn(&SegmentTable, &Arc<Segment>, &[Record<'_>]) -> Result<()> + Sync + 'a;
 /// A line and its offset in the segment.
 pub(crate) type Record<'a> = (u64, Line<'a>);
 
 /// The memory limit for segments that are read in parallel, in bytes. A single larger segment may exceed it.
 const READ_BYTES: u64 = 64 * 1024 * 1024;
-/// How many records are passed to a visitor at a time, so that it can prefetch memory for all of them.
+/// How many records one call of `visit` receives. Batching lets the callback prefetch memory for all of them.
 pub(super) const VISIT_RECORDS: usize = 32;
 
 /// An unsealed segment, with its bytes and the result of scanning them.
@@ -55,8 +55,8 @@ impl Opening<'_> {
     fn open_segments(&mut self, manifest: &Manifest) -> Result<Vec<Arc<Segment>>> {
         let open = |id| Segment::open(self.storage, &manifest.log, id).map(Arc::new);
         let segments: Vec<_> = manifest.segments.iter().map(|entry| open(entry.id)).collect::<Result<_>>()?;
-        // Insert the checkpoint's segments first, because they need their previous slots. Inserting in numeric order is
-        // not enough: a segment that was listed after the checkpoint may have received its number much earlier.
+        // Insert the checkpoint's segments first, because they need their previous slots. Inserting in numeric order
+        // would not ensure that: a segment with a low number may have joined the manifest after the checkpoint.
         for segment in &segments {
             if let Some(known) = self.known.segments.get(&segment.id) {
                 self.table.insert_at(known.slot, Arc::clone(segment));
@@ -85,7 +85,8 @@ impl Opening<'_> {
                     let read = read_used(segment.file.as_ref(), length);
                     let mut bytes = read.map_err(|error| self.read_failed(&segment, error))?;
                     let start = usize_of(segment.header_bytes);
-                    // The header was readable when the file was opened, but a failing disk may return zeros later.
+                    // Keep the buffer at least as long as the header. The header was valid when the file was opened,
+                    // but a failing disk may return zeros later.
                     bytes.resize(bytes.len().max(start), 0);
                     let scan = scan::scan(&bytes, start, Some(last_sequence(manifest, &open) + 1));
                     open.push(Open { segment, bytes, scan });
@@ -102,7 +103,7 @@ impl Opening<'_> {
         let readers = self.readers.min(usize_of(READ_BYTES / largest_bytes)).max(1);
         let read = |readers| {
             parallel::share(segments.len(), readers, |numbers| {
-                // Reuse the buffer for the next file: allocating a new one takes as long as reading.
+                // Reuse the buffer for the next file: allocating a new buffer takes as long as reading the file.
                 let mut bytes = Vec::new();
                 let mut segments = numbers.map(|number| &segments[number]);
                 segments.try_for_each(|(segment, sealed)| self.visit_sealed(segment, *sealed, &mut bytes))

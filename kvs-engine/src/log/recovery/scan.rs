@@ -19,8 +19,8 @@ use crate::log::format::group::Unfinished;
 use crate::log::format::manifest::Sealed;
 use crate::storage::{SECTOR_BYTES, is_zero};
 
-/// The search for a valid line after damage verifies at most this many candidate lines per newline. The search can miss
-/// a valid line only after this many consecutive damaged newlines.
+/// After damage, the search for a valid line verifies at most this many candidate lines that end at the same newline.
+/// So the search misses a valid line only if this many consecutive newlines before it are damaged.
 const MAX_TRIES: usize = 64;
 
 /// One record in the bytes of a segment.
@@ -47,7 +47,7 @@ pub(crate) enum End {
 pub(crate) enum Verdict {
     /// A torn tail: it is cut off, with everything after it, including later segments.
     Torn {
-        /// Where to cut: at the end of the lines, or at the beginning of a group with a missing line.
+        /// Where to cut: after the last valid line, or at the beginning of an incomplete group.
         offset: usize,
         /// The sequence of the next record after the cut.
         expected: u64,
@@ -71,9 +71,9 @@ pub(crate) struct Scan {
     pub(crate) end: End,
     /// The sequence that should come next.
     pub(crate) expected: u64,
-    /// The highest sequence that was durable according to any valid line in this segment.
+    /// The highest sequence that any valid line in this segment marks as durable.
     pub(crate) durable: u64,
-    /// The group whose last lines are missing.
+    /// The last group, if it is incomplete.
     pub(crate) unfinished: Option<Unfinished>,
 }
 
@@ -84,8 +84,8 @@ impl Scan {
         Sealed { bytes: self.end_offset as u64, records: self.records.len() as u64, first, last, compacted_at: None }
     }
 
-    /// Classifies the end of the lines by the rules at the top of this file; `None` if they end cleanly. Those rules
-    /// also define `durable`. `is_first` is true for the first unsealed segment.
+    /// Classifies the end of the segment; `None` if it ends cleanly. The top of this file gives the rules and defines
+    /// `durable`. `is_first` is true for the first unsealed segment.
     pub(crate) fn verdict(&self, bytes: &[u8], is_first: bool, durable: u64) -> Option<Verdict> {
         let (offset, expected) =
             self.unfinished.map_or((self.end_offset, self.expected), |group| (group.offset, group.sequence));
@@ -99,9 +99,9 @@ impl Scan {
             // After a torn write, at least one preallocated zero byte follows the unfinished group. If no byte follows,
             // the file was truncated.
             End::Clean => self.end_offset == bytes.len(),
-            // An unexpected sequence is corruption, except in a segment's first line, where a torn end of the previous
-            // segment can explain it. The exception does not apply to the first unsealed segment, because the segment
-            // before it is sealed and can't be torn.
+            // An unexpected sequence is corruption, except in a segment's first line: there, the previous segment may
+            // have a torn tail. The exception does not apply to the first unsealed segment, because the segment before
+            // it is sealed and can't be torn.
             End::OutOfOrder => is_first || self.end_offset != self.start,
             End::Damaged(_) => is_whole_line(&bytes[self.end_offset..], self.end_offset),
         };
@@ -118,7 +118,8 @@ pub(crate) fn first_verdict<'a>(
     segments.enumerate().find_map(|(index, (scan, bytes))| Some((index, scan.verdict(bytes, index == 0, durable)?)))
 }
 
-/// Reads the lines of a segment from `start`. `expected` is the sequence of the first one, or `None` to accept any.
+/// Reads the lines of a segment from the offset `start`. `expected` is the first line's sequence; `None` accepts any
+/// sequence.
 pub(crate) fn scan(bytes: &[u8], start: usize, mut expected: Option<u64>) -> Scan {
     let mut records = Vec::new();
     let mut offset = start;
@@ -149,9 +150,9 @@ pub(crate) fn scan(bytes: &[u8], start: usize, mut expected: Option<u64>) -> Sca
     Scan { records, start, end_offset: offset, used_end, end, expected: expected.unwrap_or(0), durable, unfinished }
 }
 
-/// Whether the invalid line at the beginning of `rest` was written completely, and was damaged or truncated later.
-/// Otherwise, the line is torn. `rest` extends to the end of the file, or to the first trailing zero. `offset` is the
-/// position of `rest` in the file, which gives the sector boundaries.
+/// Classifies the invalid line at the beginning of `rest`. Returns `true` if the line was written completely and
+/// damaged or truncated later, and `false` if it is torn. `rest` extends to the end of the file, or to the first
+/// trailing zero. `offset` is the position of `rest` in the file, and determines the sector boundaries.
 pub(crate) fn is_whole_line(rest: &[u8], offset: usize) -> bool {
     if rest.first() == Some(&0) {
         return false;
@@ -160,16 +161,16 @@ pub(crate) fn is_whole_line(rest: &[u8], offset: usize) -> bool {
     if rest.get(position) == Some(&b'\n') {
         return true;
     }
-    // If the newline was changed to another byte, the length still gives its position.
+    // If damage has replaced the newline with another byte, the length field still shows that the line is complete.
     if frame::announced_bytes(rest) == Some(position) {
         return true;
     }
     if position == rest.len() {
-        // The line ends with the file, so the file was truncated. A torn write can't cause this, because a segment is
+        // The file ends within the line, so the file was truncated. A torn write can't cause this, because a segment is
         // preallocated to its full length before its first record.
         return true;
     }
-    // The line contains a zero byte. After a torn write, the rest of that sector would be zero as well, so any other
+    // The line contains a zero byte. After a torn write, the rest of that sector would be zero as well, so a non-zero
     // byte there means damage. If the zero is the last byte of its sector, check the next byte too, because a torn
     // write loses only whole sectors.
     let sector_end = ((offset + position) / SECTOR_BYTES + 1) * SECTOR_BYTES - offset;
@@ -177,12 +178,13 @@ pub(crate) fn is_whole_line(rest: &[u8], offset: usize) -> bool {
     !is_zero(&rest[position..(sector_end + usize::from(is_last)).min(rest.len())])
 }
 
-/// The highest sequence that was durable according to any valid line in `rest`.
+/// The highest sequence that any valid line in `rest` marks as durable.
 ///
-/// If a torn write lost some sectors, the bytes after them may be the middle of a record. The value in that record
-/// comes from a client, and may look like a log line. So a line that follows zeros counts only if its payload is valid
-/// JSON. A line inside a value never passes this check. Its payload would begin within a string and run to the end of
-/// the record, and so would have an odd number of quotes. A line that follows a newline always counts.
+/// A line that follows a newline always counts. A line that follows zeros counts only if its payload is valid JSON.
+///
+/// The reason: after the lost sectors of a torn write, the bytes may continue in the middle of a client's value. That
+/// value may imitate a log line. The imitation's payload would begin within a string and run to the end of the record.
+/// It would have an odd number of quotes, so it would be invalid JSON.
 fn durable_after_damage(rest: &[u8]) -> u64 {
     let mut durable = 0;
     let mut offset = 0;
@@ -206,9 +208,9 @@ fn is_json(payload: &[u8]) -> bool {
     serde_json::from_slice::<IgnoredAny>(payload).is_ok()
 }
 
-/// Where the next valid line begins at or after `from`, to continue reading after damage. Every offset is tried,
-/// because a damaged newline or length does not damage the lines after it. A line that is quoted in a value is not
-/// accepted: its quotes are escaped, so its payload is not a record.
+/// Returns the offset of the next valid line at or after `from`, so that reading can continue after damage. Tries every
+/// offset, because intact lines may follow a damaged newline or length field. A log line that is quoted inside a value
+/// is rejected: its quotes are escaped, so its payload is not a record.
 ///
 /// For each newline, at most [`MAX_TRIES`] candidates with a matching length are verified. Otherwise, a file full of
 /// such candidates would take quadratic time.
@@ -242,7 +244,7 @@ pub(crate) fn repeated(mut records: Vec<(u64, usize)>) -> Option<(u64, usize)> {
 mod tests {
     use super::*;
 
-    /// Three records and 600 zeros. The third record says that the first two were durable.
+    /// A segment with three records, followed by 600 zeros. The third record marks the first two as durable.
     fn example() -> Vec<u8> {
         let mut bytes = Vec::new();
         frame::append_line(&mut bytes, 1, 0, br#"{"set":{"key":"a","value":"1"}}"#);
@@ -345,7 +347,7 @@ mod tests {
 
     #[test]
     fn search_after_damage_takes_linear_time() {
-        // Many line prefixes whose lengths all point to the last newline, with wrong checksums.
+        // Builds many line prefixes with wrong checksums. Every length field points to the last newline.
         let example = |bytes: usize, between: &str| {
             let mut example = Vec::with_capacity(bytes);
             while example.len() + 100 < bytes {

@@ -17,7 +17,7 @@ const NAME: &str = "RESERVE.compaction";
 /// The name of a second ballast file, which older versions of this program created for removals. Recovery deletes that
 /// file.
 pub(crate) const OLD_NAME: &str = "RESERVE.removals";
-/// The part of the ballast for removals is at most this large, in bytes: enough for about 10,000 removals.
+/// The maximum for `Sizes::for_removals`, in bytes. It is enough for about 10,000 removals.
 const MAX_REMOVAL_BYTES: u64 = 1024 * 1024;
 
 /// The sizes of the two parts of the ballast, in bytes.
@@ -47,7 +47,7 @@ pub(crate) fn has_name(name: &str) -> bool {
     [NAME, OLD_NAME].contains(&name)
 }
 
-/// The length of the file, in bytes; 0 if it is missing or can't be opened.
+/// The length of the ballast file, in bytes; 0 if it is missing or can't be opened.
 ///
 /// # Errors
 /// Fails if the ballast's name is taken by something other than a regular file, such as a directory. The log can't
@@ -69,7 +69,7 @@ pub(crate) fn release_if_full<T>(storage: &dyn Storage, attempt: impl Fn() -> io
     attempt().or_else(|error| if is_full(&error) && release(storage) { attempt() } else { Err(error) })
 }
 
-/// Grows the file to this size, or leaves it unchanged if there is not enough space; returns the file's length.
+/// Grows the ballast file to `bytes` and returns its length. If there is not enough space, the file stays unchanged.
 pub(crate) fn grow(storage: &dyn Storage, bytes: u64) -> io::Result<u64> {
     let file = open(storage)?;
     let length = file.length()?;
@@ -81,7 +81,7 @@ pub(crate) fn grow(storage: &dyn Storage, bytes: u64) -> io::Result<u64> {
     Ok(bytes)
 }
 
-/// Shrinks the file to at most this size; returns its length.
+/// Shrinks the ballast file to at most `bytes` and returns its length.
 pub(crate) fn shrink(storage: &dyn Storage, bytes: u64) -> io::Result<u64> {
     let file = open(storage)?;
     let length = file.length()?;
@@ -98,7 +98,7 @@ fn open(storage: &dyn Storage) -> io::Result<Arc<dyn StorageFile>> {
         Err(error) if Error::transient(&error).is_some() => return Err(error),
         Err(_) => {}
     }
-    // A file that can't be opened, or a dangling symbolic link, blocks the name.
+    // The name may be taken by an unreadable file or a dangling symbolic link, so unlink it first.
     let _ = storage.remove(NAME);
     let file = storage.create(NAME)?;
     file.write_in_place();

@@ -14,8 +14,8 @@ use crate::storage::{Storage, length_by_name};
 use crate::sync::Lock as _;
 use crate::sync::atomic::Ordering;
 
-/// Returns the missing, replaced or truncated files among those that the next open needs. Skips a file if checking it
-/// fails with an I/O error.
+/// Checks the files that the next open needs, and returns those that are missing, replaced or truncated. Skips a file
+/// if checking it fails with an I/O error.
 pub(crate) fn missing_files(segments: &SegmentManager, is_active: impl Fn(u64) -> bool) -> Vec<PathBuf> {
     let storage = segments.storage.as_ref();
     let mut missing = segments.all();
@@ -40,8 +40,8 @@ fn is_in_place(storage: &dyn Storage, segment: &Segment, is_active: impl Fn(u64)
             if length < visible || lacks_zeros() {
                 segment.truncated.store(true, Ordering::Relaxed);
             }
-            // `truncated` stays set, because the next write hides the truncation: it extends the file again, with zeros
-            // in place of the lost records.
+            // Never reset `truncated`, because the next write hides the truncation. That write extends the file again,
+            // with zeros in place of the lost records.
             !segment.truncated.load(Ordering::Relaxed)
         }
         Ok(None) => false,

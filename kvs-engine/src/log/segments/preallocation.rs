@@ -39,7 +39,8 @@ impl Preallocation {
     }
 }
 
-/// Extends a file from `length` to `bytes` bytes, without writing if the file system supports that.
+/// Extends a file from `length` to `bytes` bytes. Reserves the space if the file system supports that, and otherwise
+/// writes zeros.
 pub(crate) fn extend(file: &dyn StorageFile, length: u64, bytes: u64) -> io::Result<()> {
     match reserve_all(file, bytes) {
         Err(error) if error.kind() == io::ErrorKind::Unsupported => zero(file, length, bytes),

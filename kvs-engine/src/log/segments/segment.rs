@@ -4,7 +4,7 @@
 //! Invariants:
 //! * bytes below `written` never change;
 //! * the file of a sealed segment is not written again, because a backup may share it as a hard link. There are two
-//!   exceptions: recovery may unseal the last segment, and a file that was never shared may become another segment
+//!   exceptions. Recovery may unseal the last segment, and a compaction may reuse a file that was never shared
 //!   (`reuse.rs`);
 //! * a file is zero-filled and fsynced before its first record. So an append changes no metadata of the file system,
 //!   and unwritten bytes read as zero after a crash.
@@ -22,8 +22,8 @@ use crate::storage::{Mapped, Storage, StorageFile, read_exact_at, write_all_at};
 use crate::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use crate::sync::{Arc, Lock as _, Mutex, OnceLock};
 
-/// When a segment is created, at most this many file names are skipped because they already exist. The limit prevents
-/// an endless loop if a faulty disk reports every name as taken.
+/// The maximum number of existing file names that `create_next` skips. The limit prevents an endless loop if a faulty
+/// disk reports every name as taken.
 const MAX_TAKEN_NAMES: u32 = 10_000;
 
 /// One file of the log.
@@ -33,9 +33,9 @@ pub(crate) struct Segment {
     pub(crate) file: Arc<dyn StorageFile>,
     /// Where the first record begins.
     pub(crate) header_bytes: u64,
-    /// The file's zero-filled length. Records never go beyond it.
+    /// The file's preallocated length. Records never go beyond it.
     pub(crate) capacity: u64,
-    /// Offset of the next line, including queued lines. Only grows.
+    /// The offset at which the next line will be appended, after all queued lines. Only grows.
     pub(crate) appended: AtomicU64,
     /// End of the bytes that are visible to readers: written to the file, and durable under the sync policy. Only
     /// grows.
@@ -54,7 +54,7 @@ pub(crate) struct Segment {
     own: AtomicBool,
     /// Whether another program has truncated the file.
     pub(crate) truncated: AtomicBool,
-    /// The index in the segment table.
+    /// The segment's slot in the `SegmentTable`.
     slot: AtomicU32,
     /// Set when the segment is sealed.
     pub(crate) sealed: OnceLock<Sealed>,
@@ -112,8 +112,8 @@ impl Segment {
         Ok(Self { own: AtomicBool::new(true), ..Self::new(id, file, header.len() as u64, capacity) })
     }
 
-    /// As [`create`](Self::create), with the first number from `numbers` whose file name is free: a user may have
-    /// created a file or directory with such a name.
+    /// As [`create`](Self::create), but takes the segment number from `numbers`. Skips a number whose file name is
+    /// taken, for example by a user's file or directory.
     ///
     /// # Errors
     /// As [`create`](Self::create).
@@ -134,8 +134,7 @@ impl Segment {
         Err(io::ErrorKind::AlreadyExists.into())
     }
 
-    /// Creates a segment in the file of an obsolete one, by writing the new header over the old. Does not fsync the
-    /// file.
+    /// Creates a segment in the file of an obsolete segment, by overwriting the old header. Does not fsync the file.
     ///
     /// # Errors
     /// I/O errors.
@@ -172,8 +171,8 @@ impl Segment {
         Ok(Self::new(id, file, header_bytes as u64, length))
     }
 
-    /// Opens the file of this sealed segment again, and zero-fills it up to `capacity` for more appends. If there is no
-    /// space for that, the returned segment is full.
+    /// Opens the file of this sealed segment again, and zero-fills it up to `capacity` for more appends. If the disk is
+    /// full, the returned segment has no room for more records.
     ///
     /// # Errors
     /// I/O errors.
@@ -270,7 +269,7 @@ impl Segment {
 
     /// Whether a compaction might make the segment smaller.
     pub(crate) fn may_shrink(&self) -> bool {
-        // A removal that an earlier compaction kept may be obsolete by now.
+        // A removal record that an earlier compaction had to keep may have become obsolete.
         self.live_bytes.load(Ordering::Relaxed) < self.record_bytes() || self.kept_bytes() > 0
     }
 

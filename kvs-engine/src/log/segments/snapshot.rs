@@ -1,9 +1,10 @@
 //! `Snapshot` captures the segments of the log at one moment, for a backup or a verification.
 //!
-//! Invariants: a snapshot has every record that was appended before the snapshot was taken. It may have later records
-//! too, but without gaps. The order of steps ensures this: flush the log, read the manifest, then read the ends of the
-//! unsealed segments from last to first. A segment in the snapshot stays readable, even after a compaction has unlinked
-//! the file.
+//! Invariants:
+//! * a snapshot has every record that was appended before the snapshot was taken. It may have later records too, but
+//!   without gaps. The order of steps ensures this: flush the log, read the manifest, then read the end offsets of the
+//!   unsealed segments from last to first;
+//! * a segment in the snapshot stays readable, even after a compaction has unlinked the file.
 
 use super::SegmentManager;
 use super::segment::Segment;
@@ -17,21 +18,21 @@ pub(crate) struct Snapshot {
     pub(crate) manifest: Manifest,
     /// The segments, sorted by their number.
     pub(crate) parts: Vec<Part>,
-    /// Every sequence up to this one is included.
+    /// The snapshot includes every record up to this sequence.
     pub(crate) last_sequence: u64,
 }
 
 /// One segment of a snapshot.
 pub(crate) struct Part {
     pub(crate) segment: Arc<Segment>,
-    /// The segment's contents, if it was sealed.
+    /// The segment's entry in the manifest, if it was sealed.
     pub(crate) sealed: Option<Sealed>,
-    /// The end of the whole segment if it was sealed; otherwise, the end of its last visible record.
+    /// The offset at which the segment's records end. In an unsealed segment, only visible records count.
     pub(crate) end: u64,
 }
 
 impl Snapshot {
-    /// Takes a snapshot. `last_sequence` is the sequence up to which the records are visible.
+    /// Takes a snapshot. All records up to `last_sequence` must be visible.
     pub(crate) fn of(log: &SegmentManager, last_sequence: u64) -> Self {
         let locked = log.manifest.locked();
         let (manifest, segments) = (locked.clone(), log.all());

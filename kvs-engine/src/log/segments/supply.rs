@@ -15,7 +15,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Wanted {
     pub(crate) bytes: u64,
-    /// A removal is waiting for the segment, and may use the ballast.
+    /// Whether the waiting append is a removal, which may use the ballast.
     pub(crate) for_removal: bool,
 }
 
@@ -46,11 +46,11 @@ struct State {
     attempts: u64,
     is_attempting: bool,
     failure: Option<Error>,
-    /// The segment thread should try again, because space may have been freed or time has passed.
+    /// Whether the segment thread should retry a failed task, because space may have been freed or time has passed.
     should_retry: bool,
     /// Segments to seal, oldest first.
     retired: VecDeque<Unsealed>,
-    /// Sealing the oldest retired segment failed, and is retried later.
+    /// Whether sealing the oldest retired segment failed and must be retried later.
     is_seal_deferred: bool,
     /// Set when the log is closed or poisoned. All later waits return this error.
     ended: Option<Error>,
@@ -74,10 +74,10 @@ impl SegmentSupply {
     }
 
     /// Waits until a segment with enough room is ready, or until the segment thread has tried to prepare one for this
-    /// request. If `wanted.bytes` is 0, always waits for that attempt.
+    /// request. If `wanted.bytes` is 0, waits for that attempt even if a segment is ready.
     ///
     /// # Errors
-    /// The error of the attempt, or the error that was set when the log was closed or poisoned.
+    /// The error from preparing the segment. After the log was closed or poisoned, the error that was passed to `end`.
     pub(crate) fn wait_for(&self, wanted: Wanted) -> Result<()> {
         let mut state = self.state.locked();
         state.wanted = Some(match state.wanted {
@@ -131,7 +131,7 @@ impl SegmentSupply {
     }
 
     /// Records the result of an attempt to prepare a segment. The new segment may replace a prepared segment that was
-    /// too small. The replaced segment is empty, and is retired.
+    /// too small. The replaced segment is empty, and joins the `retired` queue.
     pub(crate) fn prepared(&self, created: Result<Option<Arc<Segment>>>) {
         let mut state = self.state.locked();
         state.is_attempting = false;
@@ -143,8 +143,8 @@ impl SegmentSupply {
         self.attempted.notify_all();
     }
 
-    /// Queues a full segment for sealing. Also retries a failed sealing, because under load the retry timer may never
-    /// expire.
+    /// Queues a full segment for sealing. If an earlier sealing failed, also triggers a retry, because under load the
+    /// retry timer may never expire.
     pub(crate) fn retire(&self, retired: Unsealed) {
         let mut state = self.state.locked();
         state.retired.push_back(retired);
@@ -174,7 +174,7 @@ impl SegmentSupply {
         self.work.notify_one();
     }
 
-    /// Ends all waits with this error.
+    /// Makes all current and future calls of `wait_for` return `error`.
     pub(crate) fn end(&self, error: Error) {
         self.state.locked().ended = Some(error);
         self.work.notify_all();

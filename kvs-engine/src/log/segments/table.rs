@@ -9,7 +9,7 @@ use crate::sync::{Arc, StdArc};
 /// stale index entry does not find a different segment in the slot.
 const MIN_SLOTS: usize = 1024;
 
-/// Every segment by its slot. A slot is a small number that the index stores instead of the segment number.
+/// Maps slots to segments. A slot is a small number that the index stores instead of the segment number.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct SegmentTable {
     slots: Vec<Option<Arc<Segment>>>,
@@ -69,7 +69,7 @@ mod tests {
     use crate::log::segments::preallocation::Preallocation;
     use crate::storage::MemoryStorage;
 
-    /// A few segments stay while the others are created and deleted, as in a store that is overwritten for days.
+    /// A few segments are long-lived and all others are short-lived, as in a store whose keys are overwritten for days.
     #[test]
     fn slot_is_reused_only_after_many_other_segments() {
         const LONG: u64 = MIN_SLOTS as u64 / 2;

@@ -1,5 +1,5 @@
-//! Reads the written part of a segment's file, without the zeros after it. The file of an active segment is mostly
-//! zeros, and other programs may have extended it beyond the maximum size.
+//! Reads a segment's file without its trailing zeros. Skipping them saves memory: the file of an active segment is
+//! mostly zeros, and another program may have extended it beyond the maximum segment size.
 //!
 //! Invariant: the result ends with a zero if the file does. Recovery needs that zero to distinguish a torn write from a
 //! truncated file.

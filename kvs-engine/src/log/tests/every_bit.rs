@@ -1,8 +1,8 @@
 //! Flips every single bit of a log of 1 MiB, and checks what the segment reader reports.
 //!
-//! The effect of a flipped bit depends on its line and, after a crash, on the bytes that follow the line. So each flip
-//! costs one read of a line, and all eight million flips take seconds. Another test opens the segment again after each
-//! flip. That test takes a minute or two for all bits, so by default it flips only some bits. `tests/bit_flips.rs`
+//! The effect of a flipped bit depends only on its line and, after a crash, on the bytes that follow the line. So the
+//! main test reads one line per flip, and all eight million flips take seconds. Another test reopens the segment after
+//! each flip. That test takes a minute or two for all bits, so by default it flips only some bits. `tests/bit_flips.rs`
 //! tests whole directories, but with less data.
 
 use crate::error::Error;
@@ -21,11 +21,12 @@ use crate::sync::Arc;
 
 /// The size of the log, in bytes.
 const LOG_BYTES: usize = 1024 * 1024;
-/// Zeros after the log, in bytes: enough sectors for a flip at any position in a sector.
+/// The number of zero bytes after the log. They span several sectors, so that a flip can be at any position in a
+/// sector.
 const TAIL_BYTES: usize = 4 * SECTOR_BYTES;
-/// The size of a segment that is opened for each flip, in bytes: the smallest possible.
+/// The segment size, in bytes, for the test that reopens a segment after each flip. It is the smallest allowed size.
 const SEGMENT_BYTES: u64 = 4 * 1024;
-/// Unless `KVS_TORTURE=full` is set, the log has this many lines, and one bit in `SHORT_STEP` is flipped.
+/// Unless `KVS_TORTURE=full` is set, the reopening test writes this many lines and flips every `SHORT_STEP`th bit.
 const SHORT_LINES: usize = 200;
 const SHORT_STEP: usize = 61;
 
@@ -81,8 +82,8 @@ fn every_flipped_bit_is_corruption_and_not_a_torn_write() {
     assert!(flips > 8_000_000, "only {flips} bits");
 }
 
-/// Writes the example lines to a log with small segments, and closes it. For each flipped bit, the segment is opened
-/// again, which checks its header, length and lines.
+/// Writes the example lines to a log with small segments, and closes the log. After each flip, reopens the damaged
+/// segment, so that recovery checks its header, length and lines.
 #[test]
 fn recovery_rejects_a_segment_with_any_flipped_bit() {
     let is_full = std::env::var("KVS_TORTURE").is_ok_and(|value| value == "full");
@@ -169,7 +170,7 @@ fn line_with_a_missing_sector_or_end_is_torn() {
 #[test]
 fn every_flipped_bit_after_the_log_is_detected() {
     let (mut bytes, starts) = example();
-    // The last lines are enough: earlier ones are read in the same way.
+    // It is enough to test the last lines, because earlier lines are read in the same way.
     let last = starts[starts.len() - 3];
     let end = starts[starts.len() - 1];
     for bit in end * 8..bytes.len() * 8 {

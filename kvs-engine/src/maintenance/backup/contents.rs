@@ -46,12 +46,12 @@ struct Payload {
 }
 
 impl FileEntry {
-    /// The entry of a file with these bytes.
+    /// Creates the entry for a file with the content `bytes`.
     pub(crate) fn of(name: &str, bytes: &[u8]) -> Self {
         Self { name: name.to_owned(), bytes: bytes.len() as u64, crc32c: crc32c::crc32c(bytes) }
     }
 
-    /// Reads this file of a backup in chunks, and passes each chunk and its offset to `show`.
+    /// Reads the file that this entry describes from `backup`. Passes each chunk and its offset to `show`.
     ///
     /// # Errors
     /// [`Error::Corruption`] if the file is missing or differs from this entry, I/O errors, and errors of `show`.
@@ -116,7 +116,7 @@ impl Contents {
             let reason = format!("is a backup of version {}, this program reads version {VERSION}", backup.version);
             return Err(Error::WrongFolder { folder: storage.path(""), reason });
         }
-        // Refuse names with a path: they would refer to files outside of the directory.
+        // Refuse names that contain a path, because they could refer to files outside the directory.
         let is_plain = |name: &str| !name.is_empty() && !name.starts_with('.') && !name.contains(['/', '\0']);
         if backup.last != sequence || !backup.files.iter().all(|entry| is_plain(&entry.name)) {
             return Err(corrupt("the list of the backup is invalid"));

@@ -1,4 +1,4 @@
-//! Copies an open store into a backup.
+//! `BackupWriter` copies or hard-links the files of an open store into a backup directory.
 //!
 //! The invariants of [`crate::backup`] apply. In addition, no mutex is held while files are read, linked or copied.
 
@@ -78,7 +78,7 @@ impl<W: Waiter> BackupWriter<'_, W> {
         self.target.sync_folder().map_err(|error| self.failed("the directory", error))
     }
 
-    /// Verifies a segment and adds it to the backup, unless it has no records. Returns the segment's summary.
+    /// Verifies a segment and adds it to the backup, unless it has no records. Returns the segment's manifest entry.
     fn put_segment(&mut self, part: &Part, may_link: bool) -> Result<Sealed> {
         let name = name_of(part.segment.id);
         let mut report = Report::default();
@@ -104,7 +104,7 @@ impl<W: Waiter> BackupWriter<'_, W> {
         Ok(sealed)
     }
 
-    /// Copies a file that does not belong to the engine, if it exists.
+    /// Copies a file that does not belong to the engine, such as `identity.json`. Skips a missing file.
     fn put_other(&mut self, name: &str) -> Result<()> {
         let storage = &self.log.storage;
         let read = storage.open_to_read(name).and_then(|file| read_all(file.as_ref(), file.length()?));

@@ -24,7 +24,7 @@ use crate::storage::{Storage, write_all_at};
 /// The result of restoring a backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Restored {
-    /// Every mutation up to this sequence is included.
+    /// The restored store includes every mutation up to this sequence.
     pub last_sequence: u64,
     /// Number of copied files.
     pub files: u64,
@@ -58,7 +58,7 @@ pub fn restore_storage(from: &dyn Storage, to: &dyn Storage) -> Result<Restored>
     check_empty(to)?;
     let contents = contents_of(from)?;
     copy_all(from, to, &contents).inspect_err(|_| {
-        // Best effort: the remaining files have no manifest, so they can't be opened as a store.
+        // Clean up as a best effort. Any files that remain have no manifest, so they can't be opened as a store.
         for name in contents.files.iter().map(|entry| entry.name.as_str()).chain([NEW_MANIFEST_NAME]) {
             let _ = to.remove(name);
         }

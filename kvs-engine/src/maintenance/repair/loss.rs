@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use crate::maintenance::verify::Finding;
 
-/// The effect of a damaged range on one key that can still be read from the damaged bytes.
+/// Describes what happens to a key that is still legible in a damaged range.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct KeyLoss {
     /// The key as text. A key that is not UTF-8 is shown as `key64:` followed by its base64. The key was read from
@@ -33,7 +33,7 @@ pub enum Then {
 /// One damaged range of a file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Loss {
-    /// The finding of the verification.
+    /// The damage, as the verification reported it.
     #[serde(flatten)]
     pub finding: Finding,
     /// The lowest sequence that the range may have contained; 0 if unknown.
@@ -42,7 +42,7 @@ pub struct Loss {
     pub last_sequence: u64,
     /// The keys that are still legible in the range, with the effect on each of them.
     pub keys: Vec<KeyLoss>,
-    /// Whether the range may have had other records whose keys are illegible. Each of these keys may lose its newest
-    /// value, or reappear although it was removed.
+    /// Whether the range may also have held records whose keys are illegible. Such a key may lose its newest value, or
+    /// reappear although it was removed.
     pub others: bool,
 }

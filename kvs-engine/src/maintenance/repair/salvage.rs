@@ -1,4 +1,5 @@
-//! `Salvage` finds the newest intact record of each key, and the keys that are still legible in damaged bytes.
+//! `Salvage` reads the segment files of a damaged store. It finds the newest intact record of each key, and the keys
+//! that are still legible in damaged bytes.
 
 use std::borrow::Cow;
 use std::collections::{BTreeSet, HashMap};
@@ -18,7 +19,7 @@ use crate::maintenance::verify::{Finding, FindingKind};
 use crate::scan::Entry;
 use crate::storage::{Storage, read_exact_at};
 
-/// The maximum number of keys in one [`Loss`]. If there are more, `others` is set.
+/// The maximum number of keys that one [`Loss`] lists. If more keys are affected, `Loss::others` is set.
 const MAX_KEYS_OF_A_LOSS: usize = 1_000;
 
 /// The location of a key's newest intact record.
@@ -45,8 +46,8 @@ pub(super) struct Salvage {
 }
 
 impl Salvage {
-    /// Reads every segment that the manifest lists or, with `all`, every segment in the directory. Segments whose log
-    /// ID differs from the manifest's are skipped.
+    /// Reads every segment that the manifest lists. If `all` is true, reads every segment in the directory instead.
+    /// Skips segments whose log ID differs from the manifest's.
     ///
     /// # Errors
     /// [`Error::WrongFolder`] if there are segments of two logs and no manifest to choose between them; I/O errors.
@@ -179,14 +180,14 @@ impl Salvage {
         let last_here = sealed.map_or(last_sequence, |sealed| last_sequence.min(sealed.last));
         let records = last_here.saturating_sub(finding.sequence) + 1;
         // If the finding has no sequence, the number of lost records is unknown. In that case, trust the key count only
-        // if the length fields of the lines add up to the damaged range.
+        // if the lines' length fields add up to the size of the damaged range.
         let count = count_keys(&bytes).filter(|_| finding.sequence > 0 || are_lines(&bytes));
         let are_all_read = count.is_some_and(|count| count.max(records) <= keys.len() as u64);
         let others = has_records && !are_all_read;
         Ok(Loss { finding, first_sequence, last_sequence, keys, others })
     }
 
-    /// The range of missing sequences around the given one.
+    /// The first and last number of the run of missing sequences that contains `sequence`.
     fn missing_at(&self, sequence: u64) -> (u64, u64) {
         if sequence == 0 || self.sequences.contains(&sequence) {
             return (0, 0);
@@ -196,8 +197,7 @@ impl Salvage {
         (before, after)
     }
 
-    /// The effect of a damaged record on its key. `highest` is an upper bound for the record's sequence, or 0 if there
-    /// is none.
+    /// The effect of a damaged record on its key. `highest` is an upper bound for the record's sequence; 0 if unknown.
     fn key_loss(&self, key: &[u8], was_removal: bool, highest: u64) -> KeyLoss {
         let then = match self.keys.get(key) {
             Some(place) if highest > 0 && place.sequence > highest => Then::NothingIsLost,
@@ -231,8 +231,8 @@ fn scan_of(bytes: &[u8]) -> Option<Scan> {
     Some(scan::scan(bytes, frame::read_line(bytes).ok()?.bytes(), None))
 }
 
-/// Where the torn tail of an unsealed segment begins. The bytes after it were never acknowledged. If the end is damaged
-/// instead of torn, returns the end of the file. `durable` is the highest durable sequence according to any segment.
+/// The offset at which the torn, unacknowledged tail of an unsealed segment begins. If the segment has no torn tail,
+/// returns the end of the file. `durable` is the highest sequence that any segment marks as durable.
 fn torn_from(bytes: &[u8], durable: u64) -> usize {
     match scan_of(bytes).and_then(|scan| scan.verdict(bytes, false, durable)) {
         Some(Verdict::Torn { offset, .. }) => offset,
@@ -240,9 +240,9 @@ fn torn_from(bytes: &[u8], durable: u64) -> usize {
     }
 }
 
-/// Patterns for finding keys in damaged bytes. Each pattern has the bytes before the key, the bytes after the key, and
-/// whether the record is a removal. A set record in the short form of compactions either follows a line's prefix or is
-/// part of a batch. In a set record with an expiry time, the key follows a number.
+/// Patterns for finding keys in damaged bytes, as `(bytes before the key, bytes after the key, is a removal)`.
+/// Compactions write set records in a short form, which appears either after a line's prefix or inside a batch. In a
+/// set record with an expiry time, the key follows a number.
 const AROUND_KEYS: [(&[u8], &[u8], bool); 9] = [
     (br#"{"set":{"key":""#, b"", false),
     (br#"{"set":{"key64":""#, b"", false),
@@ -255,10 +255,10 @@ const AROUND_KEYS: [(&[u8], &[u8], bool); 9] = [
     (br#"{"rm":{"key64":""#, b"", true),
 ];
 
-/// The number of keys that damaged bytes contained; `None` if the lines are too damaged to count them.
+/// Counts the keys in damaged bytes; `None` if the lines are too damaged for that.
 fn count_keys(bytes: &[u8]) -> Option<u64> {
-    // A valid line contains neither 0x00 nor 0xff. These bytes suggest a sector that reads as all zeros or all ones.
-    // Such a sector has lost its newlines and keys, so they can't be counted.
+    // A valid line never contains 0x00 or 0xff. Either byte suggests a sector that reads as all zeros or all ones. Such
+    // a sector has lost its newlines and keys, so the keys can't be counted.
     if memchr::memchr2(0, 0xff, bytes).is_some() {
         return None;
     }
@@ -279,7 +279,7 @@ fn count_keys_of_line(line: &[u8]) -> Option<u64> {
     record::parts(&line[start..]).ok().map(|(parts, _)| parts.len() as u64)
 }
 
-/// The keys that are still legible in damaged bytes, and whether the record of each was a removal.
+/// The keys that are still legible in damaged bytes, as `(key, was a removal)`.
 fn keys_in(bytes: &[u8]) -> Vec<(Vec<u8>, bool)> {
     let mut found = Vec::new();
     for (before, after, removed) in AROUND_KEYS {
@@ -310,7 +310,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let storage = RealStorage::create(dir.path()).unwrap();
         storage.create(NAME).unwrap().set_length(1 << 40).unwrap();
-        // Fail after the file was opened and its length read: the test measures how much memory is allocated.
+        // Inject the failure after the calls that open the file and read its length, so that the test can measure the
+        // memory allocated for the read.
         let fault = Fault { call: 2, kind: FaultKind::Errno(5), for_ever: true };
         let faulty = FaultyStorage::with_reads(Arc::new(storage), Some(fault));
         assert!(read_file(&faulty, NAME).is_err());

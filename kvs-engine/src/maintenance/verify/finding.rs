@@ -7,7 +7,7 @@ use serde::{Serialize, Serializer};
 
 use crate::error::{Error, Result};
 
-/// The maximum number of findings in a report. Further damage is only counted, which limits memory.
+/// The maximum number of findings in a report. To limit memory, the report only counts further damage.
 pub const MAX_FINDINGS: usize = 10_000;
 
 /// The result of a verification.
@@ -15,11 +15,11 @@ pub const MAX_FINDINGS: usize = 10_000;
 pub struct Report {
     /// All findings, in the order of the files.
     pub findings: Vec<Finding>,
-    /// Number of damage findings beyond [`MAX_FINDINGS`], which are not in the list.
+    /// Number of damage findings that `findings` omits because of [`MAX_FINDINGS`].
     pub further_damage: u64,
     /// Number of files that were read completely.
     pub files: u64,
-    /// Total size of these files, in bytes.
+    /// Total size of the files that were read completely, in bytes.
     pub bytes: u64,
     /// Number of intact records.
     pub records: u64,
@@ -50,12 +50,12 @@ impl Report {
         Ok(None)
     }
 
-    /// Adds the finding that the first line of a segment is not its header.
+    /// Adds a `DamagedHeader` finding for a segment file.
     pub(crate) fn add_damaged_header(&mut self, file: &Path) {
         self.add(Finding::of(FindingKind::DamagedHeader, file, "the first line is not the header of this segment"));
     }
 
-    /// Returns an error for the first finding, if there is one. `before` is a prefix for the reason.
+    /// Returns the first finding as an error, if there is one. The error's reason begins with `before`.
     pub(crate) fn check(&self, before: &str) -> Result<()> {
         let Some(Finding { file, offset, sequence, reason, .. }) = self.findings.first() else { return Ok(()) };
         let (file, reason) = (file.clone(), format!("{before}{reason}"));
@@ -146,7 +146,7 @@ pub struct Finding {
     pub offset: u64,
     /// The number of affected bytes; 0 if unknown.
     pub bytes: u64,
-    /// The sequence of the record, or the one expected there; 0 if there is none.
+    /// The sequence of the affected record, or the sequence that was expected at `offset`; 0 if not applicable.
     pub sequence: u64,
     /// A description of the problem.
     pub reason: String,

@@ -1,4 +1,4 @@
-//! Verifies an open store while reads and writes go on.
+//! Verifies the files of an open store while the store serves reads and writes.
 //!
 //! Invariants: only immutable bytes are checked. A sealed segment is checked completely, and an unsealed segment up to
 //! its last durable record. A segment stays readable while it is in use, even after a compaction has unlinked the file.
@@ -24,7 +24,7 @@ pub(crate) fn verify<W>(log: &Log<W>) -> Result<Report> {
     Ok(report)
 }
 
-/// Reads and checks a part of a segment; returns its bytes and their summary.
+/// Reads and checks one segment of a snapshot, up to `part.end`. Returns the bytes and a summary of their records.
 pub(crate) fn read_checked<W>(log: &Log<W>, part: &Part, report: &mut Report) -> Result<(Vec<u8>, Sealed)> {
     let Part { ref segment, sealed, end } = *part;
     let path = segment.path(log.storage.as_ref());

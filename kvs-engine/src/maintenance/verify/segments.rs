@@ -130,8 +130,8 @@ pub(crate) fn check_durable_prefix(path: &Path, bytes: &[u8], start: usize, repo
     check_lines(path, bytes, start, first, report)
 }
 
-/// Checks one line after another, and continues after damage; returns a summary. `expected` is the first sequence if
-/// the sequences must be contiguous.
+/// Checks one line after another, and continues after damage; returns a summary of the records. `expected` is the first
+/// line's sequence, or `None` if the sequences may have gaps.
 fn check_lines(path: &Path, bytes: &[u8], start: usize, mut expected: Option<u64>, report: &mut Report) -> Sealed {
     let mut found = Sealed::default();
     let has_gaps = expected.is_none();
@@ -192,7 +192,7 @@ fn check_open(storage: &dyn Storage, manifest: &Manifest, open: &[Open], report:
     open[..=index].iter().for_each(|open| open.check(open.scan.start, open.scan.end_offset, report));
     let Open { path, bytes, scan } = &open[index];
     match verdict {
-        // Everything after a torn tail is cut off with it, so later bytes are not checked.
+        // Recovery cuts off everything after a torn tail, so later bytes are not checked.
         Verdict::Torn { offset, expected } => {
             let found = Finding::of(FindingKind::TornTail, path, "an incomplete write, interrupted by a crash");
             report.add(found.at(offset..scan.used_end, expected));

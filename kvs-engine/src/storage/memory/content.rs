@@ -1,7 +1,7 @@
 //! Tracks the content of one in-memory file: its current bytes, and all versions that a crash may leave.
 //!
-//! Invariants: an edit is dropped only by an fsync, whether successful or not; each edit stores the whole sector,
-//! because after a power loss the disk may have any version of that sector.
+//! Invariants: only an fsync, successful or failed, drops recorded edits. Each edit stores a whole sector, because
+//! after a power loss the disk may have any version of that sector.
 
 use std::collections::BTreeMap;
 
@@ -42,7 +42,7 @@ impl Content {
         Self { durable: bytes.clone(), bytes, ..Self::default() }
     }
 
-    /// Changes one bit, on the disk as well.
+    /// Flips one bit, in both the current and the durable content.
     pub(super) fn flip_bit(&mut self, byte: usize, bit: u32) {
         self.bytes[byte] ^= 1 << bit;
         let flipped = self.bytes[byte];
@@ -84,7 +84,8 @@ impl Content {
         }
     }
 
-    /// A failing fsync: the operating system marks the file's bytes as clean, whether they are on the disk or not.
+    /// Simulates a failed fsync: the operating system marks the file's bytes as clean, even if they are not on the
+    /// disk.
     pub(super) fn fail_sync(&mut self) {
         for edit in std::mem::take(&mut self.edits) {
             match edit {

@@ -1,4 +1,4 @@
-//! Locks a directory against other processes.
+//! Locks a directory against other processes, with `flock` on both the lock file and the directory itself.
 
 use std::fs::{File, TryLockError};
 use std::io;
@@ -8,8 +8,8 @@ use std::sync::Arc;
 /// forks, the child has copies of the file descriptors until it calls `exec`.
 struct DirectoryLock {
     file: Option<File>,
-    /// The directory is locked as well: a user may delete the lock file while a process uses the directory, and the
-    /// next process would create a new one.
+    /// The directory is locked too, because the lock file alone is not enough. If a user deleted that file, a second
+    /// process could create and lock a new one.
     dir: Arc<File>,
 }
 

@@ -9,7 +9,7 @@
 //!   them. The log overwrites a file only if this process created it, no backup shares it, and its last reader has
 //!   unmapped it (`log/segments/reuse.rs`). Other processes do not write the file either: the directory is locked, and
 //!   every store treats files that a backup shares as read-only;
-//! * no reference to mapped bytes is kept while they are checked: callers copy them, and check the copy.
+//! * callers copy mapped bytes and verify the copy, never the mapping itself.
 //!
 //! The disadvantage: if the disk can't read a page, SIGBUS ends the process, whereas `pread` would return an error. The
 //! crash loses no acknowledged data, and the next start reports the unreadable file.
@@ -26,7 +26,8 @@ use memmap2::{Advice, Mmap};
 pub(super) fn map(file: &File) -> io::Result<Mmap> {
     #[expect(unsafe_code, reason = "see the head of this file")]
     // SAFETY: a mapped file must not change while it is referenced. The invariants at the top of this file ensure that.
-    // A change by another program would only affect bytes that are copied before they are checked.
+    // If another program changes the file anyway, callers detect the change, because they copy the bytes and verify the
+    // copy.
     let map = unsafe { Mmap::map(file)? };
     // Reads are random, so disable read-ahead.
     map.advise(Advice::Random)?;

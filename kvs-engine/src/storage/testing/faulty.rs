@@ -13,7 +13,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use crate::storage::{Mapped, Storage, StorageFile};
 
-/// The limit for recorded failures: a permanent fault can affect any number of calls.
+/// The maximum number of failed calls that are recorded. Without a limit, a permanent fault would grow the list
+/// forever.
 const MAX_RECORDED: usize = 1_000;
 
 /// The effect of a fault on a call.
@@ -21,7 +22,8 @@ const MAX_RECORDED: usize = 1_000;
 pub enum FaultKind {
     /// The call fails with this error number.
     Errno(i32),
-    /// A write transfers only half of its bytes. So does a read, if the storage counts reads. Other calls succeed.
+    /// A write transfers only half of its bytes. If the storage counts reads, this also applies to a read. Other calls
+    /// succeed.
     ShortWrite,
 }
 
@@ -85,7 +87,7 @@ impl Plan {
         if self.reads { self.check(call, name) } else { Ok(()) }
     }
 
-    /// How many of `bytes` bytes the current call transfers.
+    /// How many of the requested `bytes` the current call may transfer.
     fn limit(&self, call: &str, name: &str, bytes: usize) -> io::Result<usize> {
         let Some(kind) = self.next() else { return Ok(bytes) };
         self.record(call, name);
@@ -114,8 +116,7 @@ impl FaultyStorage {
         Self { inner, plan: Arc::new(Plan { fault, reads, calls: AtomicU64::new(0), failed: Mutex::default() }) }
     }
 
-    /// The calls that failed or were shortened so far, each with its file's name: `sync 00000001.log`. At most the
-    /// first 1,000.
+    /// The first 1,000 calls that failed or were shortened, each with its file name, such as `sync 00000001.log`.
     #[must_use]
     pub fn failed(&self) -> Vec<String> {
         self.plan.failed.lock().unwrap_or_else(PoisonError::into_inner).clone()

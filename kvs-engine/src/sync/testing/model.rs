@@ -1,8 +1,8 @@
 //! Provides a mutex and a condition variable for the concurrency model tests, which have no clock.
 //!
-//! Invariants: a short wait is a poll, and times out whenever the scheduler chooses; a long wait never times out. The
-//! engine's long waits have time limits only as a safeguard, for example against a lost wake-up. The model omits that
-//! safeguard, so a lost wake-up shows as a deadlock.
+//! Invariants: a wait with a short timeout models polling, and times out whenever the scheduler chooses. A wait with a
+//! long timeout never times out. The engine uses long timeouts only as a safeguard, for example against a lost wake-up.
+//! The model omits that safeguard, so a lost wake-up shows as a deadlock.
 
 use std::ops::{Deref, DerefMut};
 use std::sync::{LockResult, PoisonError};
@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use shuttle::{sync, thread};
 
-/// Waits up to this duration are polls.
+/// A wait counts as polling if its timeout is at most this long.
 const LONGEST_POLL: Duration = Duration::from_millis(100);
 
 /// The model's mutex. The guard refers to the mutex, so that a wait can unlock the mutex and lock it again.
