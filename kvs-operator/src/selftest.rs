@@ -1,5 +1,5 @@
-//! Implements `kvs-operator selftest`, which creates a store, waits until it is Ready, and deletes it with its data.
-//! `helm test` runs this command.
+//! Implements `kvs-operator selftest`, which `helm test` runs. The command creates a KvsStore through the API server,
+//! waits until the store is Ready, and then deletes the store and its data.
 //!
 //! Invariants: the test changes only its own store, and deletes it even after a failure. If the store does not become
 //! Ready, the last line of the output gives the cause from the store's conditions.
@@ -54,7 +54,7 @@ pub async fn run(client: Client, arguments: SelftestArguments, print: impl Fn(&s
         // If the response was lost, the test store may exist, so delete it. A conflict means that another store has the
         // name, and that store must not be deleted.
         if !error.is_refusal() && !error.is_conflict() {
-            // Ignore an error of the deletion, because the error of the creation is more informative.
+            // Ignore a failure to delete the store, because the error from creating it is more informative.
             let _ = delete().await;
         }
         return Err(error.into());
@@ -111,7 +111,8 @@ mod tests {
 
     use super::*;
 
-    /// Runs the test against an API server that always returns this status code. Returns the methods of the calls.
+    /// Runs the self-test against a mock API server that always responds with `code`. Returns the HTTP method of each
+    /// request.
     async fn calls(code: u16) -> Vec<Method> {
         let (service, mut server) = tower_test::mock::pair::<Request<Body>, Response<Body>>();
         let calls = tokio::spawn(async move {

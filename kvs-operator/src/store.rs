@@ -115,13 +115,13 @@ fn next_reconcile(observed: &Observed, outcome: &Outcome, is_changing: bool) -> 
     let waits = observed.source.problem().is_some() || observed.secrets.problems().next().is_some();
     let has_secrets = observed.secrets.token.is_some() || observed.secrets.certificate.is_some();
     Duration::from_secs(if outcome.waits_for_former_store() || is_changing {
-        // No watch reports the replication progress of the members.
+        // Poll, because no watch reports the members' replication progress.
         2
     } else if waits {
-        // No watch reports changes of Secrets and backups.
+        // Poll, because no watch reports changes to a store's Secrets or source backup.
         10
     } else if outcome.conflicts.iter().any(NameConflict::blocks) {
-        // No watch reports changes of objects without the operator's label.
+        // Poll the conflicting object, because the watches cover only objects with the operator's label.
         30
     } else if has_secrets {
         // Read the Secrets again, because the status shows when the certificate expires.

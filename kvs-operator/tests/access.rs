@@ -28,7 +28,8 @@ const ISSUER: &str = "{tls: {mode: Server, issuerRef: {name: shop-ca}}}";
 const NOW: i64 = 1_800_000_000;
 const DAY: i64 = 24 * 3600;
 
-/// A certificate and key as PEM, for these names. The validity is given in days relative to `NOW`.
+/// Generates a certificate for `names` and its key, both as PEM. The certificate is valid from day `from` to day `to`,
+/// relative to `NOW`.
 fn pair(names: &[&str], from: i64, to: i64) -> (String, String) {
     let key = KeyPair::generate().unwrap();
     let mut params = CertificateParams::new(names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>()).unwrap();

@@ -47,7 +47,7 @@ impl Fixture {
         apply(&self.cluster, &valid(&store_with(spec)), &mut self.observed).await
     }
 
-    /// Applies a spec and returns the writes.
+    /// Applies `spec`, and returns the writes that the API server received.
     async fn writes(&mut self, spec: &str) -> Vec<String> {
         let outcome = self.apply(spec).await;
         assert!(outcome.failure.is_none(), "{outcome:?}");
@@ -83,8 +83,8 @@ async fn the_first_apply_writes_six_objects_and_the_second_writes_nothing() {
     assert_eq!(fixture.server.writes(), [""; 0]);
 }
 
-/// If the StatefulSet's status were newer than the observed pods, the store would become Ready with members listed as
-/// not ready. The next reconcile would then write the status again, although the store looks idle.
+/// If the StatefulSet's status were newer than the observed pods, the store would become Ready while its members are
+/// listed as not ready. The next reconcile would then rewrite the status of an idle store.
 #[tokio::test]
 async fn an_apply_keeps_the_stateful_set_status_that_was_read_before_the_pods() {
     for spec in ["{}", "{threadPool: {strategy: rayon}}"] {

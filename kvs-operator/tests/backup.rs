@@ -63,7 +63,7 @@ fn observed(prerequisites: Prerequisites) -> Observed {
     Observed { prerequisites: Some(prerequisites), ..Observed::default() }
 }
 
-/// The Job of a backup, with a status.
+/// Builds the Job for `backup`, and sets its status to `status`.
 fn job(backup: &KvsBackup, status: serde_json::Value) -> Job {
     let Step::Start(mut job) = plan(&observed(prerequisites(serving("{}"))), backup) else {
         panic!("expected Step::Start")
@@ -78,7 +78,7 @@ fn ended(kind: &str) -> serde_json::Value {
     json!({"conditions": [{"type": kind, "status": "True", "reason": "BackoffLimitExceeded"}]})
 }
 
-/// The client's report of a backup in this directory.
+/// The report that `kvs-client backup` prints for a backup in `directory`.
 fn report_of(directory: &str) -> Report {
     let (files, bytes, last_sequence, sha256) = (3, 4096, 17, "ab".repeat(32));
     let backup = BackupReport { folder: format!("/backups/orders/{directory}"), files, bytes, last_sequence, sha256 };
@@ -289,7 +289,7 @@ fn nightly(spec: &str) -> KvsBackupSchedule {
     serde_yaml::from_str(&yaml).unwrap()
 }
 
-/// The backup for a day in November, with this result.
+/// Builds the nightly backup for `day` in November 2026. `end` is its result, such as `Complete` or `Failed`.
 fn of_day(day: u8, end: &str) -> KvsBackup {
     let mut backup = monday();
     backup.metadata.name = Some(format!("nightly-202611{day:02}0200"));
@@ -391,7 +391,8 @@ fn an_old_backup_is_deleted_only_when_a_newer_one_is_complete() {
     let plan = schedule::plan(&schedule, &backups, &[], now());
     let new = *plan.create.unwrap();
     assert_eq!(new.spec.replaces, ["nightly-202611280200-00000028", "nightly-202611270200-00000027"]);
-    // Only the failed backup is deleted, because a newer backup is complete. The replaced backups stay for now.
+    // The plan deletes only the failed backup, which a newer complete backup supersedes. It does not delete the backups
+    // in `spec.replaces` yet.
     assert_eq!(plan.delete, [("nightly-202611290200".to_owned(), "00000029-0000".to_owned())]);
 
     for (end, gone) in
@@ -407,7 +408,7 @@ fn an_old_backup_is_deleted_only_when_a_newer_one_is_complete() {
         assert_eq!(deleted, gone, "{end}");
     }
 
-    // After a change of the target, backups on the previous volume are not replaced.
+    // After the schedule's target changes, new backups don't replace the backups on the previous volume.
     backups[0].spec.target.persistent_volume_claim.claim_name = "former".into();
     assert_eq!(
         schedule::plan(&schedule, &backups, &[], now()).create.unwrap().spec.replaces,

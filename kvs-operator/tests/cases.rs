@@ -1,4 +1,5 @@
-//! Checks the cases of tests/cases against the CRDs. The end-to-end tests run the same cases with a real API server.
+//! Validates the examples in tests/cases against the CRDs. The end-to-end tests send the same examples to a real API
+//! server.
 //!
 //! The CRD's schema detects type errors, unknown values and numbers out of range. The CRD's validation rules detect all
 //! other errors.

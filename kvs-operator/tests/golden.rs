@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use kvs_operator::store::build::{ManagedKind, Manifest, build};
 use kvs_operator::store::observe::{KnownKinds, Observed};
 
-/// The directory of the cases.
+/// The directory that contains the golden test cases.
 fn golden() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden")
 }
@@ -33,7 +33,7 @@ fn file_name(manifest: &Manifest) -> &'static str {
     }
 }
 
-/// The golden files of a case. A file without a corresponding object is an error.
+/// The sorted names of the golden files in `directory`. The test fails if one of these files has no matching manifest.
 fn files(directory: &Path) -> Vec<String> {
     let names = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().file_name().to_string_lossy().into_owned());
     let mut files: Vec<String> = names.filter(|name| name != "store.yaml").collect();

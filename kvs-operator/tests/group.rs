@@ -32,7 +32,7 @@ fn template(set: Option<&StatefulSet>) -> String {
     json!(set.unwrap().spec.as_ref().unwrap().template).to_string()
 }
 
-/// A cluster in memory, with the applied StatefulSet and the reports of the members.
+/// A simulated cluster that holds the applied StatefulSet and the members' reports.
 #[derive(Default)]
 struct World(Observed);
 

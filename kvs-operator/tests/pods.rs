@@ -66,7 +66,7 @@ fn changing_the_log_level_restarts_no_pod() {
     }
 }
 
-/// The StatefulSet that an operator with this default image builds.
+/// Builds the StatefulSet for `spec`, using `image` as the operator's default server image.
 fn with_default_image(image: &str, spec: &str, live: Option<&StatefulSet>, pods: Vec<Pod>) -> StatefulSet {
     let store = validate(&store_with(spec), &Settings { server_image: image.into() }).unwrap();
     stateful_set(&store, &Observed { stateful_set: live.cloned(), pods, ..Observed::default() })

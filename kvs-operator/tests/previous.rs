@@ -22,7 +22,7 @@ fn entries(directory: &str) -> Vec<PathBuf> {
     entries
 }
 
-/// The directories of the stores.
+/// The fixture directories, one for each store.
 fn stores() -> Vec<PathBuf> {
     let stores = entries("tests/fixtures/previous/stores");
     assert!(stores.len() >= 3, "the fixtures are missing");

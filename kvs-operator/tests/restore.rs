@@ -41,7 +41,7 @@ fn backup(condition: &str) -> KvsBackup {
     .unwrap()
 }
 
-/// The spec of the pods.
+/// The pod spec that the operator builds for the store spec `spec`.
 fn pod_spec(observed: &Observed, spec: &str) -> PodSpec {
     stateful_set(&valid(&store_with(spec)), observed).spec.unwrap().template.spec.unwrap()
 }
@@ -147,7 +147,7 @@ fn a_started_restore_continues_if_the_kvs_backup_is_deleted_or_recreated() {
         assert!(restores(&pod_spec(&restoring, SPEC)), "the pod continues");
         let done = [pod(&live, "Pending", Some(0))];
         assert_eq!(restoring.source.restored(set, &done), Some(source()), "the restore completes later");
-        // None of these StatefulSets proves that the restore of this store has started.
+        // None of the following cases shows that this store's restore has started, so the problem remains.
         assert!(checked().or_in_progress("monday", uid, None).problem().is_some());
         assert!(checked().or_in_progress("monday", "another store", set).problem().is_some());
         let empty = stateful_set(&valid(&store_with("{}")), &Observed::default());
@@ -162,8 +162,8 @@ fn removing_the_init_container_restarts_no_pod() {
     assert!(restores(&pod_spec(&done(running()), SPEC)), "a pod runs on this template");
     let starting = vec![pod(&begun(), "Pending", Some(0))];
     assert!(restores(&pod_spec(&done(starting), SPEC)), "the restore is done and the server is about to start");
-    // The operator removes the init container if no pod has completed it, because a new pod must not depend on the
-    // backup's volume.
+    // If no pod has finished the init container, the operator removes the container from the template. A new pod must
+    // not depend on the backup's volume.
     for pods in [vec![], vec![pod(&begun(), "Pending", None)]] {
         assert!(!restores(&pod_spec(&done(pods), SPEC)));
     }

@@ -91,7 +91,7 @@ fn claim(capacity: &str, metadata: &str) -> PersistentVolumeClaim {
     serde_yaml::from_str(&yaml).unwrap()
 }
 
-/// The error for a write with this status code.
+/// The error that the API server returns when it rejects a write with the HTTP status `code`.
 fn api_error(code: u16) -> Error {
     let response = serde_json::json!({"status": "Failure", "message": format!("webhook at port {code}"), "code": code});
     let source = kube::Error::Api(serde_json::from_value(response).unwrap());

@@ -51,7 +51,7 @@ fn the_owner_of_a_pvc_without_a_pod_follows_the_retention_policy() {
     let owner = |uid: &&str| -> OwnerReference {
         serde_yaml::from_str(&format!("{{apiVersion: apps/v1, kind: StatefulSet, name: orders, uid: {uid}}}")).unwrap()
     };
-    // The uids of a PVC's new owners, if they change.
+    // Returns the uids of the PVC's owners after the patch; `None` if no patch is needed.
     let owners = |spec: &str, owned_by: &[&str], pods: &[Pod]| {
         let store = valid(&store_with(spec));
         let mut set = stateful_set(&store, &Observed::default());

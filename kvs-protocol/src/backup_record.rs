@@ -16,17 +16,17 @@ use serde::{Deserialize, Serialize};
 
 /// Suffix of the checksum file. The backup in the directory `monday` has its checksums in `monday.sha256`.
 pub const CHECKSUMS_SUFFIX: &str = ".sha256";
-/// Hexadecimal digits of a SHA-256.
+/// The length of a SHA-256 hash in hexadecimal digits.
 pub const SHA256_DIGITS: usize = 64;
 /// Maximum size of a checksum file, in bytes. This is enough for several hundred thousand files.
 pub const MAX_CHECKSUMS_BYTES: u64 = 64 * 1024 * 1024;
 
-/// The SHA-256 of each file of a backup, by name, in lower-case hexadecimal digits.
+/// Maps the name of each file in a backup to its SHA-256 hash, in lower-case hexadecimal.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Checksums(pub BTreeMap<String, String>);
 
 impl Checksums {
-    /// The text of the checksum file, for a backup whose directory has this name.
+    /// Formats the checksum file. The argument is the name of the backup's directory.
     #[must_use]
     pub fn to_text(&self, directory: &str) -> String {
         self.0.iter().map(|(name, checksum)| format!("{checksum}  {directory}/{name}\n")).collect()
@@ -72,9 +72,9 @@ pub struct BackupReport {
     pub files: u64,
     /// The total size of the files, in bytes.
     pub bytes: u64,
-    /// The backup contains every write up to this sequence.
+    /// The backup contains every write up to this sequence number.
     pub last_sequence: u64,
-    /// The SHA-256 of the checksum file. This one hash therefore covers every file of the backup.
+    /// The SHA-256 of the checksum file. Because that file lists all other hashes, this hash covers the whole backup.
     pub sha256: String,
 }
 

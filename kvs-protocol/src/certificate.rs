@@ -41,13 +41,13 @@ pub fn validity(der: &[u8]) -> Option<Validity> {
     Some(Validity { not_before_s: seconds(before_tag, before)?, not_after_s: seconds(after_tag, after)? })
 }
 
-/// Returns the tag, the content, and the bytes after the element.
+/// Parses the first DER element in `bytes`. Returns its tag, its content, and the remaining bytes.
 fn element(bytes: &[u8]) -> Option<(u8, &[u8], &[u8])> {
     let (&tag, rest) = bytes.split_first()?;
     let (&first, rest) = rest.split_first()?;
     let (length, rest) = match first {
         0..=0x7f => (usize::from(first), rest),
-        // The low bits are the size of the length field. Three bytes allow certificates of up to 16 MiB.
+        // DER long form: the low bits give the number of length bytes. Three bytes allow certificates of up to 16 MiB.
         0x81..=0x83 => {
             let (length, rest) = rest.split_at_checked(usize::from(first - 0x80))?;
             (length.iter().fold(0, |sum, byte| sum << 8 | usize::from(*byte)), rest)

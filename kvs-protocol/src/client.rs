@@ -55,11 +55,11 @@ impl From<FrameTooLarge> for ClientError {
     }
 }
 
-/// Sends requests. If a call is cancelled, the next call resumes at the first unwritten byte.
+/// Sends requests. If a call is cancelled, the next call resumes at the first byte that was not sent.
 #[derive(Debug)]
 pub struct RequestSender<W> {
     writer: W,
-    /// Encoded requests. The bytes before the cursor are written.
+    /// Encoded requests. The bytes before the cursor have already been sent.
     buffer: Cursor<Vec<u8>>,
 }
 
@@ -180,7 +180,8 @@ impl<S: AsyncRead + AsyncWrite> Client<S> {
     /// Sends all requests without waiting for each response, and returns the responses in order.
     ///
     /// # Errors
-    /// Can return any [`ClientError`] except `Refused`. A refusal is returned in the response to its request.
+    /// Can return any [`ClientError`] except `Refused`. If the server refuses a request, that request's response holds
+    /// the error.
     pub async fn pipeline(&mut self, requests: &[Request]) -> Result<Vec<Response>, ClientError> {
         self.begin()?;
         let Self { sender, receiver, .. } = self;
@@ -190,7 +191,8 @@ impl<S: AsyncRead + AsyncWrite> Client<S> {
             }
             sender.flush().await.map_err(ClientError::Io)
         };
-        // Receives while sending, because a server stops reading from a client that does not read its responses.
+        // Receive while sending, because the server stops reading requests from a client that does not read its
+        // responses.
         let receiving = async {
             let mut responses = Vec::with_capacity(requests.len());
             for _ in requests {

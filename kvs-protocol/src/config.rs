@@ -45,14 +45,14 @@ pub struct ServerConfig {
     /// With `sync: interval`, the maximum time between a write and its fsync, in milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sync_interval_ms: Option<u64>,
-    /// Minimum reclaimable space in the log that starts a compaction, in bytes.
+    /// A compaction starts only if the log has at least this many bytes of reclaimable space.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub compaction_threshold_bytes: Option<u64>,
-    /// Minimum reclaimable share of the log that starts a compaction, in percent, 1 to 60; default 50.
+    /// A compaction starts only if at least this percentage of the log is reclaimable: 1 to 60, default 50.
     /// `compactionThresholdBytes` must be reached too. A lower value saves disk space but causes more writes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub compaction_dead_percent: Option<u32>,
-    /// Page cache of the engine sled, in bytes; other engines ignore it.
+    /// Size of the sled engine's page cache, in bytes. Other engines ignore this setting.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sled_cache_bytes: Option<u64>,
     /// Maximum size of a value in bytes, up to 64 MiB; default 1 MiB.
@@ -165,8 +165,8 @@ pub struct LimitsConfig {
     /// wait.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub output_bytes: Option<u64>,
-    /// Memory for large requests and responses of all connections, in bytes. The default has room for two frames with a
-    /// value of `maxValueBytes`. One connection can hold a quarter of this memory in unread responses.
+    /// Memory that all connections share for large requests and responses, in bytes. The default fits two frames that
+    /// each hold a value of `maxValueBytes`. One connection's unread responses can use a quarter of this memory.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub in_flight_bytes: Option<u64>,
     /// Maximum number of jobs that wait for a worker of the pool. When the queue is full, requests fail with the error
@@ -176,7 +176,7 @@ pub struct LimitsConfig {
     /// Maximum time between the first and the last byte of a request, in milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub frame_deadline_ms: Option<u64>,
-    /// Maximum time for a client to read its responses, in milliseconds; at most 10,000 while memory is short.
+    /// Maximum time for a client to read its responses, in milliseconds. Under memory pressure, it is capped at 10,000.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub write_deadline_ms: Option<u64>,
     /// Time after which an idle client is disconnected, in milliseconds; 0, the default, disables the limit.

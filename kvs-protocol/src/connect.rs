@@ -29,7 +29,7 @@ pub struct ConnectOptions {
     pub token: Option<Token>,
 }
 
-/// The CAs that a client trusts, and its own certificate.
+/// A client's TLS settings: the CAs that it trusts, and optionally a client certificate.
 #[derive(Debug, Clone)]
 pub struct ClientTls {
     config: Arc<ClientConfig>,
@@ -37,7 +37,7 @@ pub struct ClientTls {
     server_name: Option<ServerName<'static>>,
 }
 
-/// Why the files for TLS can't be used. Errors never contain a part of a key.
+/// Why the TLS files can't be used. Errors never quote any part of a private key.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     /// A file can't be read.
@@ -124,8 +124,8 @@ impl ConnectOptions {
     /// Can return any [`ClientError`]; a refused token is `Refused`.
     pub async fn connect(&self, host: &str, port: u16) -> Result<Client<Stream<TcpStream>>, ClientError> {
         let stream = TcpStream::connect((host, port)).await?;
-        // Disable Nagle's algorithm, because requests are small and the caller waits for each response. An error can be
-        // ignored here, because the next use of the socket would fail too.
+        // Disable Nagle's algorithm, because requests are small and the caller waits for each response. Ignore an
+        // error: if the socket is broken, its next use fails too.
         let _ = stream.set_nodelay(true);
         self.over(stream, host).await
     }
@@ -172,7 +172,7 @@ pub enum Stream<S> {
     Tls(Box<TlsStream<S>>),
 }
 
-/// Calls the same method of the inner stream.
+/// Forwards a method call to the plain or TLS stream.
 macro_rules! each {
     ($self:expr, $stream:ident => $call:expr) => {
         match $self.get_mut() {

@@ -1,7 +1,7 @@
 //! Defines the error codes that a response can contain.
 //!
 //! Invariants:
-//! * Programs use the code, never the message.
+//! * Programs identify an error by its code, never by its message.
 //! * A published code keeps its meaning.
 //! * If a newer server sends an unknown code, the client reads it as [`ErrorCode::Other`] and still gets the message.
 
@@ -20,7 +20,7 @@ words! {
         UnknownVerb => "unknown_verb",
         /// The client is not authenticated, or its token is unknown. Authenticate, then send the request again.
         Unauthenticated => "unauthenticated",
-        /// The client is authenticated, and its role does not permit the request.
+        /// The client is authenticated, but its role does not permit the request.
         Forbidden => "forbidden",
         /// The engine of this server does not support the request. The message names an alternative.
         NotSupported => "not_supported",
@@ -40,13 +40,13 @@ words! {
         Poisoned => "poisoned",
         /// The data of this key is damaged on disk.
         Corruption => "corruption",
-        /// A server error. The server's log has the details.
+        /// An internal server error. The server's log has the details.
         Internal => "internal",
         /// The line is not a JSON object. The server closes the connection.
         Malformed => "malformed",
-        /// The first byte belongs to another protocol. The server closes the connection.
+        /// The client's first byte shows that it uses another protocol. The server closes the connection.
         WrongProtocol => "wrong_protocol",
-        /// The request was not complete in time. The server closes the connection.
+        /// The server did not receive the whole request in time. The server closes the connection.
         Timeout => "timeout",
     } else
     /// An unknown code, from a newer server.

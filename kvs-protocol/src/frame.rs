@@ -14,7 +14,7 @@ pub const INITIAL_BUFFER_BYTES: usize = 4 * 1024;
 /// afterwards.
 const KEPT_BUFFER_BYTES: usize = 64 * 1024;
 
-/// A line is longer than the limit.
+/// The error for a line that is longer than the buffer's `limit_bytes`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("a frame is longer than the limit of {limit_bytes} bytes")]
 pub struct FrameTooLarge {
@@ -107,7 +107,7 @@ impl FrameBuffer {
         self.bytes.len()
     }
 
-    /// The memory that the buffer will take after [`space`](Self::space), in bytes.
+    /// The buffer's capacity after the next call of [`space`](Self::space), in bytes.
     #[must_use]
     pub fn capacity_needed_bytes(&self) -> usize {
         let pending = self.end - self.start;
@@ -120,8 +120,9 @@ impl FrameBuffer {
         (kept * 2).min(self.limit_bytes.saturating_add(2).max(INITIAL_BUFFER_BYTES)).max(pending + 1)
     }
 
-    /// The size to which the buffer shrinks. The buffer shrinks only if it is larger than `max_bytes` and less than a
-    /// quarter full. A buffer that has doubled for an incomplete line is at least a quarter full, so it keeps its size.
+    /// Returns the buffer's size after shrinking. The buffer shrinks only if it is larger than `max_bytes` and less
+    /// than a quarter full. A buffer that just doubled to fit an incomplete line is at least a quarter full, so it does
+    /// not shrink again.
     fn kept_bytes(&self, max_bytes: usize) -> usize {
         let pending = self.end - self.start;
         if self.bytes.len() > max_bytes && pending < self.bytes.len() / 4 {
@@ -169,8 +170,8 @@ impl FrameBuffer {
         self.start = 0;
     }
 
-    /// Returns the free part of the buffer, which is never empty. After writing received bytes into it, call
-    /// [`filled`](Self::filled) with their number.
+    /// Returns the free part of the buffer, which is never empty. After writing received bytes into it, pass the byte
+    /// count to [`filled`](Self::filled).
     pub fn space(&mut self) -> &mut [u8] {
         self.shrink();
         let needed = self.capacity_needed_bytes();

@@ -3,7 +3,7 @@
 //!
 //! * [`names`]: the names of options in flags, YAML files, the custom resource and log lines.
 //! * [`config`]: the server's configuration file, which the operator writes and the server reads.
-//! * [`Request`] and [`Response`]: one line of JSON each; [`ErrorCode`] has the errors for programs.
+//! * [`Request`] and [`Response`]: one line of JSON each. [`ErrorCode`] lists the machine-readable error codes.
 //! * [`BatchInput`]: a batch of changes that a command reads from standard input.
 //! * [`resp`]: the same requests and responses in the protocol of Redis.
 //! * [`certificate`]: the validity of a certificate.

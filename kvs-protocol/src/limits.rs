@@ -22,12 +22,13 @@ pub const MAX_TRANSACTION_BYTES: usize = 16 * 1024 * 1024;
 pub const MAX_PAGE_ENTRIES: u32 = 10_000;
 /// Maximum size of the keys and values in one page of a scan, in bytes. A larger entry gets a page of its own.
 pub const MAX_PAGE_BYTES: usize = 1024 * 1024;
-/// Size of one part of a backup in bytes, before base64. Parts are small, so that a slow reader needs little memory.
+/// Size of one chunk of a streamed backup, in bytes before base64 encoding. Chunks are small, so that the server needs
+/// little memory for a slow reader.
 pub const BACKUP_PART_BYTES: usize = 48 * 1024;
-/// Maximum length of a request id that is a string, in bytes. This is enough for a UUID with a prefix.
+/// Maximum length of a string request id, in bytes. This is enough for a UUID with a prefix.
 pub const MAX_ID_BYTES: usize = 64;
 
-/// Maximum number of JSON bytes for one byte of a string: `\u0001` is the longest form.
+/// The maximum factor by which JSON escaping grows a string. For example, one byte can become the six bytes `\u0001`.
 const ESCAPE_GROWTH: usize = 6;
 /// Room for verb, field names, punctuation and id of a request or response, in bytes.
 const ENVELOPE_BYTES: usize = 1024;

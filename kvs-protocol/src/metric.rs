@@ -5,7 +5,7 @@
 //! Invariants:
 //! * A name ends with its base unit. A counter's name has `_total` after the unit.
 //! * Each label has a fixed set of values.
-//! * Each metric answers a question of an administrator.
+//! * Each metric states the question that it answers for an administrator.
 
 /// The kind of a metric.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -38,7 +38,7 @@ pub enum Unit {
     Timestamp,
     /// 1 or 0.
     Flag,
-    /// Always 1; the labels have the information.
+    /// The value is always 1, and the labels carry the information.
     Info,
 }
 
@@ -89,7 +89,7 @@ impl Metric {
     /// Checks the metric against the invariants of this module.
     ///
     /// # Errors
-    /// The metric and the rule that it breaks.
+    /// A message that names the metric and the violated rule.
     pub fn check(&self) -> Result<(), String> {
         let Self { name, kind, unit, labels, help, question } = self;
         let rules = [

@@ -19,7 +19,7 @@ pub struct UnknownName {
     pub known: String,
 }
 
-/// Declares names for use in files, environment variables and arguments.
+/// Declares an enum whose variants can be parsed from configuration files, environment variables and arguments.
 macro_rules! names {
     ($(#[$outer:meta])* $type:ident, $what:literal, { $($variants:tt)+ }) => {
         words! {

@@ -30,12 +30,12 @@ pub use token::Token;
 pub use update::{Action, Condition, Expected, Expiry, ExpiryCondition, Update};
 pub use verb::{Change, Verb};
 
-/// A request of a client, with the id that the response repeats.
+/// A client's request, with an optional id that the server echoes in the response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Request {
     /// The operation.
     pub verb: Verb,
-    /// The id that the response repeats; `None` if the request has none.
+    /// The id that the server echoes in the response; `None` if the request has no id.
     pub id: Option<RequestId>,
 }
 
@@ -43,9 +43,9 @@ impl Request {
     /// Decodes one line, without its line end.
     ///
     /// # Errors
-    /// The error response, with the request's id if the id could be read. The code is `InvalidRequest`, `TooLarge`,
-    /// `UnknownVerb` or `Malformed`. After `Malformed`, the caller must close the connection, and say so in the error
-    /// message.
+    /// Returns the error response to send. It contains the request's id if the id could be read. The code is
+    /// `InvalidRequest`, `TooLarge`, `UnknownVerb` or `Malformed`. After `Malformed`, the caller must close the
+    /// connection, and state in the error message that the connection is closing.
     pub fn decode(line: &[u8]) -> Result<Self, Response> {
         match fast_path::decode(line) {
             Some(verb) => Ok(Self { verb, id: None }),

@@ -6,7 +6,7 @@
 //! [`Replies`] encodes the response in that format.
 //!
 //! Invariants:
-//! * a command is decoded only when it is complete, and each byte is read a bounded number of times, however the
+//! * a command is decoded only when it is complete. Each byte is read a bounded number of times, no matter how the
 //!   network splits the input;
 //! * a command needs no memory beyond its bytes, and every length is checked against a limit before it is used;
 //! * after the first byte that is not valid RESP, nothing more is read.

@@ -26,18 +26,19 @@ use crate::telemetry::metrics::Metrics;
 use election::{Call, Election, Response};
 use write_fence::WriteDeadline;
 
-/// The time limit of a call. Three attempts fit between a leader's last confirmed renewal and its deadline.
+/// The timeout of one API call. Three attempts fit between a leader's last confirmed renewal and the end of its
+/// leadership.
 const CALL_LIMIT: Duration = Duration::from_secs(2);
 /// The maximum number of calls for releasing the Lease. One call is not always enough, because the Lease must be read
 /// again after a lost response.
 const RELEASE_CALLS: usize = 3;
 
-/// The Lease and the identity of this process.
+/// Identifies the Lease and this process.
 #[derive(Debug, Clone)]
 pub struct Options {
-    /// The namespace of the Lease, which is the operator's own.
+    /// The namespace of the Lease. This is the namespace in which the operator runs.
     pub namespace: String,
-    /// The name of the Lease. Operators that manage the same stores must use the same one.
+    /// The name of the Lease. Operators that manage the same stores must use the same Lease.
     pub name: String,
     /// The identity of this process, see [`identity`].
     pub identity: String,
@@ -54,7 +55,7 @@ pub struct Candidate {
     last_logged: String,
 }
 
-/// The leadership of this process. Dropping it ends the leadership without releasing the Lease.
+/// Represents this process's leadership. Dropping a `Term` ends the leadership without releasing the Lease.
 pub struct Term {
     renewals: JoinHandle<Candidate>,
     stop: oneshot::Sender<()>,
@@ -111,8 +112,8 @@ impl Candidate {
     async fn renew(&mut self) {
         while let Some(until) = self.election.leads_until() {
             tokio::select! {
-                // Check the deadline first. If the process was suspended, both branches are ready, and the leadership
-                // has already ended.
+                // Check the deadline first. After the process was suspended, both `select!` branches are ready, but the
+                // leadership has already ended.
                 biased;
                 () = sleep_until(until.into()) => break,
                 () = self.step() => {}
@@ -122,7 +123,7 @@ impl Candidate {
         self.metrics.leader.set(0);
     }
 
-    /// Waits until the next call is due, and makes it.
+    /// Waits until the election's next API call is due, and makes that call.
     async fn step(&mut self) {
         sleep_until(self.election.due().into()).await;
         let call = self.election.call(Instant::now(), &time_of_day());
@@ -206,7 +207,7 @@ pub fn identity(pod_name: Option<&str>, pod_uid: Option<&str>) -> String {
     }
 }
 
-/// The current time with the precision of a Lease.
+/// The wall-clock time, for the timestamps in a Lease.
 fn time_of_day() -> MicroTime {
     let now = Timestamp::now();
     MicroTime(Timestamp::from_microsecond(now.as_microsecond()).unwrap_or(now))

@@ -19,7 +19,7 @@ use super::cluster::{Cluster, Namespaced};
 use super::reporter::subject;
 use crate::error::Error;
 
-/// Several changes within this time trigger only one reconcile. A StatefulSet and its pod often change together.
+/// Changes within this interval are merged into one reconcile, because a StatefulSet and its pod often change together.
 const DEBOUNCE: Duration = Duration::from_millis(20);
 
 /// Reconciles the objects of one kind.
@@ -27,7 +27,7 @@ pub trait Reconcile<K>: Send + Sync + 'static {
     /// Makes the cluster match the object. `failures` is the number of consecutive failed reconciles of the object.
     ///
     /// # Errors
-    /// If the reconcile must be retried soon.
+    /// Returns an error if the reconcile failed and must be retried soon.
     fn reconcile(&self, object: &K, failures: u32) -> impl Future<Output = Result<Action, Error>> + Send;
 }
 
@@ -78,7 +78,8 @@ impl Runner {
         }
     }
 
-    /// Waits until this process is the leader, reads the object, and reconciles it unless it is being deleted.
+    /// Waits until this process is the leader, then reads and reconciles the object. Skips an object that is being
+    /// deleted.
     async fn reconcile<K: Namespaced>(&self, cached: &K, reconcile: &impl Reconcile<K>) -> Result<Action, Error> {
         if self.leads.clone().wait_for(|leads| *leads).await.is_err() {
             return Ok(Action::await_change());
@@ -89,7 +90,7 @@ impl Runner {
             Ok(Some(object)) if object.meta().deletion_timestamp.is_none() => {
                 reconcile.reconcile(&object, self.backoff.failures(cached)).await
             }
-            // Kubernetes deletes the dependent objects.
+            // The object is gone or being deleted. The Kubernetes garbage collector deletes its dependents.
             Ok(_) => Ok(Action::await_change()),
             Err(error) => Err(error),
         };

@@ -16,12 +16,12 @@ use crate::names;
 /// The maximum length of an event's note in the API server, in bytes.
 const NOTE_LIMIT_BYTES: usize = 1024;
 
-/// Something that happened to an object.
+/// A Kubernetes event to record for an object.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Event {
     /// Normal, or a warning that needs a user's attention.
     pub severity: EventType,
-    /// The reason, as a code for programs.
+    /// The machine-readable reason.
     pub reason: String,
     /// The message. The Kubernetes event contains only the first 1,024 bytes.
     pub note: String,
@@ -41,7 +41,7 @@ impl Event {
     }
 }
 
-/// Writes events, and logs them.
+/// Writes `events` to the API server and to the log.
 pub async fn record<K: Namespaced>(cluster: &Cluster, object: &K, events: Vec<Event>) {
     for Event { severity, reason, mut note } in events {
         note.truncate(note.floor_char_boundary(NOTE_LIMIT_BYTES));
@@ -77,7 +77,7 @@ pub(super) fn subject<K: Namespaced>(namespace: &str, name: &str) -> (Option<Str
     }
 }
 
-/// Whether an object already has this status. Conditions that other programs added are ignored.
+/// Whether an object's status already equals the new status. Ignores conditions that other programs added.
 #[must_use]
 pub fn has_status(object: &impl Serialize, status: &impl Serialize) -> bool {
     let (mut found, status) = (json!(object)["status"].take(), json!(status));

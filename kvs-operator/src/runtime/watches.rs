@@ -19,9 +19,9 @@ use super::cluster::Namespaced;
 use crate::names;
 use crate::telemetry::metrics::Metrics;
 
-/// The number of objects in one page of a list. Pages are small because each response includes `managedFields`, which
-/// take 80 MiB for 500 objects. The caches drop `managedFields`, so such a page would need more memory than all caches
-/// together.
+/// The number of objects in one page of a list request. Pages are small because responses include `managedFields`,
+/// which take 80 MiB for 500 objects. The caches drop `managedFields`, so a page of 500 objects would need more memory
+/// than all caches together.
 const PAGE: u32 = 50;
 
 /// Creates the watches.
@@ -30,7 +30,7 @@ pub struct Watches {
     pub client: Client,
     /// The namespace to watch; `None` means all.
     pub namespace: Option<String>,
-    /// Counts the errors.
+    /// The metrics that count watch errors.
     pub metrics: Arc<Metrics>,
 }
 
@@ -50,7 +50,7 @@ impl Watches {
         };
         let events = self.events(watcher(api, watcher::Config::default().page_size(PAGE)), &K::kind(&()));
         let readable = events.filter_map(|event| future::ready(event.ok().and_then(readable).map(Ok)));
-        // `Store::wait_until_ready` is not usable here: it wakes only one waiter, and the controller is that waiter.
+        // `Store::wait_until_ready` is not usable here: it wakes only one task, and the controller already waits on it.
         let (listed, is_listed) = watch::channel(None);
         let events = readable.reflect(writer).inspect(move |event| {
             if matches!(event, Ok(watcher::Event::InitDone)) {
@@ -60,8 +60,8 @@ impl Watches {
         (cache, is_listed, events.applied_objects())
     }
 
-    /// Watches a kind of managed resource. The stream yields the owners of each object that is created, changed or
-    /// deleted. Both the object's owner references and its `labels` identify an owner, because a user may have removed
+    /// Watches one kind of managed resource. When an object is created, changed or deleted, the stream yields its
+    /// owners. The owners are found through both the owner references and `labels`, because a user may have removed
     /// either. `owners` is the cache of all owners.
     ///
     /// The cluster may lack this kind. The returned receiver reports whether the kind exists. Its value is `None` until
@@ -94,7 +94,7 @@ impl Watches {
         (kind_exists, triggers)
     }
 
-    /// Wraps the events of a watch. Errors are counted and logged, and the stream continues after each.
+    /// Wraps a watch stream so that it counts and logs each error, and then continues.
     fn events<K: Resource + Send + 'static, S>(
         &self,
         events: S,
@@ -105,8 +105,8 @@ impl Watches {
     {
         let (metrics, kind) = (Arc::clone(&self.metrics), kind.to_owned());
         metrics.expect_watch(&kind);
-        // kube emits the event Init before each attempt to list. Delay Init until the API server has responded.
-        // Otherwise each failed attempt would reset the back-off.
+        // kube emits the `Init` event before each list request. Hold back `Init` until the API server has responded.
+        // Otherwise each failed request would reset the back-off.
         let mut has_begun = false;
         let events = events.flat_map(move |event| {
             let is_init = matches!(event, Ok(watcher::Event::Init));
@@ -124,7 +124,7 @@ impl Watches {
     }
 }
 
-/// The owners of an object.
+/// The owners that `object` names in its owner references or in the values of `labels`.
 fn owners_in<O: Namespaced>(object: &impl ResourceExt, labels: &[&str]) -> Vec<ObjectRef<O>> {
     let Some(namespace) = object.namespace() else { return Vec::new() };
     let references = object.owner_references().iter().filter(|owner| owner.kind == O::kind(&()));

@@ -30,8 +30,8 @@ use crate::names;
 use crate::problem::Effect;
 use crate::runtime::cluster::{Cluster, Mode, Objects};
 
-/// Makes the objects of a store match its spec, and updates the StatefulSet and the PVCs in `observed`. For a paused
-/// store nothing is written, and the outcome contains the changes that would be made.
+/// Makes the objects of a store match its spec, and updates the StatefulSet and the PVCs in `observed`. If the store is
+/// paused, this function writes nothing and only returns the pending changes.
 pub async fn apply(cluster: &Cluster, store: &ValidStore, observed: &mut Observed) -> Outcome {
     let mut applier = Applier { cluster, store, observed, outcome: Outcome::default() };
     if let Err(error) = applier.apply_all().await {
@@ -98,7 +98,7 @@ impl Applier<'_> {
         self.restart_next().await
     }
 
-    /// Replaces one pod that has an older template, if the other members can serve without it.
+    /// Replaces one pod that has an outdated template, if the other members can serve clients without that pod.
     async fn restart_next(&mut self) -> Result<(), Error> {
         if self.is_held(ManagedKind::StatefulSet, true) {
             return Ok(());
@@ -122,8 +122,8 @@ impl Applier<'_> {
         }
         self.outcome.changes.extend(change.map(|how| Change::Object { kind, name, how }));
         if let Some(set) = live.filter(|_| kind == ManagedKind::StatefulSet) {
-            // Keep the StatefulSet status that the reconcile read before it read the pods. With a newer status, the
-            // store could become Ready while its observed pods are not ready.
+            // Keep the StatefulSet status that was read before the pods. A status that is newer than the observed pods
+            // could mark the store Ready while those pods are listed as not ready.
             let before = self.observed.stateful_set.take().filter(|before| before.uid() == set.uid());
             let status = before.and_then(|before| before.status);
             self.observed.stateful_set = set.try_parse().ok().map(|set| StatefulSet { status, ..set });
@@ -184,7 +184,8 @@ impl Applier<'_> {
         Ok(())
     }
 
-    /// Whether an object must not be changed at the moment.
+    /// Whether to postpone writing an object of this kind because of an unusable Secret, an unavailable backup or a
+    /// paused rollout.
     fn is_held(&self, kind: ManagedKind, exists: bool) -> bool {
         let Self { store, observed, .. } = self;
         let is_unusable = observed.secrets.problems().any(|problem| problem.effect != Effect::Degrades);
@@ -192,7 +193,7 @@ impl Applier<'_> {
         let is_rollout_paused = store.is_running() && store.spec.update.rollout == RolloutMode::Paused;
         match kind {
             ManagedKind::StatefulSet => lacks_something,
-            // Existing pods need a configuration when they restart.
+            // Always recreate a missing ConfigMap, because the existing pods need it to restart.
             ManagedKind::ConfigMap if !exists && observed.stateful_set.is_some() => false,
             ManagedKind::ConfigMap => lacks_something || (is_rollout_paused && observed.stateful_set.is_some()),
             _ => false,
@@ -204,14 +205,14 @@ impl Applier<'_> {
     }
 }
 
-/// Whether the apply can continue although the API server rejected this object. Pods start without a Service or a
-/// PodMonitor, for example.
+/// Whether the apply can continue after the API server rejected an object of this kind. Pods can start without a
+/// Service or a PodMonitor.
 fn is_tolerable(kind: ManagedKind, error: &Error) -> bool {
     error.is_refusal() && matches!(kind, ManagedKind::Service | ManagedKind::PodMonitor)
 }
 
-/// The owner of an object; `None` if it belongs to the store. If an object has no controller, the store's labels or the
-/// annotation of an earlier apply mark it as the store's.
+/// The owner of an object that does not belong to the store; `None` for the store's own objects. An object without a
+/// controller belongs to the store if it has the store's labels or the `APPLIED_HASH` annotation.
 fn other_owner(store: &ValidStore, live: &DynamicObject) -> Option<Owner> {
     match live.owner_references().iter().find(|owner| owner.controller == Some(true)) {
         Some(owner) if owner.uid == store.owner.uid => None,

@@ -2,8 +2,8 @@
 //!
 //! Invariants:
 //! * This module is pure.
-//! * It copies four values from the live objects. The claim template is copied because it is immutable. The
-//!   configuration hash, the server image and the restart time are copied because a change would restart the pods.
+//! * It copies four values from the live objects. The PVC template is copied because it is immutable. The configuration
+//!   hash, the server image and the restart time are copied because changing them would restart the pods.
 //! * While the rollout of a replicated store is paused, it also copies the whole pod template.
 //! * If the store depends on a default value, the manifest sets that value explicitly. An apply reverts manual changes
 //!   only in fields that the manifest sets.
@@ -95,7 +95,7 @@ pub struct Manifest {
     pub kind: ManagedKind,
     /// Its name.
     pub name: String,
-    /// The object as JSON. Its annotation [`names::APPLIED_HASH`] is a hash of all other fields.
+    /// The object as JSON. The annotation [`names::APPLIED_HASH`] holds a hash of the rest of the object.
     pub body: Value,
 }
 
@@ -116,7 +116,7 @@ impl Manifest {
         }
     }
 
-    /// Whether this manifest was the last one that the operator applied to an object.
+    /// Whether the operator's last apply to the live object used this manifest.
     #[must_use]
     pub fn was_applied_to(&self, live: &DynamicObject) -> bool {
         let hash = self.body["metadata"]["annotations"][names::APPLIED_HASH].as_str();
@@ -160,7 +160,8 @@ fn service_account(store: &ValidStore) -> ServiceAccount {
     }
 }
 
-/// The ConfigMap with the server's configuration file, and with `FOUNDED_KEY` once the members have formed their group.
+/// Builds the ConfigMap with the server's configuration file. Once the members have formed their Raft group, the
+/// ConfigMap also contains `FOUNDED_KEY`.
 fn config_map(store: &ValidStore) -> ConfigMap {
     let founded = store.is_founded.then(|| (FOUNDED_KEY.to_owned(), "true".to_owned()));
     ConfigMap {

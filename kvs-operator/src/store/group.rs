@@ -7,7 +7,7 @@ use serde::Deserialize;
 use crate::crd::MemberRole;
 use crate::names;
 
-/// A member has caught up if it lacks at most this many entries of the log.
+/// A member counts as caught up if it is at most this many log entries behind the leader.
 const LAG: u64 = 100;
 
 /// A member's report on its group.
@@ -16,7 +16,7 @@ const LAG: u64 = 100;
 pub struct Group {
     /// The address of the leader, if there is one.
     pub leader: Option<String>,
-    /// The number of further members that can fail without loss of the quorum. Only the leader reports this.
+    /// How many more members can fail before the group loses its quorum. Only the leader reports this number.
     pub spare_members: Option<usize>,
     /// The members.
     pub members: Vec<GroupMember>,
@@ -30,7 +30,7 @@ pub struct GroupMember {
     pub address: String,
     /// Whether the member is a voter.
     pub votes: bool,
-    /// The number of log entries that the member is behind the leader. Only the leader reports this.
+    /// How many log entries the member is behind the leader. Only the leader reports this number.
     pub missing_entries: Option<u64>,
 }
 
@@ -60,8 +60,8 @@ impl Group {
     /// Whether the group has a leader, and every member responds, is a voter and has caught up.
     #[must_use]
     pub fn is_complete(&self) -> bool {
-        // Check that every member responds. Readiness and lag don't prove this: a pod on a lost node stays ready for a
-        // while, and has no lag while the store receives no writes.
+        // Use `spare_members` to check that every member responds. Readiness and lag are not enough: a pod on a lost
+        // node stays ready for a while, and has no lag if the store receives no writes.
         let all_respond = self.spare_members >= Some(self.members.len().saturating_sub(1) / 2);
         self.leader.is_some() && all_respond && self.members.iter().all(GroupMember::has_caught_up)
     }
@@ -73,7 +73,7 @@ impl Group {
             .all(|member| (0..count).any(|ordinal| pod_at(&member.address) == names::member(store, ordinal)))
     }
 
-    /// The leader and the members, without the counters that change with each write.
+    /// Returns the leader and the members, omitting the counters that change with each write.
     #[must_use]
     pub fn outline(&self) -> (Option<&str>, Vec<(&str, bool)>) {
         let members = self.members.iter().map(|member| (member.address.as_str(), member.votes));
@@ -81,8 +81,8 @@ impl Group {
     }
 }
 
-/// The number of pods of a group, from the annotation `names::MEMBERS` on the StatefulSet or on the first member's PVC.
-/// Both annotations stay while the store is hibernated. The annotation on the PVC also outlives the store.
+/// Reads a replicated store's pod count from the annotation `names::MEMBERS`. `object` is the StatefulSet or the first
+/// member's PVC. Both keep the annotation while the store is hibernated. The PVC's annotation also outlives the store.
 pub(super) fn recorded_pods<K: ResourceExt>(object: &K) -> Option<u8> {
     object.annotations().get(names::MEMBERS)?.parse().ok()
 }

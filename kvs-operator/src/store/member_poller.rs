@@ -3,7 +3,7 @@
 //!
 //! Invariants:
 //! * A poll is a GET of `/status` at the pod's address, and sends no credentials.
-//! * The duration and size of a response and the number of concurrent polls are limited.
+//! * Each poll has a timeout and a maximum response size. The number of concurrent polls is limited.
 //! * A missing response never marks a volume as full.
 //! * Several consecutive responses must agree before a volume changes between full and not full. Otherwise a store with
 //!   an almost full volume would get a new status at each poll.
@@ -42,9 +42,9 @@ const RESPONSES_FOR_FULL: u32 = 2;
 const RESPONSES_FOR_SPACE: u32 = 4;
 /// The maximum number of concurrent polls.
 const CONCURRENT_POLLS: usize = 16;
-/// The time limit for a connection. A network policy may drop all packets.
+/// The timeout for connecting to a member. It is needed because a network policy may silently drop all packets.
 const CONNECT_LIMIT: Duration = Duration::from_millis(300);
-/// The time limit for a whole response.
+/// The timeout for receiving a member's whole response.
 const RESPONSE_LIMIT: Duration = Duration::from_secs(2);
 /// The maximum size of a response, in bytes. A typical response has 500 bytes, plus 150 bytes for each member.
 const RESPONSE_LIMIT_BYTES: usize = 16 * 1024;
@@ -53,7 +53,7 @@ const WAKE_QUEUE: usize = 16;
 
 type Failed = Box<dyn std::error::Error + Send + Sync>;
 
-/// The fields of a server's `/status` that are used.
+/// The fields of a server's `/status` response that the poller reads.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct ServerStatus {
@@ -76,7 +76,7 @@ pub struct Reports {
     pub is_serving: bool,
 }
 
-/// A ready pod.
+/// A ready pod, with the results of polling it.
 #[derive(Debug, Clone)]
 struct Member {
     uid: String,
@@ -103,7 +103,7 @@ impl Member {
         before.as_ref().map(Group::outline) != self.group.as_ref().map(Group::outline)
     }
 
-    /// Counts a response about the volume. Returns whether `is_full` changed.
+    /// Records whether one response reported a full volume. Returns whether the member's `is_full` changed.
     fn update_volume(&mut self, is_full: bool) -> bool {
         self.contradictions = if is_full == self.is_full { 0 } else { self.contradictions + 1 };
         let needed = if self.is_full { RESPONSES_FOR_SPACE } else { RESPONSES_FOR_FULL };
@@ -151,7 +151,7 @@ impl MemberPoller {
             }
             match self.poll(&store, &member).await {
                 Some(status) => {
-                    // For a member that was polled before, only `update_volume` changes `is_full`.
+                    // The first poll sets `is_full` directly. After that, only `update_volume` changes it.
                     member.is_full = if is_new { status.read_only } else { member.is_full };
                     member.update_group(status.replication);
                 }
@@ -237,7 +237,7 @@ fn address(pod: &Pod) -> Option<SocketAddr> {
     Some(SocketAddr::new(address, ADMIN_PORT))
 }
 
-/// The status of the server at this address. `store` is the expected store.
+/// Fetches `/status` from the server at `address`. Fails if the server reports a store other than `store`.
 async fn status(address: SocketAddr, store: &str) -> Result<ServerStatus, Failed> {
     let stream = tokio::time::timeout(CONNECT_LIMIT, TcpStream::connect(address)).await??;
     let mut client = hyper::client::conn::http1::Builder::new();

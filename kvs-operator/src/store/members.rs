@@ -2,9 +2,10 @@
 //!
 //! The operator puts the list of members on the servers' command line. When the list changes, the servers change the
 //! membership of their group themselves.
+//!
 //! Invariants:
-//! * Each pod's template determines whether the pod joins the group or runs alone. A new pod therefore never serves its
-//!   own empty store while the group exists.
+//! * Each pod's template determines whether the pod joins the Raft group or runs alone. While the group exists, a new
+//!   pod therefore never starts alone and serves an empty store.
 //! * There are at least as many pods as group members, so that a quorum can always respond.
 //! * A replicated store stays replicated, even with one member. If all its volumes are lost, it fails instead of
 //!   starting without data.
@@ -22,7 +23,7 @@ use crate::crd::RolloutMode;
 use crate::names;
 use crate::pod_layout::SERVER_CONTAINER;
 
-/// The flag of the server with the addresses of all members.
+/// The server flag that lists the addresses of all members.
 pub const MEMBERS_FLAG: &str = "--replication-members";
 
 /// The addresses at which the first `count` members of a store reach each other.
@@ -32,13 +33,13 @@ pub fn addresses(store: &ValidStore, count: u8) -> String {
     all.collect::<Vec<_>>().join(",")
 }
 
-/// The address of a pod for the other members.
+/// The address at which the other members reach a pod.
 #[must_use]
 pub fn address(store: &ValidStore, pod: &str) -> String {
     format!("{pod}.{}.{}.svc:{PEER_PORT}", names::peers_service(&store.name), store.namespace)
 }
 
-/// The number of members in the command of a StatefulSet's pods; `None` if the pods don't replicate.
+/// The number of members that `MEMBERS_FLAG` lists in a StatefulSet's pod template; `None` if the flag is absent.
 fn listed(set: &StatefulSetSpec) -> Option<u8> {
     let containers = &set.template.spec.as_ref()?.containers;
     let command = containers.iter().find(|container| container.name == SERVER_CONTAINER)?.command.as_ref()?;
@@ -53,13 +54,14 @@ pub fn next_members(store: ValidStore, observed: &Observed) -> ValidStore {
     let live = set.and_then(|set| set.spec.as_ref());
     let first_claim = observed.claims.iter().find(|claim| claim.name_any() == names::claim(&store.name, 0));
     let noted = set.and_then(recorded_pods).or_else(|| first_claim.and_then(recorded_pods));
-    // While a rollout is paused, new pods get the old template.
+    // While a rollout is paused, new pods get the old template, so the member list must not change.
     let is_held = live.is_some() && store.spec.update.rollout == RolloutMode::Paused;
     let (members, group) = match (live, live.and_then(listed), noted) {
-        // The PVCs of a deleted store still hold the state of its Raft group, so start all members of that group.
+        // A deleted store left PVCs that still hold the state of its Raft group. Start all members of that group.
         (None, _, Some(noted)) => (noted, Some(noted)),
         (Some(live), Some(listed), _) => {
-            // All members of a hibernated store must start before they can change their group.
+            // Keep the member list of a hibernated store, because its members must start before they can change the
+            // membership.
             let is_hibernated = live.replicas == Some(0);
             let group = if is_held || is_hibernated { listed } else { store.members };
             let is_done = observed.reports.group.as_ref().is_some_and(|found| found.is_within(&store.name, group));

@@ -23,9 +23,9 @@ use crate::runtime::cluster::Cluster;
 /// Records which optional CRDs of other projects are installed in the cluster.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct KnownKinds {
-    /// Whether the CRD Certificate of cert-manager is installed.
+    /// Whether cert-manager's `Certificate` CRD is installed.
     pub certificates: bool,
-    /// Whether the CRD PodMonitor of the Prometheus operator is installed.
+    /// Whether the Prometheus operator's `PodMonitor` CRD is installed.
     pub pod_monitors: bool,
 }
 
@@ -44,7 +44,7 @@ pub struct Observed {
     pub secrets: Secrets,
     /// The backup that the store is restored from.
     pub source: BootstrapSource,
-    /// The optional kinds that the cluster has.
+    /// The optional CRDs that are installed in the cluster.
     pub kinds: KnownKinds,
 }
 
@@ -54,14 +54,14 @@ pub struct Observer {
     pub cluster: Cluster,
     /// Polls the members for full volumes and for the state of their group.
     pub poller: Arc<MemberPoller>,
-    /// Whether the cluster has the kind Certificate.
+    /// Whether the `Certificate` CRD is installed.
     pub certificates: watch::Receiver<Option<bool>>,
-    /// Whether the cluster has the kind PodMonitor.
+    /// Whether the `PodMonitor` CRD is installed.
     pub pod_monitors: watch::Receiver<Option<bool>>,
 }
 
 impl Observer {
-    /// Reads the existing objects of a store, and its Secrets if its spec is valid.
+    /// Reads the existing objects of a store. If the spec is valid, also reads the store's Secrets.
     ///
     /// # Errors
     /// When the API server does not respond.

@@ -23,14 +23,14 @@ const OWN_PREFIX: &str = "kvs.aryavarth.io/";
 const SETTINGS_PREFIX: &str = "KVS_";
 /// The volumes that the operator adds to pods.
 const OWN_VOLUMES: [&str; 6] = [DATA_VOLUME, CONFIG_VOLUME, AUTH_VOLUME, TLS_VOLUME, PEERS_VOLUME, BACKUP_VOLUME];
-/// The message for a field that the operator sets.
+/// The error message for an override of a field that the operator sets.
 const OWN_FIELD: &str = "is set by the operator; leave it out";
 
-/// The additions of a user to the pod template.
+/// A user's additions to the pod template.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct PodOverrides(PodTemplateSpec);
 
-/// A field that can't be overridden, and the advice for the user.
+/// The path of a rejected field, and the error message for the user.
 pub type OverrideError = (String, String);
 
 impl PodOverrides {
@@ -76,7 +76,7 @@ impl PodOverrides {
 /// Parses a value as a Kubernetes type.
 ///
 /// # Errors
-/// If a field has a wrong type, or the type does not have the field.
+/// If a field has the wrong type, or `T` has no such field.
 pub fn typed<T: DeserializeOwned + Serialize>(value: &Value) -> Result<T, String> {
     let typed: T = serde_json::from_value(value.clone()).map_err(|error| format!("is not understood: {error}"))?;
     match first_lost(value, &json!(typed), "") {
@@ -176,8 +176,8 @@ fn is_own_port(port: &ContainerPort) -> bool {
         || port.name.as_deref().is_some_and(|name| names.contains(&name))
 }
 
-/// Whether a mount of the server's container uses one of the operator's volumes, or overlaps with one of the operator's
-/// mount paths.
+/// Whether a mount in the server container conflicts with the operator's mounts, by using the same volume or an
+/// overlapping path.
 fn is_own_mount(mount: &VolumeMount) -> bool {
     let path = format!("{}/", mount.mount_path.trim_end_matches('/'));
     let covers = |own: &str| format!("{own}/").starts_with(&path) || path.starts_with(&format!("{own}/"));
@@ -185,9 +185,12 @@ fn is_own_mount(mount: &VolumeMount) -> bool {
         || OWN_VOLUMES.contains(&mount.name.as_str())
 }
 
-/// Merges a value into another as the CRD documents it: maps are merged, lists with keys are merged by key, and other
-/// lists are replaced. `DeepMerge` of k8s-openapi is not used, because its rules differ: for example, it replaces
-/// `nodeSelector`.
+/// Merges `from` into `into` by the rules in the CRD's documentation:
+/// * Maps are merged.
+/// * Lists whose entries have keys are merged by key.
+/// * Other lists are replaced.
+///
+/// k8s-openapi's `DeepMerge` has different rules. For example, it replaces `nodeSelector`.
 fn merge(into: &mut Value, from: Value, name: &str) {
     let keys = list_keys(name);
     match (into, from) {
@@ -208,7 +211,7 @@ fn merge(into: &mut Value, from: Value, name: &str) {
     }
 }
 
-/// The fields that identify the entries of a pod's list; empty for a list without keys.
+/// The merge keys of the pod field `list`; empty if the entries of that list have no keys.
 fn list_keys(list: &str) -> &'static [&'static str] {
     match list {
         "containers" | "initContainers" | "volumes" | "env" | "imagePullSecrets" | "resourceClaims" => &["name"],

@@ -14,11 +14,11 @@ use crate::names;
 use crate::pod_layout::SERVER_CONTAINER;
 use crate::problem::Effect;
 
-/// The label with the template's revision, which Kubernetes sets.
+/// The pod label in which Kubernetes records the revision of the pod's template.
 const REVISION: &str = "controller-revision-hash";
 
-/// The pods with an older template than the StatefulSet. Empty until the StatefulSet controller has processed the new
-/// template.
+/// The pods whose template is older than the StatefulSet's template. Empty until the StatefulSet controller has
+/// processed the new template.
 fn outdated(observed: &Observed) -> Vec<&Pod> {
     let set = observed.stateful_set.as_ref();
     let status =
@@ -33,7 +33,7 @@ fn has_started(pod: &Pod) -> bool {
     containers.any(|container| container.name == SERVER_CONTAINER && container.started == Some(true))
 }
 
-/// The pod to delete, so that Kubernetes creates it with the new template; `None` if no pod may be deleted at present.
+/// The next pod to delete, so that Kubernetes recreates it with the new template; `None` if no pod may be deleted yet.
 /// For a store with one pod, the result is always `None`, because Kubernetes replaces that pod itself.
 #[must_use]
 pub fn next_restart<'a>(store: &ValidStore, observed: &'a Observed) -> Option<&'a Pod> {
@@ -56,8 +56,8 @@ pub fn next_restart<'a>(store: &ValidStore, observed: &'a Observed) -> Option<&'
         return Some(broken);
     }
     let role = |pod: &Pod| observed.reports.group.as_ref().and_then(|group| group.role(&pod.name_any()));
-    // When a store is scaled down, a member that leaves the group stays unready after its restart. The remaining
-    // members therefore restart first, so that they can serve the clients while the others leave.
+    // During a scale-down, a member that leaves the group stays unready after its restart. Restart the remaining
+    // members first, so that they can serve clients while the removed members leave.
     let staying = store.group.unwrap_or(store.members);
     let leaves =
         |pod: &Pod| (staying..store.members).any(|ordinal| pod.name_any() == names::member(&store.name, ordinal));
@@ -67,8 +67,8 @@ pub fn next_restart<'a>(store: &ValidStore, observed: &'a Observed) -> Option<&'
         None => has_started(pod) || leaves(pod),
     };
     let may_stop = match &observed.reports.group {
-        // No group exists yet. Only the first member is ready and has the data, and the other members wait for it to
-        // restart.
+        // No Raft group exists yet. Only the first member is ready and has the data. The other members wait until the
+        // first member restarts with the new template.
         None => observed.pods.iter().filter(|pod| is_ready(pod)).count() == 1,
         Some(group) => group.is_complete(),
     };

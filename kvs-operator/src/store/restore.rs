@@ -2,10 +2,10 @@
 //! restore is complete.
 //!
 //! Invariants:
-//! * A store with `spec.bootstrap` never gets a pod that would start without the backup.
-//! * The status records a completed restore. From then on, neither the KvsBackup nor its volume is needed.
-//! * Removing the init container never causes a restart. The operator removes it with the next change of the pod
-//!   template, or when no pod runs.
+//! * If a store has `spec.bootstrap`, its server never starts before the backup is restored.
+//! * The status records a completed restore. After that, the store needs neither the KvsBackup nor the backup's volume.
+//! * Removing the init container never causes an extra restart. The operator removes the container with the next change
+//!   of the pod template, or when no pod runs.
 //! * A restore that has started continues even if the KvsBackup is deleted or recreated.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
@@ -26,7 +26,7 @@ use crate::runtime::cluster::Cluster;
 /// The condition reason while the backup to restore is not complete yet.
 pub const WAITING_FOR_BACKUP: &str = "WaitingForBackup";
 
-/// The initial data of a store.
+/// The source of a store's initial data.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum BootstrapSource {
     /// The store has no `spec.bootstrap`, so it starts with the current content of its volume.
@@ -45,7 +45,7 @@ impl BootstrapSource {
     #[expect(non_upper_case_globals, reason = "an alias of a variant")]
     pub const Nothing: Self = Self::None;
 
-    /// Finds the initial data of a store. `set` is its StatefulSet, if it exists.
+    /// Finds the source of a store's initial data. `set` is the store's StatefulSet, if it exists.
     ///
     /// # Errors
     /// When the API server does not respond.
@@ -131,7 +131,7 @@ impl BootstrapSource {
         self.or_in_progress(name, store_uid, set)
     }
 
-    /// The problem that keeps the store from having pods.
+    /// The problem with the backup, if any, that prevents the operator from creating the store's pods.
     #[must_use]
     pub fn problem(&self) -> Option<&Problem> {
         if let Self::Unavailable(problem) = self { Some(problem) } else { None }
@@ -143,7 +143,7 @@ impl BootstrapSource {
     }
 
     /// Adds the init container that restores the backup. After the restore, the container stays in the template until
-    /// removing it causes no extra restart.
+    /// the operator can remove it without an extra restart.
     pub fn add_to(&self, store: &ValidStore, set: &mut StatefulSet, live: Option<&StatefulSet>, pods: &[Pod]) {
         let (Self::Backup(source) | Self::Restored(source)) = self else { return };
         let Some(spec) = &mut set.spec else { return };
@@ -154,8 +154,8 @@ impl BootstrapSource {
         }
     }
 
-    /// The backup that has been restored. Pods of a deleted store with this name are ignored, because they restored
-    /// into another volume.
+    /// Returns the backup if its restore is complete. Ignores pods of a deleted store with the same name, because they
+    /// restored the backup into another volume.
     #[must_use]
     pub fn restored(&self, set: Option<&StatefulSet>, pods: &[Pod]) -> Option<Restored> {
         let uid = set.and_then(|set| set.metadata.uid.as_deref());
@@ -170,7 +170,7 @@ impl BootstrapSource {
     }
 }
 
-/// The backup that the pods of a StatefulSet restore, if the StatefulSet belongs to this store.
+/// Reads from the pod template of `set` which backup is being restored; `None` if `set` belongs to another store.
 fn begun(name: &str, store_uid: &str, set: &StatefulSet) -> Option<Restored> {
     set.owner_references().iter().find(|owner| owner.uid == store_uid)?;
     let pod = set.spec.as_ref()?.template.spec.as_ref()?;
@@ -186,7 +186,7 @@ fn begun(name: &str, store_uid: &str, set: &StatefulSet) -> Option<Restored> {
     })
 }
 
-/// Whether a pod runs with this template, so that a changed template would replace the pod.
+/// Whether a pod is running with `template`. If so, removing the init container would restart that pod.
 fn is_in_use(source: &Restored, template: &PodTemplateSpec, live: Option<&StatefulSet>, pods: &[Pod]) -> bool {
     let is_running = |pod: &Pod| {
         let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
@@ -198,8 +198,8 @@ fn is_in_use(source: &Restored, template: &PodTemplateSpec, live: Option<&Statef
         && pods.iter().any(|pod| is_running(pod) || has_restored(pod, source))
 }
 
-/// Whether a live value matches the wanted one. The comparison ignores defaults that the API server added, and empty
-/// fields that it removed.
+/// Whether `live` matches `wanted`, ignoring the defaults that the API server added and the empty fields that it
+/// removed.
 fn covers(live: &Value, wanted: &Value) -> bool {
     match (live, wanted) {
         (Value::Object(live), Value::Object(wanted)) => wanted.iter().all(|(name, wanted)| match live.get(name) {
@@ -216,7 +216,7 @@ fn covers(live: &Value, wanted: &Value) -> bool {
 /// Whether the init container of a pod has restored this backup.
 fn has_restored(pod: &Pod, source: &Restored) -> bool {
     let command = pod.spec.as_ref().and_then(restore_container).and_then(|container| container.command.as_ref());
-    // Comparing the directory is not enough, because another backup may have replaced the directory's content.
+    // Identify the backup by its hash if it has one, because another backup may have overwritten the same directory.
     let id = if source.sha256.is_empty() { directory(source) } else { source.sha256.clone() };
     let is_of_source = command.is_some_and(|command| command.contains(&id));
     let mut statuses = pod.status.iter().flat_map(|status| status.init_container_statuses.iter().flatten());
@@ -236,8 +236,8 @@ fn directory(source: &Restored) -> String {
     format!("{BACKUP_MOUNT}/{}", source.path)
 }
 
-/// Adds the init container and the backup's volume. The container runs first, so that no other init container sees
-/// partially restored data.
+/// Adds the restore container and the backup's volume. The restore container is the first init container, so that the
+/// others never see partially restored data.
 fn add_container(template: &mut PodTemplateSpec, store: &ValidStore, source: &Restored) {
     let Some(spec) = &mut template.spec else { return };
     let (from, name) = (directory(source), format!("{}/{}", store.namespace, store.name));

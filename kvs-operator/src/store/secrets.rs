@@ -1,8 +1,8 @@
-//! Checks the token and the certificate in the Secrets that a store names, and creates the Secret that its members
-//! share.
+//! Reads a store's token and TLS Secrets from the API server, and checks their content. Also creates the Secret with
+//! which the members authenticate each other.
 //!
 //! Invariants: Secrets are read by name, never listed. Only the result of a check is kept, never the content of a
-//! Secret. The operator creates only one Secret: the one that the members of a store share.
+//! Secret. The members' shared Secret is the only Secret that the operator creates.
 //!
 //! A running server reloads a changed Secret, and keeps working if the new content is unusable. A starting server would
 //! fail, so no pod is created or replaced while a Secret is unusable.
@@ -33,7 +33,7 @@ pub const CERTIFICATE_PENDING: &str = "CertificatePending";
 /// A certificate should be renewed when it expires in less than this many seconds (two weeks).
 const RENEWAL_MARGIN_S: i64 = 14 * 24 * 3600;
 
-/// The results of the checks; `None` for Secrets that the store does not use.
+/// The results of checking a store's Secrets. A field is `None` if the store does not use that Secret.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Secrets {
     /// The result of checking the token.
@@ -49,7 +49,8 @@ pub struct Certificate {
     pub not_before: Timestamp,
     /// The end of its validity.
     pub not_after: Timestamp,
-    /// Whether it contains the DNS name that kvs-client and clients in other namespaces use.
+    /// Whether the certificate covers the store's DNS name, which kvs-client and clients in other namespaces connect
+    /// to.
     pub names_service: bool,
     /// Whether the Secret contains the CA that `kvs-client --store` needs to verify the certificate.
     pub has_authorities: bool,
@@ -90,14 +91,15 @@ impl Certificate {
 }
 
 impl Secrets {
-    /// Reads the Secrets of a store. `has_cert_manager` is whether the cluster has the kind Certificate.
+    /// Reads and checks the Secrets of a store. `has_cert_manager` is true if the `Certificate` CRD is installed.
     ///
     /// # Errors
     /// When the API server does not respond.
     pub async fn read(cluster: &Cluster, store: &ValidStore, has_cert_manager: bool) -> Result<Self, Error> {
         let secrets = cluster.objects::<Secret>(&store.namespace);
         let read = async |name: &str| match secrets.get(name).await {
-            // The pods work even if the operator may not read the Secret, because the kubelet mounts it for them.
+            // Even if the operator lacks permission to read the Secret, the pods work, because the kubelet mounts it
+            // for them.
             Err(error) if error.is_refusal() => Ok(Err(Problem::degrades(
                 "SecretForbidden",
                 format!(
@@ -145,7 +147,7 @@ pub async fn create_peers_secret(cluster: &Cluster, store: &ValidStore) -> Resul
     secrets.create(&name, &secret).await
 }
 
-/// Checks the Secret with the token.
+/// Checks the Secret that holds the token.
 ///
 /// # Errors
 /// The problem that would keep a server from starting.
@@ -160,7 +162,7 @@ pub fn check_token(store: &ValidStore, wanted: &SecretKeyRef, secret: Option<&Se
     Err(Problem::blocks("TokenUnusable", message))
 }
 
-/// Checks the Secret with the certificate.
+/// Checks the Secret that holds the TLS certificate and its private key.
 ///
 /// # Errors
 /// The problem that would keep a server from starting.
@@ -233,12 +235,12 @@ fn no_key(secret: &str, key: &str, advice: &str) -> Problem {
     Problem::blocks("SecretKeyMissing", format!("Secret {secret} has no key {key}; {advice}"))
 }
 
-/// The value of a Secret's key.
+/// The value of the entry named `key` in `secret`.
 fn value<'a>(secret: &'a Secret, key: &str) -> Option<&'a [u8]> {
     secret.data.as_ref()?.get(key).map(|bytes| bytes.0.as_slice())
 }
 
-/// Parses the certificates in a PEM text; `None` unless there is at least one.
+/// Parses the certificates in `pem`; `None` if `pem` is invalid or contains no certificate.
 fn certificates(pem: &[u8]) -> Option<Vec<CertificateDer<'static>>> {
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
     found.ok().filter(|found| !found.is_empty())

@@ -33,14 +33,14 @@ use crate::quantity::{Amount, capacity};
 use crate::runtime::condition::{ConditionValue, Conditions, Trigger};
 use crate::runtime::reporter::Event;
 
-/// The input of a status: the observations and the writes of a reconcile.
+/// The input for building a status: what one reconcile read and wrote.
 #[derive(Clone, Copy)]
 pub struct StatusInput<'a> {
     /// The store.
     pub store: &'a KvsStore,
     /// Whether its spec is valid.
     pub validation: Result<&'a ValidStore, &'a [ValidationError]>,
-    /// The existing objects, after the writes.
+    /// The store's objects, as they are after the reconcile's writes.
     pub observed: &'a Observed,
     /// The result of the writes.
     pub outcome: &'a Outcome,
@@ -55,7 +55,7 @@ pub struct StatusInput<'a> {
 pub struct Report {
     /// The new status.
     pub status: KvsStoreStatus,
-    /// The events for its changes.
+    /// The events that report changes in the status.
     pub events: Vec<Event>,
     /// Whether the operator or Kubernetes is changing the store.
     pub is_progressing: bool,
@@ -67,7 +67,7 @@ pub fn report(input: &StatusInput<'_>) -> Report {
     let StatusInput { store, validation, observed, outcome, .. } = *input;
     let valid = validation.ok();
     let is_former_leaving = outcome.waits_for_former_store();
-    // Pods and PVCs of a former store with this name don't belong to this store.
+    // Ignore the pods and PVCs of a deleted store that had the same name.
     let nothing = Observed::default();
     let own = if is_former_leaving { &nothing } else { observed };
     let held: Vec<String> = match valid {
@@ -100,8 +100,8 @@ pub fn report(input: &StatusInput<'_>) -> Report {
     Report { status, events, is_progressing }
 }
 
-/// Builds the conditions with their events, and returns whether Progressing is True. `own` excludes the objects of a
-/// former store, and `held` contains the pending changes of a paused store.
+/// Builds the conditions and their events, and returns whether Progressing is True. `own` holds the observed objects,
+/// except those of a deleted store with the same name. `held` lists the pending changes of a paused store.
 fn conditions<'a>(
     input: &StatusInput<'a>,
     own: &Observed,
@@ -111,7 +111,7 @@ fn conditions<'a>(
     let StatusInput { store, validation, observed, outcome, is_crd_outdated, now } = *input;
     let (valid, is_former_leaving) = (validation.ok(), outcome.waits_for_former_store());
     let causes = own.pods.iter().filter_map(|pod| explain(pod, claim_of(pod, &own.claims)));
-    // Prefer the fault of a failing pod to the reason of a pod that is only waiting.
+    // Report a failing pod in preference to a pod that is only waiting.
     let cause = causes.min_by_key(|cause| cause.effect == Effect::Waits);
     let fault = fault(input, own, cause.as_ref());
     let accepted = accepted(validation, outcome);
@@ -154,9 +154,9 @@ fn conditions<'a>(
     if let Some(tls_ready) = valid.and_then(|valid| certificate::condition(valid, &observed.secrets, now)) {
         conditions.set(ConditionType::TlsReady.as_str(), tls_ready);
     }
-    // When Ready becomes False, it gets an event only if no other event reports the cause. A node may report a server's
-    // exit some time after the pod became unready. The message of Ready then changes later, and the new message gets an
-    // event too.
+    // When Ready becomes False, record an event only if no other event reports the cause. A node may report a server's
+    // exit some time after the pod became unready. That late report changes the condition's message, which also
+    // triggers an event.
     let needs_event = conditions.events.is_empty() && !progress.has_event && !is_ready;
     let has_exit = cause.is_some_and(|cause| cause.pod_failure == Some(PodFailure::ServerExit))
         && progress.stage == Stage::Starting;
@@ -167,8 +167,8 @@ fn conditions<'a>(
     (conditions, progress.condition().is_true())
 }
 
-/// The most urgent problem that a user must resolve. A PVC that is being deleted comes first, because its data is lost
-/// as soon as its pod stops.
+/// The most urgent problem that a user must resolve. A PVC that is being deleted has the highest priority, because its
+/// data is lost as soon as its pod stops.
 fn fault(input: &StatusInput<'_>, own: &Observed, cause: Option<&Problem>) -> Option<Problem> {
     let StatusInput { validation, observed, outcome, now, .. } = input;
     let valid = validation.ok();
@@ -198,7 +198,7 @@ fn fault(input: &StatusInput<'_>, own: &Observed, cause: Option<&Problem>) -> Op
         .or_else(|| blocking.copied().or(source).cloned())
         .or_else(|| cause.filter(|cause| cause.effect != Effect::Waits).cloned())
         .or_else(|| full_volume(own))
-        // The last two problems are the least urgent, because running servers keep working despite them.
+        // Problems with Secrets and certificate validity come last, because running servers keep working.
         .or_else(unusable)
         .or_else(old_certificate)
 }
@@ -292,8 +292,8 @@ fn storage_status(store: &KvsStore, observed: &Observed) -> StorageStatus {
     }
 }
 
-/// The members that have a pod or a PVC. Only the first `count` members are listed, because the PVCs of removed members
-/// still exist.
+/// Lists the members that have a pod or a PVC. Only the first `count` members are considered, because removed members
+/// leave their PVCs behind.
 fn members(store: &KvsStore, count: u8, observed: &Observed) -> Vec<Member> {
     let name = store.name_any();
     let member = |ordinal: u8| {
@@ -311,7 +311,7 @@ fn members(store: &KvsStore, count: u8, observed: &Observed) -> Vec<Member> {
     (0..count).filter_map(member).collect()
 }
 
-/// The PVC with a pod's data.
+/// The PVC that holds the data of `pod`.
 fn claim_of<'a>(pod: &Pod, claims: &'a [PersistentVolumeClaim]) -> Option<&'a PersistentVolumeClaim> {
     claims.iter().find(|claim| claim.name_any() == names::claim_of_member(&pod.name_any()))
 }

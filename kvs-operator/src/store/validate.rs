@@ -1,7 +1,7 @@
 //! Validates the spec of a KvsStore and converts it to a [`ValidStore`].
 //!
-//! The API server enforces the validation rules of the CRD. This module checks the conditions that the CRD can't
-//! express. It also repeats the CRD's rules for replication, authentication and TLS, because these rules protect the
+//! The API server enforces the validation rules of the CRD. This module checks the constraints that the CRD can't
+//! express. It also rechecks the CRD's rules for replication, authentication and TLS, because these rules protect the
 //! data.
 //!
 //! Invariants: this module is pure. Each error names the field and the solution. A [`ValidStore`] needs no further

@@ -49,8 +49,8 @@ impl VolumeExpansion {
     }
 }
 
-/// The merge patch that records the number of pods on the first member's PVC. A later store that adopts the PVC reads
-/// this number.
+/// The merge patch that annotates the first member's PVC with the store's pod count. If a new store later adopts the
+/// PVC, it reads the count from that annotation.
 #[must_use]
 pub fn members_patch(store: &ValidStore, claim: &PersistentVolumeClaim) -> Option<Value> {
     let members = store.group.map(|_| store.members.to_string())?;
@@ -79,8 +79,8 @@ pub fn owner_patch(
     if is_owned {
         owners.retain(|owner| owner.uid != set.uid);
     } else if store.is_running() || owners.iter().any(|owner| owner.controller == Some(true)) {
-        // For a running store, Kubernetes sets the reference when the pod starts. Like Kubernetes, the operator never
-        // sets it on a PVC that has another controller.
+        // For a running store, Kubernetes sets the owner reference when the pod starts. If the PVC has another
+        // controller, Kubernetes adds no owner reference, and the operator follows the same rule.
         return None;
     } else {
         owners.push(set);
@@ -88,7 +88,8 @@ pub fn owner_patch(
     Some(json!({"metadata": {"resourceVersion": claim.resource_version(), "ownerReferences": owners}}))
 }
 
-/// The problem of a PVC that is being deleted. Kubernetes keeps the PVC and its data as long as a pod uses it.
+/// Returns a problem to report if the PVC is being deleted. Kubernetes keeps the PVC and its data as long as a pod uses
+/// it.
 #[must_use]
 pub fn deleted(claim: &PersistentVolumeClaim, pods: &[Pod]) -> Option<Problem> {
     claim.metadata.deletion_timestamp.as_ref()?;

@@ -51,8 +51,8 @@ pub fn count_schedules(schedules: &[Arc<KvsBackupSchedule>], now: Timestamp) -> 
     [("on_time", on_time), ("late", late), ("suspended", suspended), ("refused", refused)]
 }
 
-/// Whether two scheduled times have passed since the last success; `None` if the schedule is invalid. One missed time
-/// does not count as late, because the backup for that time may still be in progress.
+/// Whether two scheduled times have passed since the last successful backup; `None` if the schedule is invalid. One
+/// passed time does not make a schedule late, because that backup may still be in progress.
 fn is_late(schedule: &KvsBackupSchedule, now: Timestamp) -> Option<bool> {
     let (cron, zone) = parse_schedule(&schedule.spec).ok()?;
     let succeeded = schedule.status.as_ref().and_then(|status| status.last_successful_time.as_deref()?.parse().ok());

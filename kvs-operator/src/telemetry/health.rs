@@ -21,7 +21,7 @@ use super::metrics::Metrics;
 
 /// The maximum number of connections: enough for the kubelet's probes, a few Prometheus servers and a user.
 const MOST_CONNECTIONS: usize = 32;
-/// The time limit of a connection, which also applies to slow readers.
+/// The maximum lifetime of a connection. A client that reads slowly is also disconnected after this time.
 const CONNECTION_LIMIT: Duration = Duration::from_secs(10);
 
 /// Serves `listener` until the task is dropped. /readyz reports `is_ready`.

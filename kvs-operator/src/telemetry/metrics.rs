@@ -1,7 +1,7 @@
 //! Registers the operator's Prometheus metrics, updates them, and renders them for a scrape.
 //!
-//! Invariants: only unavailable stores get their own series, and at most `MOST_NAMED` of them. Each write to the API
-//! server is counted. The registered metrics are those of the [`catalogue`].
+//! Invariants: only unavailable stores get a per-store series, and there are at most `MOST_NAMED` such series. Each
+//! write to the API server is counted. The registered metrics match the [`catalogue`].
 
 pub mod catalogue;
 
@@ -38,16 +38,17 @@ pub struct Metrics {
     reconcile_seconds: HistogramVec,
     errors: IntCounterVec,
     writes: IntCounterVec,
-    /// The number of objects whose last reconcile failed and that wait for a retry.
+    /// The number of objects that wait for a retry after a failed reconcile.
     pub objects_in_backoff: IntGauge,
     /// The number of stores by state, updated for each scrape.
     stores: IntGaugeVec,
     store_not_ready: IntGaugeVec,
-    /// Counts the stores; set when the watch of the stores starts. A scrape performs no I/O while it holds the lock.
+    /// Counts the stores. This field is set when the KvsStore watch starts. A scrape performs no I/O while it holds the
+    /// lock.
     store_collector: OnceLock<Mutex<StoreCollector>>,
     backups: IntGaugeVec,
     schedules: IntGaugeVec,
-    /// The caches of backups and schedules, which each scrape counts.
+    /// The caches of backups and schedules. Each scrape counts the objects in them.
     backup_caches: OnceLock<(Store<KvsBackup>, Store<KvsBackupSchedule>)>,
     /// The number of watch errors. A watch is retried after each error.
     watch_errors: IntCounterVec,
@@ -79,7 +80,7 @@ impl Metrics {
             leader: gauges(&registry, &catalogue::LEADER)?.with_label_values::<&str>(&[]),
             registry,
         };
-        // Create the series before the first event, so that a rate includes the first event.
+        // Initialize the series to 0, so that Prometheus's `rate()` includes the first increment.
         for result in ["ok", "error"] {
             drop(metrics.reconcile_seconds.with_label_values(&[result]));
         }
@@ -103,12 +104,12 @@ impl Metrics {
         }
     }
 
-    /// Counts an error of the watch of a kind.
+    /// Counts one error in the watch for `kind`.
     pub fn count_watch_error(&self, kind: &str) {
         self.watch_errors.with_label_values(&[kind]).inc();
     }
 
-    /// Creates the series for errors of this kind's watch, so that a rate includes the first error.
+    /// Initializes the watch error counter for `kind` to 0, so that Prometheus's `rate()` includes the first error.
     pub fn expect_watch(&self, kind: &str) {
         drop(self.watch_errors.with_label_values(&[kind]));
     }
@@ -171,7 +172,7 @@ pub fn registered() -> BTreeSet<String> {
     families.iter().map(|family| family.name().to_owned()).filter(|name| !name.starts_with("process_")).collect()
 }
 
-/// Sets one series for each value of a gauge's only label.
+/// Sets a gauge that has one label. `counts` pairs each label value with its count.
 fn set_counts(gauge: &IntGaugeVec, counts: &[(&str, usize)]) {
     for (label, count) in counts {
         gauge.with_label_values(&[label]).set(number(*count));

@@ -23,7 +23,7 @@ pub enum StoreState {
     Degraded,
     /// The store does not serve requests.
     NotReady,
-    /// The store serves requests, and a user holds back pending changes.
+    /// The store serves requests, and has pending changes that a user has paused.
     Paused,
     /// No member is running, because the store is hibernated.
     Hibernated,
@@ -66,21 +66,21 @@ impl StoreState {
 /// Counts the stores in a cache, and remembers how long each one has been unavailable.
 pub struct StoreCollector {
     stores: Store<KvsStore>,
-    /// The time at which each unavailable store was first counted as unavailable, by namespace, name and uid. There is
-    /// at most one entry for each store.
+    /// When a scrape first found each store unavailable, keyed by namespace, name and uid. There is at most one entry
+    /// for each store.
     not_ready: HashMap<[String; 3], Timestamp>,
 }
 
 /// The maximum number of unavailable stores that get their own series. The longest outages have priority.
 pub const MOST_NAMED: usize = 20;
 
-/// The result of a count.
+/// The result of counting the stores for one scrape.
 #[derive(Debug, PartialEq, Eq)]
 pub struct StoreCounts {
     /// The number of stores by state.
     pub states: [(StoreState, usize); 5],
-    /// The duration of each outage with the store's namespace and name, the longest first. At most [`MOST_NAMED`]
-    /// entries.
+    /// The current outages, longest first. Each entry holds the duration and the store's namespace and name. At most
+    /// [`MOST_NAMED`] entries.
     pub not_ready: Vec<(Duration, [String; 2])>,
 }
 

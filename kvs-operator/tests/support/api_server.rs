@@ -1,4 +1,5 @@
-//! A minimal API server in memory. An apply merges objects and replaces lists.
+//! Provides `ApiServer`, a minimal in-memory Kubernetes API server. Its server-side apply merges maps and replaces
+//! lists.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -17,12 +18,12 @@ type Refuse = dyn Fn(&Call) -> Option<u16> + Send + Sync;
 pub(crate) struct Call {
     /// `apply`, `dry run`, `merge` or `delete`.
     pub(crate) verb: &'static str,
-    /// The plural of the kind, and the object's name.
+    /// The plural name of the object's kind, followed by the object's name.
     pub(crate) object: String,
     pub(crate) body: Value,
 }
 
-/// The objects by path, and the recorded calls.
+/// The mock API server. It stores objects by URL path, and records the calls that it receives.
 pub(crate) struct ApiServer {
     objects: Mutex<BTreeMap<String, Value>>,
     calls: Mutex<Vec<Call>>,

@@ -5,7 +5,7 @@
 use regex::Regex;
 use serde_json::Value;
 
-/// Validates the value at `place`.
+/// Validates `value` against `schema`. `place` is the value's path, for error messages.
 ///
 /// # Errors
 /// The first invalid field, and the keyword that it violates.

@@ -33,7 +33,7 @@ impl BatchInput {
         Ok(())
     }
 
-    /// The error message for the last line that was read, with its number.
+    /// Formats an error message that includes the number of the last line read.
     #[must_use]
     pub fn error(&self, cause: &str) -> String {
         format!("standard input:{}: {cause}; nothing was changed", self.lines)

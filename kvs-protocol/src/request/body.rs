@@ -11,7 +11,7 @@ use super::visitors::{STRING, Seed, next_name, put, quoted, visit_line};
 use super::{Action, Condition, Expected, Expiry, ExpiryCondition, Token, Update, Verb, VerbName};
 use crate::text::Base64;
 
-/// The error message with its byte position. serde_json reports line and column, but a request has only one line.
+/// Formats `error` with a byte position. serde_json's line and column are not useful, because a request is one line.
 pub(super) fn cause_of(error: &serde_json::Error) -> String {
     let text = error.to_string();
     match text.strip_suffix(&format!(" at line {} column {}", error.line(), error.column())) {
@@ -20,7 +20,7 @@ pub(super) fn cause_of(error: &serde_json::Error) -> String {
     }
 }
 
-/// Decodes a line that contains only the object of a `set`.
+/// Decodes a line that contains only the arguments of a `set`, such as `{"key":"k","value":"v"}`.
 pub(crate) fn decode_set(line: &[u8]) -> Result<Verb, String> {
     visit_line(line, Body(VerbName::Set)).map_err(|error| cause_of(&error))
 }

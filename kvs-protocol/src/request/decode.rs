@@ -1,13 +1,13 @@
 //! Decodes the outer object of a request, which holds the verb and the id. Also decodes the changes of a batch.
 //!
 //! Invariants:
-//! * unknown, missing and repeated fields are refused, also next to an `id`;
+//! * unknown, missing and repeated fields are refused, whether or not the request has an `id`;
 //! * decoding takes one pass and builds no tree of JSON values, so the length of the line bounds the memory use;
 //! * an error quotes only a short part of the input, so the response to a long invalid line is short;
 //! * a line that is not a JSON object is [`ErrorCode::Malformed`] and ends the connection. Otherwise a web page could
 //!   send requests by posting lines of JSON;
-//! * an invalid request that is a valid JSON object leaves the connection open. This holds even if the object contains
-//!   a number or a string that no Rust type can represent.
+//! * if a line is a valid JSON object but an invalid request, the connection stays open. This holds even if the object
+//!   contains a number or a string that no Rust type can represent.
 
 use std::fmt;
 
@@ -48,24 +48,24 @@ impl Change {
     /// Decodes a single change on a line, in the format of a batch.
     ///
     /// # Errors
-    /// The mistake in the line.
+    /// A message that explains why the line is invalid.
     pub fn decode(line: &[u8]) -> Result<Self, String> {
         let no_change = || "want {\"set\":{\"key\":\"..\",\"value\":\"..\"}} or {\"rm\":{\"key\":\"..\"}}".to_owned();
         match parse(line) {
             Ok((verb, None)) => Self::of(verb).ok_or_else(no_change),
-            // For an unknown verb, the list of all verbs would mislead, because most verbs are not changes.
+            // Replace the `UnknownVerb` message. It lists all verbs, and most of them are not allowed in a batch.
             Ok(_) | Err(Response { body: Err(WireError { code: ErrorCode::UnknownVerb, .. }), .. }) => Err(no_change()),
             Err(response) => Err(response.body.err().map_or_else(String::new, |error| error.message)),
         }
     }
 
-    /// The change that a request describes, if it is one.
+    /// Converts a verb to a batch change; `None` if a batch can't contain the verb.
     fn of(verb: Verb) -> Option<Self> {
         Some(match verb {
             Verb::Set { key, value } => Self::Set { key, value },
             Verb::Remove { key } => Self::Remove { key },
-            // Batches don't allow the field `old`. A `SetIf` with `Condition::Always` had that field too, because a
-            // plain set is decoded as `Verb::Set`.
+            // Refuse the field `old` in a batch, even as `"old":false`. `Condition::Always` implies that the request
+            // had this field, because a `set` without `if` and `old` decodes to `Verb::Set`.
             Verb::SetIf { key, value, condition, old: false } if condition != Condition::Always => {
                 let action = Action::Set { value, expiry: Expiry::Never };
                 Self::Update(Box::new(Update { key, condition: condition.into(), action }))
@@ -78,7 +78,7 @@ impl Change {
     }
 }
 
-/// The list of verbs for errors.
+/// Lists all verbs, for use in error messages.
 fn verbs() -> String {
     VerbName::ALL.iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ")
 }
@@ -100,8 +100,9 @@ fn error_response(error: &serde_json::Error, line: &[u8]) -> Response {
     Response { body: Err(WireError { code, message: cause_of(error) }), id }
 }
 
-/// Returns the JSON syntax error of a line, or `None` if the line is valid JSON. The whole line is parsed again,
-/// because the first pass also stops at valid JSON that it can't represent, such as `1e999` or `"\ud800"`.
+/// Returns the JSON syntax error of a line, or `None` if the line is valid JSON. This function parses the whole line
+/// again. The request parser's error is not conclusive, because that parser also fails on valid JSON such as `1e999` or
+/// `"\ud800"`.
 fn json_syntax_error(line: &[u8]) -> Option<String> {
     if let Err(error) = std::str::from_utf8(line) {
         return Some(format!("it is not UTF-8, at byte {}", error.valid_up_to() + 1));

@@ -3,7 +3,7 @@
 use super::{Action, Change, Condition, Expected, Expiry, RequestId, Update, Verb, VerbName, write_id};
 use crate::text;
 
-/// The verb of a request that has no JSON form. The server refuses it as unknown.
+/// The placeholder verb that is written for a RESP-only request. The server refuses this verb as unknown.
 const NOT_IN_JSON: &str = "resp";
 
 /// Appends a request as one line, including the line end.
@@ -123,7 +123,7 @@ fn write_condition(out: &mut Vec<u8>, condition: &Expected) {
     }
 }
 
-/// Appends the expiry. An expiry without a JSON form gets a field name that the server refuses.
+/// Appends the expiry. For a RESP-only expiry, writes a field name that the server refuses.
 fn write_expiry(out: &mut Vec<u8>, expiry: Expiry) {
     let (field, time) = match expiry {
         Expiry::Never => return,

@@ -1,7 +1,8 @@
 //! Decodes the `get` and `set` requests of most clients without the JSON parser. This fast path accepts one exact
 //! format, with strings that need no escapes.
 //!
-//! On 2 cores of x86-64, a `get` takes 50 ns instead of 200 ns, and a 150-byte `set` takes 110 ns instead of 300 ns.
+//! On 2 x86-64 cores, decoding a `get` takes 50 ns (JSON parser: 200 ns). A 150-byte `set` takes 110 ns (JSON parser:
+//! 300 ns).
 //!
 //! Invariant: if the fast path accepts a line, the JSON parser would decode it to the same request. All other lines are
 //! left to the JSON parser.

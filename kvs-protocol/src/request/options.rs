@@ -47,8 +47,8 @@ impl<'de> Visitor<'de> for If {
     }
 }
 
-/// Reads a timestamp or duration in milliseconds, where null means that the key never expires. `.0` is the name of the
-/// JSON field, and `.1` converts the number to an [`Expiry`].
+/// Reads a timestamp or duration in milliseconds. Null means that the key never expires. Field `.0` is the name of the
+/// JSON field, and field `.1` converts the number to an [`Expiry`].
 pub(super) struct Time(pub(super) &'static str, pub(super) fn(u64) -> Expiry);
 
 impl Visitor<'_> for Time {
@@ -74,7 +74,7 @@ impl Visitor<'_> for Time {
     }
 }
 
-/// Reads the number to add.
+/// Reads the increment of an `add` request.
 pub(super) struct By;
 
 impl Visitor<'_> for By {
@@ -97,7 +97,7 @@ impl Visitor<'_> for By {
     }
 }
 
-/// Reads the maximum number of entries.
+/// Reads the `limit` of a scan: the maximum number of entries in a page.
 pub(super) struct Limit;
 
 impl Visitor<'_> for Limit {

@@ -7,7 +7,7 @@ use std::fmt;
 
 use zeroize::Zeroizing;
 
-/// A secret.
+/// A secret authentication token.
 #[derive(Clone)]
 pub struct Token(Zeroizing<Vec<u8>>);
 
@@ -18,7 +18,7 @@ impl Token {
         Self(Zeroizing::new(bytes.into()))
     }
 
-    /// The secret itself, to check or send it.
+    /// Returns the token's secret bytes, so that the caller can check or send them.
     #[must_use]
     pub fn as_bytes(&self) -> &[u8] {
         &self.0

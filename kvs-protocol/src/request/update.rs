@@ -14,7 +14,7 @@ pub struct Update {
 }
 
 impl Update {
-    /// The name of the JSON verb with the same access rules.
+    /// The JSON verb whose access rules apply to this update.
     pub(super) const fn name(&self) -> VerbName {
         match self.action {
             Action::Set { .. } => VerbName::Set,
@@ -72,13 +72,13 @@ pub enum Action {
     },
     /// Removes the key. In JSON, this is `rm` with `if`. The response says whether the key was removed.
     Remove,
-    /// Adds to the whole number in the key, and returns the sum. A missing key counts as zero. In JSON, this is `add`.
+    /// Adds to the key's integer value, and returns the sum. A missing key counts as zero. In JSON, this is `add`.
     Add {
         /// The number to add.
         by: i64,
     },
-    /// Adds to the decimal number in the key, and returns the sum as text. A missing key counts as zero. Only RESP
-    /// clients can request this.
+    /// Adds to the key's decimal value, and returns the sum as text. A missing key counts as zero. Only RESP clients
+    /// can request this.
     AddDecimal {
         /// The number to add, as text.
         by: String,
@@ -94,7 +94,7 @@ pub enum Action {
     Expire {
         /// When the key expires.
         expiry: Expiry,
-        /// The condition for the current expiry. JSON has only [`ExpiryCondition::Always`].
+        /// The condition that the key's current expiry must meet. JSON requests always use [`ExpiryCondition::Always`].
         condition: ExpiryCondition,
     },
     /// Returns when the key expires, or an error if the key is missing. In JSON, this is `ttl`.
@@ -106,7 +106,7 @@ pub enum Action {
 pub enum Expiry {
     /// Never.
     Never,
-    /// The key keeps its current expiry. Only RESP has this.
+    /// The key keeps its current expiry. Only RESP clients can request this.
     Keep,
     /// The key expires at this time, in milliseconds since 1970 (`expiresAtMs` in JSON). A time in the past removes the
     /// key.
@@ -123,14 +123,14 @@ pub enum Expiry {
 pub enum ExpiryCondition {
     /// The expiry is always changed.
     Always,
-    /// The key never expires.
+    /// The key has no expiry.
     Missing,
-    /// The key expires.
+    /// The key has an expiry.
     Present,
-    /// The new expiry is later.
+    /// The new expiry is later than the current expiry.
     Later,
-    /// The new expiry is earlier.
+    /// The new expiry is earlier than the current expiry.
     Earlier,
-    /// The key expires, and the new expiry is earlier.
+    /// The key has an expiry, and the new expiry is earlier.
     PresentAndEarlier,
 }

@@ -85,8 +85,8 @@ pub enum Verb {
     },
     /// Reads and changes a key atomically. In JSON, this is `add`, `expire`, `ttl`, or a `set` or `rm` with options.
     Update(Box<Update>),
-    /// Runs data verbs in order and atomically. A verb that fails changes nothing. JSON clients use a conditional
-    /// [`Batch`](Self::Batch) instead.
+    /// Runs several data operations in order and atomically. An operation that fails changes nothing. JSON clients use
+    /// a conditional [`Batch`](Self::Batch) instead.
     Transaction {
         /// Keys with their expected state. If a condition fails, nothing is changed, and the response is `false`.
         conditions: Vec<(Vec<u8>, Expected)>,
@@ -96,19 +96,19 @@ pub enum Verb {
         /// continues after a verb fails. A script stops at the first error.
         watched: bool,
     },
-    /// Watches keys for the next transaction of the connection. Only RESP has this.
+    /// Watches keys for the connection's next transaction. Available only in RESP.
     Watch {
         /// The keys.
         keys: Vec<Vec<u8>>,
     },
-    /// Stops watching all keys. Only RESP has this.
+    /// Stops watching all keys. Available only in RESP.
     Unwatch,
-    /// Removes all keys that match a pattern, and returns their number. Only RESP has this.
+    /// Removes all keys that match a pattern, and returns how many were removed. Available only in RESP.
     ClearMatching {
         /// The pattern.
         pattern: Pattern,
     },
-    /// Returns all keys that match a pattern. Only RESP has this.
+    /// Returns all keys that match a pattern. Available only in RESP.
     Keys {
         /// The pattern.
         pattern: Pattern,
@@ -172,7 +172,7 @@ pub enum Change {
         /// The key.
         key: Vec<u8>,
     },
-    /// Stores a value that expires, or changes a key on a condition. The action is [`Action::Set`] or
-    /// [`Action::Remove`]. If a condition of a batch does not hold, none of its changes is applied.
+    /// A `set` with an expiry, or a conditional `set` or `rm`. The action is [`Action::Set`] or [`Action::Remove`]. If
+    /// any condition in a batch fails, the whole batch has no effect.
     Update(Box<Update>),
 }

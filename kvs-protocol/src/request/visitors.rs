@@ -4,13 +4,14 @@ use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, Unexpected, Vis
 
 use crate::text::StrVisitor;
 
-/// Maximum number of characters of an unknown name that an error quotes.
+/// An error message quotes at most this many characters of an unknown name.
 const QUOTED_CHARACTERS: usize = 32;
-/// Describes an unexpected string without quoting it. serde's own error would quote the string, which can be as long as
-/// the whole line. Visitors are therefore called through `deserialize_any`, and refuse strings with this description.
+/// Describes an unexpected string without quoting it. serde's default error quotes the whole string, which can be as
+/// long as the request. To avoid that error, the decoder calls visitors through `deserialize_any`, and they refuse
+/// strings with this description.
 pub(super) const STRING: Unexpected<'static> = Unexpected::Other("string");
 
-/// The beginning of a name that a client sent, escaped.
+/// Truncates, escapes and quotes a name from a client, for use in an error message.
 pub(super) fn quoted(word: &str) -> String {
     let beginning: String = word.chars().take(QUOTED_CHARACTERS).collect();
     format!("`{}`", beginning.escape_debug())
@@ -42,7 +43,7 @@ pub(super) fn next_name<'de, A: MapAccess<'de>, T>(
     map.next_key_seed(Seed(StrVisitor("a field name", convert)))
 }
 
-/// Stores a field, and refuses it if it was already set.
+/// Stores a field's value in `slot`. Returns a duplicate-field error if `slot` is already set.
 pub(super) fn put<T, E: Error>(slot: &mut Option<T>, value: T, field: &'static str) -> Result<(), E> {
     if slot.replace(value).is_some() { Err(E::duplicate_field(field)) } else { Ok(()) }
 }

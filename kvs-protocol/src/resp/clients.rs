@@ -11,7 +11,7 @@ use std::time::Instant;
 
 use super::version::Version;
 
-/// The open connections, by their numbers.
+/// The open connections, keyed by connection number.
 #[derive(Debug, Default)]
 pub struct Clients {
     open: Mutex<BTreeMap<u64, Weak<Client>>>,
@@ -21,9 +21,9 @@ pub struct Clients {
 /// One connection.
 #[derive(Debug)]
 pub struct Client {
-    /// The number of the connection, from 1.
+    /// The connection number. Numbers start at 1.
     pub(super) number: u64,
-    /// The client's address and the server's.
+    /// The remote (client) and local (server) addresses.
     addresses: Option<(SocketAddr, SocketAddr)>,
     began: Instant,
     names: Mutex<Names>,
@@ -41,7 +41,7 @@ pub(super) struct Names {
 }
 
 impl Clients {
-    /// Adds a connection with the client's address and the server's.
+    /// Registers a connection, with its remote and local addresses.
     #[must_use]
     pub fn add(self: &Arc<Self>, addresses: Option<(SocketAddr, SocketAddr)>) -> Arc<Client> {
         let number = self.last.fetch_add(1, Ordering::Relaxed) + 1;
@@ -67,8 +67,8 @@ impl Client {
         self.names.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Describes the connection in the format of Redis, with `command` as its last command. Older client libraries need
-    /// every numeric field, so untracked fields get fixed values.
+    /// Describes the connection in the format of `CLIENT LIST`, with `command` as its last command. Older client
+    /// libraries require every numeric field, so the fields that this server does not track get fixed values.
     pub(super) fn describe(&self, command: &str) -> String {
         let (id, age) = (self.number, self.began.elapsed().as_secs());
         let (addr, laddr) = self.addresses.map(|(client, server)| (client.to_string(), server.to_string())).unzip();
@@ -81,8 +81,8 @@ impl Client {
         )
     }
 
-    /// Describes all connections of the server. The last command of the other connections is not tracked, and is
-    /// `NULL`.
+    /// Describes all connections of the server. Other connections show `NULL` as their last command, because the server
+    /// does not track it.
     pub(super) fn describe_all(&self, command: &str) -> String {
         let Some(all) = self.all.upgrade() else { return self.describe(command) };
         // Release the lock before dropping any client. Dropping the last reference to a client locks the list, which

@@ -8,7 +8,7 @@ use crate::response::TimeLeft;
 /// would overflow.
 const LATEST_NOW_MS: i64 = 1 << 43;
 
-/// The unit and the origin of a time in a command.
+/// How to interpret a time argument: its unit, and whether it is a duration or a Unix timestamp.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Clock {
     unit_ms: i64,
@@ -35,14 +35,14 @@ impl Clock {
         clocks.into_iter().find_map(|(name, clock)| option.eq_ignore_ascii_case(name.as_bytes()).then_some(clock))
     }
 
-    /// The time in milliseconds; `None` if it is out of range.
+    /// Converts `time` from this clock's unit to milliseconds; `None` if the result is out of range.
     pub(super) fn milliseconds(self, time: i64) -> Option<i64> {
         let time = time.checked_mul(self.unit_ms)?;
         let latest = if self.is_absolute { i64::MAX } else { i64::MAX - LATEST_NOW_MS };
         (time <= latest).then_some(time)
     }
 
-    /// The expiry at this time. A time in the past removes the key.
+    /// Converts `milliseconds` to an `Expiry`. A time in the past yields an expiry that removes the key.
     pub(super) fn expiry(self, milliseconds: i64) -> Expiry {
         match u64::try_from(milliseconds) {
             Ok(time) if self.is_absolute => Expiry::At(time),

@@ -66,7 +66,7 @@ pub struct CommandInfo {
     pub(super) kind: Kind,
     /// The name, in lower case.
     pub name: &'static str,
-    /// The number of words, including the name. A negative number is a minimum.
+    /// The number of words, including the command's name. A negative value `-n` means at least `n` words.
     pub arity: i64,
     /// The properties of the command, with the names that Redis uses.
     pub flags: &'static [&'static str],

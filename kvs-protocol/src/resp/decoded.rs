@@ -8,15 +8,15 @@ use crate::error_code::ErrorCode;
 use crate::request::{Action, Expected, Update, Verb};
 use crate::response::WireError;
 
-/// Maximum number of bytes of an unknown word that an error quotes.
+/// An error message quotes at most this many bytes of an unknown word.
 pub(super) const QUOTED_BYTES: usize = 64;
 
-/// The action for the caller of a [`Decoder`](super::Decoder).
+/// What the caller of a [`Decoder`](super::Decoder) must do next.
 #[derive(Debug, PartialEq, Eq)]
 pub enum What {
     /// An empty command, which needs no response.
     Nothing,
-    /// Run this request, and encode the response in this format.
+    /// Run the `Verb`, and encode its response in the format that `Reply` specifies.
     Ask(Verb, Reply),
     /// Like [`Ask`](Self::Ask), but read no further input.
     Last(Verb, Reply),
@@ -30,10 +30,10 @@ pub enum What {
 pub(super) enum Decoded {
     /// A command that changes no state of the decoder. An error in this variant aborts an open transaction.
     Plain(What),
-    /// The error for an invalid argument. It does not abort an open transaction. EXEC returns the error as the reply to
-    /// this command.
+    /// The error for an invalid argument. This error does not abort an open transaction. Instead, EXEC returns it as
+    /// the reply to this command.
     InvalidArgument(WireError),
-    /// The name of the client library.
+    /// `CLIENT SETINFO` set the name of the client library.
     Library(Vec<u8>),
     Multi,
     Exec,
@@ -53,7 +53,7 @@ pub(super) enum Each {
     Remove,
 }
 
-/// A command that becomes one request for each key. It stores only positions, and the keys stay in the input buffer.
+/// A command that becomes one request for each key. This struct stores only offsets; the keys stay in the input buffer.
 #[derive(Debug)]
 pub(super) struct PerKey {
     each: Each,
@@ -65,7 +65,7 @@ pub(super) struct PerKey {
 }
 
 impl PerKey {
-    /// Takes the next key from the bytes of the command, and returns its request. At least one key must be left.
+    /// Reads the next key from `command`, and returns the request for that key. At least one key must be left.
     pub(super) fn next_request(&mut self, command: &[u8]) -> (Verb, Reply) {
         let mut keys = Words::resume(command, self.at, self.left);
         let (key, is_first, is_last) = (keys.owned(), self.left == self.total, self.left == 1);
@@ -86,7 +86,8 @@ pub(super) fn ask(verb: Verb, reply: Reply) -> DecodeResult {
     Ok(Decoded::Plain(What::Ask(verb, reply)))
 }
 
-/// A command that does not access the store. It runs as a ping, so that its reply stays in order.
+/// Builds the result for a command that does not access the store. The command runs as a ping, so that its reply is
+/// sent after the replies to earlier commands.
 pub(super) fn local(reply: Reply) -> DecodeResult {
     ask(Verb::Ping, reply)
 }
@@ -117,7 +118,7 @@ pub(super) fn transaction(
     ask(Verb::Transaction { conditions, verbs, watched: false }, reply)
 }
 
-/// Converts the beginning of a word to lower-case text.
+/// Truncates `word`, and converts it to lower-case text.
 pub(super) fn lower(word: &[u8]) -> String {
     let word = &word[..word.len().min(QUOTED_BYTES)];
     String::from_utf8_lossy(word).to_ascii_lowercase()
@@ -146,7 +147,7 @@ pub(super) fn invalid(message: impl Into<String>) -> WireError {
     WireError::new(ErrorCode::InvalidRequest, message)
 }
 
-/// The beginning of a word, escaped.
+/// Truncates and escapes `word` for use in an error message.
 pub(super) fn quoted(word: &[u8]) -> String {
     word[..word.len().min(QUOTED_BYTES)].escape_ascii().to_string()
 }

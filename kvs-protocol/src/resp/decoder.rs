@@ -18,7 +18,7 @@ use crate::request::Verb;
 #[derive(Debug)]
 pub struct Decoder {
     scanner: Scanner,
-    /// The command whose keys are being taken, and its length in bytes.
+    /// The multi-key command that is being split into requests, and its length in bytes.
     per_key: Option<(PerKey, usize)>,
     /// The commands after MULTI; `None` outside a transaction.
     transaction: Option<Queue>,
@@ -94,7 +94,7 @@ impl Decoder {
         Ok(Some(Step { taken_bytes: end, what }))
     }
 
-    /// The name of the client library, if it sent one.
+    /// The name of the client library, if the client has sent one.
     #[must_use]
     pub fn library(&self) -> Vec<u8> {
         self.client.names().library.clone()

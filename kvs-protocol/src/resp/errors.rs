@@ -14,7 +14,8 @@ pub(super) const NO_PERMISSION: &str =
 pub(super) const NO_PASSWORD: &str = "AUTH <password> called without any password configured for the default user. Are \
                                       you sure your configuration is correct?";
 
-/// Writes the error for a command that contains a token. Redis has separate errors for a wrong and a missing password.
+/// Writes the error for a failed command that carried a token, such as AUTH. A refused token gets `WRONGPASS` instead
+/// of `NOAUTH`, as in Redis.
 pub(super) fn write_auth_error(out: &mut Vec<u8>, error: &WireError) {
     match error.code {
         ErrorCode::Unauthenticated => {
@@ -25,19 +26,19 @@ pub(super) fn write_auth_error(out: &mut Vec<u8>, error: &WireError) {
     }
 }
 
-/// Writes an error, beginning with the RESP word for its code.
+/// Writes an error, starting with the Redis error prefix for its code, such as `ERR` or `NOAUTH`.
 pub(super) fn write_error(out: &mut Vec<u8>, WireError { code, message }: &WireError) {
     let word = match code {
-        // The wording of Redis, because our own message contains advice for JSON clients.
+        // Use Redis's wording, because the original message contains advice for JSON clients.
         ErrorCode::Unauthenticated => return write_error_line(out, "NOAUTH", "Authentication required."),
         ErrorCode::Forbidden => return write_error_line(out, "NOPERM", NO_PERMISSION),
         ErrorCode::Busy => "BUSY",
         ErrorCode::NoSpace | ErrorCode::Poisoned => "MISCONF",
-        // Redis clients retry after this error.
+        // Use `LOADING`, because Redis clients retry after that error.
         ErrorCode::NoLeader => "LOADING",
         // This code occurs only if HELLO requests an unsupported protocol version.
         ErrorCode::NotSupported => "NOPROTO",
-        // After this error, clients send the text of the script.
+        // `NOSCRIPT` makes clients send the script's full text.
         ErrorCode::UnknownVerb if message == NO_SCRIPT => "NOSCRIPT",
         _ => "ERR",
     };

@@ -1,5 +1,4 @@
-//! Decodes the commands that set or return when a key expires: SET, SETEX, GETEX, EXPIRE, PERSIST, TTL and their
-//! variants.
+//! Decodes the commands that set or read a key's expiry: SET, SETEX, GETEX, EXPIRE, PERSIST, TTL and their variants.
 //!
 //! Invariant: arguments are checked in the same order as in Redis, and invalid arguments get the same errors.
 
@@ -123,7 +122,7 @@ fn expiry_condition(options: Words<'_>) -> Result<ExpiryCondition, WireError> {
         }
         [_, _, true, true] => Err(invalid("GT and LT options at the same time are not compatible")),
         [true, ..] => Ok(ExpiryCondition::Missing),
-        // GT implies XX, because no expiry is later than "never".
+        // GT implies XX. A key without an expiry never expires, so no new expiry can be later.
         [_, _, true, _] => Ok(ExpiryCondition::Later),
         [_, true, _, true] => Ok(ExpiryCondition::PresentAndEarlier),
         [_, _, _, true] => Ok(ExpiryCondition::Earlier),

@@ -11,12 +11,13 @@
 //! * `INFO replication`, which load balancers send to find the server that accepts writes;
 //! * `QUIT`, which load balancers also send.
 //!
-//! Invariant: while a command is incomplete, the scanner never reads a complete word again.
+//! Invariant: when more bytes of an incomplete command arrive, the scanner does not reread the words that it has
+//! finished.
 
 /// Maximum number of words in a command, as in Redis. The high limit is safe: the frame size bounds the total bytes,
 /// and a word needs no additional memory.
 pub const MAX_ARGUMENTS: usize = 1024 * 1024;
-/// The accepted lines of plain text, in upper or lower case, each with the equivalent command.
+/// The accepted inline commands, each paired with its RESP encoding. Upper and lower case are both accepted.
 const TEXT_LINES: [(&[u8], &[u8]); 8] = [
     (b"\r\n", b"*0\r\n"),
     (b"\n", b"*0\r\n"),
@@ -27,7 +28,7 @@ const TEXT_LINES: [(&[u8], &[u8]); 8] = [
     (b"QUIT\r\n", b"*1\r\n$4\r\nQUIT\r\n"),
     (b"QUIT\n", b"*1\r\n$4\r\nQUIT\r\n"),
 ];
-/// Maximum number of digits of a number. Every valid length has fewer.
+/// Maximum number of digits in a word count or a word length. Every valid length has fewer digits.
 const MAX_DIGITS: usize = 10;
 
 /// The input is not valid RESP. No further input can be decoded.
@@ -61,7 +62,7 @@ pub enum ProtocolError {
 /// Finds the end of the first command in a buffer. It keeps its position between calls, so it reads each word once.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Scanner {
-    /// Whether the number of words was read.
+    /// Whether the scanner has read the command's word count.
     begun: bool,
     /// The position of the next word.
     at: usize,
@@ -107,7 +108,8 @@ impl Scanner {
     }
 }
 
-/// Reads the number after `mark`. Returns it with the position after its line end; `None` if more bytes must arrive.
+/// Parses the line at offset `at`, which must be `mark` followed by a number. Returns the number and the offset of the
+/// next line; `None` if more bytes must arrive.
 fn number(bytes: &[u8], at: usize, mark: char, wrong: ProtocolError) -> Result<Option<(i64, usize)>, ProtocolError> {
     let Some(&found) = bytes.get(at) else { return Ok(None) };
     if char::from(found) != mark {
@@ -156,7 +158,7 @@ impl<'a> Words<'a> {
         Self { bytes: command, at, left: usize::try_from(count).unwrap_or(0) }
     }
 
-    /// The last `left` words of a complete command, which begin at the position `at`.
+    /// Resumes reading `command` at offset `at`, with `left` words remaining.
     pub(super) fn resume(command: &'a [u8], at: usize, left: usize) -> Self {
         Self { bytes: command, at, left }
     }

@@ -16,8 +16,8 @@ use crate::response::WireError;
 
 /// The longest name of a connection, in bytes.
 pub const MAX_NAME_BYTES: usize = 256;
-/// The settings that `CONFIG GET` returns. Client libraries request them when they connect. This server never evicts
-/// keys.
+/// The settings that `CONFIG GET` returns, because client libraries request them when they connect. The values reflect
+/// that this server never evicts keys.
 const CONFIGURED: &[(&str, &str)] =
     &[("appendonly", "yes"), ("databases", "1"), ("maxmemory", "0"), ("maxmemory-policy", "noeviction"), ("save", "")];
 
@@ -164,7 +164,7 @@ fn checked_name(name: &[u8]) -> Result<Vec<u8>, WireError> {
     Ok(name.to_vec())
 }
 
-/// Writes the response to `HELLO` in this version.
+/// Writes the response to `HELLO`, encoded in the RESP version `version`.
 pub(super) fn write_greeting(out: &mut Vec<u8>, version: Version, connection: u64) {
     let mut raw = Vec::new();
     write_map(&mut raw, 7);
@@ -187,7 +187,7 @@ fn write_pair(raw: &mut Vec<u8>, name: &str, value: &str) {
     write_bulk(raw, value.as_bytes());
 }
 
-/// Writes one command with the six fields that every version of Redis has.
+/// Writes the `COMMAND INFO` entry for `command`, with the six fields that every version of Redis has.
 fn write_info(raw: &mut Vec<u8>, command: &CommandInfo) {
     write_array(raw, 6);
     write_bulk(raw, command.name.as_bytes());

@@ -4,7 +4,7 @@
 
 use crate::response::Info;
 
-/// The sections of Redis that have the same text on every server.
+/// The Redis `INFO` sections whose text is constant.
 const FIXED_SECTIONS: [(&str, &str); 3] = [
     ("persistence", "# Persistence\r\nloading:0\r\naof_enabled:1\r\n\r\n"),
     // Clients and load balancers check the role before they write.
@@ -43,7 +43,7 @@ pub(super) fn info_text(info: &Info, sections: &[String]) -> String {
     text
 }
 
-/// The section `keyspace`. A database without keys has no line.
+/// Formats the `keyspace` section. As in Redis, the line for the database is omitted if it has no keys.
 pub(super) fn keyspace(keys: i64) -> String {
     let line = if keys > 0 { format!("db0:keys={keys},expires=0,avg_ttl=0\r\n") } else { String::new() };
     format!("# Keyspace\r\n{line}")

@@ -3,7 +3,8 @@
 //!
 //! Invariants: matching is not recursive, so no pattern can exhaust the stack. [`Pattern::matches`] takes at most
 //! `text length * pattern length` steps, and needs no preparation. [`Matcher`] builds a table first and then takes one
-//! step per byte. Pages of keys use `Matcher`, because slow matching would delay other clients on the same thread.
+//! step per byte. The server filters scan results with `Matcher`, because slow matching would delay other clients on
+//! the same thread.
 
 /// Maximum length of a pattern, in bytes. The limit is low, because a pattern is matched against many keys.
 pub const MAX_PATTERN_BYTES: usize = 128;
@@ -77,7 +78,7 @@ impl Pattern {
         size_of_val(&self.elements[..]) + self.elements.iter().map(class_bytes).sum::<usize>()
     }
 
-    /// The literal prefix of every text that matches.
+    /// The pattern's literal prefix. Every matching text starts with this prefix.
     #[must_use]
     pub fn prefix(&self) -> Vec<u8> {
         let literal = |element: &Element| match element {
@@ -111,7 +112,8 @@ impl Pattern {
     #[must_use]
     pub fn matches(&self, text: &[u8]) -> bool {
         let (mut element, mut position) = (0, 0);
-        // The position of the last `*` in the pattern, and the end of the text that this `*` matches so far.
+        // For backtracking: the position of the last `*` in the pattern, and the end of the text that this `*` has
+        // matched.
         let mut star: Option<(usize, usize)> = None;
         while position < text.len() {
             match self.elements.get(element) {
@@ -139,8 +141,8 @@ impl Pattern {
 pub enum Matcher<'a> {
     /// A pattern without a `*`. Matching ends at the first byte that differs.
     Plain(&'a Pattern),
-    /// A pattern with a `*`. Each bit is a position in the pattern that a prefix of the text can reach. A `*` has no
-    /// position of its own, so the longest pattern with a `*` fits into 128 bits.
+    /// A pattern with a `*`, matched with a bit set. Each bit stands for a pattern position that the text read so far
+    /// can reach. A `*` needs no bit of its own, so the longest such pattern fits into 128 bits.
     Stars {
         /// For each byte value, the set of pattern positions that accept that byte.
         taking: Vec<u128>,

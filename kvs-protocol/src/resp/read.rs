@@ -92,7 +92,7 @@ fn bulk(bytes: &[u8]) -> Reply {
     Reply::Raw(raw)
 }
 
-/// The pairs of `MSET` and `MSETNX`.
+/// Parses the key-value pairs of `MSET` and `MSETNX`.
 fn pairs(mut words: Words<'_>) -> Result<Vec<Change>, WireError> {
     let pairs = words.left() / 2;
     if pairs > MAX_BATCH_CHANGES {
@@ -107,7 +107,7 @@ fn range(mut words: Words<'_>) -> DecodeResult {
     ask(Verb::Get { key: words.owned() }, Reply::Range(integer(words.word())?, integer(words.word())?))
 }
 
-/// `RANDOMKEY`, from the first page of a scan.
+/// `RANDOMKEY`: picks a random key from the first page of a scan.
 fn any_key() -> DecodeResult {
     let (prefix, limit) = (Vec::new(), Some(DEFAULT_SCAN_COUNT));
     ask(Verb::Scan { prefix, cursor: None, limit, values: false, numbered: true }, Reply::AnyKey)
@@ -159,7 +159,7 @@ fn scan(mut words: Words<'_>) -> DecodeResult {
                 ..1 => return Err(invalid("syntax error; COUNT is at least 1")),
                 count => limit = u32::try_from(count).unwrap_or(MAX_PAGE_ENTRIES).min(MAX_PAGE_ENTRIES),
             },
-            // All values have the Redis type string.
+            // Every value has the Redis type `string`, so any other `TYPE` filter matches no key.
             "type" => shows = value.eq_ignore_ascii_case(b"string"),
             _ => return Err(invalid("syntax error")),
         }

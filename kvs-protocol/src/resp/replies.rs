@@ -1,4 +1,4 @@
-//! `Replies`: encodes responses: `+OK`, `:1`, `$1\r\nv`, `$-1`, `*2..`, `-ERR ..`.
+//! Defines `Replies`, which encodes responses as RESP, such as `+OK`, `:1`, `$-1` or `-ERR ..`.
 //!
 //! Invariants: each command gets one reply, in the order of the commands. An error message never contains a line end.
 
@@ -37,13 +37,14 @@ impl Default for Replies {
 }
 
 impl Replies {
-    /// The responses for this client.
+    /// Creates an encoder for the responses to this client.
     #[must_use]
     pub fn of_client(client: Arc<Client>) -> Self {
         Self { version: Version::default(), client, tally: 0, failed: None, is_refused: false }
     }
 
-    /// Appends the reply to a request. If a command became several requests, some of them may append nothing.
+    /// Appends the reply to a request. If the decoder split a command into several requests, some of those requests may
+    /// append nothing.
     pub fn encode(&mut self, reply: Reply, body: Result<Answer, WireError>, out: &mut Vec<u8>) {
         match (reply, body) {
             (Reply::Tally { is_last }, body) => self.count(is_last, body, out),
@@ -96,7 +97,7 @@ impl Replies {
             }
             (Reply::Range(first, last), Ok(result)) => write_bulk(out, part(&result, first, last)),
             (Reply::Expiry(clock), Ok(Answer::Expiry(Some(time)))) => write_integer(out, clock.number(time)),
-            // A missing key.
+            // The result `false` means that the key is missing.
             (Reply::Expiry(_), Ok(Answer::Bool(false))) => write_integer(out, -2),
             (Reply::Expiry(_), Ok(_)) => write_integer(out, -1),
             (Reply::Keys, Ok(Answer::Page(page))) => {

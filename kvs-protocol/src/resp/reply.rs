@@ -11,7 +11,7 @@ use crate::response::WireError;
 pub enum Reply {
     /// A value, or nil.
     Value,
-    /// This word, if the request succeeds.
+    /// This simple string, such as `OK`, if the request succeeds.
     Word(&'static str),
     /// `OK`, if the token is valid.
     Authenticated,
@@ -19,9 +19,9 @@ pub enum Reply {
     Stored,
     /// A number; null counts as zero.
     Number,
-    /// One request of a command that returns the number of keys found, such as DEL.
+    /// One key's share of a command such as DEL, whose reply is the number of keys found.
     Tally {
-        /// Whether this is the last request, after which the number is written.
+        /// Whether this is the command's last key. The total is written after the last key.
         is_last: bool,
     },
     /// One value of an array.
@@ -36,18 +36,18 @@ pub enum Reply {
         /// False if the page must show no keys, because `SCAN` asked for a type other than `string`.
         shows: bool,
     },
-    /// Sections of text.
+    /// The sections of `INFO`, as text.
     Info {
         /// The names of the sections in lower case; empty for all sections.
         sections: Vec<String>,
     },
-    /// The section `keyspace` of `INFO`, based on a number of keys.
+    /// The `keyspace` section of `INFO`, built from the result of a `count` request.
     Keyspace,
     /// Nil, if the request succeeds.
     Nil,
     /// Like [`Value`](Self::Value), but the result `false` is written as nil.
     Found,
-    /// The first text if the result is `true`, else the second text. Both texts are RESP3.
+    /// The first string if the result is `true`, and the second string otherwise. Both strings are encoded as RESP3.
     Either(&'static str, &'static str),
     /// The length of the value, or nil.
     Size,
@@ -71,7 +71,7 @@ pub enum Reply {
     Refused(WireError),
     /// These RESP3 bytes, if the request succeeds.
     Raw(Vec<u8>),
-    /// The description of the server, if the request succeeds. Afterwards, the connection uses this version and name.
+    /// The reply to `HELLO`, if the request succeeds. The connection then switches to `version` and takes `name`.
     Greeting {
         /// The new version; `None` keeps the current one.
         version: Option<Version>,

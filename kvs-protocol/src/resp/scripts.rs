@@ -23,7 +23,7 @@ use crate::limits::MAX_BATCH_CHANGES;
 use crate::request::{Action, Expected, Expiry, ExpiryCondition, Verb};
 use crate::response::WireError;
 
-/// The advice for a script that is not known.
+/// The error message for a script that the server does not recognize.
 const UNKNOWN: &str = "this server runs no Lua and does not know this script; use MULTI with WATCH, or SET with NX and PX for a lock; \
                        docs/redis-compatibility.md lists the libraries whose scripts work";
 
@@ -46,7 +46,7 @@ pub(super) fn eval_sha(mut words: Words<'_>) -> DecodeResult {
     }
 }
 
-/// After this error, clients send the whole script.
+/// The message of the `NOSCRIPT` error, which makes clients send the script's full text.
 pub(super) const NO_SCRIPT: &str = "No matching script. Please use EVAL.";
 
 /// `SCRIPT LOAD script | EXISTS sha1 [sha1 ...] | FLUSH [ASYNC | SYNC]`.
@@ -133,7 +133,7 @@ fn requests(script: Script, keys: &[&[u8]], mut args: Words<'_>) -> DecodeResult
         Script::TryLock => {
             let (token, expiry) = (args.owned(), duration(&mut args, 1)?);
             let lock = change(Expected::Missing, Action::Set { value: token.clone(), expiry });
-            // If the first step stores the token, the second step succeeds too.
+            // Try to take the lock, then renew it. The renewal succeeds if the lock is new or already had this token.
             steps(vec![(lock, Reply::Nothing), (renew(token, expiry, ExpiryCondition::Always), Reply::Found)])
         }
         Script::LockAll | Script::ExtendAll | Script::ReleaseAll => multi_lock_requests(script, keys, args),

@@ -42,8 +42,8 @@ pub(super) const SCRIPT: Subcommands =
     Subcommands { command: "script", forms: &["EXISTS sha1 [sha1 ...]", "FLUSH [ASYNC|SYNC]", "HELP", "LOAD script"] };
 
 impl Subcommands {
-    /// Handles a subcommand that the caller did not accept. `HELP` returns all subcommands. Any other subcommand is
-    /// refused in the wording of Redis: the number of arguments is wrong, or the name is unknown.
+    /// Handles a subcommand that the calling parser did not match. `HELP` lists all subcommands. Any other subcommand
+    /// gets Redis's error for a wrong number of arguments or for an unknown name.
     pub(super) fn help_or_refuse(&self, subcommand: &[u8], arguments: &Words<'_>) -> DecodeResult {
         if subcommand.eq_ignore_ascii_case(b"help") && arguments.left() == 0 {
             let mut raw = Vec::new();

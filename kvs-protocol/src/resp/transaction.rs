@@ -25,7 +25,7 @@ pub(super) struct Queue {
     commands: usize,
     verbs: Vec<Verb>,
     parts: Vec<Reply>,
-    /// The number of keys, with repetitions. A command without a key counts as one.
+    /// The number of keys in the queued commands, counting duplicates. A command without a key counts as one key.
     keys: usize,
     /// The size of the commands and of prepared replies, in bytes.
     content_bytes: usize,
@@ -44,13 +44,13 @@ impl Queue {
         *self = Self { is_broken: true, ..Self::default() };
     }
 
-    /// Queues a command of size `bytes`, if the command is allowed in a transaction. Returns the action for the
-    /// command.
+    /// Queues a command of size `bytes`, if the command is allowed in a transaction. Returns what the caller must do
+    /// next, which is usually to reply `QUEUED`.
     pub(super) fn add(&mut self, what: What, bytes: usize, frame_bytes: usize) -> What {
         let what = match what {
             // This error does not abort the transaction.
             What::Ask(Verb::Watch { .. }, _) => return What::Refuse(invalid("WATCH inside MULTI is not allowed")),
-            // A token is never queued.
+            // A command that carries a token, such as AUTH, runs immediately and is never queued.
             What::Ask(Verb::Auth { .. }, _) => what,
             What::Ask(verb, _) if let Some(refusal) = refuse_all_keys(&verb) => refusal,
             What::Ask(verb, reply) => {
@@ -114,7 +114,7 @@ impl Queue {
     }
 }
 
-/// Refuses a verb that accesses all keys, which a transaction must not contain.
+/// Returns an error if `verb` applies to the whole store. Such verbs are not allowed in a transaction.
 fn refuse_all_keys(verb: &Verb) -> Option<What> {
     let command = match verb {
         Verb::Scan { .. } => "scan in multi",

@@ -2,15 +2,15 @@
 //!
 //! Invariants:
 //! * This module is pure: time and responses are parameters.
-//! * Leadership ends `RENEW_DEADLINE` after the leader **sent** its last confirmed write. Another candidate waits at
-//!   least `LEASE_SECONDS` after it **read** that write. `LEASE_SECONDS` is the longer time, so there are never two
-//!   leaders.
+//! * There are never two leaders. Leadership ends `RENEW_DEADLINE` after the leader **sent** its last confirmed write.
+//!   Another candidate waits at least `LEASE_SECONDS` after it **read** that write, and `LEASE_SECONDS` is longer than
+//!   `RENEW_DEADLINE`.
 //! * The timestamps in the Lease only inform users. The election never relies on them, because clocks of two machines
 //!   may differ.
 //! * Each write contains the resource version that was read, so the API server accepts only one of two concurrent
 //!   writes.
 //! * Only a confirmed write makes a process the leader. A write whose response was lost does not count.
-//! * Each renewal differs from the previous one, because the API server ignores a write without a change.
+//! * Each renewal changes the Lease, because the API server ignores a write that changes nothing.
 
 use std::time::{Duration, Instant};
 
@@ -26,11 +26,11 @@ use kube::api::ObjectMeta;
 const LEASE_SECONDS: u16 = 15;
 /// A leader may act for this long after its last confirmed renewal.
 const RENEW_DEADLINE: Duration = Duration::from_secs(10);
-/// The interval between renewals, and between attempts of a failed call.
+/// The interval between renewals, and between retries of a failed call.
 const RETRY: Duration = Duration::from_secs(2);
-/// The interval at which a candidate reads the Lease, so that a released Lease is taken within a second.
+/// How often a standby candidate reads the Lease. A candidate therefore acquires a released Lease within a second.
 const POLL: Duration = Duration::from_secs(1);
-/// The delay after a conflict with another candidate: long enough for the winner's write to be readable.
+/// How long to wait after losing a write conflict, so that the next read returns the other candidate's write.
 const AFTER_CONFLICT: Duration = Duration::from_millis(100);
 
 /// A call to the API server.
@@ -40,7 +40,7 @@ pub enum Call {
     Read,
     /// Create the Lease.
     Create(Box<Lease>),
-    /// Replace the Lease, if it still has the resource version in the metadata.
+    /// Replace the Lease, unless its resource version has changed since it was read.
     Replace(Box<Lease>),
 }
 
@@ -63,10 +63,10 @@ pub struct Election {
     identity: String,
     /// The last received Lease; `None` if it did not exist or was never read.
     known: Option<Known>,
-    /// Whether a write may be based on `known`. After a conflict or a lost response to a write, the Lease must be read
-    /// again first.
+    /// Whether `known` is recent enough to base a write on. After a write conflicts or its response is lost, this is
+    /// false until the Lease is read again.
     is_current: bool,
-    /// The time at which this process sent its last confirmed write as the holder.
+    /// When this process sent the last write that confirmed it as the Lease holder.
     confirmed: Option<Instant>,
     /// The time of the next call.
     due: Instant,
@@ -102,20 +102,21 @@ impl Election {
         self.due
     }
 
-    /// The time until which this process may act as the leader; `None` if it is not the leader. All its writes must
-    /// have ended by that time.
+    /// The time until which this process may act as the leader; `None` if it is not the leader. All writes of this
+    /// process must finish by that time.
     #[must_use]
     pub fn leads_until(&self) -> Option<Instant> {
         self.confirmed.map(|sent| sent + RENEW_DEADLINE)
     }
 
-    /// The holder of the Lease, as far as known.
+    /// The holder named in the last Lease that this process received.
     #[must_use]
     pub fn holder(&self) -> Option<&str> {
         holder(&self.known.as_ref()?.lease)
     }
 
-    /// The call to make at `now`. `clock` is the time of day; it is stored in the Lease for users only.
+    /// The API call to make at `now`. `clock` is the wall-clock time, which is written to the Lease only to inform
+    /// users.
     #[must_use]
     pub fn call(&self, now: Instant, clock: &MicroTime) -> Call {
         match &self.known {
@@ -126,7 +127,8 @@ impl Election {
         }
     }
 
-    /// The call that releases the Lease; `None` if this process does not hold it, as far as known.
+    /// The next call needed to release the Lease. If `known` may be outdated, that call is a read. Returns `None` if
+    /// this process has no Lease to release.
     #[must_use]
     pub fn release(&self, clock: &MicroTime) -> Option<Call> {
         let lease = &self.known.as_ref()?.lease;
@@ -178,7 +180,7 @@ impl Election {
                 self.due = received + AFTER_CONFLICT;
             }
             Response::Lost => {
-                // A write may have changed the Lease.
+                // If the call was a write, it may have changed the Lease despite the lost response.
                 self.is_current &= *call == Call::Read;
                 self.due = received + RETRY;
             }
@@ -199,7 +201,7 @@ impl Election {
         holder(&known.lease).is_none_or(|holder| holder == self.identity || now >= known.expires())
     }
 
-    /// The Lease with this process as the holder.
+    /// Returns a copy of `lease` with this process as the holder.
     fn held(&self, lease: &Lease, clock: &MicroTime) -> Lease {
         let before = lease.spec.clone().unwrap_or_default();
         let is_renewal = before.holder_identity.as_deref() == Some(self.identity.as_str());

@@ -21,13 +21,13 @@ pub struct WriteDeadline {
     until: RwLock<Option<Instant>>,
 }
 
-/// The error for a write that was not sent, or was cancelled.
+/// The error for a write that the fence blocked or cancelled.
 #[derive(Debug, thiserror::Error)]
 #[error("the write was blocked or cancelled, because this process is not the leader")]
 pub struct NotLeading;
 
 impl WriteDeadline {
-    /// Permits writes until this time; `None` forbids them.
+    /// Permits writes until `until`. `None` forbids all writes.
     pub fn set(&self, until: Option<Instant>) {
         // The lock guards a single value, so it is consistent after a panic in another thread.
         *self.until.write().unwrap_or_else(PoisonError::into_inner) = until;
@@ -44,7 +44,7 @@ impl WriteDeadline {
         self.until.read().unwrap_or_else(PoisonError::into_inner).filter(|until| Instant::now() < *until)
     }
 
-    /// Waits for a response while writes are permitted. Each renewal of the Lease extends the wait.
+    /// Awaits `response`, and fails if the write deadline passes first. Each renewal of the Lease extends the deadline.
     async fn while_valid<T>(&self, response: impl Future<Output = Result<T, BoxError>>) -> Result<T, BoxError> {
         let mut response = pin!(response);
         while let Some(until) = self.valid_until() {

@@ -13,9 +13,10 @@ use crate::error::Error;
 use crate::names;
 use crate::runtime::cluster::Objects;
 
-/// Makes the operator the field manager of all fields that others set with an update, such as `kubectl edit`. The next
-/// apply then removes each of these fields that is not in the manifest. Metadata is excluded, because a rollout restart
-/// sets an annotation there. Returns the updated object, or `None` if there was no field to take over.
+/// Makes the operator the field manager of all fields that were set by an update, such as `kubectl edit`. The next
+/// apply then removes those fields unless the manifest contains them. Metadata is an exception, because
+/// `kubectl rollout restart` sets an annotation there. Returns the updated object, or `None` if there was no field to
+/// take over.
 pub(super) async fn take_over(
     objects: &Objects<DynamicObject>,
     live: &DynamicObject,
@@ -47,7 +48,7 @@ pub(super) async fn take_over(
     objects.merge(&live.name_any(), &patch).await.map(Some)
 }
 
-/// Merges a tree of managed fields into another one, except for metadata.
+/// Merges the managed-fields tree `fields` into `into`, skipping metadata.
 fn add_fields(into: &mut Value, fields: Value) {
     let (Value::Object(into), Value::Object(fields)) = (into, fields) else { return };
     for (name, below) in fields.into_iter().filter(|(name, _)| name != "f:metadata") {

@@ -23,7 +23,7 @@ use crate::error::Error;
 use crate::runtime::cluster::{Mode, Objects};
 use crate::store::build::Manifest;
 
-/// The change that an object needs to match its manifest; `None` if it needs none. This function writes nothing.
+/// Returns the change that would make an object match its manifest; `None` if it already matches. Writes nothing.
 pub(super) async fn needed_change(
     objects: &Objects<DynamicObject>,
     manifest: &Manifest,

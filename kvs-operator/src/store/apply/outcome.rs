@@ -14,7 +14,8 @@ pub struct Outcome {
     pub changes: Vec<Change>,
     /// Objects that have the name of a managed resource but do not belong to the store.
     pub conflicts: Vec<NameConflict>,
-    /// The error that stopped the apply. If the apply continued, this is the API server's first rejection of an object.
+    /// The error that stopped the apply. If the apply ran to the end, this is the first rejection by the API server, if
+    /// any.
     pub failure: Option<Error>,
     /// The reason why a volume can't be expanded.
     pub growth_failure: Option<Error>,
@@ -42,7 +43,7 @@ pub enum Change {
     },
     /// A change of a PVC.
     Expansion(VolumeExpansion),
-    /// The replacement of this pod by one with the new template.
+    /// The pod with this name was deleted, so that Kubernetes recreates it with the new template.
     Restart(String),
 }
 

@@ -28,14 +28,14 @@ pub(super) fn disruption_budget(store: &ValidStore) -> Option<PodDisruptionBudge
     })
 }
 
-/// The Certificate for cert-manager, if the store names an issuer. The Certificate covers every in-cluster DNS name of
-/// the store and its members, so adding members does not change it.
+/// Builds the Certificate for cert-manager, if the store names an issuer. The Certificate covers every in-cluster DNS
+/// name of the store and its members, so it stays the same when members are added.
 pub(super) fn certificate(store: &ValidStore, kinds: KnownKinds) -> Option<Value> {
     let ServerTls { secret, is_mutual, issuer } = store.tls.as_ref().filter(|_| kinds.certificates)?;
     let issuer = issuer.as_ref()?;
     let (name, namespace, peers) = (&store.name, &store.namespace, names::peers_service(&store.name));
     let mut usages = vec!["digital signature", "key encipherment", "server auth"];
-    // With mutual TLS, kvs-client --store uses this certificate too.
+    // With mutual TLS, `kvs-client --store` presents this certificate as its client certificate.
     usages.extend(is_mutual.then_some("client auth"));
     Some(json!({
         "apiVersion": "cert-manager.io/v1",
@@ -68,7 +68,8 @@ pub(super) fn pod_monitor(store: &ValidStore, kinds: KnownKinds) -> Option<Value
     }
     let mut metadata = store.metadata(store.name.clone());
     let mut labels = monitoring.labels.clone().unwrap_or_default();
-    // The operator finds its objects by its own labels. Add these labels last, so that users can't override them.
+    // Add the operator's labels last, so that users can't override them. The operator finds its objects by these
+    // labels.
     labels.extend(names::labels(&store.name));
     metadata.labels = Some(labels);
     Some(json!({

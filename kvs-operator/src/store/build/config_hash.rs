@@ -11,7 +11,7 @@ use kvs_protocol::config::{LogConfig, ServerConfig};
 use crate::crd::LogLevel;
 use crate::names;
 
-/// The hash of a configuration. `live` is the existing StatefulSet, whose pods have a hash already.
+/// Hashes `config`. If only the log level has changed, returns the existing hash from the StatefulSet `live` instead.
 pub(super) fn of(config: &ServerConfig, live: Option<&StatefulSet>) -> String {
     let template = live.and_then(|live| live.spec.as_ref()?.template.metadata.as_ref()?.annotations.as_ref());
     let running = template.and_then(|annotations| annotations.get(names::CONFIG_HASH));
@@ -22,7 +22,7 @@ pub(super) fn of(config: &ServerConfig, live: Option<&StatefulSet>) -> String {
     with_other_levels.find(|hash| Some(hash) == running).unwrap_or_else(|| of_text(&config.to_yaml()))
 }
 
-/// The hash of a text as 16 hexadecimal digits: FNV-1a of 64 bits, by Fowler, Noll and Vo.
+/// The 64-bit FNV-1a hash (Fowler, Noll and Vo) of `text`, as 16 hexadecimal digits.
 pub(super) fn of_text(text: &str) -> String {
     const OFFSET_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
     const PRIME: u64 = 0x0000_0100_0000_01b3;

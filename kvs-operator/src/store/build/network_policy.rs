@@ -15,7 +15,7 @@ use crate::crd::{AddressBlock, NetworkPeer, NetworkPolicyMode, ServiceType};
 use crate::names;
 use crate::store::validate::ValidStore;
 
-/// The policy, unless the spec disables it.
+/// Builds the NetworkPolicy; `None` if the spec disables it.
 pub(super) fn build(store: &ValidStore) -> Option<NetworkPolicy> {
     (store.spec.network_policy.mode == NetworkPolicyMode::Managed).then(|| NetworkPolicy {
         metadata: store.metadata(store.name.clone()),
@@ -45,7 +45,7 @@ fn clients(store: &ValidStore) -> Option<Vec<NetworkPolicyPeer>> {
     (store.spec.service.service_type == ServiceType::ClusterIp).then(|| vec![pods(LabelSelector::default())])
 }
 
-/// The pods of this namespace that match the selector.
+/// A policy peer for the pods in the store's namespace that match `selector`.
 fn pods(selector: LabelSelector) -> NetworkPolicyPeer {
     NetworkPolicyPeer { pod_selector: Some(selector), ..NetworkPolicyPeer::default() }
 }

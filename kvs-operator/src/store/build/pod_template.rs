@@ -30,7 +30,7 @@ const TERMINATION_GRACE_SECONDS: i64 = 60;
 const NAME_VARIABLE: &str = "MEMBER_NAME";
 /// How long a terminating pod keeps serving, in seconds, so that all nodes can stop routing new connections to it.
 const UNLISTED_SECONDS: i64 = 3;
-/// The maximum number of failed startup probes. With one probe a second, the server has an hour to read a large log.
+/// The maximum number of failed startup probes. At one probe per second, the server has an hour to replay a large log.
 const STARTUP_FAILURES: i32 = 3600;
 /// The mode of files from a ConfigMap, 0644, which is the API server's default.
 const CONFIG_FILE_MODE: i32 = 0o644;
@@ -81,8 +81,8 @@ fn container(store: &ValidStore) -> Container {
     }
 }
 
-/// The server's command. The list of members is in the command instead of the configuration file, so that a pod with an
-/// older template never gets a newer list.
+/// Builds the server's command line. The member list is a flag and not a part of the configuration file. A pod with an
+/// old template therefore never reads a newer list.
 fn command(store: &ValidStore) -> Vec<String> {
     let mut command = vec![SERVER_BINARY.to_owned(), "--config".to_owned(), format!("{CONFIG_MOUNT}/{CONFIG_FILE}")];
     if let Some(count) = store.group {
@@ -92,8 +92,8 @@ fn command(store: &ValidStore) -> Vec<String> {
         let own = members::address(store, &format!("$({NAME_VARIABLE})"));
         command.extend(["--replication-self".to_owned(), own]);
         command.extend(["--replication-secret-file".to_owned(), format!("{PEERS_MOUNT}/{PEERS_KEY}")]);
-        // A Raft group requires an fsync of each write. The flag overrides the configuration, because the spec may name
-        // a weaker sync policy after the store is scaled down to one member.
+        // A Raft group must fsync every write. This flag overrides the configuration file, because the spec may set a
+        // weaker sync mode after the store is scaled down to one member.
         command.extend(["--sync", "always"].map(str::to_owned));
     }
     command
@@ -106,8 +106,8 @@ fn pod_name() -> EnvVar {
     EnvVar { name: NAME_VARIABLE.to_owned(), value: None, value_from }
 }
 
-/// The environment variable that tells a starting server whether its group exists. The value comes from the ConfigMap,
-/// so that it can change without a restart of the pods.
+/// The environment variable that tells a starting server whether its Raft group already exists. The value comes from
+/// the ConfigMap, so that it can change without restarting the pods.
 fn founded(store: &ValidStore) -> EnvVar {
     let (name, key) = (names::config_map(&store.name), FOUNDED_KEY.to_owned());
     let config_map_key_ref = Some(ConfigMapKeySelector { name, key, optional: Some(true) });
@@ -115,7 +115,7 @@ fn founded(store: &ValidStore) -> EnvVar {
     EnvVar { name: "KVS_REPLICATION_FOUNDED".to_owned(), value: None, value_from }
 }
 
-/// Keeps the server running until every node sends new connections to the other members.
+/// A `preStop` hook that keeps the server running until every node routes new connections to the other members.
 fn delayed_stop() -> Lifecycle {
     let sleep = SleepAction { seconds: UNLISTED_SECONDS };
     Lifecycle {
@@ -180,8 +180,8 @@ fn config_volume(store: &ValidStore) -> Volume {
 }
 
 /// Spreads the members across nodes, so that the failure of a node affects only one member. A single member needs no
-/// constraint. A pod can't have two constraints with the same `topologyKey` and `whenUnsatisfiable`, so a user's
-/// matching constraint replaces the default.
+/// constraint. Kubernetes rejects two constraints with the same `topologyKey` and `whenUnsatisfiable`. If a user's
+/// constraint has the same two values as the default, it replaces the default.
 fn spread(store: &ValidStore) -> Option<Vec<TopologySpreadConstraint>> {
     let scheduling = &store.spec.scheduling;
     let when_unsatisfiable = match scheduling.spread {

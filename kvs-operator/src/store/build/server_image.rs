@@ -1,10 +1,11 @@
 //! Chooses the server image for stores that don't set `spec.image`. The goal is that an upgrade of the operator
 //! restarts no pod.
 //!
-//! Invariants: such a store keeps the image of its pods until they restart for another reason. At that restart, the
-//! store gets the operator's default image. A change of the StatefulSet's annotation [`names::TEMPLATE_HASH`] indicates
-//! such a restart. A StatefulSet created by operator version 0.1.0 lacks the annotation, and keeps its image at the
-//! first apply.
+//! Invariants:
+//! * A store without `spec.image` keeps its current image until its pods restart for another reason. At that restart,
+//!   the store gets the operator's default image.
+//! * The operator detects such a restart by a change in the StatefulSet's annotation [`names::TEMPLATE_HASH`].
+//! * A StatefulSet created by operator version 0.1.0 lacks that annotation, and keeps its image at the first apply.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 
@@ -16,11 +17,11 @@ use crate::problem::PodFailure;
 use crate::store::observe::Observed;
 use crate::store::validate::ValidStore;
 
-/// The annotation of a pod template with the time of the last `kubectl rollout restart`.
+/// The pod template annotation that holds the time of the last `kubectl rollout restart`.
 pub(super) const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 
-/// Builds the StatefulSet with the image of the existing pods. If the pods restart anyway, it uses `store.image`
-/// instead.
+/// Builds the StatefulSet with the image that the existing pods run. If another change restarts the pods anyway, uses
+/// `store.image` instead.
 pub(super) fn choose(
     store: &ValidStore,
     observed: &Observed,
@@ -60,8 +61,8 @@ fn image_to_keep<'a>(store: &ValidStore, observed: &'a Observed) -> Option<&'a s
     if store.spec.image.is_some() || is_hibernated || is_missing { None } else { server_image(live) }
 }
 
-/// A hash of everything that restarts the pods. The hash covers `spec.image`, so that removing this field changes the
-/// hash.
+/// Hashes every value whose change restarts the pods. `spec.image` is included, so that removing that field from the
+/// spec changes the hash.
 fn template_hash(store: &ValidStore, set: &StatefulSet, live: Option<&StatefulSet>) -> String {
     let template = set.spec.as_ref().map(|spec| &spec.template);
     let restarted_at = live

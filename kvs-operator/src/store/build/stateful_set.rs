@@ -1,7 +1,7 @@
 //! Builds the StatefulSet, which gives each member a stable name and its own volume.
 //!
-//! Invariant: the claim template is immutable, so it is copied from the live StatefulSet. A PVC that is created later
-//! therefore starts with the original size, and `volumes.rs` expands it.
+//! Invariant: the PVC template is immutable, so it is copied from the live StatefulSet. A PVC that Kubernetes creates
+//! later therefore starts at the store's original size, and `volumes.rs` then expands that PVC.
 
 use k8s_openapi::api::apps::v1::{
     RollingUpdateStatefulSetStrategy, StatefulSet, StatefulSetOrdinals,
@@ -35,7 +35,7 @@ pub(super) fn build(store: &ValidStore, config_hash: &str, live: Option<&Statefu
             service_name: Some(names::peers_service(&store.name)),
             template: template(store, config_hash, live),
             volume_claim_templates: Some(vec![claim_template(store, live)]),
-            // Start all members together: if they started in order, the first one would wait for its quorum for ever.
+            // Start all members in parallel. With an ordered start, the first member would wait for a quorum for ever.
             pod_management_policy: Some("Parallel".to_owned()),
             update_strategy: Some(update_strategy(store)),
             persistent_volume_claim_retention_policy: Some(StatefulSetPersistentVolumeClaimRetentionPolicy {
@@ -44,7 +44,8 @@ pub(super) fn build(store: &ValidStore, config_hash: &str, live: Option<&Statefu
             }),
             revision_history_limit: Some(REVISION_HISTORY_LIMIT),
             min_ready_seconds: None,
-            // Set the first ordinal explicitly, because with any other value the members would get new, empty volumes.
+            // Set the first ordinal explicitly, so that a manual edit is reverted. With any other start value, the
+            // members would get new, empty volumes.
             ordinals: Some(StatefulSetOrdinals { start: Some(0) }),
         }),
         status: None,
@@ -60,8 +61,9 @@ fn template(store: &ValidStore, config_hash: &str, live: Option<&StatefulSet>) -
     kept.unwrap_or_else(|| pod_template::build(store, config_hash))
 }
 
-/// With one member, Kubernetes performs the rollout. With several members, the operator deletes the pods itself:
-/// followers first, and the leader last. Kubernetes can't do this, because it has no information about the roles.
+/// Chooses the StatefulSet's update strategy. With one member, Kubernetes performs the rollout. With several members,
+/// the operator deletes the pods itself: followers first, and the leader last. Kubernetes can't use this order, because
+/// it has no information about Raft roles.
 ///
 /// To pause the rollout of a single member, the operator sets the StatefulSet's partition above the pod's ordinal. The
 /// pod then keeps the old template even if it is recreated. With `OnDelete`, a recreated pod would get the new
@@ -79,8 +81,8 @@ fn update_strategy(store: &ValidStore) -> StatefulSetUpdateStrategy {
     }
 }
 
-/// The claim template for the members' PVCs. Its labels select the PVCs for the operator's watch. Like the rest of the
-/// template, the labels are immutable.
+/// Builds the template for the members' PVCs. The operator's watch selects the PVCs by the template's labels. Like the
+/// rest of the template, the labels are immutable.
 fn claim_template(store: &ValidStore, live: Option<&StatefulSet>) -> PersistentVolumeClaim {
     let live = live.and_then(|live| live.spec.as_ref()?.volume_claim_templates.as_ref()?.first()?.spec.as_ref());
     let live_size = live.and_then(|spec| spec.resources.as_ref()?.requests.as_ref()?.get("storage").cloned());

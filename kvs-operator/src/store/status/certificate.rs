@@ -1,7 +1,7 @@
 //! Builds the condition TLSReady, and reports a certificate that is expired or not valid yet.
 //!
-//! Invariant: no message contains a relative time, such as the remaining days. Otherwise each reconcile would write the
-//! status.
+//! Invariant: no message contains a relative time, such as the days until expiry. Such a message would keep changing,
+//! and each reconcile would write the status.
 
 use k8s_openapi::jiff::Timestamp;
 

@@ -16,7 +16,7 @@ pub(super) struct Progress {
     pub(super) stage: Stage,
     pub(super) reason: &'static str,
     pub(super) message: String,
-    /// Whether the activity gets its own event.
+    /// Whether to record an event for this activity.
     pub(super) has_event: bool,
 }
 
@@ -29,7 +29,8 @@ pub(super) enum Stage {
     Idle,
     /// The pods exist, but not all of them are ready yet.
     Starting,
-    /// A change is in progress. It is reported even if the store has a problem, because the change may fix the problem.
+    /// A change is in progress. This stage is reported even if the store has a problem, because the change may fix the
+    /// problem.
     Changing,
 }
 
@@ -50,7 +51,7 @@ impl Progress {
     }
 }
 
-/// The activity while Kubernetes deletes the objects of a former store with the same name.
+/// The progress to report while Kubernetes removes the objects of a deleted store with the same name.
 pub(super) fn former_leaving(store: &KvsStore) -> Progress {
     let message = format!(
         "Kubernetes is deleting the objects of a deleted store with this name; if this takes long, a finalizer blocks one of them, \
@@ -60,7 +61,7 @@ pub(super) fn former_leaving(store: &KvsStore) -> Progress {
     Progress::new(Stage::Changing, "FormerStoreLeaving", message)
 }
 
-/// Builds the condition. `expansion` is set while a volume is being expanded.
+/// Builds the Progressing condition. `expansion` is set while a volume is being expanded.
 pub(super) fn decide(
     members: Progress,
     is_accepted: bool,
@@ -110,7 +111,7 @@ pub(super) fn of_members(
         return Progress::new(Changing, reason, message.clone());
     }
     if rollout.existing == 0 {
-        // If a quota or a policy rejects the pod, only an event of the StatefulSet reports it.
+        // If a quota or a policy rejects the pod, the rejection appears only in the StatefulSet's events.
         let hint = observed.stateful_set.as_ref().map(ResourceExt::name_any);
         let hint = hint
             .map_or_else(String::new, |name| format!("; if this takes long, see kubectl describe statefulset {name}"));

@@ -5,7 +5,7 @@ use crate::diagnosis::is_ready;
 use crate::store::observe::Observed;
 use crate::store::validate::ValidStore;
 
-/// The numbers of a store's members.
+/// The member counts of a store.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Rollout {
     /// The desired number of members.
@@ -23,8 +23,8 @@ pub(super) struct Rollout {
 }
 
 impl Rollout {
-    /// Counts the members. `valid` is set if the spec is being applied; otherwise the counts refer to the existing
-    /// StatefulSet instead of the spec.
+    /// Counts the members. If the spec is being applied, `valid` is set and provides the desired count. Otherwise the
+    /// desired count comes from the existing StatefulSet.
     pub(super) fn count(store: &KvsStore, valid: Option<&ValidStore>, observed: &Observed) -> Self {
         let set = observed.stateful_set.as_ref();
         let live = set.and_then(|set| set.spec.as_ref()?.replicas).unwrap_or(0);
@@ -33,8 +33,8 @@ impl Rollout {
             Some(valid) => (if is_running { i32::from(valid.members) } else { 0 }, is_running),
             None => (live.max(i32::from(is_running)), is_running || live > 0),
         };
-        // The status of a new StatefulSet is empty until its controller has processed it, even if pods of a deleted
-        // StatefulSet are running.
+        // A new StatefulSet has an empty status until its controller has processed it. Pods of a deleted StatefulSet
+        // may already be running, so count the pods directly in that case.
         let status = set.and_then(|set| set.status.as_ref()).filter(|status| status.observed_generation.is_some());
         if let Some(status) = status {
             let (ready, updated) = (status.ready_replicas.unwrap_or(0), status.updated_replicas.unwrap_or(0));

@@ -9,7 +9,7 @@ use crate::quantity::{Amount, capacity};
 use crate::runtime::condition::{ConditionValue, Trigger};
 use crate::runtime::reporter::Event;
 
-/// The condition, and whether a volume is being expanded.
+/// Returns the StorageResized condition, and whether a volume is being expanded.
 pub(super) fn resized(size: &str, claims: &[PersistentVolumeClaim], failure: Option<&Error>) -> (ConditionValue, bool) {
     if let Some(error) = failure {
         let advice = "check that the storage class has allowVolumeExpansion: true";
@@ -45,8 +45,8 @@ pub(super) fn resized(size: &str, claims: &[PersistentVolumeClaim], failure: Opt
     (ConditionValue::yes("AsRequested", message).with_event(Trigger::Flipped, event), false)
 }
 
-/// The storage driver's message if the volume has grown but its node must still expand the file system. Some nodes
-/// expand the file system only when the pod starts.
+/// If a volume has grown but its node has not expanded the file system yet, returns the storage driver's message. Some
+/// nodes expand the file system only when the pod starts.
 fn waits_for_node(claim: &PersistentVolumeClaim) -> Option<&str> {
     let conditions = claim.status.as_ref()?.conditions.as_ref()?;
     let pending = conditions.iter().find(|condition| condition.type_ == "FileSystemResizePending")?;

@@ -7,7 +7,7 @@ use crate::store::apply::NameConflict;
 use crate::store::observe::Observed;
 use crate::store::validate::ValidStore;
 
-/// Combines all warnings in one condition, with the reason of the first one.
+/// Combines all warnings into one condition. The condition takes its reason from the first warning.
 pub(super) fn find(
     store: &ValidStore,
     observed: &Observed,

@@ -2,7 +2,7 @@
 
 use crate::crd::ImagePullPolicy;
 
-/// A warning for an image whose tag can refer to another version later.
+/// Returns a warning if `image` is unpinned, because its tag may later point to another version.
 pub(super) fn warning(image: &str) -> Option<String> {
     is_floating(image)
         .then(|| format!("image {image} names no version, so each start of a pod may run a different version"))

@@ -28,17 +28,17 @@ pub struct ValidStore {
     pub spec: KvsStoreSpec,
     /// The number of pods.
     pub members: u8,
-    /// The number of members that replicate the data; `None` if the store never had more than one.
+    /// The number of members in the Raft group; `None` if the store has never had more than one member.
     pub group: Option<u8>,
     /// Whether the members have formed their group. If so, they must never create a new, empty group.
     pub is_founded: bool,
-    /// The server's image: `spec.image` or the operator's default. The existing pods may have an older one.
+    /// The server's image: `spec.image` or the operator's default. The existing pods may run an older image.
     pub image: String,
     /// The image pull policy.
     pub image_pull_policy: ImagePullPolicy,
     /// The configuration file of the server.
     pub config: ServerConfig,
-    /// The Secret with the token; `None` if clients need none.
+    /// The Secret that holds the token; `None` if clients need no token.
     pub token_secret: Option<SecretKeyRef>,
     /// The certificate; `None` for plain TCP.
     pub tls: Option<ServerTls>,
@@ -55,14 +55,14 @@ pub struct ValidStore {
 pub struct ServerTls {
     /// The Secret with `tls.crt`, `tls.key` and optionally `ca.crt`.
     pub secret: String,
-    /// Whether clients must present a certificate that a CA in `ca.crt` signed.
+    /// Whether clients must present a certificate signed by a CA in `ca.crt`.
     pub is_mutual: bool,
     /// The issuer that creates the Secret; `None` if the user creates it.
     pub issuer: Option<IssuerRef>,
 }
 
 impl ValidStore {
-    /// The same store with another server image.
+    /// Returns a copy of the store that uses `image` as its server image.
     #[must_use]
     pub fn with_image(&self, image: &str) -> Self {
         let image_pull_policy = self.spec.image_pull_policy.unwrap_or_else(|| default_pull_policy(image));
@@ -81,13 +81,13 @@ impl ValidStore {
         }
     }
 
-    /// The fields that the pods of the members and of backups share.
+    /// The pod spec fields that member pods and backup pods have in common.
     #[must_use]
     pub fn base_pod(&self) -> PodSpec {
         PodSpec {
             automount_service_account_token: Some(false),
-            // Otherwise a Service called `kvs` would set environment variables such as KVS_PORT, which the server and
-            // the client read as settings.
+            // With service links, a Service called `kvs` would set environment variables such as `KVS_PORT`. The server
+            // and the client would read those variables as settings.
             enable_service_links: Some(false),
             security_context: Some(pod_security()),
             image_pull_secrets: self.spec.image_pull_secrets.clone().filter(|secrets| !secrets.is_empty()),
@@ -114,8 +114,8 @@ impl ValidStore {
         }
     }
 
-    /// The volumes for the store's token and TLS Secret. `tls_keys` are the keys of the TLS Secret that the pod always
-    /// needs. `mutual_keys` are added with mutual TLS.
+    /// The volumes for the store's token Secret and TLS Secret. The entries `tls_keys` of the TLS Secret are always
+    /// mounted. The entries `mutual_keys` are mounted only with mutual TLS.
     #[must_use]
     pub fn secret_volumes(&self, tls_keys: &[&str], mutual_keys: &[&str]) -> Vec<Volume> {
         let token = self.token_secret.as_ref();
@@ -147,13 +147,13 @@ impl ValidStore {
         self.spec.service.port.and_then(|port| u16::try_from(port).ok()).unwrap_or(CLIENT_PORT)
     }
 
-    /// Whether the members should run. A hibernated store has all objects except pods.
+    /// Whether the members should run. False for a hibernated store, which keeps all its objects except the pods.
     #[must_use]
     pub fn is_running(&self) -> bool {
         self.spec.desired_state == DesiredState::Running
     }
 
-    /// Whether the store is paused, so that the operator only updates the status.
+    /// Whether the store is paused. For a paused store, the operator updates only the status.
     #[must_use]
     pub fn is_paused(&self) -> bool {
         self.spec.reconcile_policy == ReconcilePolicy::Paused

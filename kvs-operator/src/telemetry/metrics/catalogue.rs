@@ -1,8 +1,8 @@
 //! Declares the name, type and help text of each metric of the operator. The registration, docs/metrics.md, the
 //! dashboards and the alert rules are generated from this list or checked against it.
 //!
-//! Invariants: all metrics pass [`Metric::check`]. Only unavailable stores get their own series, and at most
-//! `MOST_NAMED` of them.
+//! Invariants: all metrics pass [`Metric::check`]. Only unavailable stores get a per-store series, and there are at
+//! most `MOST_NAMED` such series.
 
 use kvs_protocol::metric::Unit::{Count, Flag, Info, Seconds};
 use kvs_protocol::metric::{Kind, Metric, Unit};

@@ -11,7 +11,7 @@ pub(super) enum Script {
     ReleaseAll,
     /// Sets the time to live of a lock.
     Renew,
-    /// Sets or extends the time to live of a lock that expires.
+    /// Sets or extends a lock's time to live. A lock without an expiry is left unchanged.
     Extend,
     /// Like `Release`, but returns nil instead of 0.
     TryRelease,
@@ -23,11 +23,11 @@ pub(super) enum Script {
     Lock,
     /// Stores all locks if all keys are missing.
     LockAll,
-    /// Stores all locks again if all of them have this token.
+    /// Renews all locks, but only if every lock has this token.
     ExtendAll,
     /// Adds to a counter, which expires a given number of seconds after it is created.
     CountInWindow,
-    /// Adds one to a counter that expires; returns the sum and the time to live.
+    /// Increments an expiring counter; returns the new count and the time to live.
     Hit {
         /// Whether the script restarts the time to live if its first argument is `1`.
         restarts: bool,
@@ -48,7 +48,7 @@ pub(super) enum Script {
 }
 
 /// The recognized scripts. Each text that a library sends has its own row, even if two texts differ only in white space
-/// or quotes. The SHA-1 of each text is thus known, so `EVALSHA` works without `SCRIPT LOAD`.
+/// or quotes. The server can thus precompute the SHA-1 of each text, and `EVALSHA` works without `SCRIPT LOAD`.
 pub(super) const KNOWN: &[(&str, Script)] = &[
     (include_str!("redis-py-release.lua"), Script::Release),
     (include_str!("redlock-py-release.lua"), Script::Release),

@@ -11,7 +11,7 @@ use sha1_smol::Sha1;
 use super::super::decoded::lower;
 use super::known::{KNOWN, Script};
 
-/// The longest text that can be a known script, in bytes.
+/// The server does not try to recognize a script that is longer than this many bytes.
 const MAX_SCRIPT_BYTES: usize = 4096;
 /// Maximum number of cached texts. Only the SHA-1 and the [`Script`] are stored.
 const MAX_LOADED: usize = 1024;
@@ -40,7 +40,8 @@ pub(super) fn load(text: &[u8]) -> Option<(String, Script)> {
     let (_, script) = KNOWN.iter().find(|(known, _)| normalized(known.as_bytes()).eq(normalized(text)))?;
     let mut loaded = LOADED.write().unwrap_or_else(PoisonError::into_inner);
     if loaded.len() >= MAX_LOADED {
-        // A client whose text is evicted gets `NOSCRIPT`, and sends the text again.
+        // Reset the full cache to the built-in scripts. A client whose script is evicted gets `NOSCRIPT`, and resends
+        // it.
         *loaded = of_libraries();
     }
     loaded.insert(digest.clone(), *script);
@@ -61,7 +62,8 @@ fn sha1(text: &[u8]) -> String {
 mod tests {
     use super::*;
 
-    // A single test, because the cache is global: a separate test of `MAX_LOADED` would evict this test's scripts.
+    // All cases share one test, because the cache is global. A separate test of `MAX_LOADED` would evict this test's
+    // scripts.
     #[test]
     fn reformatted_scripts_are_recognized_and_the_cache_is_bounded() {
         for (text, script) in [

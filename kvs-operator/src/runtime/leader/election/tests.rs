@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// Times in a run are in milliseconds since its start.
+/// Converts milliseconds since the start of a simulation to an `Instant`.
 #[derive(Clone, Copy)]
 struct Clock(Instant);
 
@@ -23,7 +23,7 @@ impl Clock {
 struct Server {
     lease: Option<Lease>,
     version: u64,
-    /// All holders so far, in order.
+    /// Every process that has held the Lease, in order.
     holders: Vec<String>,
 }
 
@@ -59,7 +59,7 @@ struct Random(u64);
 
 impl Random {
     fn below(&mut self, bound: u64) -> u64 {
-        // splitmix64 of Steele, Lea and Flood.
+        // The SplitMix64 generator by Steele, Lea and Flood.
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.0;
         mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -76,9 +76,9 @@ impl Random {
 struct PendingCall {
     call: Call,
     sent: u64,
-    /// The time at which the call takes effect; `None` if the request was lost or has taken effect.
+    /// When the API server will execute the call; `None` if the request was lost or was already executed.
     commit: Option<u64>,
-    /// The response on its way back; `None` before the call has taken effect.
+    /// The response in transit to the caller; `None` until the API server executes the call.
     response: Option<Response>,
     /// The time at which the caller receives the response or gives up.
     received: u64,
@@ -226,7 +226,7 @@ fn faults_never_cause_two_leaders_and_one_is_elected_afterwards() {
             candidate.paused_until = 0;
         }
         let calm = world.now;
-        // A call in progress may still be lost, and a suspended holder must expire first.
+        // Allow time for one last lost call, and for the Lease of a suspended holder to expire.
         world.run_until(calm + 40_000);
         assert_eq!(world.leaders().len(), 1, "seed {seed}: there is no leader without faults");
         let holders = world.server.holders.len();
