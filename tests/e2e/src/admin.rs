@@ -1,4 +1,5 @@
-//! Sends a GET request over a stream, for the admin ports of server and operator.
+//! A minimal HTTP client for the admin ports of the server and the operator. It sends one GET request over an open
+//! stream.
 
 use std::time::Duration;
 
@@ -33,7 +34,7 @@ pub async fn get(mut stream: Stream, path: &str) -> Result<String, Failure> {
     parse(&String::from_utf8_lossy(&response)).map_err(|cause| Failure::Unexpected(format!("GET {path}: {cause}")))
 }
 
-/// The body of a response, or the reason why it has none.
+/// Returns the body of a successful HTTP response, or else an error message.
 fn parse(response: &str) -> Result<String, String> {
     let (head, body) = response.split_once("\r\n\r\n").ok_or_else(|| format!("not an HTTP response: {response:?}"))?;
     let status = head.lines().next().unwrap_or_default();

@@ -1,4 +1,4 @@
-//! `AuditLog`: reads the audit log of the API server.
+//! `AuditLog`: reads the API server's audit log file, so that tests can check which requests the operator sent.
 
 use std::fs::File;
 use std::io::{Read as _, Seek as _, SeekFrom};
@@ -13,7 +13,7 @@ use crate::waiting::{NotYet, until};
 
 /// The operator counts as idle after this long without a write.
 const QUIET_PERIOD: Duration = Duration::from_secs(2);
-/// The time limit for the operator to stop writing.
+/// How long to wait for the operator to stop writing.
 const IDLE_LIMIT: Duration = Duration::from_secs(60);
 
 /// The API server's audit log.
@@ -35,16 +35,16 @@ pub struct Request {
     pub namespace: String,
     /// Whether the request can change something.
     pub is_write: bool,
-    /// Whether the operator's permissions allowed it.
+    /// Whether the operator's permissions allowed the request.
     pub is_allowed: bool,
-    /// The permissions that it needed, such as `patch apps/statefulsets`.
+    /// The permissions that the request needed, such as `patch apps/statefulsets`.
     pub permissions: Vec<String>,
 }
 
-/// A write of any client.
+/// A write request that any client sent to the API server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Write {
-    /// The account that sent it.
+    /// The account that sent the request.
     pub user: String,
     /// When the API server received the write. The format is RFC 3339 with microseconds, which sorts chronologically.
     pub at: String,
@@ -53,7 +53,7 @@ pub struct Write {
 }
 
 impl AuditLog {
-    /// The audit log in this file.
+    /// Creates a reader for the audit log at `path`.
     #[must_use]
     pub const fn new(path: PathBuf) -> Self {
         Self { path }
@@ -68,7 +68,7 @@ impl AuditLog {
         Ok(Position(metadata.len()))
     }
 
-    /// The operator's writes in a namespace since this position, such as `patch services orders`, in order.
+    /// The operator's writes in a namespace after `since`, such as `patch services orders`, in order.
     ///
     /// # Errors
     /// When the log can't be read.
@@ -80,7 +80,7 @@ impl AuditLog {
             .collect())
     }
 
-    /// All requests of the operator since this position, in order.
+    /// All requests of the operator after `since`, in order.
     ///
     /// # Errors
     /// When the log can't be read.
@@ -89,7 +89,7 @@ impl AuditLog {
         Ok(self.text(since)?.lines().filter_map(|line| Request::parse(line, &operator)).collect())
     }
 
-    /// The text of the log since this position.
+    /// The text of the log after `since`.
     fn text(&self, since: Position) -> Result<String, Failure> {
         let mut file = File::open(&self.path).map_err(self.failure())?;
         if self.end()? < since {
@@ -101,8 +101,9 @@ impl AuditLog {
         Ok(String::from_utf8_lossy(&text).into_owned())
     }
 
-    /// A program's writes in a namespace since this position, in order of completion. Writes to Leases are excluded.
-    /// Matches the user agent, so it also finds an operator that runs under a user's account.
+    /// The writes that `program` made in `namespace` after `since`, in order of completion. Writes to Leases are
+    /// excluded. The program is identified by its user agent, so this also finds an operator that runs under a user's
+    /// account.
     ///
     /// # Errors
     /// When the log can't be read.
@@ -117,8 +118,8 @@ impl AuditLog {
             .collect())
     }
 
-    /// The successful writes that a namespace's service accounts made in that namespace since this position, in order
-    /// of arrival. Writes to Leases are excluded.
+    /// The successful writes in `namespace` after `since`, in order of arrival. Only writes by the namespace's own
+    /// service accounts count. Writes to Leases are excluded.
     ///
     /// # Errors
     /// When the log can't be read.
@@ -130,8 +131,8 @@ impl AuditLog {
         Ok(writes)
     }
 
-    /// Waits until the operator has written nothing in a namespace for two seconds, because its last events may arrive
-    /// late. Returns the position after the last write.
+    /// Waits until the operator has written nothing in `namespace` for two seconds. This period lets late Kubernetes
+    /// events arrive. Returns the log position after the last write.
     ///
     /// # Errors
     /// If the operator keeps writing. The error contains the writes.
@@ -171,7 +172,7 @@ impl Write {
         (is_success && write_namespace == namespace && !write.is_lease()).then_some(Self { user, ..write })
     }
 
-    /// Parses a line that reports a write. Also returns its namespace.
+    /// Parses a log line that reports a write by any user. Returns the write and its namespace.
     fn parse_any_user(line: &str) -> Option<(Self, String)> {
         let event: Value = serde_json::from_str(line).ok()?;
         let user = event["user"]["username"].as_str()?.to_owned();
@@ -186,9 +187,9 @@ impl Write {
 }
 
 impl Request {
-    /// Parses a line that reports a request of a user. A watch is logged when it starts and, minutes later, when it
-    /// ends; both lines count. For other requests, only the last line counts. A partially written line is not valid
-    /// JSON and is skipped.
+    /// Parses a log line that reports a request by `user`. A request counts only when its response is complete. Watches
+    /// are the exception: they last minutes, so the line that logs their start counts too. A partially written line is
+    /// not valid JSON and is skipped.
     fn parse(line: &str, user: &str) -> Option<Self> {
         // Most lines belong to other users, and parsing is expensive.
         if !line.contains(user) {

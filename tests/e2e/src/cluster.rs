@@ -1,4 +1,5 @@
-//! `Cluster`: the real Kubernetes cluster on which the tests run, and the programs that use it.
+//! `Cluster`: the real Kubernetes cluster on which the tests run. It also builds kubectl, Helm and kvs-client commands
+//! for that cluster.
 //!
 //! Invariants: the operator that the tests install is the only one running. The tests refuse to run on a cluster whose
 //! KvsStore CRD belongs to another installation.
@@ -38,7 +39,7 @@ pub struct Cluster {
     pub settings: Settings,
     /// A client with administrator permissions.
     pub client: Client,
-    /// The prefix of this run's namespaces, which no other run uses.
+    /// The name prefix of the namespaces that this test run creates. It is unique to the run.
     pub run: String,
     /// The audit log.
     pub audit: AuditLog,
@@ -109,13 +110,13 @@ impl Cluster {
             .args(["--namespace", namespace])
     }
 
-    /// kvs-client with this cluster's kubeconfig for `--store`.
+    /// A kvs-client command. Its `--store` flag uses this cluster's kubeconfig.
     #[must_use]
     pub fn kvs_client(&self) -> Program {
         self.program(&self.settings.kvs_client)
     }
 
-    /// promtool.
+    /// A promtool command.
     #[must_use]
     pub fn promtool(&self) -> Program {
         self.program(&self.settings.tools.join("promtool"))
@@ -131,15 +132,15 @@ impl Cluster {
         program.args([Path::new("--state"), state]).args([node])
     }
 
-    /// The file of a node's network namespace.
+    /// The path of a node's network namespace.
     #[must_use]
     pub fn network_of(&self, node: &str) -> String {
         let name = self.settings.kubeconfig.parent().and_then(Path::file_name).unwrap_or_default();
         format!("/run/netns/kvs-{}-{node}", name.display())
     }
 
-    /// A shell command as a user types it in the top directory of this repository. kubectl, helm and kvs-client are on
-    /// the path, and this cluster is the current context.
+    /// A shell command that runs in the top directory of this repository, as if a user had typed it. kubectl, helm and
+    /// kvs-client are on `PATH`, and this cluster is the current context.
     #[must_use]
     pub fn shell(&self, line: &str) -> Program {
         let client = self.settings.kvs_client.parent().unwrap_or(Path::new("."));
@@ -155,10 +156,11 @@ impl Cluster {
         Program::new(path, self.home.path())
     }
 
-    /// Installs the operator's chart into [`OPERATOR_NAMESPACE`], which must exist, and waits until it is ready.
+    /// Installs the operator's chart into [`OPERATOR_NAMESPACE`], which must exist, and waits until the operator is
+    /// ready.
     ///
     /// # Errors
-    /// The output of Helm.
+    /// If Helm fails. The error contains its output.
     pub async fn install_operator(&self, helm_version: Helm) -> Result<(), Failure> {
         self.install_operator_with(helm_version, &[]).await
     }
@@ -166,7 +168,7 @@ impl Cluster {
     /// Like `install_operator`, with flags for Helm, such as `--set=replicas=0` to install only the CRDs and roles.
     ///
     /// # Errors
-    /// The output of Helm.
+    /// If Helm fails. The error contains its output.
     pub async fn install_operator_with(&self, helm_version: Helm, flags: &[&str]) -> Result<(), Failure> {
         self.helm(helm_version, OPERATOR_NAMESPACE)
             .args(["install", OPERATOR_RELEASE])
@@ -206,8 +208,8 @@ impl Cluster {
     }
 
     /// Deletes everything that the tests created, including the operator and the CRDs. The operator may be deleted
-    /// before the stores. This is deliberate: an object that can't be deleted without the operator then fails the
-    /// purge.
+    /// before the stores. This is deliberate: if deleting an object requires a running operator, the purge fails and
+    /// reveals that bug.
     ///
     /// # Errors
     /// If an object is not deleted in time.
@@ -269,7 +271,7 @@ fn custom_resource(kind: &str, plural: &str) -> ApiResource {
     }
 }
 
-/// Deletes a namespace. It is not an error if it does not exist.
+/// Deletes a namespace. A missing namespace is not an error.
 async fn delete(namespaces: &Api<NamespaceObject>, name: &str) -> Result<(), Failure> {
     match namespaces.delete(name, &DeleteParams::default()).await {
         Ok(_) => Ok(()),

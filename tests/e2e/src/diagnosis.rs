@@ -14,7 +14,7 @@ use crate::process::Program;
 /// The time limit of each command.
 const LIMIT: Duration = Duration::from_secs(15);
 
-/// Collects all diagnostics. If one can't be collected, the report shows the error instead.
+/// Returns a report with all diagnostics. If collecting a section fails, that section shows the error instead.
 pub async fn of_namespace(namespace: &Namespace) -> String {
     let mut report = conditions(namespace).await;
     let kinds = "kvsstores,kvsbackups,kvsbackupschedules,jobs,statefulsets,pods,persistentvolumeclaims,services";
@@ -54,7 +54,7 @@ async fn conditions(namespace: &Namespace) -> String {
     report
 }
 
-/// The operator's log about this namespace.
+/// The last 40 lines of the operator's log that mention `namespace`.
 async fn operator_log(namespace: &Namespace) -> String {
     // Read the logs of all operator pods, because any of them may have been the leader.
     let selector = format!("app.kubernetes.io/instance={OPERATOR_RELEASE}");
@@ -69,7 +69,7 @@ async fn operator_log(namespace: &Namespace) -> String {
     }
 }
 
-/// A command with its output.
+/// Runs `program`, and returns its command line and output as text.
 async fn command_output(program: Program) -> String {
     match program.limit(LIMIT).run().await {
         Ok(output) => format!("-- {}\n{}{}", output.line, output.stdout, output.stderr),

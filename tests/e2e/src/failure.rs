@@ -3,8 +3,8 @@
 use std::io;
 use std::time::Duration;
 
-/// The reason why a test failed. A bug in the product usually shows as a failed assertion of the test. These variants
-/// are errors that keep a test from reaching its assertions.
+/// An error that keeps a test from reaching its assertions. A bug in the product usually shows as a failed assertion
+/// instead.
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
     /// A prerequisite of the tests is missing. The user must provide it.
@@ -26,9 +26,9 @@ pub enum Failure {
     Program {
         /// The command line.
         line: String,
-        /// How it exited.
+        /// How the program exited.
         outcome: String,
-        /// Its output, if there is any.
+        /// The program's output, which may be empty.
         output: String,
     },
 
@@ -43,7 +43,7 @@ pub enum Failure {
         limit: Duration,
     },
 
-    /// An error of a file or a connection.
+    /// An I/O error on a file or a connection.
     #[error("{operation}: {source}")]
     InputOutput {
         /// The operation in progress.
@@ -59,12 +59,12 @@ pub enum Failure {
 }
 
 impl Failure {
-    /// Adds the operation to an error of the API server.
+    /// Returns a function for `map_err` that wraps an API server error and names the failed `operation`.
     pub fn kubernetes(operation: impl Into<String>) -> impl FnOnce(kube::Error) -> Self {
         move |source| Self::Kubernetes { operation: operation.into(), source: Box::new(source) }
     }
 
-    /// Adds the operation to an error of the operating system.
+    /// Returns a function for `map_err` that wraps an I/O error and names the failed `operation`.
     pub fn io(operation: impl Into<String>) -> impl FnOnce(io::Error) -> Self {
         move |source| Self::InputOutput { operation: operation.into(), source }
     }

@@ -1,4 +1,5 @@
-//! Connections to a pod: a stream through the Kubernetes API, and `kubectl port-forward`.
+//! Connects to a pod in one of two ways: with a stream through the Kubernetes API, or with a `kubectl port-forward`
+//! process that listens on a local port.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -27,8 +28,8 @@ pub type KvsClient = kvs_protocol::Client<Stream>;
 /// Opens a stream to a port of a pod.
 ///
 /// # Errors
-/// If the API server refuses or does not respond in time. If the pod has just died, this call succeeds, and the stream
-/// then ends or stays silent. So callers must set a time limit for reads.
+/// If the API server refuses or does not respond in time. A pod that has just died causes no error here: its stream
+/// ends or stays silent. Callers must therefore set a time limit for reads.
 pub async fn open(pods: &Api<Pod>, pod: &str, port: u16) -> Result<Stream, Failure> {
     let operation = || format!("forwarding port {port} of pod {pod}");
     let Ok(forwarder) = timeout(OPEN_LIMIT, pods.portforward(pod, &[port])).await else {

@@ -1,7 +1,7 @@
 //! `Kubelet`: a fake kubelet, for tests with more pods than the machine can run.
 //!
-//! Invariants: it sets the status only of pods that no node can run, so that it never conflicts with a real kubelet. It
-//! reports a backup pod as completed, and any other pod as running and ready. Dropping this value stops it.
+//! Invariants: the fake kubelet sets the status only of unschedulable pods, so it never conflicts with a real kubelet.
+//! It reports a backup pod as completed, and any other pod as running and ready. Dropping the `Kubelet` stops it.
 
 use futures::StreamExt as _;
 use k8s_openapi::api::core::v1::{Container, Pod};
@@ -67,7 +67,7 @@ fn needs_status(pod: &Pod) -> bool {
     !has_node && !has_status && pod.metadata.deletion_timestamp.is_none()
 }
 
-/// The status of a pod whose containers are ready, or have completed successfully.
+/// The simulated status of `pod`: completed for a backup pod, and ready for any other pod.
 fn simulated_status(pod: &Pod) -> Value {
     let is_job = pod.labels().contains_key(BACKUP_LABEL);
     let condition = |kind: &str| json!({"type": kind, "status": "True"});

@@ -21,7 +21,7 @@ const MAX_NAME_BYTES: usize = 63;
 pub struct Namespace {
     /// The cluster.
     pub cluster: Rc<Cluster>,
-    /// Its name.
+    /// The name of the namespace.
     pub name: String,
 }
 
@@ -74,7 +74,7 @@ impl Namespace {
         self.cluster.kubectl(&self.name).args(arguments)
     }
 
-    /// A store in this namespace, which need not exist.
+    /// Returns a handle for the store `name` in this namespace. The store need not exist.
     #[must_use]
     pub fn store(&self, name: &str) -> Store {
         Store::new(self.clone(), name)
@@ -83,7 +83,7 @@ impl Namespace {
     /// Applies the text of a manifest, as `kubectl apply -f -` does.
     ///
     /// # Errors
-    /// The output of kubectl.
+    /// If kubectl fails. The error contains its output.
     pub async fn apply(&self, manifest: impl Into<String>) -> Result<(), Failure> {
         self.kubectl(["apply", "--filename", "-"]).input(manifest.into()).succeed().await.map(drop)
     }

@@ -1,7 +1,7 @@
 //! `OperatorProcess`: the operator as a local process, which a test can kill, suspend and restart.
 //!
-//! Invariants: dropping this value stops the process. Signals go only to processes that were started here, through a
-//! pidfd, which can't refer to another process. Only the last lines of the log are kept.
+//! Invariants: dropping an `OperatorProcess` stops the process. Signals are sent through a pidfd, so they can't reach
+//! another process that reuses the process id. Only the last lines of the log are kept.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -23,9 +23,9 @@ use crate::waiting::{NotYet, until};
 
 /// The number of log lines to keep.
 const MAX_LINES: usize = 200;
-/// The time limit for the operator's first log line.
+/// How long to wait for the operator's first log line.
 const START_LIMIT: Duration = Duration::from_secs(30);
-/// A part of the message with which the operator exits if it could not renew its Lease.
+/// A substring of the error message that the operator logs when it exits after failing to renew its Lease.
 const LEASE_LOST_MESSAGE: &str = "was not renewed in time";
 
 /// A running operator.
@@ -33,21 +33,21 @@ pub struct OperatorProcess {
     child: Child,
     handle: Arc<OwnedFd>,
     lines: Arc<Mutex<VecDeque<String>>>,
-    /// Reads the log until its end.
+    /// The task that reads the operator's log until EOF.
     reader: Option<JoinHandle<()>>,
 }
 
 /// The options for starting an operator.
 #[derive(Debug, Clone, Copy)]
 pub struct Options<'a> {
-    /// The program.
+    /// The path of the operator's executable.
     pub program: &'a Path,
-    /// The kubeconfig of its cluster.
+    /// The kubeconfig that the operator uses.
     pub kubeconfig: &'a Path,
     /// The namespace that the operator manages. The operator's Lease is in the same namespace.
     pub namespace: &'a str,
-    /// Its identity in the leader election. A process with the same identity takes over the Lease of its dead
-    /// predecessor at once.
+    /// The operator's identity in the leader election. If a dead operator held the Lease under the same identity, the
+    /// new process takes over the Lease at once.
     pub identity: &'a str,
     /// Further settings, as environment variables.
     pub settings: &'a [(&'a str, &'a str)],
@@ -65,8 +65,8 @@ impl OperatorProcess {
             .args(["run", "--admin-addr", "127.0.0.1:0", "--watch-namespace", namespace])
             .env_clear()
             .env("KUBECONFIG", kubeconfig)
-            // Use an environment variable instead of a flag, because an earlier version without leader election would
-            // reject the flag.
+            // Use an environment variable instead of a flag. The upgrade test runs an older operator, which would
+            // reject a flag that it does not support.
             .env("KVS_LEASE_NAMESPACE", namespace)
             .envs([("POD_NAME", identity), ("POD_UID", "0"), ("RUST_LOG", "info,kube=warn")])
             .envs(settings.iter().copied())
@@ -133,7 +133,7 @@ impl OperatorProcess {
         }
     }
 
-    /// The exit status; `None` while it is running.
+    /// The exit status, or `None` while the operator is running.
     ///
     /// # Errors
     /// The error of the operating system.
@@ -151,7 +151,7 @@ impl OperatorProcess {
     /// Waits until the operator has logged a line with this text.
     ///
     /// # Errors
-    /// If it does not do so in time. The error contains the log.
+    /// If the line does not appear in time. The error contains the log.
     pub async fn wait_for_log(&self, text: &str, limit: Duration) -> Result<String, Failure> {
         until(format!("the operator logs '{text}'"), limit, async || {
             let log = self.log();
@@ -161,7 +161,7 @@ impl OperatorProcess {
         .await
     }
 
-    /// The address of its admin port.
+    /// The address of the operator's admin port.
     ///
     /// # Errors
     /// If it does not log the address in time.

@@ -1,12 +1,12 @@
 //! `Page`: finds the commands, manifests and queries that a document shows.
 //!
-//! Invariant: code in the text of a link only names a command, so it is not returned.
+//! Invariant: inline code in the text of a Markdown link is skipped, because it only names a command.
 
 use crate::failure::Failure;
 use crate::settings::repository;
 
-/// The programs whose commands are recognized in running text and in tables. Tools of a node, such as `dmesg`, `iostat`
-/// and `fsfreeze`, are left out, because they would act on the machine that runs the tests.
+/// Inline code counts as a command if it starts with one of these programs. Node tools, such as `dmesg`, `iostat` and
+/// `fsfreeze`, are left out, because they would act on the machine that runs the tests.
 const PROGRAMS: [&str; 7] = ["kubectl ", "kvs-client ", "kvs-server ", "helm ", "openssl ", "ss ", "cat "];
 
 /// A document, or a section of it.
@@ -42,7 +42,8 @@ impl Page {
         Ok(Self(self.0.drain(start..end).collect()))
     }
 
-    /// Replaces a placeholder, or a value that differs in the test cluster.
+    /// Replaces `text` in the page with `replacement`. Use it for placeholders, and for values that differ in the test
+    /// cluster.
     ///
     /// # Panics
     /// If the page does not contain the text.
@@ -71,14 +72,14 @@ impl Page {
         steps
     }
 
-    /// The lines of the `sh` blocks, without the commands in the text.
+    /// The lines of the `sh` code blocks. Commands in inline code are not included.
     #[must_use]
     pub fn block_commands(&self) -> Vec<String> {
         let blocks = self.0.split("```sh\n").skip(1).map(|rest| rest.split("```").next().unwrap_or_default());
         blocks.flat_map(str::lines).map(str::trim).filter(|line| !line.is_empty()).map(str::to_owned).collect()
     }
 
-    /// The code in running text and in tables.
+    /// All inline code in the page's paragraphs and tables.
     #[must_use]
     pub fn inline_code(&self) -> Vec<String> {
         self.0.split("```").step_by(2).flat_map(inline_code).collect()

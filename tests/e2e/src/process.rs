@@ -1,7 +1,7 @@
-//! `Program`: runs a program with a time limit, as a user would call it.
+//! `Program`: runs a command-line program as a child process, with a time limit.
 //!
-//! Invariants: a program can't use the caller's own kubeconfig. The program is killed when its time limit expires or
-//! its test ends.
+//! Invariants: a program can't use the personal kubeconfig of the user who runs the tests. The program is killed when
+//! its time limit expires or its test ends.
 
 use std::ffi::OsStr;
 use std::path::Path;
@@ -104,7 +104,7 @@ impl Program {
         let input = child.stdin.take().zip(self.input.take());
         let write_input = async {
             if let Some((mut pipe, input)) = input {
-                // Ignore the error: if the program exits without reading everything, its output has the reason.
+                // Ignore a write error. If the program exits before reading all input, its output explains why.
                 let _ = pipe.write_all(&input).await;
             }
         };
@@ -125,7 +125,7 @@ impl Program {
     /// Runs the program, which must succeed, and returns its standard output.
     ///
     /// # Errors
-    /// As [`run`](Self::run), and if it fails.
+    /// The errors of [`run`](Self::run). Also returns an error if the program fails.
     pub async fn succeed(self) -> Result<String, Failure> {
         let output = self.run().await?;
         if output.status.success() { Ok(output.stdout) } else { Err(output.into_failure()) }
@@ -134,14 +134,14 @@ impl Program {
     /// Runs the program, which must fail, and returns its result.
     ///
     /// # Errors
-    /// As [`run`](Self::run), and if it succeeds.
+    /// The errors of [`run`](Self::run). Also returns an error if the program succeeds.
     pub async fn fail(self) -> Result<Output, Failure> {
         let output = self.run().await?;
         if output.status.success() { Err(output.into_failure()) } else { Ok(output) }
     }
 
-    /// Starts the program in the background. Its standard input stays open. Its standard error is not read until the
-    /// end, so that output must fit into a pipe buffer.
+    /// Starts the program in the background, and keeps its standard input open. Standard error is read only at the end,
+    /// so the program must not write more to it than a pipe buffer holds.
     ///
     /// # Errors
     /// If it can't be started.
@@ -178,16 +178,16 @@ pub struct Background {
     child: Child,
     line: String,
     limit: Duration,
-    /// Its standard input. Take it to write, and drop it to close it.
+    /// The program's standard input. Dropping the handle closes the pipe.
     pub input: Option<ChildStdin>,
     lines: Lines<BufReader<ChildStdout>>,
 }
 
 impl Background {
-    /// Reads the next line of its standard output.
+    /// Reads the next line of the program's standard output.
     ///
     /// # Errors
-    /// If there is none within the time limit, or the program exits.
+    /// If no line arrives within the time limit, or the program exits.
     pub async fn next_line(&mut self) -> Result<String, Failure> {
         let failure = |outcome: &str| Failure::Program {
             line: self.line.clone(),

@@ -1,10 +1,11 @@
-//! `Proxy`: simulates a faulty API server, between the operator and the real one.
+//! `Proxy`: an HTTP proxy between the operator and the real API server that injects faults into requests.
 //!
 //! It listens on loopback without TLS and forwards requests with administrator permissions. The test supplies a policy:
 //! a function that selects the fault for each request. All requests are recorded, so that a test can count them.
 //!
-//! Invariants: the proxy simulates only faults that a real network or API server can have. In particular, a request
-//! with a successful response always took effect. The size of bodies and the number of recorded requests are limited.
+//! Invariants: the proxy simulates only faults that a real network or API server can have. In particular, a successful
+//! response always means that the request took effect. The size of bodies and the number of recorded requests are
+//! limited.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -33,7 +34,7 @@ const MAX_BYTES: usize = 4 * 1024 * 1024;
 /// The maximum number of recorded requests, which is more than any test sends.
 const MAX_REQUESTS: usize = 200_000;
 
-/// A request as the policy receives it.
+/// A request that the proxy has recorded. The policy function receives it as its argument.
 #[derive(Debug, Clone)]
 pub struct RecordedRequest {
     /// The number of writes so far, including this request if it is a write. Writes of Leases are not counted.
@@ -41,11 +42,11 @@ pub struct RecordedRequest {
     /// The number of writes in progress when this request arrived, including this request if it is a write. Writes of
     /// Leases are not counted.
     pub in_progress: usize,
-    /// Its method.
+    /// The HTTP method.
     pub method: Method,
-    /// Its path and query.
+    /// The path and query of the URL.
     pub path: String,
-    /// The time of its arrival.
+    /// When the request arrived at the proxy.
     pub at: Instant,
 }
 
@@ -56,13 +57,14 @@ pub enum Verdict {
     Pass,
     /// The request is not forwarded. The response has this status.
     Refuse(u16),
-    /// The request is forwarded, but the response has this status, like that of a gateway after a timeout.
+    /// The request is forwarded, but the client receives this status instead of the real response. This simulates a
+    /// gateway timeout.
     Misreport(u16),
     /// The request is not forwarded, and the connection is closed.
     LoseRequest,
     /// The request is forwarded, and the connection is closed without a response.
     LoseResponse,
-    /// The request is forwarded, but there is never a response, so the client waits until its own time limit.
+    /// The request is forwarded, but the proxy never responds, so the client times out.
     NeverRespond,
     /// The request is forwarded twice. The client receives the second response.
     Duplicate,
@@ -82,8 +84,8 @@ pub enum Verdict {
 }
 
 impl RecordedRequest {
-    /// Whether the request is a write. Dry runs do not count, because an operator that is killed after each dry run
-    /// would never make progress.
+    /// Whether the request is a write. Dry runs do not count: tests kill the operator after a write, and an operator
+    /// that is killed after each dry run would never make progress.
     #[must_use]
     pub fn is_write(&self) -> bool {
         !matches!(self.method, Method::GET | Method::HEAD) && !self.path.contains("dryRun=All")
@@ -123,12 +125,13 @@ pub struct Proxy {
 
 struct Inner {
     client: Client,
-    /// The policy, and the function that kills the client. Locked only to copy them, never across an await.
+    /// The policy, and the function that kills the client. Each mutex is held only to clone its `Arc`, never across an
+    /// await.
     policy: Mutex<Arc<Policy>>,
     killer: Mutex<Arc<Killer>>,
     /// The recorded requests. Locked only to append or copy, never across an await.
     requests: Mutex<Vec<RecordedRequest>>,
-    /// Each write in progress holds a clone of this value, so its reference count is the number of writes.
+    /// Each write in progress holds a clone of this `Arc`, so the number of clones equals the number of such writes.
     in_progress: Arc<()>,
 }
 
@@ -214,8 +217,8 @@ async fn serve(stream: TcpStream, inner: Arc<Inner>) {
 }
 
 async fn handle(request: Request<Incoming>, inner: Arc<Inner>) -> HandlerResult {
-    // The write stops counting as in progress before the client gets the response, so it never overlaps with the same
-    // client's next write.
+    // Dropping `_in_progress` ends the write before the client gets the response. So two consecutive writes of one
+    // client never count as concurrent.
     let (recorded, _in_progress) = inner.record(&request);
     let policy = lock(&inner.policy).clone();
     let verdict = policy(&recorded);
@@ -271,7 +274,8 @@ async fn handle(request: Request<Incoming>, inner: Arc<Inner>) -> HandlerResult 
 }
 
 impl Inner {
-    /// Records a request. Hold the returned value while a write is in progress.
+    /// Records a request. For a counted write, also returns a guard: the write is in progress until the guard is
+    /// dropped.
     fn record(&self, request: &Request<Incoming>) -> (RecordedRequest, Option<Arc<()>>) {
         let mut all = lock(&self.requests);
         let path = request.uri().path_and_query().map(ToString::to_string).unwrap_or_default();
@@ -294,7 +298,7 @@ impl Inner {
     }
 }
 
-/// Waits for the end of a response, because only then has the write certainly taken effect.
+/// Reads a response to its end. Only then has the write certainly taken effect.
 async fn drain(response: Response<Body>) {
     // Ignore an interrupted response, because it is discarded anyway.
     let _ = response.into_body().collect().await;

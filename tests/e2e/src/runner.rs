@@ -1,4 +1,4 @@
-//! Runs the tests in groups, each group in parallel, and reports the results.
+//! The test runner: runs a group of tests in parallel, and reports the results.
 //!
 //! Invariants: a failure or panic of one test does not stop the others. A failure is printed at once with its
 //! diagnostics, and its cause is repeated at the end.
@@ -75,20 +75,20 @@ impl Test {
 /// A failed test.
 #[derive(Debug)]
 pub struct Failed {
-    /// Its name.
+    /// The name of the test.
     pub test: &'static str,
     /// The expected and the observed behaviour.
     pub cause: String,
 }
 
-/// The results. They are printed in the format of cargo's test harness, for tools that count tests.
+/// The results of all tests. They are printed in the format of cargo's test harness, for tools that count tests.
 #[derive(Debug, Default)]
 pub struct Summary {
     /// The number of successful tests.
     pub passed: usize,
     /// The failed tests with their causes.
     pub failed: Vec<Failed>,
-    /// The tests that failed once and passed when they ran again, with the cause of the failure.
+    /// The tests that passed only on their second attempt, each with the cause of its first failure.
     pub repeated: Vec<Failed>,
     /// The number of tests that were not selected.
     pub filtered_out: usize,
@@ -112,8 +112,8 @@ impl fmt::Display for Summary {
     }
 }
 
-/// Selects the tests whose names contain one of the filters. Without filters, selects all tests, except that a short
-/// run skips those marked `long`.
+/// Selects the tests whose names contain one of the filters. Without filters, a long run selects all tests, and a short
+/// run selects the tests that are not marked `long`.
 pub fn select(tests: Vec<Test>, filters: &[String], summary: &mut Summary) -> Vec<Test> {
     let (selected, others): (Vec<_>, Vec<_>) = tests.into_iter().partition(|test| match filters {
         [] => !test.is_long || is_long(),
@@ -123,8 +123,8 @@ pub fn select(tests: Vec<Test>, filters: &[String], summary: &mut Summary) -> Ve
     selected
 }
 
-/// Runs the tests, at most `parallelism` at a time. If the settings allow a second attempt, a failed test runs once
-/// more, after the others and alone.
+/// Runs the tests, at most `parallelism` at a time. If the settings allow a second attempt, each failed test is retried
+/// alone after the other tests have finished.
 pub async fn run(cluster: &Rc<Cluster>, tests: Vec<Test>, parallelism: usize, summary: &mut Summary) {
     let results = stream::iter(&tests).map(|test| async move { (test, run_one(cluster, test, 1).await) });
     let results: Vec<_> = results.buffer_unordered(parallelism).collect().await;

@@ -1,5 +1,5 @@
-//! `ServerProcess`: the server's process on this machine, for faults that Kubernetes can't cause: kill the process with
-//! SIGKILL, or damage its volume while it is running.
+//! `ServerProcess`: finds a pod's server process in this machine's `/proc`. Tests use it for faults that Kubernetes
+//! can't cause: sending SIGKILL to the server, or damaging the volume of a running server.
 //!
 //! Invariant: only the process of the given container is killed. The process is identified by its cgroup path, which
 //! contains the container's id. The cgroup is checked again after a pidfd is opened, so a reused process id can't cause
@@ -34,13 +34,13 @@ impl ServerProcess {
         find(&container.ok_or_else(|| Failure::Unexpected("the pod has no running container".into()))?)
     }
 
-    /// Its process id on this machine.
+    /// The server's process id on this machine.
     #[must_use]
     pub const fn pid(&self) -> u32 {
         self.pid
     }
 
-    /// Kills it with SIGKILL.
+    /// Kills the server with SIGKILL.
     ///
     /// # Errors
     /// The error of the operating system.
@@ -78,7 +78,7 @@ fn find(container: &str) -> Result<ServerProcess, Failure> {
     }
 }
 
-/// Opens a process if it is the server in this container.
+/// Opens a pidfd for `pid` if that process is the server in `container`.
 fn open_if_in(pid: u32, container: &str) -> Option<ServerProcess> {
     let raw = i32::try_from(pid).ok().and_then(Pid::from_raw)?;
     let is_server = || {

@@ -31,10 +31,10 @@ pub fn repository() -> &'static Path {
 }
 
 impl Settings {
-    /// Reads the environment and checks that everything is there.
+    /// Reads the environment variables, and checks that the required files and programs exist.
     ///
     /// # Errors
-    /// The missing prerequisite, and the command that provides it.
+    /// If a prerequisite is missing. The error names the command that provides it.
     pub fn from_environment() -> Result<Self, Failure> {
         let state = directory("KVS_E2E_STATE", "the directory of a running test cluster, such as .cluster/test")?;
         let tools = directory("KVS_E2E_TOOLS", "the directory with kubectl, helm, helm3 and promtool")?;
@@ -65,7 +65,8 @@ pub fn is_torture() -> bool {
     env::var("KVS_TORTURE").is_ok_and(|mode| mode == "full")
 }
 
-/// The directory in an environment variable. A relative path starts at the top of the repository.
+/// The directory that the environment variable `variable` names. A relative path is resolved against the top of the
+/// repository.
 fn directory(variable: &str, meaning: &str) -> Result<PathBuf, Failure> {
     let Some(value) = env::var_os(variable).filter(|value| !value.is_empty()) else {
         return Err(Failure::Setup(format!(
@@ -75,7 +76,8 @@ fn directory(variable: &str, meaning: &str) -> Result<PathBuf, Failure> {
     Ok(repository().join(value))
 }
 
-/// The program in an environment variable, or else the one that cargo built beside this program.
+/// The program that the environment variable `variable` names. The default is the program `name` in cargo's target
+/// directory.
 fn program(variable: &str, name: &str) -> Result<PathBuf, Failure> {
     let advice = format!("run `cargo build -p {name}`, or set {variable} to the program");
     if let Some(value) = env::var_os(variable).filter(|value| !value.is_empty()) {

@@ -1,4 +1,5 @@
-//! `Store`: a KvsStore from the perspective of its user.
+//! `Store`: a handle for one KvsStore. It accesses the store as a user would, through kubectl, kvs-client and the
+//! Kubernetes API.
 
 use std::time::Duration;
 
@@ -15,16 +16,16 @@ use crate::namespace::Namespace;
 use crate::process::Program;
 use crate::waiting::{NotYet, until};
 
-/// The time limit for a store to become Ready. This includes creating a volume and starting a server from an existing
-/// image, on a machine that may do this for several stores at the same time.
+/// How long to wait for a store to become Ready. This covers creating a volume and starting a server, but not pulling
+/// an image. The machine may be starting several stores at once.
 pub const READY_LIMIT: Duration = Duration::from_secs(120);
 
-/// A store, which need not exist.
+/// A handle for a KvsStore. The store need not exist.
 #[derive(Clone)]
 pub struct Store {
-    /// Its namespace.
+    /// The store's namespace.
     pub namespace: Namespace,
-    /// Its name.
+    /// The store's name.
     pub name: String,
 }
 
@@ -33,19 +34,19 @@ impl Store {
         Self { namespace, name: name.to_owned() }
     }
 
-    /// `namespace/name`.
+    /// The store's name in the form `namespace/name`.
     #[must_use]
     pub fn full_name(&self) -> String {
         format!("{}/{}", self.namespace.name, self.name)
     }
 
-    /// The name of its pod.
+    /// The name of the store's first pod.
     #[must_use]
     pub fn pod_name(&self) -> String {
         format!("{}-0", self.name)
     }
 
-    /// The name of its PVC.
+    /// The name of the store's first PVC.
     #[must_use]
     pub fn pvc_name(&self) -> String {
         format!("data-{}-0", self.name)
@@ -55,7 +56,7 @@ impl Store {
     /// without storage gets a small volume.
     ///
     /// # Errors
-    /// The output of kubectl.
+    /// If kubectl fails. The error contains its output.
     pub async fn apply(&self, spec: &str) -> Result<(), Failure> {
         self.namespace.apply(self.manifest(spec)?).await
     }
@@ -112,7 +113,7 @@ impl Store {
         Api::namespaced(self.namespace.cluster.client.clone(), &self.namespace.name)
     }
 
-    /// Its pod.
+    /// Reads the store's first pod.
     ///
     /// # Errors
     /// If it does not exist or the API server does not respond.
@@ -136,7 +137,7 @@ impl Store {
         .await
     }
 
-    /// Its PVC.
+    /// Reads the store's first PVC.
     ///
     /// # Errors
     /// If it does not exist or the API server does not respond.
@@ -161,7 +162,7 @@ impl Store {
     /// Sets a key with kvs-client.
     ///
     /// # Errors
-    /// The output of kvs-client.
+    /// If kvs-client fails. The error contains its output.
     pub async fn set(&self, key: &str, value: &str) -> Result<(), Failure> {
         let output = self.client(["set", key, value]).succeed().await?;
         if output.is_empty() { Ok(()) } else { Err(Failure::Unexpected(format!("a set printed {output}"))) }
@@ -170,14 +171,14 @@ impl Store {
     /// Gets a key with kvs-client and returns the output.
     ///
     /// # Errors
-    /// The output of kvs-client.
+    /// If kvs-client fails. The error contains its output.
     pub async fn get(&self, key: &str) -> Result<String, Failure> {
         let output = self.client(["get", key]).succeed().await?;
         let value = output.strip_suffix('\n').map(str::to_owned);
         value.ok_or_else(|| Failure::Unexpected(format!("a get printed {output:?}, which is not a line")))
     }
 
-    /// Opens a connection to its pod.
+    /// Opens a client connection to the store's first pod.
     ///
     /// # Errors
     /// If the pod is not reachable.
@@ -186,7 +187,7 @@ impl Store {
         Ok(kvs_protocol::Client::new(stream))
     }
 
-    /// Sends a GET request to its admin port.
+    /// Sends a GET request to the admin port of the store's first pod.
     ///
     /// # Errors
     /// If the pod is not reachable, or the response is an error.
@@ -195,7 +196,7 @@ impl Store {
         admin::get(stream, path).await
     }
 
-    /// The status of its server.
+    /// The server's response to `GET /status`.
     ///
     /// # Errors
     /// If the response is not JSON.

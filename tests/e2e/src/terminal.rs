@@ -1,5 +1,5 @@
-//! `Terminal`: the shell of a user who follows a document. The user has installed the plugin `kubectl kvs`, and has
-//! selected a store and its namespace.
+//! `Terminal`: runs the commands of a document in a shell, as a reader would. The shell has the plugin `kubectl kvs`
+//! installed, and has one store and its namespace selected.
 //!
 //! Invariants: commands write their files into a temporary directory. A command of kvs-client without an address
 //! connects to the selected store.
@@ -26,7 +26,7 @@ pub struct Terminal {
 }
 
 impl Terminal {
-    /// Opens a shell for a store, which need not exist.
+    /// Opens a shell with `store` selected. The store need not exist.
     ///
     /// # Errors
     /// If the working directory can't be prepared.
@@ -58,7 +58,7 @@ impl Terminal {
     /// Runs a command line, which must succeed, and returns its standard output.
     ///
     /// # Errors
-    /// The output of the command.
+    /// If the command fails. The error contains its output.
     pub async fn run(&self, line: &str) -> Result<String, Failure> {
         self.command(line).succeed().await
     }
@@ -66,7 +66,7 @@ impl Terminal {
     /// Runs the commands of a page and creates its objects, in the order of the page.
     ///
     /// # Errors
-    /// The output of the first step that fails.
+    /// If a step fails. The error contains the step's output.
     ///
     /// # Panics
     /// If the page has no steps.

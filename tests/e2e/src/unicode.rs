@@ -4,7 +4,7 @@ use std::path::Path;
 
 use crate::failure::Failure;
 
-/// The file in that package.
+/// The data file that the package unicode-data installs.
 const FILE: &str = "/usr/share/unicode/UnicodeData.txt";
 /// A lower bound for the number of names in any recent version of Unicode.
 const MIN_NAMES: usize = 30_000;
@@ -12,9 +12,9 @@ const MIN_NAMES: usize = 30_000;
 /// One character.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Character {
-    /// Its code point, such as `U+0041`.
+    /// The code point, such as `U+0041`.
     pub code_point: String,
-    /// Its name, such as `LATIN CAPITAL LETTER A`.
+    /// The character's name, such as `LATIN CAPITAL LETTER A`.
     pub name: String,
 }
 

@@ -9,12 +9,12 @@ use crate::failure::Failure;
 /// The polling interval: short enough to not delay a test, and long enough to cause little load on the cluster.
 const POLL: Duration = Duration::from_millis(100);
 
-/// The observed state while the condition does not hold yet.
+/// The error that a poll returns while its condition is still false. It describes the observed state.
 #[derive(Debug)]
 pub struct NotYet(pub String);
 
 impl From<Failure> for NotYet {
-    /// A failed call is retried. If the call keeps failing, the deadline error includes the last failure.
+    /// Converts a failure so that `until` polls again. If the deadline passes, the error includes the last failure.
     fn from(failure: Failure) -> Self {
         Self(failure.to_string())
     }

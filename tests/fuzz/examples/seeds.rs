@@ -85,7 +85,7 @@ const COMMANDS: &[(&str, &[&str])] = &[
     ("command", &["COMMAND", "INFO", "get", "x"]),
 ];
 
-/// A checkpoint for the target's store: two keys in the sealed segment.
+/// Builds an input for the `checkpoint` fuzz target. The checkpoint has two keys, both in the sealed segment.
 fn checkpoint_parts() -> Vec<u8> {
     let (_, ends) = two_segments();
     let sealed_bytes = ends[ends.len() - 1];
@@ -93,7 +93,8 @@ fn checkpoint_parts() -> Vec<u8> {
     let mut parts = [segments.as_bytes(), b"\n"].concat();
     for key in [3_u8, 4] {
         let offset = ends[usize::from(key)] as u64;
-        // The layout of `location.rs`: slot 0, the offset, no batch, and a charge of ten bytes.
+        // The bit layout from kvs-engine's `location.rs`: slot 0, the offset, no batch flag, and a record size of ten
+        // bytes.
         let location = offset << 14 | 10;
         parts.push(key);
         parts.extend([0; 4]);

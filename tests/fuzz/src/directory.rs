@@ -1,11 +1,12 @@
-//! Builds in-memory directories from fuzz input. Lines can get valid lengths and checksums, which a fuzzer can't guess.
+//! Builds in-memory data directories from fuzz input. It can give log lines valid lengths and checksums, because a
+//! fuzzer can't guess those.
 
 use kvs_engine::fuzzing;
 use kvs_engine::storage::{MemoryStorage, Storage};
 
 /// The log ID in every fuzzed file.
 pub const LOG: &str = "00112233445566778899aabbccddeeff";
-/// Bytes of a line before its payload.
+/// The size of the prefix before a log line's payload, in bytes.
 pub const PREFIX_BYTES: usize = 40;
 
 /// Adds a file to a directory.
@@ -54,8 +55,8 @@ pub fn repair_lines(text: &[u8], next: &mut u64, rewrite: impl Fn(&[u8]) -> Vec<
 /// Records in each segment of [`two_segments`].
 pub const RECORDS: u64 = 8;
 
-/// An intact directory with two segments, of which the first is sealed. Both have the keys `0` to `7`. Also returns the
-/// offsets of the lines in the first segment.
+/// Builds an intact directory with two segments, each holding the keys `0` to `7`. The first segment is sealed. Also
+/// returns the offsets of the lines in the first segment.
 pub fn two_segments() -> (MemoryStorage, Vec<usize>) {
     let storage = MemoryStorage::new();
     let mut ends = Vec::new();
@@ -83,7 +84,7 @@ pub fn two_segments() -> (MemoryStorage, Vec<usize>) {
     (storage, ends)
 }
 
-/// Adds a manifest to a directory; `segments` are its entries.
+/// Adds a manifest file to `storage`. `segments` is the manifest's segment list as JSON, without the brackets.
 pub fn put_manifest(storage: &MemoryStorage, durable: u64, sealed_through: u64, segments: &str) {
     let manifest = format!(
         r#"{{"manifest":{{"version":3,"log":"{LOG}","generation":7,"durable":{durable},"sealed_through":{sealed_through},"segments":[{segments}]}}}}"#

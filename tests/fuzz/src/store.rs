@@ -6,7 +6,7 @@ use std::sync::Arc;
 use kvs_engine::storage::MemoryStorage;
 use kvs_engine::{Error, KvStore, KvsEngine, Options, Scan};
 
-/// The smallest possible segments, so that an input fills several.
+/// The smallest allowed segment size, so that one fuzz input fills several segments.
 const SEGMENT_BYTES: u64 = 4 * 1024;
 
 type Content = BTreeMap<Vec<u8>, Vec<u8>>;
@@ -16,7 +16,8 @@ fn open(storage: &MemoryStorage) -> Result<KvStore, Error> {
     KvStore::open_storage(Arc::new(storage.clone()), options)
 }
 
-/// Reads all contents of a store. May fail on records that have valid checksums but that the engine would never write.
+/// Reads all contents of a store. This may fail if the fuzzer forged a record with a valid checksum but invalid
+/// contents.
 fn content(store: &KvStore) -> Result<Content, Error> {
     let mut content = Content::new();
     let mut scan = Scan::default();

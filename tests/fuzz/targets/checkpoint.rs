@@ -16,9 +16,9 @@ use kvs_fuzz::directory::{LOG, put, two_segments};
 use kvs_fuzz::store;
 use libfuzzer_sys::fuzz_target;
 
-/// Number of shards of the index, each with a block in the file.
+/// Number of index shards. A checkpoint file has one block per shard.
 const SHARDS: usize = 256;
-/// The hash key in the file.
+/// The key of the index's hash function, as stored in the checkpoint file.
 const HASH_KEY: [u8; 16] = [7; 16];
 /// The size of an entry in the input, in bytes.
 const ENTRY_BYTES: usize = 13;

@@ -8,7 +8,7 @@ use kvs_server::fuzzing::{self, Guard};
 use kvs_server::limits::MAX_FAILED_AUTHS;
 use libfuzzer_sys::fuzz_target;
 
-/// An upper bound for all responses to the longest input, in bytes.
+/// An upper bound for the total size of the responses to one fuzz input, in bytes.
 const MAX_RESPONSE_BYTES: usize = 4 * 1024 * 1024;
 
 fuzz_target!(|input: &[u8]| {

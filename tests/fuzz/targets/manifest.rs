@@ -11,7 +11,7 @@ use libfuzzer_sys::fuzz_target;
 
 /// Segment files 1 to `FILES` exist, so that the store can open with a manifest that lists them.
 const FILES: u64 = 8;
-/// The size of these files, in bytes.
+/// The size of each segment file, in bytes.
 const FILE_BYTES: usize = 1024;
 
 fuzz_target!(|input: &[u8]| {

@@ -10,7 +10,7 @@ use libfuzzer_sys::fuzz_target;
 /// The longest command, in bytes.
 const LIMIT_BYTES: usize = 2048;
 
-/// The result of reading bytes that arrive in pieces.
+/// Feeds `bytes` to the decoder in pieces of `piece_bytes`. Returns the decoded items and the first error, if any.
 fn read(bytes: &[u8], piece_bytes: usize) -> (Vec<What>, Option<ProtocolError>) {
     let (mut decoder, mut arrived, mut found) = (Decoder::new(1), Vec::new(), Vec::new());
     for piece in bytes.chunks(piece_bytes.max(1)) {

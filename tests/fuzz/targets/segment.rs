@@ -17,7 +17,7 @@ use kvs_fuzz::directory::{PREFIX_BYTES, header, put, put_manifest, repair_lines,
 use kvs_fuzz::store;
 use libfuzzer_sys::fuzz_target;
 
-/// Zeros after the lines of an unsealed segment: more than a sector.
+/// The number of zero bytes after the last line of an unsealed segment. It exceeds the size of a disk sector.
 const TAIL_BYTES: usize = 600;
 
 fuzz_target!(|input: &[u8]| {

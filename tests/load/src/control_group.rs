@@ -45,7 +45,7 @@ impl ControlGroup {
         Ok(group)
     }
 
-    /// The file into which a process writes its pid, or `0`, to join the group.
+    /// The cgroup's process list file. A process joins the group by writing its pid, or `0`, to this file.
     #[must_use]
     pub fn procs_file(&self) -> PathBuf {
         self.directory.join("cgroup.procs")

@@ -1,4 +1,4 @@
-//! `Driver`: runs the connections of one group.
+//! `Driver`: sends the requests of one `Group` over its TCP connections, and records the responses.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -27,7 +27,7 @@ pub(crate) struct Driver<'a> {
     first: usize,
     numbers: Numbers,
     values: Values,
-    /// The next key of a group that sets each key once.
+    /// The number of the next key to write. Used only if the group has `once_from` set.
     next_key: u64,
     /// When the next request of an open loop is due, and the interval between requests.
     due_ns: f64,
@@ -38,7 +38,7 @@ pub(crate) struct Driver<'a> {
     unsent: Vec<usize>,
     begun: bool,
     is_over: bool,
-    /// A request is due, but every connection is at its limit of pending requests.
+    /// Whether a due request is blocked because every connection has reached its limit of pending requests.
     is_full: bool,
     outcome: Outcome,
 }
@@ -142,7 +142,7 @@ impl<'a> Driver<'a> {
         }
     }
 
-    /// Adds the next requests of a closed loop.
+    /// Queues the next `depth` requests of a closed loop on the socket `slot`.
     fn fill(&mut self, slot: usize, now_ns: u64) {
         for _ in 0..self.group.depth {
             if self.has_set_all() {
@@ -162,7 +162,8 @@ impl<'a> Driver<'a> {
         } else {
             self.wire.set(&key(index), self.values.value(self.numbers.number()), &mut socket.output);
         }
-        // The requests of a closed loop are added together and sent in one call.
+        // A closed loop queues several requests with the same due time. List the socket only once, so that one system
+        // call sends them all.
         if socket.pending.back().is_none_or(|last| last.due_ns != due_ns) {
             self.unsent.push(slot);
         }
@@ -220,7 +221,7 @@ impl<'a> Driver<'a> {
         self.send()
     }
 
-    /// The outcome, including requests without a response.
+    /// Returns the group's results. Requests that are still pending count as unanswered.
     pub(crate) fn end(mut self, now_ns: u64, seconds: f64) -> Outcome {
         let left: usize = self.sockets.iter().map(|socket| socket.pending.len()).sum();
         self.outcome.unanswered += left as u64;

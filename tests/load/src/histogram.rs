@@ -1,11 +1,11 @@
-//! `Histogram`: counts numbers in buckets whose size grows with the number (after HdrHistogram by Gil Tene).
+//! `Histogram`: counts values in buckets whose width grows with the value (after HdrHistogram by Gil Tene).
 //!
 //! Invariants: a reported quantile is between `exact` and `exact * (1 + 1/256)`. The maximum is exact.
 
-/// The base-2 logarithm of the number of buckets per doubling.
+/// Each power of two is divided into `2^STEP_BITS` buckets.
 const STEP_BITS: u32 = 8;
 const STEPS: u64 = 1 << STEP_BITS;
-/// The number of buckets: `STEPS` for each power of two, plus `STEPS` for the smallest numbers, which are exact.
+/// The number of buckets. Each power of two has `STEPS` buckets, and each value below `STEPS` has its own bucket.
 const BUCKETS: usize = (64 - STEP_BITS as usize + 1) << STEP_BITS;
 
 /// Counts of numbers.
@@ -42,7 +42,7 @@ impl Histogram {
         self.highest
     }
 
-    /// The quantile for `share`, from 0 to 1; 0 if the histogram is empty.
+    /// The quantile at `share`, which ranges from 0 to 1. Returns 0 if the histogram is empty.
     #[must_use]
     pub fn quantile(&self, share: f64) -> u64 {
         // The total is far below 2^52, so it converts to `f64` exactly.

@@ -1,7 +1,7 @@
 //! Keys and values of the load. The keys have redis-benchmark's format, so that redis-benchmark finds the stored
 //! values. The values are incompressible.
 
-/// Bytes of a key.
+/// The length of a key, in bytes.
 pub const KEY_BYTES: usize = 16;
 /// Default size of a value, in bytes.
 pub const VALUE_BYTES: usize = 150;
@@ -10,7 +10,7 @@ const POOL_BYTES: usize = 1 << 16;
 /// 64 characters, six bits each, that need no escapes in JSON.
 const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
-/// The key with this index, in the format of `redis-benchmark -r`.
+/// Generates key number `index`, in the format of `redis-benchmark -r`.
 #[must_use]
 pub fn key(mut index: u64) -> [u8; KEY_BYTES] {
     let mut key = *b"key:000000000000";
@@ -42,14 +42,15 @@ impl Numbers {
         mixed ^ (mixed >> 31)
     }
 
-    /// A number below a bound; 0 for the bound 0. The distribution is even enough for bounds far below 2^32.
+    /// Returns a number below `bound`, or 0 if `bound` is 0. The distribution is nearly uniform for bounds far below
+    /// 2^32.
     #[must_use]
     pub const fn below(&mut self, bound: u64) -> u64 {
         ((self.number() >> 32) * bound) >> 32
     }
 }
 
-/// The source of the values.
+/// Generates values as slices of a buffer of random characters.
 #[derive(Debug, Clone)]
 pub struct Values {
     pool: Vec<u8>,
@@ -57,7 +58,7 @@ pub struct Values {
 }
 
 impl Values {
-    /// Values of this size.
+    /// Creates a generator for values that are `bytes` long.
     #[must_use]
     pub fn new(bytes: usize) -> Self {
         let mut numbers = Numbers::new(1);
@@ -65,7 +66,7 @@ impl Values {
         Self { pool: (0..POOL_BYTES + bytes).map(letter).collect(), bytes }
     }
 
-    /// The value for a number.
+    /// Returns the value that `number` selects. The same number always selects the same value.
     #[must_use]
     pub fn value(&self, number: u64) -> &[u8] {
         let offset = usize::try_from(number % POOL_BYTES as u64).expect("the position is within the pool");

@@ -2,8 +2,8 @@
 //! sends the next request after the previous response. In an open loop, requests have a fixed rate, and latency counts
 //! from the time at which a request was due. Also measures CPU time and memory of the server process.
 //!
-//! Invariants: the generator is the same for every server that is measured; if a request can't be sent when it is due,
-//! the delay counts as latency (no coordinated omission); every wait has a deadline.
+//! Invariants: every server is measured with the same generator. If a request can't be sent when it is due, the delay
+//! counts as latency (no coordinated omission). Every wait has a deadline.
 
 pub mod control_group;
 mod driver;

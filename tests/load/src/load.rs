@@ -17,7 +17,7 @@ use crate::wire::Wire;
 
 /// How long to wait for pending responses after the load's time is up.
 const GRACE: Duration = Duration::from_secs(10);
-/// The longest sleep, so that the load ends in time.
+/// The maximum time that the generator sleeps at once, so that it notices the end of the load promptly.
 const LONGEST_SLEEP: Duration = Duration::from_millis(20);
 /// Maximum number of events per system call.
 const EVENTS: usize = 1024;
@@ -79,7 +79,7 @@ pub struct Load {
     pub wire: Wire,
     /// Size of a value, in bytes.
     pub value_bytes: usize,
-    /// How long requests are sent.
+    /// How long the generator sends requests.
     pub time: Duration,
     /// Whether to busy-wait instead of sleeping. Use it if the generator has its own core, because a sleeping thread
     /// wakes about 60 us late.
@@ -91,7 +91,7 @@ pub struct Load {
 }
 
 impl Load {
-    /// A load that sleeps while there is nothing to do.
+    /// Creates a load whose generator sleeps between requests instead of busy-waiting.
     #[must_use]
     pub const fn new(addr: SocketAddr, wire: Wire, time: Duration, groups: Vec<Group>) -> Self {
         Self { addr, wire, value_bytes: VALUE_BYTES, time, spin: false, seed: 1, groups }
@@ -141,7 +141,7 @@ impl Load {
         Ok(drivers.into_iter().map(|driver| driver.end(now_ns.min(time_ns), seconds)).collect())
     }
 
-    /// The time until the next request is due.
+    /// How long to sleep: until the next request is due, but at most `LONGEST_SLEEP`. Zero if `spin` is set.
     fn sleep(&self, drivers: &[Driver<'_>], now_ns: u64) -> Timespec {
         let longest = if self.spin { 0 } else { nanoseconds(LONGEST_SLEEP) };
         let due = drivers.iter().filter_map(Driver::next_due_ns).map(|due_ns| due_ns.saturating_sub(now_ns)).min();

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::histogram::Histogram;
 
-/// Duration of one element of [`Outcome::worst_ns`].
+/// The length of the time interval that each element of [`Outcome::worst_ns`] covers.
 pub const SLOT: Duration = Duration::from_millis(100);
 
 /// The results of the requests of one group of connections.
@@ -32,10 +32,10 @@ pub struct Outcome {
     pub seconds: f64,
     /// Latencies of successful requests in nanoseconds, from the time when each one was due.
     pub latency: Histogram,
-    /// How late the requests of an open loop were sent, in nanoseconds. The generator causes this part of the latency,
-    /// unless every connection was at its limit of pending requests.
+    /// How long after their due time the requests of an open loop were sent, in nanoseconds. This delay is usually the
+    /// generator's fault. The exception is when every connection was at its limit of pending requests.
     pub sent_late: Histogram,
-    /// The maximum latency of the requests that were due in each [`SLOT`], in nanoseconds.
+    /// For each [`SLOT`] interval, the maximum latency of the requests that were due in it, in nanoseconds.
     pub worst_ns: Vec<u64>,
 }
 
@@ -58,13 +58,13 @@ impl Outcome {
         self.sent_late.quantile(share) as f64 / 1e3
     }
 
-    /// The maximum latency of requests that were due at or after a time, in microseconds.
+    /// The maximum latency of requests that were due at or after `moment`, in microseconds.
     #[must_use]
     pub fn worst_us_from(&self, moment: Duration) -> f64 {
         longest_us(self.worst_ns.iter().skip(slot_of(moment)))
     }
 
-    /// The maximum latency of requests that were due before a time, in microseconds.
+    /// The maximum latency of requests that were due before `moment`, in microseconds.
     #[must_use]
     pub fn worst_us_before(&self, moment: Duration) -> f64 {
         longest_us(self.worst_ns.iter().take(slot_of(moment)))
@@ -94,7 +94,7 @@ impl Outcome {
     }
 }
 
-/// The index in [`Outcome::worst_ns`] for a time.
+/// The index of the element of [`Outcome::worst_ns`] that covers `moment`.
 fn slot_of(moment: Duration) -> usize {
     usize::try_from(moment.as_nanos() / SLOT.as_nanos()).unwrap_or(usize::MAX)
 }

@@ -1,4 +1,4 @@
-//! `Wire`: encodes requests and decodes responses in the two protocols, as far as a load needs it.
+//! `Wire`: encodes gets and sets, and classifies their responses, in JSON lines or RESP.
 
 use std::io::{self, Write as _};
 

@@ -15,11 +15,11 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 /// The interval between steps. One thread drives all clients, a few in each step. Driving all clients at once would
-/// take the CPU away from the measured clients for milliseconds.
+/// starve the well-behaved clients of CPU time for milliseconds.
 const STEP: Duration = Duration::from_millis(5);
-/// The number of steps between two sends of a client that never reads (100 ms).
+/// A non-reading client sends once in this many steps (every 100 ms).
 const NON_READER_STEPS: usize = 20;
-/// The number of steps between two bytes of a slow client (1 s).
+/// A slow client sends one byte in this many steps (every second).
 const SLOW_STEPS: usize = 200;
 /// The timeout for a connection or a response.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -27,7 +27,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 pub const LARGE_KEY: &str = "large";
 /// How many gets of the large value a client sends right after connecting.
 const LARGE_GETS: usize = 64;
-/// Number of small requests between two later gets of the large value.
+/// After its initial gets, a non-reading client sends this many small requests for each get of the large value.
 const SMALL_REQUESTS: usize = 200;
 
 /// The number of clients of each kind.
@@ -75,8 +75,8 @@ impl Crowd {
             let mut closed = Closed::default();
             let (mut step, mut next) = (0, Instant::now());
             while !stop.load(Ordering::Relaxed) {
-                // Use absolute times: if a late step delayed all later steps, the load would be lower on a busy
-                // machine.
+                // Use absolute deadlines, so that one late step does not delay all later steps. Otherwise, the load
+                // would be lower on a busy machine.
                 next += STEP;
                 std::thread::sleep(next.saturating_duration_since(Instant::now()));
                 step += 1;
@@ -166,9 +166,9 @@ fn connect_slow(addr: SocketAddr) -> io::Result<TcpStream> {
 /// A client that sends requests and never reads.
 struct NonReader {
     stream: TcpStream,
-    /// The requests of one round.
+    /// The encoded requests that the client sends over and over.
     requests: Vec<u8>,
-    /// Number of bytes of the round that were sent.
+    /// The offset in `requests` of the next byte to send.
     sent: usize,
 }
 
@@ -181,7 +181,8 @@ impl NonReader {
         Ok(Self { stream, requests: requests.into_bytes(), sent: 0 })
     }
 
-    /// Sends as much as the server accepts, at most one round; returns whether the server has closed the connection.
+    /// Sends as many bytes as the server accepts, up to the length of `requests`. Returns whether the server has closed
+    /// the connection.
     fn is_closed(&mut self) -> bool {
         let mut left = self.requests.len();
         while left > 0 {

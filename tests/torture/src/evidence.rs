@@ -9,13 +9,13 @@ use std::path::Path;
 
 use serde_json::Value;
 
-/// Where the payload of a line begins.
+/// The size of the prefix before a log line's payload, in bytes.
 const PREFIX_BYTES: usize = 40;
 
 /// The operations that were in progress.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Evidence {
-    /// A compaction was in progress: its output is not listed yet, or its inputs are not deleted yet.
+    /// A compaction was in progress: the manifest does not list its output yet, or its input files still exist.
     pub compaction: bool,
     /// A segment was being prepared, or a full segment was not sealed yet.
     pub rotation: bool,

@@ -1,4 +1,5 @@
-//! Runs a workload, traced or not, and passes its reports to the oracle.
+//! Runs the `workload` program in a scratch directory, optionally under the system call tracer. Passes the program's
+//! reports to the `Oracle`, which checks them for lost data.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -23,7 +24,8 @@ const PREFIX: &str = "kvs-torture-";
 /// A directory whose files Linux keeps in memory.
 const MEMORY_DIRECTORY: &str = "/dev/shm";
 
-/// A scratch directory with the data directory, which the workload creates, and the output of programs.
+/// A temporary directory for one test. It holds the output of programs, and the data directory that the workload
+/// creates.
 #[derive(Debug)]
 pub struct Scratch {
     directory: TempDir,
@@ -34,7 +36,7 @@ pub struct Scratch {
 pub struct TracedRun {
     /// The result of the run.
     pub run: Run,
-    /// The reports, each with the output offset at which its line ends.
+    /// The workload's reports. Each is paired with the byte offset in the standard output at which its line ends.
     pub reports: Vec<(u64, Report)>,
     /// The standard error of the workload.
     pub errors: String,
@@ -66,7 +68,8 @@ impl Scratch {
         Ok(Self { directory: TempDir::with_prefix_in(prefix, parent)? })
     }
 
-    /// The data directory. It is nested two levels deep, so that the tracer also counts the calls that create it.
+    /// The path of the data directory. It is nested two levels deep, so that the tracer also counts the calls that
+    /// create the directory.
     #[must_use]
     pub fn data(&self) -> PathBuf {
         self.directory.path().join("watched").join("data")

@@ -1,12 +1,12 @@
-//! Runs real processes with the `kvs` engine, kills them at any moment, cuts their power or lets their disk fail, and
-//! checks the results from outside. Also runs a real server with misbehaving clients.
+//! Stress tests of the `kvs` engine in real processes. The tests kill a process at any moment, simulate power losses
+//! and disk failures, and check the results from outside. Other tests run a real server with misbehaving clients.
 //!
 //! The `workload` program opens a store and reports its contents. It then reports each operation twice: before the
 //! operation begins, and after the store acknowledges it. The test passes these reports to the [`Oracle`], so the
 //! killed process never checks its own results.
 //!
-//! Invariant: coverage, such as the number of kills during a compaction, is counted from the files that the killed
-//! process left. A test fails if its coverage is below the required count.
+//! Invariant: tests measure their coverage, such as the number of kills during a compaction, by inspecting the files
+//! that a killed process left behind. A test fails if its coverage is below the required count.
 
 pub mod crowd;
 pub mod evidence;

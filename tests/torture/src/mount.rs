@@ -1,4 +1,5 @@
-//! A separate file system on a loop device, which a test can fill, or shut down under a running process.
+//! `LoopMount`: a file system on a loop device. A test can fill it, or shut it down while a process is using it.
+//! Requires root.
 //!
 //! Invariant: the mount and the device are always removed, whatever happens to the test. The mount lives in the mount
 //! namespace of a shell, which exits when its standard input closes. The kernel then removes the namespace, the mount
@@ -23,7 +24,7 @@ pub enum FileSystem {
     Ext4Writeback,
     /// XFS.
     Xfs,
-    /// btrfs, which writes changed data to a new place. It does not support a simulated power loss.
+    /// btrfs, a copy-on-write file system. It does not support a simulated power loss.
     Btrfs,
 }
 
@@ -31,7 +32,7 @@ impl FileSystem {
     /// All types that support a simulated power loss.
     pub const ALL: [Self; 3] = [Self::Ext4Ordered, Self::Ext4Writeback, Self::Xfs];
 
-    /// The name for messages.
+    /// The name of the file system type, for use in messages.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -107,7 +108,8 @@ impl LoopMount {
         Ok(mount)
     }
 
-    /// The path through which any process can reach the mount in the shell's namespace.
+    /// The path of the mount point. Any process can use this path, although the mount exists only in the shell's
+    /// namespace.
     #[must_use]
     pub fn directory(&self) -> PathBuf {
         let inside = self.scratch.path().join("mount");

@@ -1,4 +1,4 @@
-//! Determines which values each key may have after a crash.
+//! `Oracle`: determines from a workload's reports which values each key may have after a crash.
 //!
 //! Invariants:
 //! - A key has the value of an operation that no acknowledged operation has replaced.
@@ -29,13 +29,13 @@ pub struct Oracle {
     clock: u64,
     run: u64,
     keys: Vec<Vec<Entry>>,
-    /// The values that were found since the last opening.
+    /// For each key, the value that the workload reported after it last opened the store.
     found: Vec<Option<Option<String>>>,
-    /// The batches since the last dump of all values, with their start times.
+    /// The batches that began after the workload last reported all values, with their start times.
     batches: HashMap<(u64, u64), (u64, Vec<Change>)>,
-    /// The keys of operations that are not acknowledged yet.
+    /// For each unacknowledged operation, the keys that it changes.
     in_progress: HashMap<(u64, u64), Vec<usize>>,
-    /// The number of acknowledged operations in all runs, without reads.
+    /// The number of acknowledged writes in all runs.
     pub acknowledged: u64,
 }
 
@@ -55,7 +55,7 @@ impl Oracle {
         }
     }
 
-    /// Call this when a workload is started, before its reports.
+    /// Starts a new run. Call this before passing the run's reports to the oracle.
     pub fn begin(&mut self, run: u64) {
         self.run = run;
         self.found.fill(None);
@@ -141,8 +141,8 @@ impl Oracle {
             self.forget_replaced(key);
             return Ok(());
         }
-        // The value may have been replaced between the read and its report. So check only that it is a well-formed
-        // value of some operation.
+        // A concurrent write may have replaced the value before the read was reported. So check only that the value has
+        // the format that `value_of` produces.
         let mut parts = value.splitn(3, '.').map(str::parse::<u64>);
         match (parts.next(), parts.next()) {
             (Some(Ok(run)), Some(Ok(number))) if value_of(run, number) == value => Ok(()),
@@ -175,7 +175,8 @@ impl Oracle {
         words.join(", ")
     }
 
-    /// Runs after a dump of all values: checks that batches are atomic, and adopts the values as the new state.
+    /// Runs after the workload has reported the values of all keys. Checks that batches are atomic, and adopts the
+    /// values as the new state.
     fn finish_dump(&mut self) -> Result<(), String> {
         for (operation, (began, changes)) in &self.batches {
             let value = value_of(operation.0, operation.1);

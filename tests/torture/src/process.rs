@@ -1,4 +1,4 @@
-//! A running workload and its reports.
+//! `Process`: runs the `workload` program as a child process, and reads its reports from a pipe.
 //!
 //! Invariants: dropping a `Process` kills the workload. Every report written before the kill can still be read.
 
@@ -72,7 +72,7 @@ impl Process {
         }
     }
 
-    /// The next report within a time limit; `None` if there is none, or the process has ended.
+    /// Waits up to `time` for the next report. Returns `None` on a timeout, or if the process has ended.
     pub fn next_within(&mut self, time: Duration) -> Option<Report> {
         self.reports.recv_timeout(time).ok()
     }

@@ -8,7 +8,7 @@ use std::fmt;
 /// The effect of an operation on one key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Change {
-    /// Stores the value that belongs to the operation; see [`value_of`].
+    /// Sets the key to a value that is unique to the operation; see [`value_of`].
     Set(usize),
     /// Removes the key.
     Remove(usize),
@@ -45,7 +45,7 @@ pub enum Report {
     Read(usize, String),
     /// The following reports belong to the phase with this name.
     Phase(String),
-    /// Closing the store, or another call without an operation number, failed.
+    /// A call without an operation number failed, such as closing the store.
     Trouble(String),
     /// The workload is complete. This is always the last report.
     End(String),
@@ -110,15 +110,15 @@ fn parse_change(word: &str) -> Option<Change> {
     }
 }
 
-/// The value that an operation writes. It is unique, and long enough that lines cross sector boundaries and segments
-/// fill up.
+/// Generates the value that operation `number` writes in `run`. Each value is unique, and long enough that log lines
+/// cross sector boundaries and segments fill up.
 #[must_use]
 pub fn value_of(run: u64, number: u64) -> String {
     let filler = usize::try_from((run.wrapping_mul(31) + number).wrapping_mul(2_654_435_761) % 240).unwrap_or(0);
     format!("{run}.{number}.{}", "v".repeat(filler))
 }
 
-/// The stored form of a value, padded to this many bytes.
+/// Pads `value` to a length of `bytes`. The workload stores values in this form.
 #[must_use]
 pub fn stored(value: &str, bytes: usize) -> String {
     let filler = bytes.saturating_sub(value.len());
@@ -135,7 +135,7 @@ pub fn unstored(text: &str, bytes: usize) -> &str {
 /// The padding character. Values never contain it.
 const FILLER: &str = "=";
 
-/// The bytes of a key.
+/// Generates the name of key number `key`.
 #[must_use]
 pub fn key_of(key: usize) -> String {
     format!("key-{key:05}")

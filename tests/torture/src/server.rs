@@ -1,4 +1,4 @@
-//! `Server`: a `kvs-server` process under test. A shell starts it and can set limits.
+//! `Server`: a `kvs-server` process under test. It is started through a shell, so that a test can set resource limits.
 
 use std::fs::File;
 use std::io;
@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use kvs_load::Watched;
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 
-/// The timeout for the start of a server, on a busy machine.
+/// How long to wait for a server to start. Includes a margin for a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A running server.

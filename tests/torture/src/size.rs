@@ -1,4 +1,4 @@
-//! How long the tests run, and how they print their results.
+//! Selects the short or the long version of the tests, and prints their results.
 
 use std::io::Write as _;
 
@@ -15,7 +15,8 @@ pub fn is_full() -> bool {
     }
 }
 
-/// Prints a line of results directly, because the test runner hides the output of successful tests.
+/// Prints a line of results directly to standard error. This bypasses the test runner, which hides the output of
+/// successful tests.
 pub fn say(line: &str) {
     let _ = writeln!(std::io::stderr(), "    {line}");
 }

@@ -1,4 +1,4 @@
-//! The task of a workload, with its conversion to and from command-line arguments.
+//! `Task`: the parameters of the `workload` program, and their conversion to and from command-line arguments.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -37,7 +37,7 @@ pub struct Task {
     pub script: Script,
     /// The run number, which distinguishes this run's values from the values of other runs.
     pub run: u64,
-    /// Determines keys and operations.
+    /// The seed for the random choice of keys and operations.
     pub seed: u64,
     /// Number of writing threads in [`Script::Mixed`].
     pub writers: u64,
@@ -74,7 +74,7 @@ impl Task {
         }
     }
 
-    /// A task with this task's directory and keys that only opens and probes the store, under a new run number.
+    /// Returns a task that runs `Script::Probe` on the same directory and keys, with the run number `run`.
     #[must_use]
     pub fn probe(&self, run: u64) -> Self {
         Self { script: Script::Probe, run, ..self.clone() }

@@ -1,5 +1,5 @@
-//! Runs a program and injects a fault into a chosen system call: the process is killed as it enters the call, the call
-//! fails, or the call writes fewer bytes than requested.
+//! Runs a program and injects a fault into a chosen system call. The tracer can kill the process at the call, make the
+//! call fail, or cause a short write.
 //!
 //! Invariants:
 //! - Calls are numbered across all threads, in the order of entry. Only calls that can change or fsync a file in the
@@ -70,24 +70,24 @@ impl Plan {
 pub struct Program<'a> {
     /// The executable file.
     pub file: &'a Path,
-    /// Its arguments.
+    /// The program's arguments.
     pub arguments: Vec<OsString>,
     /// Only calls for files in this directory are counted.
     pub directory: &'a Path,
-    /// The file for its standard output.
+    /// The file that receives the program's standard output.
     pub output: &'a Path,
-    /// The file for its standard error.
+    /// The file that receives the program's standard error.
     pub errors: &'a Path,
     /// After this time, the program counts as hung and is killed.
     pub time_limit: Duration,
-    /// Receives the process ID.
+    /// If set, the tracer sends the program's process ID to this channel.
     pub started: Option<Sender<Pid>>,
 }
 
 /// One system call.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Call {
-    /// Its name, such as `fdatasync`.
+    /// The name of the call, such as `fdatasync`.
     pub name: &'static str,
     /// The name of the affected file; empty for the directory itself.
     pub file: String,
@@ -100,7 +100,7 @@ pub struct Call {
 pub struct Hit {
     /// The call.
     pub call: Call,
-    /// The number of bytes in the standard output before the call.
+    /// How many bytes the program had written to its standard output before this call.
     pub output_bytes: u64,
     /// The time of the call.
     pub at: Instant,
@@ -184,7 +184,7 @@ struct Tracer<'a> {
     program: &'a Program<'a>,
     plan: Plan,
     pid: Pid,
-    /// Threads that are in a call.
+    /// The threads that are inside a system call, each with the action to take when the call returns.
     inside: HashMap<Pid, AtExit>,
     calls: u64,
     hit: Option<Hit>,
@@ -288,7 +288,7 @@ impl Tracer<'_> {
     }
 }
 
-/// Ignores the error for a thread that was killed meanwhile.
+/// Ignores the error that ptrace returns if the traced thread has been killed.
 fn ignore_gone(result: io::Result<()>) -> io::Result<()> {
     match result {
         Err(error) if error.raw_os_error() == Some(Errno::ESRCH as i32) => Ok(()),

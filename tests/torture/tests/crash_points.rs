@@ -1,5 +1,5 @@
-//! Kills the workload at the entry of each system call that changes or fsyncs a file, one call per run, until the
-//! workload completes. Also kills the recovery after such a crash at each of its system calls.
+//! Crashes the workload at every system call that changes or fsyncs a file. Each run kills the process at the next
+//! call, until a run completes. The tests also crash the subsequent recovery at each of its system calls.
 #![allow(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,9 +23,9 @@ const LARGE_BYTES: usize = 256 * 1024;
 const PHASES: [&str; 9] = ["open", "set", "remove", "batch", "rotate", "compact", "checkpoint", "backup", "close"];
 /// Calls that a crash must hit, by name and file. An empty file name stands for the parent of the data directory.
 ///
-/// The list includes fsyncs, because no other check would detect a missing one. A missing fsync loses no data on an
-/// in-memory file system, and rarely any on a real disk. The directory operations in the list prove that the tracer
-/// intercepts such calls.
+/// The list includes fsyncs, because no other check would notice if the engine omitted one. A missing fsync loses no
+/// data on an in-memory file system, and rarely any on a real disk. The directory operations in the list prove that the
+/// tracer intercepts such calls.
 const CALLS: [(&str, &str); 8] = [
     ("fsync", ""),
     ("fsync", "data"),
@@ -37,7 +37,7 @@ const CALLS: [(&str, &str); 8] = [
     ("unlinkat", "MANIFEST.new"),
 ];
 
-/// Coverage of all worker threads.
+/// Statistics on where the crashes hit, summed over all worker threads.
 #[derive(Default)]
 struct Coverage {
     points: BTreeMap<String, u64>,
@@ -90,8 +90,8 @@ impl Scenario {
     }
 }
 
-/// Runs a workload with one crash, and returns the resulting state. Returns `None` if the workload completed before the
-/// call.
+/// Runs a workload with one crash, and returns the resulting state. Returns `None` if the workload completed without
+/// reaching call number `call`.
 fn crash_once(scenario: Scenario, call: u64, fault: Fault) -> Result<Option<(Scratch, Oracle, TracedRun)>, String> {
     let scratch = Scratch::in_memory().map_err(|error| error.to_string())?;
     let plan = Plan { call, fault };
@@ -137,7 +137,7 @@ fn crash_during_recovery(
 }
 
 /// Runs one crash with all checks. With `twice`, also crashes at every call of the recovery. Returns the call that was
-/// hit, or `None` if the workload completed before it.
+/// hit, or `None` if the workload completed without reaching that call.
 fn crash_at(
     scenario: Scenario,
     call: u64,

@@ -18,7 +18,7 @@ use kvs_load::{ControlGroup, Group, Load, Outcome, Pace, Watched, Wire};
 use kvs_torture::crowd::{Closed, Crowd, LARGE_KEY};
 use kvs_torture::{Server, is_full, machine, say};
 
-/// The kernel's memory limit for the server.
+/// The memory limit of the server's cgroup.
 const GROUP_BYTES: u64 = 512 * 1024 * 1024;
 /// The limit for the server's resident memory during the test.
 const RESIDENT_BYTES: u64 = 256 * 1024 * 1024;
@@ -28,7 +28,7 @@ const MAX_SLOWDOWN: f64 = 2.0;
 const KEYS: u64 = 10_000;
 /// The overload, as a multiple of the server's capacity.
 const OVERLOAD: f64 = 4.0;
-/// The share of its capacity that the server must still reach under overload.
+/// The fraction of its peak throughput that the server must sustain under overload.
 const GOODPUT: f64 = 0.9;
 /// The server's `--limits-in-flight-bytes` in the short version, where clients have fewer pending requests. The normal
 /// load stays below this limit; the overload exceeds it.
@@ -38,7 +38,7 @@ const FAILS_FOR: Duration = Duration::from_secs(2);
 /// How soon a server must work again after file descriptors are available.
 const RECOVERS_WITHIN: Duration = Duration::from_secs(1);
 
-/// The timeout for expected events, on a busy machine.
+/// How long to wait for an expected event. Includes a margin for a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 const PING: &str = "{\"ping\":{}}";
@@ -214,9 +214,9 @@ fn misbehaving_clients_do_not_slow_down_other_clients() {
     assert_eq!(group.kills().unwrap(), 0, "the kernel killed the server for exceeding its memory limit");
     if is_full() {
         assert!(median <= MAX_SLOWDOWN, "p99 rose {median:.2}x, but at most {MAX_SLOWDOWN}x is allowed");
-        // The timeouts are 10 s. So in each round, the server disconnects every slow client, and every non-reading
-        // client whose large responses fit into memory. The other non-reading clients get refusals until their socket
-        // buffers are full.
+        // The server's timeouts are 10 s, so they expire in every round. The server disconnects every slow client. It
+        // also disconnects each non-reading client whose large responses fit into memory. The other non-reading clients
+        // get error responses until their socket buffers are full.
         assert!(closed.slow >= 500 && closed.non_reading >= 50, "{closed:?}: misbehaving clients must be disconnected");
     }
     drop(server);
@@ -266,8 +266,8 @@ fn overload_is_refused_without_losing_throughput() {
         assert!(due >= OVERLOAD * 0.95, "only {due:.2} times its capacity was due, instead of {OVERLOAD} times");
         assert_eq!((overloaded.errors, overloaded.closed), (0, 0));
         assert!(overloaded.done + overloaded.late > 0, "no request succeeded under overload");
-        // Only the long version checks this. A short run may lack CPU time, and the clients' limit of pending requests
-        // may then prevent any overload.
+        // Only the long version makes the following check. In a short run, the clients may be short of CPU time and
+        // reach their limit of pending requests before they overload the server.
         if is_full() {
             assert!(
                 overloaded.rate() >= peak * GOODPUT,
@@ -316,8 +316,8 @@ fn server_recovers_after_running_out_of_descriptors() {
         after_failures = after_failures.max(free.elapsed());
     }
     for _ in 0..times {
-        // Connect more clients than the limit allows. They must wait, and the engine must keep the file descriptors
-        // that it needs.
+        // Connect more clients than the server's file descriptor limit allows. The excess clients must wait, and the
+        // engine must keep the file descriptors that it needs.
         let held: Vec<TcpStream> = (0..clients).map(|_| TcpStream::connect(server.addr).unwrap()).collect();
         ping_old();
         let free = Instant::now();

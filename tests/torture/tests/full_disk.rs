@@ -13,10 +13,10 @@ use kvs_torture::{FileSystem, LoopMount, Oracle, Process, Report, Script, Task, 
 const WORKLOAD: &str = env!("CARGO_BIN_EXE_workload");
 const IMAGE_MIB: u64 = 24;
 const SEGMENT_BYTES: u64 = 64 * 1024;
-/// The space for the store on a larger file system, in bytes.
+/// How many bytes the test leaves free for the store. A filler file takes up the rest of the file system.
 const ROOM_BYTES: u64 = 3 << 19;
 const VALUE_BYTES: usize = 3_000;
-/// How soon writes must resume once there is space: the store checks once a second.
+/// How soon writes must resume after space is freed. The store checks for free space once a second.
 const RESUME: Duration = Duration::from_secs(10);
 
 fn options() -> Options {
@@ -52,7 +52,8 @@ fn fill_disk(directory: &Path, left_bytes: u64) -> std::path::PathBuf {
     path
 }
 
-/// Writes new keys, beginning with a number, until there is no space; returns the first number that was refused.
+/// Writes new keys, starting with key number `from`, until the disk is full. Returns the number of the first refused
+/// key.
 fn fill(store: &KvStore, from: u64) -> u64 {
     for number in from.. {
         match store.set(key(number), value(number)) {
@@ -139,8 +140,8 @@ fn full_disk_refuses_sets_but_allows_reads_removals_and_compaction() {
     }
 }
 
-/// On btrfs, overwriting the zeros of the last segment needs new space if that segment was copied, or written by an
-/// older version.
+/// On btrfs, overwriting a segment's preallocated zeros can require free space. This happens if the segment was copied,
+/// or was written by an older version of the engine.
 #[test]
 fn copied_store_on_a_full_btrfs_refuses_only_sets() {
     let mount = LoopMount::new(FileSystem::Btrfs, IMAGE_MIB).unwrap();

@@ -33,7 +33,7 @@ const LARGE_BYTES: usize = 256 * 1024;
 const LEFT_BYTES: u64 = 64 * 1024;
 /// How soon a server must exit after a failed fsync. Checked only in the long version, which runs alone on the machine.
 const SERVER_ENDS_WITHIN: Duration = Duration::from_secs(1);
-/// The timeout for a server that does not exit by itself, on a busy machine.
+/// How long the test waits for a server to exit by itself. Includes a margin for a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(20);
 /// Number of writes that a client sends to a server, one after another.
 const SERVER_SETS: u64 = 30;
@@ -156,7 +156,7 @@ fn fail_once(
 }
 
 /// Repeats a workload with a fault in every `step`th call, beginning with `first`. Each call is tested with
-/// `faults_each` faults, which rotate through `FAULTS`.
+/// `faults_each` faults, taken from `FAULTS` in rotation.
 fn fail_everywhere(
     workload: fn(&Path) -> Task,
     seeds: u64,
@@ -242,7 +242,7 @@ fn unreadable_mapped_page_kills_the_process_and_the_next_open_reports_it() {
     let task = Task { script: Script::Read, ..large_workload(&scratch.data()) };
     let value = |key: usize| stored(&value_of(1, key as u64), LARGE_BYTES).into_bytes();
     let store = KvStore::open_with(&task.directory, task.options()).unwrap();
-    // A segment has room for one of these values.
+    // Each of these values is so large that it needs its own segment.
     (0..LARGE_KEYS).for_each(|key| store.set(key_of(key), value(key)).unwrap());
     store.close().unwrap();
 

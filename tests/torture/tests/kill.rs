@@ -1,5 +1,5 @@
-//! Kills the process with SIGKILL at any moment, again and again with the same directory: no acknowledged write may be
-//! lost, no replaced value may come back, and the store must always open.
+//! Repeatedly kills a workload with SIGKILL at a random moment, and restarts it on the same directory. No acknowledged
+//! write may be lost, no overwritten value may come back, and the store must always open.
 #![allow(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
 use std::path::Path;
@@ -11,13 +11,14 @@ use kvs_torture::{Evidence, Oracle, Process, Random, Report, Script, Task, is_fu
 const WORKLOAD: &str = env!("CARGO_BIN_EXE_workload");
 const WRITERS: u64 = 8;
 const KEYS: usize = 400;
-/// Maximum delay from reaching the target number of acknowledgements to the kill, in microseconds. The delay spans
-/// several fsyncs.
+/// The test waits for a target number of acknowledgements, and then kills the process after a random delay. This is the
+/// maximum delay, in microseconds. It spans several fsyncs.
 const LATEST_KILL_US: u64 = 3_000;
-/// Maximum delay before a kill that should hit while the store opens, in microseconds from the process start.
+/// Some kills aim at the process while it opens the store. This is their maximum delay after the process starts, in
+/// microseconds.
 const LATEST_EARLY_KILL_US: u64 = 12_000;
 
-/// How often the kills hit each kind of work.
+/// How many kills interrupted each kind of work, such as a compaction.
 #[derive(Debug, Default)]
 struct Coverage {
     kills: u64,
@@ -70,7 +71,7 @@ fn acknowledged_writes_survive_sigkill() {
     let mut random = Random::new(4_711);
     let mut oracle = Oracle::new(KEYS);
     let mut seen = Coverage::default();
-    // Each cycle must contribute its share of the acknowledgements.
+    // The average number of acknowledgements to wait for before a kill, so that the test reaches its goal.
     let share = goal.acknowledged * 3 / 2 / goal.kills;
     while !seen.reaches(&goal) {
         assert!(seen.kills < goal.kills * MAX_KILL_FACTOR, "the coverage goal was not reached: {seen:?}");

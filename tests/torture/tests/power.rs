@@ -18,7 +18,7 @@ const LARGE_BYTES: usize = 256 * 1024;
 /// How long a process may continue after the power loss: all its writes fail, so it must exit.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How often the power losses on one file system hit each kind of work.
+/// How many power losses on one file system interrupted each kind of work, such as a compaction.
 #[derive(Default)]
 struct Hits {
     cuts: u64,
@@ -66,7 +66,8 @@ fn cut_power_repeatedly(kind: FileSystem, cuts: u64, workload: fn(&Path) -> Task
             oracle.check_report(&report).unwrap_or_else(|violation| panic!("{context}: {violation}"));
         }
         mount.cut_power().unwrap();
-        // The process may still report earlier results. Then every write fails, and the process exits.
+        // After the power loss, the process may still report writes that completed earlier. All later writes fail, and
+        // the process exits.
         let deadline = Instant::now() + EXIT_TIMEOUT;
         let mut torn = false;
         while let Some(report) = process.next_within(deadline.saturating_duration_since(Instant::now())) {
@@ -122,7 +123,8 @@ fn acknowledged_writes_survive_power_loss() {
     assert!(all >= cuts);
 }
 
-/// The file system marks the blocks of a fallocated segment as written only when a record is fsynced.
+/// Covers segments that are preallocated with `fallocate`. The file system marks their blocks as written only when a
+/// record is fsynced.
 #[test]
 fn acknowledged_writes_in_fallocated_segments_survive_power_loss() {
     let cuts = if is_full() { 20 } else { 2 };

@@ -26,7 +26,7 @@ pub struct Summary {
     pub p99_us: f64,
 }
 
-/// Sends a number of requests for random keys among the first `keys`.
+/// Sends `requests` requests. Each request picks a random key from a key space of size `keys`.
 pub fn run(program: &Path, addr: SocketAddr, shape: Shape, keys: u64, requests: u64) -> Result<Summary> {
     let Shape { test, clients, pipeline } = shape;
     let numbers = [("-c", clients), ("-P", pipeline), ("-n", requests), ("-r", keys), ("-d", VALUE_BYTES as u64)];
@@ -57,12 +57,12 @@ pub fn rate(program: &Path, addr: SocketAddr, shape: Shape, keys: u64) -> Result
     Ok(run(program, addr, shape, keys, short_run_requests(shape))?.per_second)
 }
 
-/// Runs for about the given number of seconds, based on the estimated rate.
+/// Runs for about `seconds` seconds. `rate` is the estimated number of requests per second.
 pub fn run_for(program: &Path, addr: SocketAddr, shape: Shape, keys: u64, seconds: f64, rate: f64) -> Result<Summary> {
     run(program, addr, shape, keys, ((rate * seconds) as u64).max(short_run_requests(shape)))
 }
 
-/// The number of requests in a short run: a few for each client.
+/// The number of requests in a short run: 100 pipelines per client, and at least 1,000 requests.
 fn short_run_requests(shape: Shape) -> u64 {
     (shape.clients * shape.pipeline * 100).max(1_000)
 }

@@ -1,4 +1,4 @@
-//! `Running`: a server process, pinned to its core.
+//! `Running`: a server process under benchmark, pinned to a CPU core.
 //!
 //! Invariants: the server exits with the benchmark, even if the benchmark is killed. Every server listens only on
 //! loopback.
@@ -49,7 +49,7 @@ pub struct Running {
 }
 
 impl Running {
-    /// Starts a server in a directory that may hold data, and waits until it responds.
+    /// Starts a server in `directory`, and waits until the server responds. The directory may already hold data.
     pub fn start(programs: &Programs, contestant: Contestant, directory: &Path, options: Options) -> Result<Self> {
         fs::create_dir_all(directory)?;
         let (addr, admin) = (free_address()?, free_address()?);
@@ -72,7 +72,7 @@ impl Running {
         Watched { pid: self.child.id() }
     }
 
-    /// Stores a range of keys.
+    /// Sets the keys with the numbers `from..to`.
     pub fn load(&self, from: u64, to: u64) -> Result<()> {
         if self.contestant == Contestant::Ours {
             return ask::load_in_batches(self.addr, from, to);

@@ -1,5 +1,5 @@
-//! A preloaded library that delays every `fdatasync` of a server, to simulate a network disk. Results measured with the
-//! library are labelled accordingly.
+//! Builds an `LD_PRELOAD` library that simulates a network disk by delaying every `fdatasync` of a server. Results
+//! measured with the library are labelled accordingly.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -26,7 +26,8 @@ pub fn build(directory: &Path) -> Result<PathBuf> {
     Ok(library)
 }
 
-/// Fails if a server fsyncs without the delay. A statically linked server does not load the library.
+/// Fails if the server's fsyncs are not delayed. This happens with a statically linked server, which ignores
+/// `LD_PRELOAD`.
 pub fn check(server: &Running) -> Result<()> {
     let time = std::time::Duration::from_millis(500);
     let outcome = Load::new(server.addr, server.wire(), time, vec![Group::sets(1, 1, 1_000)]).run()?.remove(0);

@@ -8,7 +8,7 @@ use kvs_bench::row::{OURS, RowResult};
 
 use crate::figures::strategies::{ENGINES, PREFIX, STRATEGIES};
 
-/// Whether a row belongs to the strategies figure.
+/// Whether `row` is a result of the benchmark that compares thread pool strategies.
 pub fn is_of_strategies(row: &RowResult) -> bool {
     row.bench.starts_with(PREFIX)
 }

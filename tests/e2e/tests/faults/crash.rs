@@ -1,4 +1,5 @@
-//! Kills the operator at any point of its work, and tests that the next operator completes that work.
+//! Kills the operator just before or after its writes, and tests that the restarted operator completes the interrupted
+//! work.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -28,8 +29,8 @@ pub(super) async fn before_each_second_write(namespace: Namespace) -> TestResult
     kill_every_operator(&namespace, "crash-b", baseline, 2, Verdict::KillBefore).await
 }
 
-/// Kills operators during a run with rotated Secrets, a backup, and another store that is restored from the backup. The
-/// short version only kills operators after each write.
+/// Kills operators during the scenario `SECRETS_AND_BACKUPS`. The short version kills each operator after its first
+/// write. The long version also kills operators before writes.
 pub(super) async fn with_secrets_and_backups(namespace: Namespace) -> TestResult {
     let baseline = SECRETS_AND_BACKUPS.baseline(&namespace).await?;
     kill_every_operator(&namespace, "crash-d", baseline, 1, Verdict::KillAfter).await?;
@@ -54,7 +55,8 @@ async fn kill_every_operator(
     fixture.tear_down().await
 }
 
-/// Kills each operator at its `nth` write. Call the returned function at each start of an operator.
+/// Kills each operator at its `nth` write. Call the returned function whenever an operator starts, to reset the write
+/// count.
 pub(super) fn kill_at(fixture: &Fixture, nth: u64, verdict: Verdict) -> impl Fn() + use<'_> {
     // The number of writes before the current process started.
     let base = Arc::new(AtomicU64::new(0));
@@ -80,7 +82,7 @@ pub(super) async fn at_a_single_write(namespace: Namespace) -> TestResult {
     let chosen = if is_torture() {
         all_kill_points(baseline)
     } else {
-        // One write during the creation, and one during a change.
+        // One write while the store is being created, and one during a later spec change.
         vec![(5, false), (baseline.writes * 2 / 3, true)]
     };
     kill_at_writes(&namespace, "crash-c", baseline, chosen).await
@@ -118,7 +120,7 @@ async fn kill_at_writes(
     }));
     let kills: u64 = results.buffer_unordered(PARALLEL_RUNS).try_collect::<Vec<u64>>().await?.iter().sum();
     eprintln!("    {prefix}: {runs} runs and {kills} kills");
-    // The number of status writes depends on the timing, so the last writes of one run may not occur in another.
+    // The number of status writes depends on timing, so a run may end before it reaches its kill point.
     assert!(kills * 10 >= runs as u64 * 9, "only {kills} of {runs} operators were killed");
     Ok(())
 }

@@ -19,14 +19,14 @@ const LIMIT: Duration = Duration::from_secs(30);
 /// The maximum duration of a repair. Only the long version checks it, because the short version shares its machine with
 /// other tests.
 const REPAIR_LIMIT: Duration = Duration::from_secs(2);
-/// The short version tests only every `SAMPLE`-th change of a field.
+/// The short version tests only one in `SAMPLE` field changes.
 const SAMPLE: usize = 5;
 /// The polling interval for a repair.
 const POLL: Duration = Duration::from_millis(10);
 /// The key of the label and of the annotation that another user adds to each object.
 const FOREIGN_KEY: &str = "example.com/theirs";
 
-/// Each field is restored, and additions by another user are kept.
+/// The operator restores each changed field, and keeps the fields that another user added.
 pub(super) async fn every_field(namespace: Namespace) -> TestResult {
     let fixture = Fixture::new(&namespace, "repairs").await?;
     let work = async {
@@ -41,9 +41,9 @@ pub(super) async fn every_field(namespace: Namespace) -> TestResult {
     fixture.tear_down().await
 }
 
-/// Like `every_field`, for optional objects whose kinds only some clusters have. This test must run alone, because it
-/// installs CRDs that every operator in the cluster detects. The CRDs are deleted at the end, with those of the
-/// operator.
+/// Like `every_field`, for the optional Certificate and PodMonitor. This test must run alone, because it installs their
+/// CRDs, which every operator in the cluster detects. The final cleanup deletes these CRDs together with the operator's
+/// own CRDs.
 pub(super) async fn every_field_of_optional_kinds(namespace: Namespace) -> TestResult {
     let kinds = [
         kind("cert-manager.io", "Certificate", "certificates"),
@@ -146,7 +146,7 @@ fn foreign_additions(kind: &ApiResource) -> Value {
     additions
 }
 
-/// The applied objects, after the operator has finished its work.
+/// Waits until the operator has finished its work, and returns the objects that it applied.
 async fn settled_resources(
     fixture: &Fixture,
     kinds: &[ApiResource],
@@ -213,7 +213,7 @@ async fn time_repair(
     }
 }
 
-/// An object with one changed field; `None` if the result is not a valid object.
+/// Applies `change` to the field at `pointer`. Returns `None` if the result is not a valid object.
 pub(crate) fn edited(mut object: Value, pointer: &str, change: Change) -> Option<DynamicObject> {
     match change {
         Change::Altered => {
@@ -269,7 +269,7 @@ pub(crate) fn is_identity(pointer: &str) -> bool {
         && ["/uid", "/name", "/kind", "/apiVersion"].iter().any(|end| pointer.ends_with(end))
 }
 
-/// Another value of the same type.
+/// Returns a value that differs from `value` but has the same JSON type.
 fn altered(value: &Value) -> Value {
     match value {
         Value::String(text) => Value::from(format!("{text}9")),
@@ -279,7 +279,7 @@ fn altered(value: &Value) -> Value {
     }
 }
 
-/// JSON pointers to the fields that the operator manages, from the object's managed fields.
+/// JSON pointers to the fields that the operator manages, according to the object's `managedFields`.
 pub(crate) fn owned_fields(live: &DynamicObject) -> Vec<String> {
     let object = json(live);
     let entries = object["metadata"]["managedFields"].as_array().cloned().unwrap_or_default();
@@ -291,8 +291,8 @@ pub(crate) fn owned_fields(live: &DynamicObject) -> Vec<String> {
     found
 }
 
-/// Walks the tree of managed fields together with the object: `f:name` is a field, `k:{...}` a list entry identified by
-/// its keys, `v:` a value.
+/// Walks the `managedFields` tree `owned` together with the object `live`. In that tree, `f:name` is a field, `k:{...}`
+/// is a list entry identified by its keys, and `v:` is a value.
 fn collect(owned: &Value, live: &Value, pointer: &str, found: &mut Vec<String>) {
     let Some(owned) = owned.as_object() else { return };
     let is_leaf = owned.keys().all(|key| !key.starts_with("f:") && !key.starts_with("k:"));

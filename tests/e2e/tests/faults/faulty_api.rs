@@ -1,5 +1,5 @@
-//! Tests the operator with an API server that rejects, loses, repeats and delays requests, and with watches that are
-//! slow, interrupted or expired.
+//! Tests the operator with an API server that rejects, loses, repeats and delays requests. Watches are also slowed
+//! down, interrupted or expired.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -22,7 +22,8 @@ const LONG_SEEDS: u64 = 24;
 /// The number of parallel runs.
 const PARALLEL_RUNS: usize = 8;
 
-/// With any of these faults, each step reaches the same state as without faults. `KVS_SEED` repeats one run.
+/// Despite random API faults, each scenario step reaches the same state as in a run without faults. Set `KVS_SEED` to
+/// repeat one run.
 pub(super) async fn converges(namespace: Namespace) -> TestResult {
     let spec_changes = SPEC_CHANGES.baseline(&namespace).await?;
     let number = |variable: &str| std::env::var(variable).ok().and_then(|text| text.parse::<u64>().ok());
@@ -38,8 +39,8 @@ pub(super) async fn converges(namespace: Namespace) -> TestResult {
             let faults = Arc::new(AtomicU64::new(0));
             let injector = FaultInjector { random: RequestRng::new(seed, &fixture), faults: Arc::clone(&faults) };
             fixture.proxy.set_policy(move |request| injector.verdict_for(request));
-            // The scenario with Secrets and backups is slower, so only every third seed uses it. The short version has
-            // no such seed.
+            // The scenario with Secrets and backups is slower, so it runs only for seeds that are multiples of 3. The
+            // short version never runs it.
             let baseline =
                 if seed.is_multiple_of(3) { SECRETS_AND_BACKUPS.baseline(namespace).await? } else { spec_changes };
             let result = baseline.replay(&fixture, || {}).await;
@@ -58,13 +59,13 @@ pub(super) async fn converges(namespace: Namespace) -> TestResult {
     Ok(())
 }
 
-/// Pseudorandom numbers that depend only on the seed, the request, and the number of equal requests before it. The
-/// order of concurrent requests has no influence, so a seed is reproducible.
+/// Generates a pseudorandom number for each request. The number depends only on the seed, the request, and how often
+/// the same request was sent before. The order of concurrent requests has no influence, so a seed is reproducible.
 pub(crate) struct RequestRng {
     seed: u64,
-    /// The name of the namespace, which differs between runs.
+    /// The name of the namespace. It differs between runs, so it is removed from request paths.
     namespace: String,
-    /// The number of requests of each kind. Locked only to count, never across an await.
+    /// The number of requests so far for each method and path. Locked only to count, never across an await.
     counts: Mutex<HashMap<String, u64>>,
 }
 
@@ -95,8 +96,8 @@ struct FaultInjector {
 }
 
 impl FaultInjector {
-    /// The write that gets no response at its first attempt. The operator waits 15 s for the response, so each run has
-    /// only one such write.
+    /// The method and path of the one write whose first attempt gets no response. A run has only one such write,
+    /// because the operator takes 15 s to time out.
     fn write_without_response(&self) -> (&'static str, &'static str) {
         match self.random.seed % 4 {
             0 => ("PATCH", "/kvsstores/orders/status"),
@@ -133,7 +134,7 @@ impl FaultInjector {
                 17..21 => Verdict::Duplicate,
                 21..24 => Verdict::LoseRequest,
                 24..27 if !request.is_lease() => Verdict::KillAfter,
-                // The operator waits only 2 s for the response about a Lease.
+                // Unanswered Lease requests cost little time, because the operator times out after 2 s.
                 24..27 => Verdict::NeverRespond,
                 _ => Verdict::Pass,
             }

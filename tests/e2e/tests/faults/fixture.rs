@@ -1,5 +1,5 @@
-//! `Fixture`: the environment of a test: a namespace without pods, a volume for the store's PVC, and an operator behind
-//! a proxy.
+//! `Fixture`: the environment of a fault test. It consists of a namespace whose quota forbids pods, a volume for the
+//! store's PVC, and an operator behind a proxy.
 //!
 //! Invariant: everything is deleted with the namespace, including the volume.
 
@@ -23,11 +23,11 @@ use kvs_e2e::store::Store;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-/// The storage class of the volumes, which are created manually and can be expanded.
+/// The storage class of the test volumes. It allows expansion, and the fixture creates its volumes itself.
 pub(crate) const CLASS: &str = "kvs-faults";
 /// The label of a backup Job's pods.
 const BACKUP_LABEL: &str = "kvs.aryavarth.io/backup";
-/// The length of the uid prefix in the name of a backup's directory.
+/// How many characters of a backup's uid appear in the name of the backup's directory.
 const UID_PART: usize = 8;
 /// The maximum lifetime of an operator. In the long version, an operator may live through a whole test.
 pub(crate) const OPERATOR_LIFETIME_LIMIT: Duration = Duration::from_secs(3600);
@@ -39,7 +39,7 @@ pub(crate) struct Fixture {
     namespace: Namespace,
     directory: TempDir,
     kubeconfig: std::path::PathBuf,
-    /// The number of operators that exited, except for those that could not renew their Lease.
+    /// The number of times an operator exited. Exits caused by a failed Lease renewal are not counted.
     pub(crate) exits: Cell<u32>,
 }
 
@@ -92,7 +92,7 @@ impl Fixture {
         Ok(Self { store: namespace.store("orders"), proxy, namespace, directory, kubeconfig, exits: Cell::new(0) })
     }
 
-    /// Allows the creation of pods. Use a spec that prevents a store's pods from being scheduled.
+    /// Deletes the quota that forbids pods. The caller must give its stores a spec that makes their pods unschedulable.
     pub(crate) async fn allow_pods(&self) -> Result<(), Failure> {
         self.namespace.kubectl(["delete", "quota", "no-pods"]).succeed().await.map(drop)
     }
@@ -117,7 +117,8 @@ impl Fixture {
             program: &self.namespace.cluster.settings.kvs_operator,
             kubeconfig,
             namespace: &self.namespace.name,
-            // Reuse the identity, as a restarted container does, so that the old Lease need not expire first.
+            // Reuse the identity, as a restarted container does. The new operator then takes over the Lease without
+            // waiting for it to expire.
             identity: "operator",
             settings,
         })
@@ -177,7 +178,7 @@ impl Fixture {
         let mut uids = Vec::new();
         for (kind, object) in &found {
             let uid = object.uid().unwrap_or_default();
-            // The name of a backup's directory contains the start of its uid.
+            // The name of a backup's directory contains a prefix of the backup's uid.
             let prefix = uid.get(..UID_PART).unwrap_or_default().to_owned();
             let name = object.name_any();
             uids.push((uid, format!("UID of {kind} {name}")));
@@ -253,7 +254,7 @@ fn mask_hashes(value: &mut Value) {
     }
 }
 
-/// The state of a namespace, by kind and name.
+/// The objects in a namespace, as text, keyed by kind and name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Snapshot(pub(crate) BTreeMap<String, String>);
 

@@ -1,6 +1,6 @@
-//! Tests fields that a user adds next to the operator's fields, such as another label in a selector, or another kind of
-//! volume, probe or strategy. A server-side apply alone keeps such a field, and the API server may reject the resulting
-//! object.
+//! Tests that the operator removes conflicting fields that a user adds to its objects. Examples are an extra label in a
+//! selector, or a second type of volume, probe or strategy. Server-side apply alone would keep such a field, and the
+//! API server may reject the resulting object.
 //!
 //! Invariants: the operator restores the object. A restored field is removed when the store no longer needs it.
 
@@ -73,7 +73,7 @@ async fn add_foreign_fields(fixture: &Fixture) -> TestResult {
         "fields that the spec no longer needs must be removed: {remaining:?}"
     );
     check_foreign_condition_is_kept(fixture).await?;
-    // The operator's own fields are removed together with the defaults that the API server added.
+    // When a spec drops a field, the operator must also remove the related defaults that the API server added.
     for spec in CHANGES {
         fixture.store.apply(spec).await?;
         wait_until_accepted(fixture).await?;
@@ -121,7 +121,8 @@ async fn change_and_wait_for_repair(fixture: &Fixture, kind: &str, pointer: &str
     let api = api(fixture, kind);
     let before = read(&api).await?;
     let mut changed = before.clone();
-    // The object's controller may write its status in the meantime.
+    // Clear the resource version to avoid a conflict, because a controller may write the object's status in the
+    // meantime.
     changed["metadata"]["resourceVersion"] = Value::Null;
     let (parent, field) = pointer.rsplit_once('/').unwrap_or_default();
     match changed.pointer_mut(parent) {

@@ -1,9 +1,9 @@
-//! Fuzz test: applies specs that are generated from the CRD's schema to the real API server and the operator. Then it
-//! damages managed resources and kills the operator at random.
+//! Fuzz test: generates specs from the CRD's schema, and applies them to the real API server with the operator running.
+//! The test then damages managed resources and kills the operator at random.
 //!
-//! Invariants: the Rust types and the API server agree about the validity of every spec and every change. An accepted
-//! spec leads to a store with all its objects, or to a condition that explains why not. No spec makes the operator
-//! panic or write endlessly. All damaged objects are restored.
+//! Invariants: the Rust types and the API server agree about the validity of every spec and every change. For an
+//! accepted spec, the operator either creates all objects or reports the obstacle in a condition. No spec makes the
+//! operator panic or write endlessly. All damaged objects are restored.
 
 mod specs;
 
@@ -33,14 +33,14 @@ use specs::{Rng, Specs};
 
 /// The number of seeds in the long version, unless `KVS_SEEDS` is set.
 const LONG_SEEDS: u64 = 6;
-/// The time limit until the operator has finished its work on all stores.
+/// How long to wait for the operator to finish its work on all stores.
 const LIMIT: Duration = Duration::from_secs(180);
 /// The operator counts as idle after this long without a write.
 const QUIET_PERIOD: Duration = Duration::from_millis(1500);
-/// The time for which stores are observed, to detect endless writes.
+/// How long the test watches the stores to detect an endless write loop.
 const OBSERVATION_PERIOD: Duration = Duration::from_secs(5);
-/// The maximum number of writes for a store during `OBSERVATION_PERIOD`. A store that can't be reconciled is retried
-/// after 1, 2 and 4 seconds, and each attempt writes the objects that are valid.
+/// The maximum number of writes for a store during `OBSERVATION_PERIOD`. The operator retries a failed reconcile after
+/// 1, 2 and 4 seconds, and each attempt writes the store's valid objects.
 const MAX_WRITES: usize = 12;
 /// The annotation with a hash of the applied manifest.
 const HASH_ANNOTATION: &str = "kvs.aryavarth.io/applied-hash";
@@ -67,8 +67,8 @@ pub(super) async fn validation_agrees_and_stores_converge(namespace: Namespace) 
     let workload = if is_torture() {
         Workload { verdicts: 400, stores: 24, changes: 8, broken: 60 }
     } else {
-        // The short version damages no objects, because that is slow while the operator is being killed. Other tests of
-        // this program damage each field.
+        // The short version damages no objects, because that is slow while the operator is being killed. The tests in
+        // `drift.rs` cover damaged fields.
         let broken = if std::env::var_os("KVS_E2E_LONG").is_some() { 12 } else { 0 };
         Workload { verdicts: 100, stores: 8, changes: 3, broken }
     };
@@ -172,8 +172,8 @@ fn rules(schema: &Value) -> BTreeSet<String> {
     found
 }
 
-/// Sends a new spec to the API server and compares its verdict with that of the Rust types. Returns the spec as it
-/// would be stored, or `None` if it is invalid.
+/// Sends a new spec to the API server, and checks that the API server and the Rust types agree on its validity. Returns
+/// the spec as it would be stored, or `None` if it is invalid.
 async fn compare_create_validation(
     fixture: &Fixture,
     rules: &BTreeSet<String>,
@@ -203,8 +203,8 @@ async fn compare_create_validation(
     }
 }
 
-/// Checks that the API server and the Rust types reject a spec because of the same rules. Skips specs that were made
-/// invalid on purpose, because the types need not detect schema violations.
+/// Checks that the API server and the Rust types report the same violated rules. Skips specs that violate the schema on
+/// purpose, because the Rust types need not detect schema violations.
 fn assert_same_rules(
     rules: &BTreeSet<String>,
     api_message: &str,
@@ -255,7 +255,7 @@ async fn compare_update_validation(
                 Err(kube::Error::Api(status)) if status.code == 422 => {
                     assert_same_rules(rules, &status.message, rust_result, false, spec);
                 }
-                // The status was written in the meantime.
+                // A conflict: the operator updated the store's status after the test read the store.
                 Err(kube::Error::Api(status)) if status.code == 409 => continue,
                 Err(error) => return Err(Failure::kubernetes(format!("changing {name}"))(error)),
             }
@@ -282,8 +282,9 @@ async fn wait_until_settled(fixture: &Fixture, names: &[String]) -> Result<Snaps
     .await
 }
 
-/// The reason why a store has not reached its final state. In the final state, all conditions exist and have a reason.
-/// If nothing blocks the store, its StatefulSet exists.
+/// Explains why a store has not reached its final state, or returns `None` if it has. In the final state, all
+/// conditions are current and have a reason and a message. The conditions must also report a problem or an expected
+/// wait.
 fn unsettled(store: &DynamicObject) -> Option<String> {
     let name = store.name_any();
     let found = ["Ready", "Progressing", "Degraded", "SpecAccepted"].map(|kind| condition(store, kind));
@@ -301,7 +302,8 @@ fn unsettled(store: &DynamicObject) -> Option<String> {
     (!is_explained && !waits).then(|| format!("{name}: {ready} {progressing}"))
 }
 
-/// A store in its final state must cause no writes. A store that the API server rejects may cause a few.
+/// Checks that a store in its final state causes no writes. The exception is a store whose objects the API server
+/// rejects: its retries may cause up to `MAX_WRITES` writes.
 async fn check_no_hot_loop(fixture: &Fixture, names: &[String]) -> TestResult {
     let before = fixture.proxy.requests().len();
     sleep(OBSERVATION_PERIOD).await;
@@ -325,7 +327,7 @@ async fn check_no_hot_loop(fixture: &Fixture, names: &[String]) -> TestResult {
         assert!(own.len() <= max_writes, "too many writes for {name} ({}): {own:?}", store.data);
         retried += usize::from(is_retried);
     }
-    // The path of an event does not contain the store's name.
+    // Also limit the total, because the per-store counts miss events: an event's path does not name its store.
     assert!(writes.len() <= retried * 2 * MAX_WRITES, "too many writes for {retried} retried stores: {writes:?}");
     Ok(())
 }
@@ -387,8 +389,8 @@ async fn damage_resources(fixture: &Fixture, before: &Snapshot, count: usize, rn
     Ok(broken)
 }
 
-/// Keeps only the managed resources of a snapshot. The stores' conditions and other controllers' objects may differ
-/// after a repair.
+/// Keeps only the managed resources of a snapshot. Stores and other controllers' objects are dropped, because they may
+/// differ after a repair.
 fn managed_only(snapshot: Snapshot) -> Snapshot {
     let is_managed =
         |name: &str| name.split(' ').next().is_some_and(|kind| kind != "KvsStore" && !FOREIGN_KINDS.contains(&kind));

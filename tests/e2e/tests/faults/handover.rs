@@ -24,14 +24,14 @@ use tokio::time::sleep;
 use crate::fixture::Fixture;
 use crate::is_torture;
 
-/// The time limit for a new leader. The takeover happens 15 s after the old leader dies; the rest is a margin for a
-/// busy machine.
+/// How long to wait for a new leader. The takeover happens 15 s after the old leader dies. The remaining time is a
+/// margin for a busy machine.
 const LIMIT: Duration = Duration::from_secs(60);
 /// The maximum time without a leader after SIGTERM, and after SIGKILL. Only the long version checks these, because the
 /// short version shares its machine with other tests.
 const AFTER_SIGTERM: Duration = Duration::from_secs(2);
 const AFTER_SIGKILL: Duration = Duration::from_secs(17);
-/// The interval at which an object is deleted, so that the leader always has something to write.
+/// How often the test deletes a Service, so that the leader always has something to write.
 const DELETE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The permissions of an operator in one namespace, for two service accounts.
@@ -64,7 +64,8 @@ kind: ServiceAccount
 metadata: {name: two}
 ";
 
-/// The leadership moves from one operator to the other. In the audit log, the writes of the two never overlap.
+/// Leadership moves from one operator to the other. The audit log must show that the two operators never write at the
+/// same time.
 pub(super) async fn handed_over(namespace: Namespace) -> TestResult {
     namespace.kubectl(["create", "quota", "no-pods", "--hard=pods=0"]).succeed().await?;
     namespace.apply(RBAC).await?;
@@ -98,8 +99,8 @@ impl Account {
     }
 }
 
-/// Only the leader's Lease renewals fail. The leader keeps working until the Lease is about to expire, and stops before
-/// another operator can acquire the Lease.
+/// The proxy fails the leader's Lease renewals and passes its other requests. The leader keeps working until the Lease
+/// is about to expire, and stops before another operator can acquire the Lease.
 pub(super) async fn cut_off(namespace: Namespace) -> TestResult {
     let fixture = Fixture::new(&namespace, "cut-off").await?;
     let is_cut = Arc::new(AtomicBool::new(false));
@@ -197,8 +198,8 @@ async fn hand_over(namespace: &Namespace, one: &Account, two: &Account, begin: P
     Ok(())
 }
 
-/// Waits until the leader has renewed its Lease. Returns the start of the last poll before the renewal. So the Lease is
-/// valid for at least its full duration from the returned time, even if this process notices the renewal late.
+/// Waits until the leader has renewed its Lease. Returns the start time of the last poll that still saw the old Lease.
+/// The renewal happened after that time, so the Lease stays valid for at least its full duration from then.
 async fn wait_for_renewal(namespace: &Namespace) -> Result<Instant, Failure> {
     let leases = Api::<Lease>::namespaced(namespace.cluster.client.clone(), &namespace.name);
     let mut last: Option<(Option<String>, Instant)> = None;
@@ -214,7 +215,7 @@ async fn wait_for_renewal(namespace: &Namespace) -> Result<Instant, Failure> {
     .await
 }
 
-/// Waits for a write of an account.
+/// Waits until a service account has made a write.
 async fn wait_for_write(
     namespace: &Namespace,
     account: &Account,

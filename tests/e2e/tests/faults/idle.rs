@@ -73,13 +73,14 @@ async fn run_with_operator(fixture: &Fixture, address: SocketAddr) -> TestResult
         if is_quiet { Ok(()) } else { Err(NotYet(format!("{before} writes"))) }
     })
     .await?;
-    // A reconcile makes its writes one by one, and nothing else writes.
+    // Each reconcile sends its writes one by one, and only reconciles write. So concurrent writes imply concurrent
+    // reconciles.
     let peak_concurrency = fixture.proxy.writes().iter().map(|write| write.in_progress).max();
     assert_eq!(peak_concurrency, Some(CONCURRENCY), "the peak of concurrent writes must equal KVS_CONCURRENCY");
 
     let before = fixture.proxy.requests().len();
     let reconcile_count = trigger_reconciles(&stores, address).await?;
-    // Triggering the reconciles changed the stores. From now on, there is no reason for a change.
+    // The annotations that triggered the reconciles changed the KvsStores. From here on, no object may change.
     let after = versions(&fixture.store.namespace).await?;
     let is_as_before = |line: &String| line.starts_with("KvsStore ") || last.contains(line);
     assert!(after.iter().all(is_as_before), "a reconcile changed the version of an object: {after:?} after {last:?}");

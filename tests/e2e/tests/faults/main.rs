@@ -1,9 +1,9 @@
-//! Fault-injection tests of the operator with a real API server: kills at any call, faulty responses, suspended
-//! processes, conflicting changes, and idle periods without any change.
+//! Fault-injection tests of the operator with a real API server. The tests kill or suspend the operator, make API calls
+//! fail, make conflicting changes, and check that an idle operator writes nothing.
 //!
-//! `make test-long` adds the tests marked `long`, `make torture-operator` runs all with many more faults
-//! (`KVS_TORTURE=full`), and `make scale` runs the scale test (`KVS_TORTURE=scale`). To run tests manually, pass a part
-//! of their names:
+//! `make test-long` adds the tests marked `long`. `make torture-operator` runs all tests with many more faults
+//! (`KVS_TORTURE=full`). `make scale` runs the scale test (`KVS_TORTURE=scale`). To run tests manually, pass a part of
+//! their names:
 //!
 //! ```text
 //! KVS_E2E_STATE=.cluster/test KVS_E2E_TOOLS=~/.cache/aryavarth-kvs/tools nsenter --net=/run/netns/kvs-test \
@@ -11,10 +11,11 @@
 //! ```
 //!
 //! The operator is a local process that manages one namespace, behind a proxy if faults are needed. Most tests only
-//! check the operator's writes, so no pods run there. `nsenter` lets the operator reach the pods of the other tests.
+//! check the operator's writes, so they run no pods. For the tests that do run pods, `nsenter` lets the operator reach
+//! the pod network.
 //!
-//! Invariants: no other operator is running at the same time. After any fault, a store reaches the same state as
-//! without it.
+//! Invariants: no other operator is running at the same time. After any fault, a store reaches the same state as in a
+//! run without faults.
 
 mod crash;
 mod drift;
@@ -81,7 +82,7 @@ fn parallel_tests() -> Vec<Test> {
     tests
 }
 
-/// The test that must run alone. Only in the long version.
+/// The test that must run alone. Only the long version runs it.
 fn final_tests() -> Vec<Test> {
     let name = "every_field_of_a_certificate_and_a_pod_monitor_is_restored";
     if is_torture() { vec![Test::new(name, drift::every_field_of_optional_kinds)] } else { Vec::new() }

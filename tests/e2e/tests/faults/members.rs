@@ -12,8 +12,8 @@ use crate::fixture::Fixture;
 
 const KEYS: u32 = 5;
 
-/// Scales a store to three members, replaces its pods, restores its backup into another store with three members, and
-/// scales it back to one member. The store keeps its data and its id.
+/// Scales a store to three members, replaces its pods, and restores its backup into a second store with three members.
+/// Then scales the first store back to one member. The store keeps its data and its id.
 pub(super) async fn scaling_survives_crashes(namespace: Namespace) -> TestResult {
     let fixture = Fixture::new(&namespace, "members").await?;
     fixture.allow_pods().await?;
@@ -45,7 +45,7 @@ pub(super) async fn scaling_survives_crashes(namespace: Namespace) -> TestResult
     fixture.tear_down().await
 }
 
-/// Waits until the store has this number of members and one leader, and checks its keys.
+/// Waits until the store has `count` members and one leader, then checks the store's keys.
 async fn check_members(store: &Store, count: usize) -> TestResult {
     until(format!("{} has {count} members", store.name), READY_LIMIT, async || {
         let status = store.ready().await?.data["status"].clone();
@@ -60,7 +60,7 @@ async fn check_members(store: &Store, count: usize) -> TestResult {
     Ok(())
 }
 
-/// Makes the backup `monday` of the store.
+/// Creates a backup of the store, named `monday`.
 async fn back_up(store: &Store) -> TestResult {
     let pvc = json!({
         "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "backups"},

@@ -1,8 +1,8 @@
 //! Measures the operator with a thousand stores.
 //!
-//! The pods are simulated, so the test measures the operator, the API server and Kubernetes' controllers on one
-//! machine, which should be otherwise idle. It prints all figures. Durations are compared with a limit but do not fail
-//! the test. Only excessive memory and writes to idle stores fail it.
+//! The pods are simulated, so the test measures only the operator, the API server and Kubernetes' controllers. They all
+//! run on one machine, which should be otherwise idle. The test prints all figures. It fails if the operator uses too
+//! much memory or writes to idle stores. A missed time target is only reported.
 
 use std::fs;
 use std::time::{Duration, Instant};
@@ -26,28 +26,29 @@ use tokio::time::sleep;
 use crate::fixture::{Fixture, versions};
 use crate::idle::trigger_reconciles;
 
-/// The time limit. Kubernetes' controllers make 20 calls a second, and each store's pod takes about eight calls.
+/// The timeout of each wait. It is long because Kubernetes' controllers make only 20 API calls a second, and each
+/// store's pod needs about eight calls.
 const LIMIT: Duration = Duration::from_secs(1200);
-/// The time limit from the apply to the creation of the last object.
+/// The time target for creating all managed objects, measured from `kubectl apply`.
 const RESOURCES_LIMIT: Duration = Duration::from_secs(60);
-/// The quota that prevents PVCs until all other objects exist.
+/// The name of the quota that blocks PVCs until all other objects exist.
 const NO_VOLUMES: &str = "no-volumes";
-/// The limit for the 99th percentile of the time from a change to the first write.
+/// The p99 target for the reaction time, from a change of a store to the operator's first write.
 const P99_LIMIT: Duration = Duration::from_millis(100);
 /// The number of reconciles that are triggered before the idle period.
 const TRIGGERED_RECONCILES: usize = 100;
 /// The duration of the idle period.
 const IDLE: Duration = Duration::from_secs(600);
-/// The number of changes for which the time to the first write is measured.
+/// The number of store changes whose reaction time is measured.
 const CHANGES: usize = 200;
-/// The interval between these changes.
+/// The pause between two measured changes.
 const PAUSE: Duration = Duration::from_millis(50);
 /// The operator counts as idle after this long without a write.
 const QUIET_PERIOD: Duration = Duration::from_secs(5);
 /// The limit for the operator's peak memory with a thousand stores, in KiB.
 pub(crate) const MAX_KIB: u64 = 64 * 1024;
-/// The limit for the operator's memory with a thousand idle stores, in KiB. Of this, 15 MiB are the program, 25 MiB the
-/// caches for 9,000 objects, and the rest is memory that the allocator retains.
+/// The limit for the operator's memory with a thousand idle stores, in KiB. The executable takes 15 MiB, and the caches
+/// for 9,000 objects take 25 MiB. The rest is memory that the allocator retains.
 const MAX_STEADY_KIB: u64 = 52 * 1024;
 
 /// Creates the stores, measures the reaction time to changes, checks the memory, and checks that an idle operator
@@ -62,8 +63,8 @@ pub(super) async fn thousand_stores(namespace: Namespace) -> TestResult {
     let no_volumes = ["create", "quota", NO_VOLUMES, "--hard=persistentvolumeclaims=0"];
     fixture.store.namespace.kubectl(no_volumes).succeed().await?;
     create(&fixture, count).await?;
-    // Allow volumes and pods only now: otherwise Kubernetes' controllers, its scheduler and the simulated kubelet would
-    // use a third of the machine during the measurement.
+    // Volumes and pods were blocked during the measurement above. Otherwise, Kubernetes' controllers, its scheduler and
+    // the simulated kubelet would have used a third of the machine.
     fixture.store.namespace.kubectl(["delete", "quota", NO_VOLUMES]).succeed().await?;
     fixture.allow_pods().await?;
     let _kubelet = Kubelet::start(namespace.cluster.client.clone(), &fixture.store.namespace.name);
@@ -130,8 +131,8 @@ pub(super) async fn thousand_stores(namespace: Namespace) -> TestResult {
     fixture.tear_down().await
 }
 
-/// Creates this number of stores (`s0`, `s1` and so on) with one apply. Waits until all their objects exist, and prints
-/// the duration. Their pods are not scheduled, and no volumes are created.
+/// Creates `count` stores (`s0`, `s1` and so on) with one apply. Waits until all their objects exist, and prints the
+/// duration. Their pods are not scheduled, and no volumes are created.
 pub(crate) async fn create(fixture: &Fixture, count: usize) -> TestResult {
     let namespace = &fixture.store.namespace;
     let spec = format!("{{storage: {{size: 64Mi}}, {NO_NODE}}}");
@@ -200,7 +201,8 @@ where
     Ok(list.items.len())
 }
 
-/// The memory of the process in KiB: `VmRSS:` is the current and `VmHWM:` the peak value.
+/// Reads a memory figure of the operator from `/proc`, in KiB. `field` is `VmRSS:` for the current value or `VmHWM:`
+/// for the peak.
 pub(crate) fn kib(operator: &OperatorProcess, field: &str) -> Result<u64, Failure> {
     let status = read(operator, "status")?;
     let line = status.lines().find_map(|line| line.strip_prefix(field));

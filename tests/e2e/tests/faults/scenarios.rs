@@ -1,5 +1,5 @@
-//! Sequences of changes to a store, from its creation to its deletion, with the expected state after each step. The
-//! expected state comes from a run without faults.
+//! `Scenario`: a sequence of changes to a store, from its creation to its deletion. A `Baseline` records the state
+//! after each step in a run without faults. Runs with faults must reach the same states.
 
 use std::time::Duration;
 
@@ -29,7 +29,7 @@ pub(crate) struct Step {
     expected_texts: &'static [(&'static str, &'static str)],
 }
 
-/// A sequence of steps, with the objects that remain after everything was deleted.
+/// A sequence of steps, and the objects that are expected to remain after the final deletion.
 pub(crate) struct Scenario {
     name: &'static str,
     steps: &'static [Step],
@@ -82,14 +82,14 @@ pub(crate) static SPEC_CHANGES: Scenario = Scenario {
     baseline: OnceCell::const_new(),
 };
 
-/// Changes that protect a store and its data: rotated Secrets, a backup, and another store that is restored from it.
+/// A scenario that rotates Secrets, creates a backup, and restores a second store from that backup.
 pub(crate) static SECRETS_AND_BACKUPS: Scenario = Scenario {
     name: "secrets",
     steps: &[
         Step {
             name: "secure",
             act: |fixture| create_secured_store(fixture).boxed_local(),
-            // On a busy machine, these texts may appear seconds apart.
+            // List several texts, because on a busy machine the operator may make these updates seconds apart.
             expected_texts: &[
                 (STORE, "2030-01-01T00:00:00Z"),
                 (STORE, "AllMembersReady"),
@@ -169,7 +169,7 @@ impl Scenario {
         Ok(baseline)
     }
 
-    /// Starts the simulated kubelet, if this sequence has pods.
+    /// Starts the simulated kubelet, if this scenario has pods.
     async fn prepare(&self, fixture: &Fixture) -> Result<Option<Kubelet>, Failure> {
         if !self.has_pods {
             return Ok(None);
@@ -327,7 +327,7 @@ fn object_contains(snapshot: &Snapshot, name: &str, expected: &str) -> bool {
     snapshot.0.get(name).is_some_and(|text| text.contains(expected))
 }
 
-/// Waits until the state equals that of the run without faults.
+/// Waits until the state of the namespace equals `expected`, the state from the run without faults.
 async fn wait_for_state(fixture: &Fixture, step: &str, expected: &Snapshot) -> Result<(), Failure> {
     until(format!("'{step}' leads to the same state as without faults"), STEP_LIMIT, async || {
         let now = fixture.snapshot().await?;
@@ -342,7 +342,7 @@ async fn wait_for_state(fixture: &Fixture, step: &str, expected: &Snapshot) -> R
     .await
 }
 
-/// Waits until the revisions of all deleted StatefulSets are gone.
+/// Returns `NotYet` while the namespace still contains ControllerRevisions of deleted StatefulSets.
 async fn check_no_revisions(fixture: &Fixture) -> Result<(), NotYet> {
     let namespace = &fixture.store.namespace;
     let revisions = Api::<ControllerRevision>::namespaced(namespace.cluster.client.clone(), &namespace.name);

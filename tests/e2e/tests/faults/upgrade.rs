@@ -1,7 +1,7 @@
-//! Tests an upgrade from the previous operator to this one, and the downgrade, with existing stores.
+//! Tests upgrades and downgrades between the previous and the current operator version, with existing stores.
 //!
-//! Invariants: no pod is replaced or restarted, and each operator can manage the stores of the other one. Unlike the
-//! other tests of this directory, this one creates pods. Their image need not exist.
+//! Invariants: no pod is replaced or restarted, and each version can manage stores that the other version created. This
+//! test creates pods, but their image need not exist.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -21,19 +21,19 @@ use crate::fixture::touch;
 
 /// The environment variable with the path of the previous operator, which tests/bin/previous builds.
 const PREVIOUS: &str = "KVS_OPERATOR_PREVIOUS";
-/// The default image of both operators. They must share it, because the current operator switches to its own default
-/// image if a pod's image can't be pulled.
+/// The default server image for both operator versions. The test's pods can't pull their image. With a different
+/// default, the current operator would switch those pods to its own default image.
 const SERVER_IMAGE: (&str, &str) = ("KVS_SERVER_IMAGE", "localhost/aryavarth/kvs-server:none");
-/// Stores with fields that the previous operator supports. A newer field would change the pods, because the installed
-/// CRD is the current one and keeps the field.
+/// Stores that use only fields that the previous operator supports. The installed CRD is the current one, so it would
+/// keep a newer field. Only the current operator would apply that field, which would change the pods.
 const STORES: [(&str, &str); 3] = [
     ("plain", "{}"),
     ("rayon", "{threadPool: {strategy: rayon, size: 2}, resources: {requests: {cpu: 10m, memory: 16Mi}}}"),
     ("sled", "{engine: sled, service: {annotations: {example.com/a: b}}}"),
 ];
-/// The time limit until an operator has created a store's objects.
+/// How long to wait for an operator to create a store's objects.
 const WORK_LIMIT: Duration = Duration::from_secs(120);
-/// The time for which an operator is observed after it has reconciled every store.
+/// How long the test waits for unwanted pod changes after an operator has reconciled every store.
 const OBSERVATION_PERIOD: Duration = Duration::from_secs(5);
 
 /// The path of the previous operator, if it was built.
@@ -56,7 +56,7 @@ pub(crate) async fn upgrade_and_downgrade(namespace: Namespace) -> TestResult {
         for (name, _) in STORES {
             touch(&namespace.store(name), &format!("turn-{round}")).await?;
         }
-        // A new store shows that the operator is working and has already processed all older stores.
+        // Create a new store. Once its pod exists, the operator is working and has already processed all older stores.
         let witness = format!("witness-{round}");
         namespace.store(&witness).apply("{}").await?;
         pod(&namespace, &witness)
@@ -103,7 +103,7 @@ async fn pod(namespace: &Namespace, store: &str) -> Result<Pod, Failure> {
     .await
 }
 
-/// For each store: the uid and the restarts of its pod, and the revision of its pod template.
+/// For each store, returns the uid and restart count of its pod, and the revision of its pod template.
 async fn pod_states(namespace: &Namespace) -> Result<Vec<String>, Failure> {
     let sets = Api::<StatefulSet>::namespaced(namespace.cluster.client.clone(), &namespace.name);
     let mut pod_states = Vec::new();

@@ -14,16 +14,16 @@ use serde_json::json;
 
 use super::incidents::wait_until_degraded;
 
-/// The time limit until a server has reloaded a changed Secret. The kubelet updates the mounted files about once a
-/// minute.
+/// How long to wait for a server to reload a changed Secret. The kubelet updates the mounted files about once a minute.
 const RELOAD_LIMIT: Duration = Duration::from_secs(180);
 /// The spec of a store with a token and TLS.
 pub(super) const SECURED: &str = "{auth: {mode: Token, tokenSecretRef: {name: orders-token, key: token}}, tls: {mode: Server, secretName: orders-tls}}";
 const MUTUAL: &str = "{auth: {mode: Token, tokenSecretRef: {name: orders-token, key: token}}, tls: {mode: Mutual, secretName: orders-tls}}";
 
 /// A store reports missing Secrets and waits for them. Once they exist, kvs-client finds the token and the CA by
-/// itself. The running pod reloads a new token, certificate and log level. A key that does not match its certificate is
-/// reported but does not stop the server. In TLS mode `Mutual`, kvs-client presents a client certificate.
+/// itself. The running pod reloads a new token, certificate and log level. If a private key does not match its
+/// certificate, the mismatch is reported and the server keeps running. In TLS mode `Mutual`, kvs-client presents a
+/// client certificate.
 pub(super) async fn token_and_tls(namespace: Namespace) -> TestResult {
     let store = namespace.store("orders");
     store.apply(SECURED).await?;
@@ -48,7 +48,7 @@ pub(super) async fn token_and_tls(namespace: Namespace) -> TestResult {
     certificate(&namespace, "orders").await?;
     store.apply(&SECURED.replacen('{', "{logging: {level: debug}, ", 1)).await?;
     until("the server has reloaded the Secrets and the log level", RELOAD_LIMIT, async || {
-        // A change of the pod makes the kubelet update the files at once instead of within two minutes.
+        // Annotating the pod makes the kubelet refresh the mounted files at once, instead of within two minutes.
         namespace
             .kubectl(["annotate", "pod", "orders-0", "--overwrite", &format!("look={}", nonce())])
             .succeed()
@@ -80,7 +80,7 @@ pub(super) async fn token_and_tls(namespace: Namespace) -> TestResult {
     Ok(())
 }
 
-/// Connections without TLS, or with TLS but without a token, get no data.
+/// Checks that the server refuses a plaintext connection, and a TLS connection without a token.
 async fn check_unauthenticated_access_fails(store: &Store) -> TestResult {
     // kubectl ends a port forward when the server closes a connection, so each attempt needs a new port forward.
     let refused = async |arguments: &[&str]| {
@@ -118,7 +118,8 @@ pub(super) async fn secret(namespace: &Namespace, name: &str, texts: &[(&str, &s
     namespace.apply(manifest.to_string()).await
 }
 
-/// Creates a new CA, signs a certificate for the store with it, and puts both into the Secret `NAME-tls`.
+/// Creates a new CA and signs a certificate for the store. Puts both certificates and the key into the Secret
+/// `<store>-tls`.
 pub(super) async fn certificate(namespace: &Namespace, store: &str) -> TestResult {
     let (ca, chain, key) = issue(store, &namespace.name)?;
     let texts = [("tls.crt", chain.as_str()), ("tls.key", key.as_str()), ("ca.crt", ca.as_str())];
@@ -129,12 +130,13 @@ fn certificate_and_key(store: &str, namespace: &str) -> Result<(String, String),
     issue(store, namespace).map(|(_, chain, key)| (chain, key))
 }
 
-/// The CA, certificate and key as PEM.
+/// Generates a CA certificate, a certificate for `store`, and the store's private key, all as PEM.
 fn issue(store: &str, namespace: &str) -> Result<(String, String, String), Failure> {
     let failed = |error: rcgen::Error| Failure::Unexpected(format!("creating a certificate: {error}"));
     let mut params = CertificateParams::new(Vec::new()).map_err(failed)?;
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    // The CA needs its own name, because OpenSSL treats a certificate that has the name of its issuer as self-signed.
+    // Give the CA a distinct name. OpenSSL treats a certificate as self-signed if its subject and issuer names are
+    // equal.
     params.distinguished_name.push(rcgen::DnType::CommonName, "CA of this test");
     let ca = CertifiedIssuer::self_signed(params, KeyPair::generate().map_err(failed)?).map_err(failed)?;
     let key = KeyPair::generate().map_err(failed)?;

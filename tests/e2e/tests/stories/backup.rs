@@ -19,7 +19,7 @@ use super::doctor::{json_of, plugin};
 
 /// The time limit for a backup, including the creation of a volume and the start of a pod from an existing image.
 const BACKUP_LIMIT: Duration = Duration::from_secs(120);
-/// The time limit for a schedule's second backup: up to two minutes until its scheduled time, plus its duration.
+/// How long to wait for a schedule's second backup. The backup may start up to two minutes later, and must then finish.
 const SCHEDULE_LIMIT: Duration = Duration::from_secs(300);
 /// How long a test checks, at its end, that the operator writes nothing.
 const OBSERVATION_PERIOD: Duration = Duration::from_secs(3);
@@ -29,10 +29,10 @@ const BACKUP_VOLUME_MOUNT: &str = "podTemplate: {spec: {volumes: [{name: look, p
 /// The number of keys in the store.
 const KEYS: u32 = 20;
 
-/// A backup starts as soon as its prerequisites exist, and reports what it waits for. A new store can be restored from
-/// the backup, and does not depend on the backup afterwards. A recreated KvsBackup finds its old backup, and a store
-/// can also be restored from the directory alone. A damaged backup is refused, and the error names the backup and the
-/// file. The backup and the restore are each created once with kubectl-kvs and once with a manifest.
+/// A backup reports any missing prerequisite, and starts as soon as all prerequisites exist. A new store can be
+/// restored from the backup, and does not depend on the backup afterwards. A recreated KvsBackup finds its old backup,
+/// and a store can also be restored from the directory alone. A damaged backup is refused, and the error names the
+/// backup and the file. The backup and the restore are each created once with kubectl-kvs and once with a manifest.
 pub(super) async fn backup_is_restored(namespace: Namespace) -> TestResult {
     let orders = namespace.store("orders");
     back_up_orders(&namespace, "early", "").await?;
@@ -75,8 +75,8 @@ pub(super) async fn backup_is_restored(namespace: Namespace) -> TestResult {
     copy.ready().await?;
     assert_eq!(copy.get("order/1").await?, "kept", "writes after the restore must be kept");
 
-    // The KvsBackup is created again, for example from Git. It must find its old backup instead of backing up the
-    // changed store.
+    // Recreate the KvsBackup, as a GitOps tool would. The operator must find the existing backup instead of backing up
+    // the changed store.
     back_up_orders(&namespace, "full", "").await?;
     assert_eq!(
         wait_for_backup_reason(&namespace, "full", "BackupFound").await?.data["status"]["sha256"],
@@ -135,7 +135,7 @@ pub(super) async fn secured_store_is_backed_up(namespace: Namespace) -> TestResu
     Ok(())
 }
 
-/// A schedule creates a backup. The next backup replaces the first, whose data is deleted.
+/// A schedule creates a backup. The next backup replaces the first one, and the first backup's data is deleted.
 pub(super) async fn schedule_creates_and_replaces(namespace: Namespace) -> TestResult {
     create_backup_pvc(&namespace).await?;
     let orders = namespace.store("orders");
@@ -221,7 +221,7 @@ fn objects(namespace: &Namespace, kind: &kube::api::ApiResource) -> Api<DynamicO
     Api::namespaced_with(namespace.cluster.client.clone(), &namespace.name, kind)
 }
 
-/// The directory of the store's backups, as a path on this machine into the pod's file system.
+/// The directory that holds the store's backups. The path reaches into the pod's file system through `/proc`.
 async fn backups_directory(store: &Store) -> Result<PathBuf, Failure> {
     Ok(ServerProcess::of(&store.pod().await?)?.root().join("look/orders"))
 }

@@ -1,4 +1,4 @@
-//! Tests the two charts with Helm.
+//! Tests the Helm charts kvs-operator and kvs-store.
 
 use std::time::Duration;
 
@@ -15,8 +15,9 @@ use super::restricted;
 /// The time limit of `helm test`, which creates pods and, for the operator's chart, a store.
 const HELM_TEST_LIMIT: Duration = Duration::from_secs(150);
 
-/// The chart can be installed in a namespace that admits only restricted pods. Its containers have a read-only root
-/// file system and no unused token. The CRDs are then established, and the operator is ready.
+/// The operator's chart installs into a namespace that admits only restricted pods. Its containers have a read-only
+/// root file system, and mount a service account token only if they use it. After the installation, the CRDs are
+/// established and the operator is ready.
 pub(super) async fn operator_installs(namespace: Namespace) -> TestResult {
     let cluster = &namespace.cluster;
     restricted::install_admission_policy(&namespace).await?;
@@ -32,7 +33,8 @@ pub(super) async fn operator_installs(namespace: Namespace) -> TestResult {
     let deployment = deployments.get(OPERATOR_RELEASE).await.map_err(Failure::kubernetes("reading the operator"))?;
     assert_eq!(deployment.status.and_then(|status| status.ready_replicas), Some(2), "Helm must wait for both replicas");
 
-    // The aggregated roles give these permissions to users with the roles `view` or `edit`.
+    // The chart's aggregated ClusterRoles extend the built-in roles `view` and `edit` with the permissions checked
+    // here.
     for role in ["view", "edit"] {
         let (clusterrole, group) = (format!("--clusterrole={role}"), format!("--group={role}"));
         namespace.kubectl(["create", "rolebinding", role, &clusterrole, &group]).succeed().await?;

@@ -41,7 +41,8 @@ const PARENT: &str = "mkdir DIRECTORY/charts
     helm upgrade shop DIRECTORY --namespace NAMESPACE SECOND
     kubectl wait --for=condition=Ready kvsstore/orders --namespace NAMESPACE --timeout=90s";
 
-/// The flag in docs/install.md that names the user's registry. It is removed, because the nodes already have the images.
+/// The flag in docs/install.md that names the user's registry. The test removes this flag, because the nodes already
+/// have the images.
 const REGISTRY: &str = " --set global.imageRegistry=registry.example";
 
 /// Installs the operator and prepares a store for production, as the documents describe it.
@@ -50,8 +51,8 @@ pub(super) async fn of_documents(namespace: Namespace) -> TestResult {
     clean_up(&namespace, install_and_prepare(&namespace).await).await
 }
 
-/// Follows the README and the notes of the operator's chart, then those of the store's chart, and finally installs the
-/// parent chart that the operator's README describes.
+/// Runs the commands in the README and notes of the operator's chart, and then of the store's chart. Finally installs
+/// the parent chart that the operator's README describes.
 pub(super) async fn of_charts(namespace: Namespace) -> TestResult {
     uninstall_operator_and_crds(&namespace, Helm::Four).await?;
     clean_up(&namespace, install_charts(&namespace).await).await?;
@@ -64,8 +65,8 @@ async fn clean_up(namespace: &Namespace, result: TestResult) -> TestResult {
     result.and(cleaned.map(drop))
 }
 
-/// A parent chart with both charts as dependencies installs an operator and a store in the two steps that the README
-/// describes, on a cluster without the CRDs.
+/// Installs a parent chart that depends on the operator's chart and the store's chart. Uses the two steps from the
+/// README, on a cluster without the CRDs.
 async fn install_parent_chart(namespace: &Namespace) -> TestResult {
     let mut flags = Page::read("charts/kvs-operator/README.md")?.inline_code();
     flags.retain(|code| code.starts_with("--set kvs-store."));
@@ -100,7 +101,7 @@ async fn install_charts(namespace: &Namespace) -> TestResult {
     Ok(())
 }
 
-/// Runs the commands in order, and returns their number.
+/// Runs the commands in order, and returns how many it ran.
 async fn run_all(namespace: &Namespace, commands: &[String]) -> Result<usize, Failure> {
     assert!(!commands.is_empty(), "the document has no commands");
     for command in commands {
@@ -115,7 +116,8 @@ async fn notes(namespace: &Namespace, release: &str, release_namespace: &str) ->
     Ok(text.lines().filter(|line| line.starts_with("  ")).map(str::to_owned).collect())
 }
 
-/// Follows docs/backup.md. The nodes have no image with `ls`, so the pod that lists the backups runs the server's image.
+/// Runs the commands of docs/backup.md. The nodes have no image that contains `ls`, so the pod that lists the backups
+/// uses the server's image.
 pub(super) async fn of_backups(namespace: Namespace) -> TestResult {
     let orders = store_with_one_key(&namespace).await?;
     let terminal = Terminal::open(&orders).await?;
@@ -133,7 +135,7 @@ pub(super) async fn of_backups(namespace: Namespace) -> TestResult {
         assert_eq!(namespace.store(name).get("order/1").await?, "kept", "{name}");
     }
 
-    // Keep only what the user of a lost cluster has: the volume with the backups, and manifests.
+    // Simulate a lost cluster: keep only the backup volume and the manifests.
     let image = terminal.run("kubectl get kvsstore orders --output jsonpath={.status.image}").await?;
     terminal.run("kubectl delete kvsbackupschedules,kvsbackups,kvsstores --all --cascade=foreground").await?;
     terminal.run("kubectl delete pvc data-orders-0").await?;
@@ -149,11 +151,11 @@ pub(super) async fn of_backups(namespace: Namespace) -> TestResult {
     Ok(())
 }
 
-/// Follows docs/operator.md.
+/// Runs the commands of docs/operator.md.
 pub(super) async fn of_operations(namespace: Namespace) -> TestResult {
     let orders = store_with_one_key(&namespace).await?;
     let mut page = Page::read("docs/operator.md")?;
-    // `incidents::pvc_deleted` follows this section.
+    // Skip this section, because `incidents::pvc_deleted` tests it.
     page.take_section(incidents::RESCUE)?;
     Terminal::open(&orders).await?.follow(&page).await?;
     wait_for_voters(&orders, 3).await?;
@@ -161,7 +163,7 @@ pub(super) async fn of_operations(namespace: Namespace) -> TestResult {
     Ok(())
 }
 
-/// Follows the sections of docs/high-availability.md about Kubernetes. The tests of kvs-server follow the others.
+/// Runs the Kubernetes commands of docs/high-availability.md. The tests of kvs-server cover the page's other sections.
 pub(super) async fn of_high_availability(namespace: Namespace) -> TestResult {
     let orders = namespace.store("orders");
     let terminal = Terminal::open(&orders).await?;
@@ -193,8 +195,8 @@ pub(super) async fn of_high_availability(namespace: Namespace) -> TestResult {
 /// A node without a kubelet, for the commands about lost nodes.
 const LOST_NODE: &str = "lost-node";
 
-/// Runs each command of docs/troubleshooting.md, docs/runbooks.md and docs/connect.md about Kubernetes once, on a store
-/// with a Certificate, a PodMonitor and backups. `monitoring.rs` runs the Prometheus queries of these pages.
+/// Runs each Kubernetes command in docs/troubleshooting.md, docs/runbooks.md and docs/connect.md once. The target is a
+/// store with a Certificate, a PodMonitor and backups. `monitoring.rs` runs the Prometheus queries of these pages.
 pub(super) async fn of_troubleshooting(namespace: Namespace) -> TestResult {
     foreign_crds(&namespace, &["create"]).succeed().await?;
     namespace.apply(format!("{{apiVersion: v1, kind: Node, metadata: {{name: {LOST_NODE}}}}}")).await?;
@@ -207,7 +209,7 @@ pub(super) async fn of_troubleshooting(namespace: Namespace) -> TestResult {
 async fn troubleshoot(namespace: &Namespace) -> TestResult {
     let orders = namespace.store("orders");
     let terminal = Terminal::open(&orders).await?;
-    // Create the certificates in place of cert-manager.
+    // cert-manager is not running, so the test creates the certificates itself.
     access::certificate(namespace, "orders").await?;
     access::certificate(namespace, "copy").await?;
     orders.apply("{tls: {mode: Server, issuerRef: {name: ca}}, monitoring: {podMonitor: Enabled}}").await?;
@@ -226,7 +228,7 @@ async fn troubleshoot(namespace: &Namespace) -> TestResult {
 
     let server = ServerProcess::of(&orders.pod().await?)?;
     let volume = orders.pvc().await?.spec.and_then(|spec| spec.volume_name).unwrap_or_default();
-    // Order matters: `NEWSTORE` must be replaced before `STORE`, which is a substring of it.
+    // Order matters: replace `NEWSTORE` first, because it contains the placeholder `STORE`.
     let mut commands = troubleshooting_commands(&[
         ("kvs-system", OPERATOR_NAMESPACE),
         ("NAMESPACE", &namespace.name),

@@ -17,7 +17,7 @@ use super::incidents::wait_until_degraded;
 pub(super) const DATA_DIRECTORY: &str = "var/lib/kvs/data";
 /// The maximum number of files that `flip_a_bit` searches. A store with few keys has fewer files.
 const MAX_FILES: usize = 64;
-/// The number of keys. Further records must follow the damaged record: they prove to recovery that the damaged record
+/// The number of keys to write. The damaged record must not be the last one: later records prove to recovery that it
 /// was durable.
 const KEYS: u32 = 20;
 /// The time limit for a restart. It includes the kubelet's back-off, which starts with 10 s and 20 s.

@@ -1,4 +1,4 @@
-//! Tests `kubectl kvs doctor` with real faults, and the other commands with a real store.
+//! Tests `kubectl kvs doctor` with real faults, and the plugin's other commands with a real store.
 
 use std::fs;
 use std::io::Write as _;
@@ -22,7 +22,7 @@ const VALUE_BYTES: usize = 1_000_000;
 const MAX_VALUES: u32 = 100;
 const TOKEN: &str = "canary-of-a-real-token";
 
-/// Faults that a spec can cause. All stores are created at the same time, and each must get its own diagnosis.
+/// Creates several stores at once, each with a different mistake in its spec. The doctor must diagnose each mistake.
 pub(super) async fn reports_spec_faults(namespace: Namespace) -> TestResult {
     let expired = expired_certificate(&namespace.name)?;
     access::secret(&namespace, "ended-tls", &[("tls.crt", expired.0.as_str()), ("tls.key", expired.1.as_str())])
@@ -90,7 +90,7 @@ pub(super) async fn reports_volume_faults(namespace: Namespace) -> TestResult {
     Ok(())
 }
 
-/// The report of a store with a token must not contain the token in any file.
+/// Checks that no file in the store's diagnostic report contains the store's token.
 async fn report_without_secrets(store: &Store) -> TestResult {
     let directory = tempfile::tempdir().map_err(Failure::io("creating a directory"))?;
     let to = directory.path().join("report");
@@ -120,7 +120,7 @@ pub(super) async fn fill(store: &Store, filler: &std::path::Path) -> TestResult 
     let value = "x".repeat(VALUE_BYTES);
     for number in 0..MAX_VALUES {
         let set = store.client(["--timeout", "5", "set", &format!("filler/{number}"), "-"]).input(value.clone());
-        // On a busy machine, a set may also fail for other reasons.
+        // Look for `no_space` specifically, because on a busy machine a set may also fail for other reasons.
         if set.run().await?.stderr.contains("no_space") {
             return Ok(());
         }
@@ -128,15 +128,16 @@ pub(super) async fn fill(store: &Store, filler: &std::path::Path) -> TestResult 
     Err(Failure::Unexpected(format!("a full volume accepted {MAX_VALUES} values")))
 }
 
-/// Waits until the doctor reports this cause first, within the documented time, and suggests a command.
+/// Waits until `cause` is the doctor's first finding. The doctor must respond within `PROMISED_LIMIT` and suggest a
+/// command.
 pub(super) async fn wait_for_first_finding(store: &Store, cause: &str) -> TestResult {
     until(format!("the doctor's first finding for {} is {cause}", store.name), READY_LIMIT, async || {
         let begin = Instant::now();
         let report = doctor(store).await?;
         let took = begin.elapsed();
         let first = &report["findings"][0];
-        // An administrator has all permissions, so the doctor must skip no check. Keep polling if it does, because it
-        // skips some checks while a server is starting or stopping.
+        // With administrator permissions, the doctor must run every check. It skips some checks while a server is
+        // starting or stopping, so keep polling until none is skipped.
         if first["cause"] != cause || report["notLookedAt"] != json!([]) {
             return Err(NotYet(report.to_string()));
         }

@@ -19,12 +19,12 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::time::{sleep, timeout};
 
 /// The test kills the server after `KILL_AFTER_LINES` imported lines, and deletes the pod after `DELETE_AFTER_LINES`.
-/// The import pauses at the following threshold until the fault has happened, so both faults hit the import on any
-/// machine.
+/// If a fault has not happened by the next threshold, the import pauses until it has. So both faults hit the import,
+/// however fast the machine is.
 const KILL_AFTER_LINES: usize = 10_000;
 const DELETE_AFTER_LINES: usize = 22_000;
 const END_AFTER_LINES: usize = 33_000;
-/// The number of lines that are written to the import at once.
+/// The number of lines per write to the standard input of `kvs-client import`.
 const LINES_AT_ONCE: usize = 500;
 /// The time limit for a response, because a stream to a dead pod may stay silent.
 const RESPONSE_LIMIT: Duration = Duration::from_secs(5);
@@ -46,11 +46,12 @@ struct Progress {
     interrupted: Cell<u64>,
 }
 
-/// The acknowledged keys and values of the writers.
+/// The keys and values that the server has acknowledged to the writers.
 type Acknowledged = BTreeMap<Vec<u8>, Vec<u8>>;
 
-/// 35,000 names are imported while other clients write. During the import, the test kills the server with SIGKILL, and
-/// later deletes the pod. An event must report the kill. Then every acknowledged key must still have its value.
+/// Imports 35,000 Unicode character names while other clients write. During the import, the test kills the server with
+/// SIGKILL, and later deletes the pod. An event must report the kill. Then every acknowledged key must still have its
+/// value.
 pub(super) async fn acknowledged_keys_survive(namespace: Namespace) -> TestResult {
     let characters = unicode::characters()?;
     let store = namespace.store("names");
@@ -119,7 +120,8 @@ fn server(pod: &Pod) -> Option<&ContainerStatus> {
     pod.status.as_ref()?.container_statuses.as_ref()?.first()
 }
 
-/// Runs `kvs-client import` with all characters through a pipe. The import must survive both faults by itself.
+/// Pipes all Unicode characters into `kvs-client import`. The import must survive both the server kill and the pod
+/// deletion without being restarted.
 async fn import(store: &Store, characters: &[Character], progress: &Progress) -> TestResult {
     let program = store.client(["--timeout", "120", "import", "-"]).limit(READY_LIMIT * 2);
     let mut program = program.start()?;
@@ -134,7 +136,7 @@ async fn import(store: &Store, characters: &[Character], progress: &Progress) ->
         }
         let text: String = lines.iter().map(Character::json_line).collect();
         if let Err(error) = pipe.write_all(text.as_bytes()).await {
-            // The import has exited; its own error has the reason.
+            // The import process has exited. Prefer its error, which explains why.
             program.finish().await?;
             return Err(Failure::io("writing to the import")(error));
         }
@@ -147,8 +149,8 @@ async fn import(store: &Store, characters: &[Character], progress: &Progress) ->
     Ok(())
 }
 
-/// Sets one key after the other until the end of the test, and retries each until it is acknowledged. Returns the
-/// acknowledged values.
+/// Sets keys one at a time until the test ends, retrying each set until it is acknowledged. Returns the acknowledged
+/// values.
 async fn write(store: &Store, writer: &str, progress: &Progress) -> Result<Acknowledged, Failure> {
     let mut acknowledged = Acknowledged::new();
     let mut connection = None;

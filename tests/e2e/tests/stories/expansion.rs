@@ -10,17 +10,17 @@ use kvs_e2e::runner::TestResult;
 use kvs_e2e::store::{READY_LIMIT, Store, condition};
 use kvs_e2e::{Failure, NotYet, until};
 
-/// The user's next step after increasing the size.
+/// What the user must do after increasing the volume size in the spec.
 #[derive(Debug, PartialEq, Eq)]
 enum Next {
     /// Nothing: the file system was expanded while the server was running.
     Nothing,
-    /// Delete the pod: this machine's kernel can't expand a mounted file system, and the KvsStore says so.
+    /// Delete the pod. The KvsStore recommends this if the kernel can't expand a mounted file system.
     DeleteThePod,
 }
 
-/// The volume is expanded, either while the server is running or after the step that the KvsStore recommends. The data
-/// is kept.
+/// The volume grows and keeps its data. If the kernel can't expand a mounted file system, the test deletes the pod, as
+/// the KvsStore recommends.
 pub(super) async fn volume_is_expanded(namespace: Namespace) -> TestResult {
     let store = namespace.store("orders");
     store.apply("{storage: {size: 64Mi}}").await?;

@@ -14,9 +14,9 @@ use super::access::{SECURED, certificate, decode, secret};
 use super::doctor::plugin;
 use super::incidents::wait_until_degraded;
 
-/// A store with a token and TLS is scaled to three members. Then its leader is killed, all its pods are replaced, a
-/// volume is deleted, and it is scaled back to one member. No write fails meanwhile, and every acknowledged key exists
-/// at the end.
+/// Scales a store with a token and TLS to three members. The test then kills the leader, replaces all pods, deletes a
+/// volume, and scales back to one member. No write may fail meanwhile, and every acknowledged key must exist at the
+/// end.
 pub(super) async fn scales_without_failed_writes(namespace: Namespace) -> TestResult {
     let store = namespace.store("orders");
     secret(&namespace, "orders-token", &[("token", "token-of-this-test")]).await?;
@@ -111,7 +111,7 @@ pub(super) async fn rotates_secrets_and_expands(namespace: Namespace) -> TestRes
     plugin(&store, "doctor", &["orders"]).succeed().await.map(drop)
 }
 
-/// After the loss of all volumes, the store reports the loss instead of serving without data.
+/// If all volumes are lost, the store reports the data loss instead of starting empty.
 pub(super) async fn loses_all_volumes(namespace: Namespace) -> TestResult {
     let store = with_three_members(&namespace).await?;
     namespace.kubectl(["delete", "pvc", "--all", "--wait=false"]).succeed().await?;
@@ -129,7 +129,7 @@ async fn with_three_members(namespace: &Namespace) -> Result<Store, Failure> {
     Ok(store)
 }
 
-/// Waits until the store is ready with this number of members, and all of them vote.
+/// Waits until the store is ready and has `count` members, all of them voters.
 pub(super) async fn wait_for_voters(store: &Store, count: usize) -> TestResult {
     until(format!("{count} members vote"), 2 * READY_LIMIT, async || {
         store.ready().await?;
@@ -140,7 +140,7 @@ pub(super) async fn wait_for_voters(store: &Store, count: usize) -> TestResult {
     .await
 }
 
-/// The members in the status.
+/// The entries of the KvsStore's `status.members`.
 pub(super) async fn members(store: &Store) -> Result<Vec<Value>, Failure> {
     Ok(store.read().await?.data["status"]["members"].as_array().cloned().unwrap_or_default())
 }

@@ -1,5 +1,5 @@
-//! Tests upgrades, rollbacks and reinstallations of the operator's chart, starting with the previous version, with Helm
-//! 3 and Helm 4.
+//! Tests upgrades, rollbacks and reinstallations of the operator's chart with Helm 3 and Helm 4. Each test starts from
+//! the previous chart version.
 //!
 //! Invariant: no Helm operation on the operator or its CRDs affects a store's pod, volume or data.
 
@@ -25,26 +25,26 @@ const PREVIOUS: &str = "tests/fixtures/previous/kvs-operator-0.1.0.tgz";
 /// Fields of the spec that the previous CRD does not have.
 const NEW_FIELDS: [&str; 3] = ["tls", "auth", "podTemplate"];
 
-/// With Helm 3.
+/// Runs `upgrade_roll_back_and_adopt` with Helm 3.
 pub(super) async fn with_helm_3(namespace: Namespace) -> TestResult {
     upgrade_roll_back_and_adopt(&namespace, Helm::Three).await
 }
 
-/// With Helm 4.
+/// Runs `upgrade_roll_back_and_adopt` with Helm 4.
 pub(super) async fn with_helm_4(namespace: Namespace) -> TestResult {
     upgrade_roll_back_and_adopt(&namespace, Helm::Four).await
 }
 
-/// Upgrades the previous chart to this one, which changes the CRDs, rolls it back and upgrades it again. Then
-/// uninstalls it, which keeps the CRDs, the store, its pod and its volume. Finally installs it over the remaining CRDs,
-/// and over CRDs that kubectl applied.
+/// Upgrades the release from the previous chart to the current one, which changes the CRDs. Rolls the release back and
+/// upgrades it again. Then uninstalls the release, which must keep the CRDs, the store, its pod and its volume. Finally
+/// installs the chart twice: over the leftover CRDs, and over CRDs that kubectl applied.
 async fn upgrade_roll_back_and_adopt(namespace: &Namespace, helm_version: Helm) -> TestResult {
     let cluster = &namespace.cluster;
     let helm = |arguments: &[&str]| cluster.helm(helm_version, OPERATOR_NAMESPACE).args(arguments).limit(HELM_LIMIT);
     uninstall_operator_and_crds(namespace, helm_version).await?;
 
-    // This release uses an image that does not exist, because only the previous chart matters here. tests/faults tests
-    // the previous operator.
+    // This release uses an image that does not exist, because only the previous chart matters here.
+    // `tests/faults/upgrade.rs` covers the previous operator itself.
     let none = ["--set=image.repository=none", "--set=image.pullPolicy=Never"];
     let previous = repository().join(PREVIOUS);
     helm(&["install", OPERATOR_RELEASE]).args([&previous]).args(none).succeed().await?;
@@ -68,8 +68,8 @@ async fn upgrade_roll_back_and_adopt(namespace: &Namespace, helm_version: Helm) 
     store.ready().await?;
     check_untouched(&store, pod.as_deref()).await?;
 
-    // A new default image restarts no pod, and is used from the next restart on. If that image can't be pulled, a
-    // corrected default replaces it at once.
+    // Changing the default server image restarts no pod: a pod gets the new image at its next restart. If the pod can't
+    // pull that image, correcting the default fixes the pod at once.
     upgrade(helm(&["upgrade", OPERATOR_RELEASE, "--set=serverImage.tag=none"])).await?;
     // Helm 3 does not wait until the previous pods are deleted, and one of them may still be the leader.
     let rollout = ["rollout", "status", "deployment", OPERATOR_RELEASE, "--timeout=150s"];
@@ -115,7 +115,7 @@ async fn upgrade_roll_back_and_adopt(namespace: &Namespace, helm_version: Helm) 
 
 /// Selects our CRDs.
 const CRD_SELECTOR: [&str; 2] = ["--selector", "app.kubernetes.io/part-of=aryavarth-kvs"];
-/// The annotations by which Helm identifies its objects.
+/// Arguments for `kubectl annotate` that remove Helm's annotations from an object.
 const OWNER_ANNOTATIONS: [&str; 3] =
     ["meta.helm.sh/release-name-", "meta.helm.sh/release-namespace-", "helm.sh/resource-policy-"];
 
@@ -135,7 +135,7 @@ pub(super) async fn uninstall_operator_and_crds(namespace: &Namespace, helm_vers
     delete.limit(DELETION_LIMIT).succeed().await.map(drop)
 }
 
-/// Which of the new fields the installed CRD has.
+/// For each entry of `NEW_FIELDS`, whether the installed CRD has that field.
 async fn new_fields(namespace: &Namespace) -> Result<[bool; 3], Failure> {
     let crds = Api::<CustomResourceDefinition>::all(namespace.cluster.client.clone());
     let crd = crds.get(CRD_NAME).await.map_err(Failure::kubernetes("reading the CRD"))?;

@@ -112,8 +112,8 @@ pub(super) async fn disk_fails(namespace: Namespace) -> TestResult {
     shell(format!("/usr/sbin/xfs_io -x -c shutdown {}", mount.display())).await?;
     let refused = store.client(["--timeout", "5", "set", "order/2", "not stored"]).fail().await?;
     assert!(!refused.stderr.is_empty());
-    // The next server can't open its data directory, and the condition soon reports that error instead. The event keeps
-    // the first cause.
+    // The restarted server can't open its data directory, so the condition soon reports that error instead of the disk
+    // failure. Check the event, which keeps the original cause.
     wait_for_event(&store, "StorePoisoned: ").await?;
     until("the condition reports the failed server", READY_LIMIT, async || {
         let degraded = condition(&store.read().await?, "Degraded");
@@ -125,8 +125,8 @@ pub(super) async fn disk_fails(namespace: Namespace) -> TestResult {
 
     store.apply("{desiredState: Hibernated}").await?;
     wait_for_reason(&store, "Ready", "Hibernated").await?;
-    // A container that is being created briefly has a copy of every mount. The loop device is free only when no mount
-    // is left.
+    // While a container is being created, it briefly holds a copy of every mount. Wait until all copies are gone,
+    // because only then is the loop device free.
     let remount = "umount MOUNT; until [ -z \"$(/usr/sbin/losetup --associated IMAGE)\" ]; do sleep 0.1; done; mount -o loop IMAGE MOUNT";
     let remount = remount.replace("MOUNT", &mount.display().to_string()).replace("IMAGE", &image.display().to_string());
     shell(remount).await?;

@@ -7,8 +7,8 @@
 //! KVS_E2E_STATE=.cluster/test KVS_E2E_TOOLS=~/.cache/aryavarth-kvs/tools \
 //!   cargo test -p kvs-e2e --features cluster -- strategy
 //! ```
-//! Tests marked `long` run with `KVS_E2E_LONG=1` (`make test-long`), or if they are selected by name. `make
-//! torture-operator` adds those that wait minutes for nodes (`KVS_TORTURE=full`). `KVS_E2E_KEEP=1` keeps the namespaces
+//! Tests marked `long` run with `KVS_E2E_LONG=1` (`make test-long`), or if they are selected by name.
+//! `make torture-operator` adds the slow node-failure tests (`KVS_TORTURE=full`). `KVS_E2E_KEEP=1` keeps the namespaces
 //! of failed tests. The infrastructure is in the library of this crate.
 //!
 //! Invariants: the operator is installed once. The tests that need it run in parallel, each in its own namespace. Tests
@@ -49,10 +49,11 @@ use kvs_e2e::cluster::{Cluster, OPERATOR_NAMESPACE};
 use kvs_e2e::runner::{self, Summary, Test};
 use kvs_e2e::{Failure, Settings, is_torture};
 
-/// The maximum number of parallel tests. They mostly wait for pods, and two cores can start about this many at the same
-/// time.
+/// The maximum number of parallel tests. The tests mostly wait for pods, and two cores can start about this many pods
+/// at once.
 const PARALLELISM: usize = 7;
-/// The time limit of a test that runs the commands of a long document, which start about ten pods one after the other.
+/// The time limit for a test that runs all commands of a long document. Such a test starts about ten pods, one after
+/// the other.
 const PAGE_LIMIT: Duration = Duration::from_secs(600);
 
 /// The test that installs the operator, and runs before all others.
@@ -135,7 +136,8 @@ fn node_tests() -> Vec<Test> {
     tests
 }
 
-/// The tests that need the results of all others, and those that uninstall the operator. They run one by one.
+/// The tests that run last, one by one. They either depend on the results of all other tests, or uninstall the
+/// operator.
 fn final_tests() -> Vec<Test> {
     vec![
         Test::new("crds_of_other_projects_are_discovered", overrides::kinds_are_discovered).long(),

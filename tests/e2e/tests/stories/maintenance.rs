@@ -16,7 +16,8 @@ use super::group::{first_with_role, members};
 
 const TOKEN: &str = "token-of-this-test";
 
-/// A rolling update and a drain of each node fail no operation of kvs-client or of a Redis client behind the Service.
+/// During a rolling update and a drain of each node, all requests succeed. The test uses kvs-client, and a Redis client
+/// that connects through the Service.
 pub(super) async fn no_request_fails(namespace: Namespace) -> TestResult {
     let store = namespace.store("orders");
     secret(&namespace, "orders-token", &[("token", TOKEN)]).await?;
@@ -77,7 +78,7 @@ async fn nodes(store: &Store) -> Result<Vec<String>, Failure> {
     Ok(nodes)
 }
 
-/// Starts redis-py in the network of a node, where the address of the Service works.
+/// Starts a redis-py client in a node's network namespace, from which the Service's address is reachable.
 async fn steady_redis_client(store: &Store, node: &str) -> Result<Background, Failure> {
     let get = async |kind: &str, name: &str, path: &str| {
         store.namespace.kubectl(["get", kind, name, &format!("--output=jsonpath={{{path}}}")]).succeed().await

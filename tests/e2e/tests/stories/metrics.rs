@@ -9,7 +9,7 @@ use kvs_e2e::runner::TestResult;
 use kvs_e2e::{Failure, admin, forward};
 use kvs_protocol::config::ADMIN_PORT;
 
-/// The maximum number of series for a pod.
+/// The maximum number of metric series that one pod may export.
 const MAX_SERIES: usize = 600;
 
 /// The metrics of server and operator are well-formed, promtool reports no problems, and the counters are correct.

@@ -30,7 +30,7 @@ use kvs_protocol::{Request, Verb};
 use serde_json::json;
 use serde_yaml::Value;
 
-/// The time limit until every query has a result, with a margin for a busy machine.
+/// How long to wait for every query to return a result. Includes a margin for a busy machine.
 const RESULT_LIMIT: Duration = Duration::from_secs(120);
 /// The time limit for the responses in one round of requests.
 const ROUND_LIMIT: Duration = Duration::from_secs(20);
@@ -42,20 +42,21 @@ const META: &str = "__meta_kubernetes_";
 const INTERVAL: &str = "1s";
 /// The range for the rates in the dashboards.
 const RANGE: &str = "1m";
-/// The size of a value in bytes, and the number of sets in a round. Each round writes half a megabyte, most of which is
-/// immediately reclaimable, so that compaction has work.
+/// The size of a value in bytes, and the number of sets in a round. Each round writes half a megabyte. Most of that
+/// data becomes reclaimable at once, which gives compaction work to do.
 const VALUE_BYTES: usize = 8_192;
 const SETS: usize = 64;
 
-/// Alerts that cover all stores and backups. They are ignored, because other tests may trigger them.
+/// Alerts that cover all stores and backups in the cluster. This test ignores them, because other tests may trigger
+/// them.
 const CLUSTER_WIDE_ALERTS: [&str; 4] =
     ["KvsStoreNotReady", "KvsBackupFailed", "KvsOperatorReconcileErrors", "KvsOperatorStoresFailing"];
 
 /// The number of members. Some queries have a result only for a replicated store.
 const SERVERS: usize = 3;
 
-/// Under load, every query in the dashboards and documents returns data, as does every series that an alert uses. The
-/// scrape targets have the labels that the alerts need.
+/// Under load, every query in the dashboards and documents returns data. Every series that an alert uses also has data.
+/// The scrape targets have the labels that the alerts need.
 pub(super) async fn every_query_has_data(namespace: Namespace) -> TestResult {
     let store = namespace.store("orders");
     let pool = "threadPool: {strategy: sharedQueue, size: 2}";
@@ -128,11 +129,11 @@ fn documented_queries() -> Result<BTreeSet<String>, Failure> {
     Ok(queries)
 }
 
-/// The time limit of the script that `make up` runs. It waits up to a minute for the first scrape of a server.
+/// The time limit of tests/bin/monitor. That script waits up to a minute for the first scrape of a server.
 const SCRIPT_LIMIT: Duration = Duration::from_secs(90);
-/// The maximum number of ports to try.
+/// How many ports to try when starting Prometheus.
 const MAX_STARTS: u32 = 3;
-/// Marks a script as called by another program, not by a user.
+/// The environment variable that tells a script that another program called it, rather than a user.
 const NESTED: (&str, &str) = ("KVS_NESTED", "1");
 
 /// The Prometheus that tests/bin/monitor started. It is stopped at the end of the test.
@@ -144,7 +145,8 @@ struct Monitor {
 }
 
 impl Monitor {
-    /// Starts the script with a free port. If another program takes the port before Prometheus does, tries another one.
+    /// Starts tests/bin/monitor on a free port. If another program takes the port before Prometheus binds it, retries
+    /// with a new port.
     async fn start(tools: PathBuf, state: PathBuf) -> Result<(Self, SocketAddr), Failure> {
         let mut monitor = Self { tools, state, port: String::new() };
         let mut starts = 0;
@@ -227,7 +229,7 @@ pub(super) async fn printed_queries_have_data(namespace: Namespace) -> TestResul
         if found.len() == 1 { Ok(()) } else { Err(NotYet(format!("{found:?}"))) }
     })
     .await?;
-    // No request has failed, so the rules about failures have no results.
+    // No request has failed, so query a latency rule: the recording rules for errors have no results.
     until("the shipped rules are evaluated", RESULT_LIMIT, async || {
         let recorded = blocking(move || api.query("kvs:requests_slow:ratio_rate5m")).await?;
         if recorded.is_empty() { Err(NotYet("nothing is recorded".to_owned())) } else { Ok(()) }
@@ -247,8 +249,8 @@ pub(super) async fn printed_queries_have_data(namespace: Namespace) -> TestResul
     Ok(())
 }
 
-/// Writes the files that Prometheus needs, and returns its configuration. This is the shipped configuration, changed to
-/// use this cluster's API server, the pods from a file, and short intervals.
+/// Writes the files that Prometheus needs, and returns its configuration. The configuration is the shipped one with
+/// three changes: it uses this cluster's API server, reads the pods from a file, and has short intervals.
 fn prepare(namespace: &Namespace, directory: &Path) -> Result<String, Failure> {
     let write = |name: &str, bytes: &[u8]| {
         fs::write(directory.join(name), bytes).map_err(Failure::io(format!("writing {name}")))

@@ -19,12 +19,12 @@ use crate::access;
 use crate::helm::uninstall_operator_and_crds;
 use crate::permissions::permissions;
 
-/// The time for which a store in another namespace is observed.
+/// How long the test waits before checking that the operator ignored a store in another namespace.
 const OBSERVATION_PERIOD: Duration = Duration::from_secs(5);
 
-/// A store in the namespace becomes Ready, is changed and is deleted. A store in another namespace is ignored. A spec
-/// can't refer to a Secret in another namespace, and a Secret with the same name there is not read. No request was
-/// refused, and each used permission is granted by the Role.
+/// A store in the watched namespace becomes Ready, and can be changed and deleted. The operator ignores stores and
+/// Secrets in other namespaces, and a spec can't refer to a Secret there. The API server refuses none of the operator's
+/// requests, and the Role grants every permission that the operator uses.
 pub(super) async fn serves_with_a_role(namespace: Namespace) -> TestResult {
     let cluster = &namespace.cluster;
     uninstall_operator_and_crds(&namespace, Helm::Four).await?;
@@ -45,8 +45,8 @@ pub(super) async fn serves_with_a_role(namespace: Namespace) -> TestResult {
     access::secret(&other_namespace, "token", &[("token", "a-token-of-another-namespace")]).await?;
 
     let store = namespace.store("orders");
-    // A Secret reference has no namespace field, and its name can't include a namespace. The Secret with this name in
-    // the other namespace is not found.
+    // A Secret reference has no namespace field, and its name can't include a namespace. So the operator must not find
+    // the Secret of the same name in the other namespace.
     let manifest =
         store.manifest("{auth: {mode: Token, tokenSecretRef: {name: token, key: token, namespace: elsewhere}}}")?;
     let strict = ["apply", "--validate=strict", "--filename", "-"];

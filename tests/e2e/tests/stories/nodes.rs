@@ -10,7 +10,7 @@ use kvs_e2e::{Failure, NotYet, until};
 
 use super::incidents::{store_with_one_key, wait_until_degraded, wait_until_healthy};
 
-/// The time limit until Kubernetes reports a node as unreachable, which takes 50 s by default.
+/// How long to wait for Kubernetes to report a node as unreachable. By default, Kubernetes takes 50 s.
 const UNREACHABLE_LIMIT: Duration = Duration::from_secs(180);
 
 /// The store does not block the drain. The member's volume ties it to the drained node, so the status reports
@@ -37,8 +37,8 @@ pub(super) async fn drained(namespace: Namespace) -> TestResult {
     wait_until_healthy(&store).await
 }
 
-/// The status names a disconnected node, both while Kubernetes waits for the node and after it has evicted the pod. The
-/// member recovers with the node.
+/// The store's status names the disconnected node, both before and after Kubernetes evicts the pod. The member recovers
+/// when the node reconnects.
 pub(super) async fn cut_off(namespace: Namespace) -> TestResult {
     let store = namespace.store("orders");
     let toleration = |key: &str| {

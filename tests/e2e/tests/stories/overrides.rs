@@ -14,8 +14,8 @@ use super::access::{self, wait_for_reason};
 
 /// How long a test checks that an idle operator writes nothing.
 const OBSERVATION_PERIOD: Duration = Duration::from_secs(2);
-/// Values for which the API server adds defaults or changes the notation, so that a pod could look changed at each
-/// reconcile.
+/// Overrides that the API server normalizes or extends with defaults. A naive comparison would report the pod as
+/// changed at every reconcile.
 const OVERRIDES: &str = "scheduling: {nodeSelector: {kubernetes.io/os: linux}, tolerations: [{key: dedicated, operator: Exists}, {key: '', operator: Exists}], \
     topologySpreadConstraints: [{maxSkew: 1, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: ScheduleAnyway}]}, \
     service: {port: 4443}, networkPolicy: {clients: [{namespaceSelector: {}, podSelector: {matchLabels: {app: shop}}}, {ipBlock: {cidr: 10.0.0.0/8, except: []}}, {podSelector: {matchLabels: {}}}]}, \
@@ -24,8 +24,8 @@ const OVERRIDES: &str = "scheduling: {nodeSelector: {kubernetes.io/os: linux}, t
     containers: [{name: kvs-server, ports: [{name: extra, containerPort: 9999, protocol: TCP, hostPort: 0}], env: [{name: TZ, value: UTC}, {name: NOTHING, value: ''}], volumeMounts: [{name: scratch, mountPath: /tmp, readOnly: false}, {name: about, mountPath: /about}]}]}}";
 
 /// The pod matches the spec, and the operator writes nothing more. A paused rollout keeps the pod. With OnDelete, the
-/// status asks the user to delete the pod. The NetworkPolicy is deleted when it is disabled. An override of a field
-/// that the operator sets is rejected with its path, and changes nothing.
+/// status asks the user to delete the pod. The NetworkPolicy is deleted when it is disabled. Overriding a field that
+/// the operator manages changes nothing, and the error names the field's path.
 pub(super) async fn are_applied_or_rejected(namespace: Namespace) -> TestResult {
     let store = namespace.store("orders");
     store.apply(&format!("{{{OVERRIDES}}}")).await?;
@@ -97,7 +97,7 @@ pub(super) async fn kinds_are_discovered(namespace: Namespace) -> TestResult {
     let certificate_object =
         namespace.kubectl(["get", "certificates.cert-manager.io", "issued", "--output", "json"]).succeed().await?;
     assert!(certificate_object.contains("\"secretName\": \"issued-tls\""), "{certificate_object}");
-    // Create the certificate in place of cert-manager.
+    // cert-manager is not running, so the test creates the certificate itself.
     access::certificate(&namespace, "issued").await?;
     issued.ready().await?;
     issued.set("order/1", "kept").await?;

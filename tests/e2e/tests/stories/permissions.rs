@@ -26,8 +26,8 @@ pub(super) async fn are_sufficient(namespace: Namespace) -> TestResult {
     Ok(())
 }
 
-/// The operator has used every permission that its roles grant, so that none is superfluous. This is valid only after
-/// all other tests.
+/// The operator has used every permission that its roles grant, so no permission is superfluous. This test must run
+/// after all other tests.
 pub(super) async fn are_all_used(namespace: Namespace) -> TestResult {
     let cluster = &namespace.cluster;
     let client = || cluster.client.clone();

@@ -1,4 +1,4 @@
-//! Tests that the operator repairs managed resources that a user damaged, and then writes nothing.
+//! Tests that the operator repairs managed resources that a user damaged, and stops writing once they are repaired.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use tokio::time::sleep;
 
 /// The time limit for a repair, which takes milliseconds if the operator is idle.
 const REPAIR_LIMIT: Duration = Duration::from_secs(60);
-/// The time for which a healthy store is observed for writes.
+/// How long the test checks that the operator writes nothing to a healthy store.
 const OBSERVATION_PERIOD: Duration = Duration::from_secs(20);
 
 /// A deleted Service and changed objects are restored, additions by the user are kept, and a healthy store causes no
@@ -88,7 +88,8 @@ async fn scaled_set_is_restored(store: &Store) -> TestResult {
     .await
 }
 
-/// A member with another ordinal would use another volume, which does not contain the data.
+/// Checks that the operator resets the StatefulSet's first ordinal to 0. A pod with another ordinal would mount another
+/// volume, which does not contain the data.
 async fn renumbered_set_is_restored(store: &Store) -> TestResult {
     let patch = r#"{"spec": {"ordinals": {"start": 1}}}"#;
     store.namespace.kubectl(["patch", "statefulset", "orders", "--type=merge", "--patch", patch]).succeed().await?;
@@ -131,7 +132,8 @@ async fn wait_for_restored_revision(store: &Store) -> TestResult {
     .await
 }
 
-/// Checks that the operator writes nothing for a while. Its earlier writes prove that the audit log records them.
+/// Checks that the operator writes nothing for `OBSERVATION_PERIOD`. First checks that the audit log contains the
+/// operator's earlier writes, so that a broken log can't pass the test.
 async fn check_no_writes(store: &Store, test_start: Position) -> TestResult {
     let audit = &store.namespace.cluster.audit;
     let writes = |since| audit.operator_writes(&store.namespace.name, since);

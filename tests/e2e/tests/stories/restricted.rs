@@ -11,13 +11,13 @@ use kvs_e2e::{NotYet, until};
 use serde_json::json;
 
 const POLICY: &str = "pods-of-ours";
-/// The error message for a pod, and the rule that the pod must satisfy.
+/// Requires a read-only root file system. Holds the rejection message and the rule that a pod must satisfy.
 const READ_ONLY_ROOT: (&str, &str) = (
     "a container has a writable root file system",
     "(object.spec.containers + object.spec.?initContainers.orValue([])).all(container, \
         container.?securityContext.?readOnlyRootFilesystem.orValue(false))",
 );
-/// Only the operator and its self-test use the API server.
+/// Forbids unused service account tokens. Only the operator and its self-test need a token, to call the API server.
 const NO_UNUSED_TOKEN: (&str, &str) = (
     "the pod mounts a service account token that it does not use",
     "object.metadata.?labels[?'app.kubernetes.io/name'].orValue('') == 'kvs-operator' || \
@@ -25,8 +25,8 @@ const NO_UNUSED_TOKEN: (&str, &str) = (
         volume.?projected.?sources.orValue([]).exists(source, has(source.serviceAccountToken)))",
 );
 
-/// Rejects pods with a writable root file system or an unused token from now on. The policy is deleted with this
-/// namespace.
+/// Installs a policy that rejects pods with a writable root file system or an unused token. The policy is deleted with
+/// `namespace`.
 pub(super) async fn install_admission_policy(namespace: &Namespace) -> TestResult {
     let uid = ["get", "namespace", &namespace.name, "--output", "jsonpath={.metadata.uid}"];
     let uid = namespace.kubectl(uid).succeed().await?;
@@ -51,7 +51,7 @@ pub(super) async fn install_admission_policy(namespace: &Namespace) -> TestResul
     wait_for_rejection(namespace, true, true, NO_UNUSED_TOKEN.0).await
 }
 
-/// Waits until the API server rejects a pod with the given settings with `message`. Uses a dry run, so no pod is
+/// Waits until the API server rejects a test pod with an error that contains `message`. Uses a dry run, so no pod is
 /// created.
 async fn wait_for_rejection(namespace: &Namespace, is_read_only: bool, has_token: bool, message: &str) -> TestResult {
     let pod = json!({

@@ -46,8 +46,8 @@ pub(super) async fn pvc_is_adopted(namespace: Namespace) -> TestResult {
     .await
 }
 
-/// The retention policy must also apply to a hibernated store, although Kubernetes updates the owner of a PVC only
-/// while its pod exists.
+/// A change of the retention policy must also take effect on a hibernated store. Kubernetes alone would not apply it,
+/// because it updates a PVC's owner only while the pod exists.
 pub(super) async fn hibernated_store_keeps_its_volume(namespace: Namespace) -> TestResult {
     let store = namespace.store("orders");
     let spec = |state: &str, policy: &str| {
@@ -101,7 +101,7 @@ pub(super) async fn stores_outlive_the_operator(namespace: Namespace) -> TestRes
     let reinstalled = audit.end()?;
     // Uses Helm 3 this time. The installation adopts the existing CRDs.
     cluster.install_operator(Helm::Three).await?;
-    // A new store shows that the operator is working and has already processed all older stores.
+    // Create a new store. Once the operator has processed it, the operator has also processed all older stores.
     let witness = namespace.store("witness");
     witness.apply("{}").await?;
     witness.ready().await?;
@@ -124,7 +124,7 @@ pub(super) async fn stores_outlive_the_operator(namespace: Namespace) -> TestRes
     Ok(())
 }
 
-/// The manifests of deploy/, for users without Helm, install the same operator. Deleting it keeps the stores.
+/// The manifests in deploy/ install the same operator without Helm. Deleting that operator keeps the stores.
 pub(super) async fn manifests_serve_without_helm(namespace: Namespace) -> TestResult {
     let cluster = &namespace.cluster;
     let helm = cluster.helm(Helm::Four, OPERATOR_NAMESPACE);

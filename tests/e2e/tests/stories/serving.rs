@@ -1,5 +1,5 @@
-//! Tests every engine and every thread pool strategy in deploy/examples, connecting from outside of the cluster both
-//! with `--store` and through `kubectl port-forward`.
+//! Tests every engine and every thread pool strategy in deploy/examples. The client connects from outside the cluster,
+//! once with `--store` and once through `kubectl port-forward`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use kvs_protocol::config::CLIENT_PORT;
 use kvs_protocol::names::{EngineName, PoolStrategy};
 use tokio::time::sleep;
 
-/// Much longer than the operator needs for a reconcile of a store that was changed.
+/// How long to wait for the operator to reconcile a changed store. A reconcile normally takes much less time.
 const RECONCILE_DELAY: Duration = Duration::from_secs(3);
 
 /// Each example can be applied unchanged, becomes Ready and serves requests.

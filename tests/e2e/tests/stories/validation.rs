@@ -12,7 +12,7 @@ use kvs_e2e::{Failure, repository};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-/// A case. The comments at the top of the files explain the fields.
+/// A validation test case. The comments at the top of the case files explain the fields.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Case {
@@ -88,7 +88,7 @@ fn cases(file: &str) -> Result<Vec<Case>, Failure> {
     Ok(cases)
 }
 
-/// The difference between a case and the API server's verdict.
+/// Returns a message if the API server's verdict differs from the result that `case` expects.
 fn disagreement(case: &Case, verdict: Result<(), String>) -> Option<String> {
     let Case { title, accept, reject, .. } = case;
     match (verdict, reject) {
@@ -136,7 +136,7 @@ fn object(kind: &ApiResource, name: &str, spec: &Value) -> DynamicObject {
     DynamicObject::new(name, kind).data(json!({"spec": spec}))
 }
 
-/// The message of a rejection, as a user reads it.
+/// Converts a rejection by the API server to the error message that a user would see.
 fn rejection_message<T>(verdict: kube::Result<T>) -> Result<(), String> {
     verdict.map(drop).map_err(|error| match error {
         kube::Error::Api(status) => status.message.clone(),

@@ -1,8 +1,8 @@
 //! The `workload` program: opens a store, reports its contents, and then reports each operation. `kvs_torture::report`
 //! defines the format.
 //!
-//! Invariants: the program continues after errors, so that the test notices writes that must not be acknowledged. It
-//! exits when its output is closed.
+//! Invariants: the program keeps writing after an error, so that the test can detect a write that the store wrongly
+//! acknowledges. The program exits when its standard output is closed.
 
 use std::fs::File;
 use std::io::Write as _;
@@ -91,7 +91,7 @@ fn others_are_blocked() -> bool {
 
 struct Workload {
     task: Task,
-    /// Not buffered, so that every reported line has left the process.
+    /// The standard output. It is unbuffered, so that a kill can't lose a line that was already reported.
     output: File,
     numbers: AtomicU64,
     /// The worst error so far, for the last report.
@@ -153,7 +153,7 @@ impl Workload {
         self.check("closing", closed);
     }
 
-    /// Reports the failure of a call that has no operation number.
+    /// If `result` is an error, reports it. Used for calls that have no operation number.
     fn check(&self, what: &str, result: Result<(), Error>) {
         if let Err(error) = result {
             self.report_trouble(what, &error);
@@ -338,8 +338,8 @@ impl Workload {
 
     fn random_operation(&self, store: &KvStore, random: &mut Random) -> bool {
         let keys = self.task.keys as u64;
-        // Most operations use a few hot keys. So the records of cold keys stay in segments that are rarely compacted,
-        // while their removals are in segments that are compacted soon.
+        // Most operations use a few hot keys. A cold key's value then stays in a rarely compacted segment, while its
+        // tombstone lands in a segment that is compacted soon.
         let key = |random: &mut Random| {
             let limit = if random.below(8) == 0 { keys } else { keys / HOT_SHARE };
             usize::try_from(random.below(limit.max(1))).unwrap_or(0)

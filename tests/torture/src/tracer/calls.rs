@@ -1,6 +1,7 @@
 //! The x86-64 system calls that change or fsync files, and the registers that hold their arguments.
 //!
-//! Invariant: every call that can change a file in the directory is in one of the lists, or counts as [`UNSEEN`].
+//! Invariant: every call that can change a file in the watched directory is either listed in this module or reported as
+//! [`UNSEEN`].
 
 use std::os::unix::ffi::OsStringExt as _;
 use std::os::unix::fs::FileExt as _;
@@ -10,7 +11,8 @@ use nix::errno::Errno;
 use nix::libc::{self, c_long, user_regs_struct};
 use nix::unistd::Pid;
 
-/// The name for a call, such as a shared writable `mmap`, that lets a program change files without further calls.
+/// The name reported for a call that lets a program change files without the tracer noticing, such as a shared writable
+/// `mmap`.
 pub(super) const UNSEEN: &str = "unseen";
 /// The longest path that is read from a process, in bytes.
 const MAX_PATH_BYTES: usize = 4096;
@@ -63,7 +65,7 @@ const BY_RELATIVE_PATH: [(c_long, &str, &[usize]); 8] = [
 
 /// Opening a file changes the directory only with one of these flags.
 const CREATING: u64 = (libc::O_CREAT | libc::O_TRUNC) as u64;
-/// The flag of a mapping that writes to its file.
+/// The `mmap` flag that makes writes to a mapping reach its file.
 const SHARED: u64 = libc::MAP_SHARED as u64;
 const WRITABLE: u64 = libc::PROT_WRITE as u64;
 

@@ -26,8 +26,8 @@ const EVERY: Duration = Duration::from_secs(1);
 const PAUSE: Duration = Duration::from_millis(2);
 /// Minimum number of timed scrapes.
 const SCRAPES: usize = 1_000;
-/// Maximum number of loads, each [`SECONDS`] long, that run while scrapes are timed. If fewer than `SCRAPES` scrapes
-/// complete in that time, their p99 latency is certainly too high.
+/// Maximum number of load runs, each [`SECONDS`] long, during which scrapes are timed. If these runs end before
+/// `SCRAPES` scrapes have completed, the p99 latency of a scrape is certainly too high.
 const MOST_LOADS: usize = 20;
 
 pub struct Scrapes;
@@ -51,7 +51,7 @@ impl Figure for Scrapes {
         let rate = || -> Result<f64> {
             Ok(drive(&load_of(server, seconds, vec![Group::gets(CLIENTS, PIPELINE, keys)]))?.remove(0).rate())
         };
-        // Alternate the order between rounds, so that it does not bias the result.
+        // Alternate which of the two measurements runs first, so that their order does not bias the result.
         let (alone, beside) = if round.is_multiple_of(2) {
             let alone = rate()?;
             (alone, watched(server.admin, EVERY, rate)?.0)

@@ -1,4 +1,5 @@
-//! Measures all pool strategies on both engines: 1, 8, 64 and 1,000 connections that read, write durably, or do both.
+//! Measures all thread pool strategies on both engines, with 1, 8, 64 and 1,000 connections. The workloads are reads,
+//! durable writes, and a mix of both.
 //!
 //! Invariant: within a round, the strategies run one after another, with the same load and the same keys.
 

@@ -1,7 +1,8 @@
-//! `Specs`: generates specs from a CRD's schema and a seed: valid ones, edge cases, and ones with an invalid field.
+//! `Specs`: generates specs from a CRD's schema and a seed. The output includes valid specs, edge cases, and specs with
+//! one invalid field.
 //!
-//! Invariants: the same seed generates the same specs. A spec satisfies the schema unless it is invalid on purpose, so
-//! only a validation rule can reject the other specs.
+//! Invariants: the same seed generates the same specs. A spec that is not invalid on purpose always satisfies the
+//! schema, but may still violate a validation rule.
 
 use serde_json::{Map, Value, json};
 
@@ -24,7 +25,7 @@ const STRINGS: [&str; 12] = [
 const QUANTITIES: [&str; 12] = ["64Mi", "1Gi", "1024Mi", "2G", "0", "-1Gi", "1e3", "1Ki", "2Ti", "0.5", "lots", "100m"];
 /// Values for fields in which the schema accepts only quantities.
 const REAL_QUANTITIES: [&str; 6] = ["64Mi", "250m", "2", "1Gi", "0", "1e3"];
-/// Values for pod overrides, whose fields the schema does not define. Some are valid, some are not.
+/// Valid and invalid values for pod overrides. The schema does not define the fields of an override.
 const PODS: [&str; 10] = [
     "{}",
     r#"{"containers": [{"name": "kvs-server", "env": [{"name": "A", "value": "b"}]}]}"#,
@@ -37,7 +38,7 @@ const PODS: [&str; 10] = [
     r#"{"terminationGracePeriodSeconds": 5, "dnsPolicy": "Default"}"#,
     r#"{"securityContext": {"runAsUser": 0}}"#,
 ];
-/// Values for affinities, which the schema does not define either.
+/// Values for affinities. The schema does not define the fields of an affinity.
 const AFFINITIES: [&str; 5] = [
     "{}",
     r#"{"nodeAffinity": {}}"#,
@@ -187,7 +188,7 @@ fn text(schema: &Value, rng: &mut Rng) -> String {
     if schema.get("pattern").is_some() {
         return ["a", "orders", "x1", "token"][rng.below(4)].to_owned();
     }
-    // Only quantities have such a low maximum length.
+    // In this schema, only quantities have a maximum length of 20 or less.
     if maximum <= 20 {
         return (*rng.choose(&QUANTITIES)).to_owned();
     }
