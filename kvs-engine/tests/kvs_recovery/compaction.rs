@@ -76,13 +76,15 @@ fn removal_is_kept_while_an_older_segment_holds_the_value() {
             let (remover, asker) = (Arc::clone(&remover), std::thread::current().id());
             let last_synced = Mutex::new(String::new());
             Hooked::new(&storage, move |call, name| {
-                if call != "sync" || !name.ends_with(".log") || std::thread::current().id() != asker {
+                // Until `remover` is set, the fsyncs of this thread belong to its writes.
+                let is_compacting = std::thread::current().id() == asker && remover.lock().unwrap().is_some();
+                if call != "sync" || !name.ends_with(".log") || !is_compacting {
                     return Ok(());
                 }
                 // A compaction fsyncs its output twice: after the header, and after copying all records. Sealing fsyncs
                 // a segment only once. So a repeated fsync of one file means that a compaction has copied all records.
                 let is_second = std::mem::replace(&mut *last_synced.lock().unwrap(), name.to_owned()) == name;
-                if is_second && remover.lock().unwrap().is_some() {
+                if is_second {
                     let store = remover.lock().unwrap().take();
                     store.expect("the store is set").remove("removed").unwrap();
                 }

@@ -239,7 +239,8 @@ fn failed_system_calls_with_fallocated_segments_lose_nothing() {
 #[test]
 fn unreadable_mapped_page_kills_the_process_and_the_next_open_reports_it() {
     let scratch = Scratch::in_memory().unwrap();
-    let task = Task { script: Script::Read, ..large_workload(&scratch.data()) };
+    // No compaction may replace the first segment, which the test truncates.
+    let task = Task { script: Script::Read, threshold_bytes: u64::MAX, ..large_workload(&scratch.data()) };
     let value = |key: usize| stored(&value_of(1, key as u64), LARGE_BYTES).into_bytes();
     let store = KvStore::open_with(&task.directory, task.options()).unwrap();
     // Each of these values is so large that it needs its own segment.
