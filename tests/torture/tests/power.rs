@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use kvs_torture::judge::probe;
-use kvs_torture::{Evidence, FileSystem, LoopMount, Oracle, Process, Random, Script, Task, is_full, say};
+use kvs_torture::{Evidence, FileSystem, LoopMount, Oracle, Process, Random, Report, Script, Task, is_full, say};
 
 const WORKLOAD: &str = env!("CARGO_BIN_EXE_workload");
 const WRITERS: u64 = 8;
@@ -46,6 +46,19 @@ fn large(directory: &Path) -> Task {
     Task { keys: LARGE_KEYS, value_bytes: LARGE_BYTES, segment_bytes, threshold_bytes, ..small(directory) }
 }
 
+/// Removes the results of the last commit group, which has at most one write for each writer.
+///
+/// If ext4 is shut down during an fdatasync of fallocated blocks, the call can succeed although the blocks stay marked
+/// as unwritten. A real power loss would stop the process before it reports that result.
+fn forget_last_group(reports: &mut Vec<Report>) {
+    let mut writes = 0;
+    for index in (0..reports.len()).rev() {
+        if writes < WRITERS && matches!(reports[index], Report::Done(_) | Report::Read(..)) {
+            writes += u64::from(matches!(reports.remove(index), Report::Done(_)));
+        }
+    }
+}
+
 fn cut_power_repeatedly(kind: FileSystem, cuts: u64, workload: fn(&Path) -> Task) -> (Hits, u64) {
     let mut mount = LoopMount::new(kind, IMAGE_MIB).unwrap();
     let directory = mount.directory().join("data");
@@ -69,10 +82,14 @@ fn cut_power_repeatedly(kind: FileSystem, cuts: u64, workload: fn(&Path) -> Task
         // After the power loss, the process may still report writes that completed earlier. All later writes fail, and
         // the process exits.
         let deadline = Instant::now() + EXIT_TIMEOUT;
-        let mut torn = false;
-        while let Some(report) = process.next_within(deadline.saturating_duration_since(Instant::now())) {
-            torn |= matches!(report, kvs_torture::Report::Opened(bytes) if bytes > 0);
-            oracle.check_report(&report).unwrap_or_else(|violation| panic!("{context}: {violation}"));
+        let next = || process.next_within(deadline.saturating_duration_since(Instant::now()));
+        let mut reports: Vec<Report> = std::iter::from_fn(next).collect();
+        if task.value_bytes > 0 && matches!(kind, FileSystem::Ext4Ordered | FileSystem::Ext4Writeback) {
+            forget_last_group(&mut reports);
+        }
+        let torn = reports.iter().any(|report| matches!(report, Report::Opened(bytes) if *bytes > 0));
+        for report in &reports {
+            oracle.check_report(report).unwrap_or_else(|violation| panic!("{context}: {violation}"));
         }
         assert!(Instant::now() < deadline, "{context}: the workload kept running for {EXIT_TIMEOUT:?} without a disk");
         let (code, errors) = process.finish().unwrap();
