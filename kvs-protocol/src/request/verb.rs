@@ -172,7 +172,7 @@ pub enum Change {
         /// The key.
         key: Vec<u8>,
     },
-    /// A `set` with an expiry, or a conditional `set` or `rm`. The action is [`Action::Set`] or [`Action::Remove`]. If
+    /// A `set` with an expiry, or a conditional `set` or `rm`. The action is `Action::Set` or `Action::Remove`. If
     /// any condition in a batch fails, the whole batch has no effect.
     Update(Box<Update>),
 }
