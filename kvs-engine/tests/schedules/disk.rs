@@ -19,6 +19,8 @@ const EIO: i32 = 5;
 pub(crate) struct Disk {
     memory: MemoryStorage,
     faults: Arc<Mutex<Faults>>,
+    /// The texts that `was_durable` has found.
+    seen: Arc<Mutex<BTreeSet<String>>>,
 }
 
 #[derive(Default)]
@@ -39,7 +41,7 @@ fn choose() {
 impl Disk {
     /// The disk as a power loss at this moment would leave it, with all unsynced data lost.
     pub(crate) fn after_power_loss(&self) -> Self {
-        Self { memory: self.memory.after_power_loss(|| false), faults: Arc::default() }
+        Self { memory: self.memory.after_power_loss(|| false), ..Self::default() }
     }
 
     /// Makes one file fsync fail, after `syncs` successful fsyncs.
@@ -67,6 +69,15 @@ impl Disk {
             let count = file.read_at(&mut bytes, 0).unwrap();
             bytes[..count].windows(text.len()).any(|window| window == text.as_bytes())
         })
+    }
+
+    /// Whether the text is durable, or was durable in an earlier call. A compaction may drop a replaced value between
+    /// a read and the check of its result.
+    pub(crate) fn was_durable(&self, text: &str) -> bool {
+        if self.is_durable(text) {
+            self.seen.lock().unwrap().insert(text.to_owned());
+        }
+        self.seen.lock().unwrap().contains(text)
     }
 
     fn wrap(&self, name: &str, file: Arc<dyn StorageFile>) -> Arc<dyn StorageFile> {

@@ -79,9 +79,9 @@ pub(crate) fn get(store: &KvStore, disk: &Disk, key: &str) -> Option<u64> {
     Some(value)
 }
 
-/// Whether the value is durable, either in an appended record or in a compacted record.
+/// Whether the value has become durable, either in an appended record or in a compacted record.
 fn is_durable(disk: &Disk, value: u64) -> bool {
-    disk.is_durable(&format!(r#""value":"{value}"}}"#)) || disk.is_durable(&format!(r#"","{value}"]"#))
+    disk.was_durable(&format!(r#""value":"{value}"}}"#)) || disk.is_durable(&format!(r#"","{value}"]"#))
 }
 
 /// The value that `key` would have after a power loss at this moment.
