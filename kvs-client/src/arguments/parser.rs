@@ -122,8 +122,8 @@ mod tests {
             ("get k --timeout=x", "--timeout", "KVS_TIMEOUT"),
             ("get k -ox", "--output", "KVS_OUTPUT"),
         ] {
-            // An invalid flag value stands in for an invalid environment variable, because clap reports both with the
-            // same error.
+            // clap reports an invalid flag and an invalid environment variable with the same error, so testing the flag
+            // covers both.
             let error = Arguments::try_parse_from(["kvs-client"].into_iter().chain(line.split(' '))).unwrap_err();
             for (value, named, other) in
                 [(None, flag, variable), (Some("5"), flag, variable), (Some("x"), variable, flag)]

@@ -70,7 +70,7 @@ const OLDEST_VERSION: u32 = 3;
 pub(crate) struct Start {
     pub(super) index: Index,
     pub(crate) known: CheckpointState,
-    /// The sizes of the checkpoint file without any incomplete delta; zero if there is no checkpoint.
+    /// The sizes of the checkpoint file. An incomplete delta is not counted. Without a checkpoint, the sizes are zero.
     pub(super) last: LastCheckpoint,
     /// The size in bytes of an incomplete delta at the end of the file.
     pub(crate) torn_bytes: u64,

@@ -34,8 +34,8 @@ fn write_verb(out: &mut Vec<u8>, verb: &Verb) {
         Verb::SetIf { key, value, condition, old } => {
             write_set(out, key, value);
             write_condition(out, &(*condition).into());
-            // If there is no `if`, write `old` even when it is false. Otherwise the server would decode a plain set,
-            // whose response is null.
+            // A request without a condition needs the field `old`, even if it is false. Otherwise the server would
+            // decode a plain set, whose response is null.
             if *old || *condition == Condition::Always {
                 out.extend_from_slice(if *old { b",\"old\":true" } else { b",\"old\":false" });
             }

@@ -163,7 +163,7 @@ fn is_in_place(identity: &Identity, directory: &Path, has_all_data: bool) -> boo
     }
 }
 
-/// Whether the opened directory is no longer at its path. Logs when the directory leaves its path or returns to it.
+/// Whether the opened directory was moved away from `path`. Logs when the directory is moved away or back.
 fn is_moved(path: &Path, opened: &File, was_moved: bool) -> bool {
     let number = |found: Metadata| (found.dev(), found.ino());
     let is_moved = match (opened.metadata().map(number), path.metadata().map(number)) {
