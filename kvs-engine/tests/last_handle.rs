@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use hooked::Hooked;
 use kvs_engine::storage::MemoryStorage;
-use kvs_engine::{Completion, Error, KvStore, KvsEngine as _, Operation, Options};
+use kvs_engine::{Completion, Error, KvStore, KvsEngine as _, Operation, Options, Outcome};
 use support::wait_until;
 
 /// How long a test waits for a result. This is longer than the timeout of `wait_until`, so that `wait_until` fails
@@ -67,62 +67,66 @@ fn last_handle_can_be_dropped_in_a_completion() {
     assert_eq!(found.expect("the store reopened").get("key").unwrap(), Some(b"value".to_vec()));
 }
 
-/// The test blocks a background thread before a storage call, until a completion callback holds the store's last
-/// handle. Depending on the test case, the storage call then succeeds or fails.
 #[test]
 fn last_handle_can_be_dropped_during_a_directory_change() {
-    for (thread, call, fails) in
-        [("kvs-segments", "create", false), ("kvs-compact", "create", false), ("kvs-compact", "rename", true)]
-    {
-        let context = format!("{thread} at {call}");
-        let disk = MemoryStorage::new();
-        let armed = Arc::new(AtomicBool::new(false));
-        let (reached, resume) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
-        let storage = {
-            let (armed, reached, resume) = (Arc::clone(&armed), Arc::clone(&reached), Arc::clone(&resume));
-            Hooked::new(&disk, move |name, _| {
-                let is_here = name == call && std::thread::current().name() == Some(thread);
-                if !is_here || !armed.load(Ordering::SeqCst) || reached.swap(true, Ordering::SeqCst) {
-                    return Ok(());
-                }
-                wait_until("a completion has the last handle", || resume.load(Ordering::SeqCst));
-                if fails { Err(io::Error::from_raw_os_error(EIO)) } else { Ok(()) }
-            })
-        };
-        let store = KvStore::open_storage(storage, options()).unwrap();
-        wait_until("the next segment is prepared", || store.stats().segments == 2);
-        armed.store(true, Ordering::SeqCst);
-        // The second value goes into the next segment, and makes the first value reclaimable.
-        let large = |byte| vec![byte; LARGE_BYTES];
-        store.set("large", large(b'1')).unwrap();
-        store.set("large", large(b'2')).unwrap();
-        wait_until(&context, || reached.load(Ordering::SeqCst));
-
-        let (sender, receiver) = mpsc::channel();
-        let (last, copied) = (store.clone(), disk.clone());
-        let on_result = move |result| {
-            drop(last);
-            // Take a snapshot of the directory. The snapshot must open with all data, whether or not the close has
-            // finished.
-            sender.send((result, copied.after_kill())).unwrap();
-        };
-        store.enqueue(set("key"), Completion::call(on_result));
-        drop(store);
-        resume.store(true, Ordering::SeqCst);
-
-        let (result, left) = receiver.recv_timeout(TIMEOUT).unwrap_or_else(|_| panic!("{context}: no result"));
-        assert!(
-            if fails { matches!(result, Err(Error::Poisoned { .. })) } else { result.is_ok() },
-            "{context}: {result:?}"
-        );
-        let found = KvStore::open_storage(Arc::new(left), options()).unwrap();
-        assert!(found.get("large").unwrap() == Some(large(b'2')), "{context}: the large value is lost");
-        assert!(fails || found.get("key").unwrap().is_some(), "{context}: an acknowledged write is lost");
-        let mut closed = None;
-        wait_until("the directory is unlocked", || {
-            closed = KvStore::open_storage(Arc::new(disk.clone()), options()).ok();
-            closed.is_some()
-        });
-        assert!(closed.unwrap().get("large").unwrap() == Some(large(b'2')), "{context}: lost after the close");
+    for thread in ["kvs-segments", "kvs-compact"] {
+        assert!(drop_last_handle_during(thread, "create", false).is_ok(), "{thread}: the write failed");
     }
+    // The commit thread may acknowledge the write before the rename fails. Repeat until the failure comes first.
+    let failure = (0..10).find_map(|_| drop_last_handle_during("kvs-compact", "rename", true).err());
+    assert!(matches!(failure, Some(Error::Poisoned { .. })), "{failure:?}");
+}
+
+/// Blocks `thread` before its next storage call of the kind `call`, until the completion callback of a write holds the
+/// store's last handle. The storage call then succeeds or fails. Checks that no data is lost, and returns the result of
+/// the write.
+fn drop_last_handle_during(thread: &'static str, call: &'static str, fails: bool) -> Result<Outcome, Error> {
+    let context = format!("{thread} at {call}");
+    let disk = MemoryStorage::new();
+    let armed = Arc::new(AtomicBool::new(false));
+    let (reached, resume) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
+    let storage = {
+        let (armed, reached, resume) = (Arc::clone(&armed), Arc::clone(&reached), Arc::clone(&resume));
+        Hooked::new(&disk, move |name, _| {
+            let is_here = name == call && std::thread::current().name() == Some(thread);
+            if !is_here || !armed.load(Ordering::SeqCst) || reached.swap(true, Ordering::SeqCst) {
+                return Ok(());
+            }
+            wait_until("a completion has the last handle", || resume.load(Ordering::SeqCst));
+            if fails { Err(io::Error::from_raw_os_error(EIO)) } else { Ok(()) }
+        })
+    };
+    let store = KvStore::open_storage(storage, options()).unwrap();
+    wait_until("the next segment is prepared", || store.stats().segments == 2);
+    armed.store(true, Ordering::SeqCst);
+    // The second value goes into the next segment, and makes the first value reclaimable.
+    let large = |byte| vec![byte; LARGE_BYTES];
+    store.set("large", large(b'1')).unwrap();
+    store.set("large", large(b'2')).unwrap();
+    wait_until(&context, || reached.load(Ordering::SeqCst));
+
+    let (sender, receiver) = mpsc::channel();
+    let (last, copied, is_last) = (store.clone(), disk.clone(), Arc::clone(&resume));
+    let on_result = move |result| {
+        wait_until("the test has dropped its own handle", || is_last.load(Ordering::SeqCst));
+        drop(last);
+        // Take a snapshot of the directory. The snapshot must open with all data, whether or not the close has
+        // finished.
+        sender.send((result, copied.after_kill())).unwrap();
+    };
+    store.enqueue(set("key"), Completion::call(on_result));
+    drop(store);
+    resume.store(true, Ordering::SeqCst);
+
+    let (result, left) = receiver.recv_timeout(TIMEOUT).unwrap_or_else(|_| panic!("{context}: no result"));
+    let found = KvStore::open_storage(Arc::new(left), options()).unwrap();
+    assert!(found.get("large").unwrap() == Some(large(b'2')), "{context}: the large value is lost");
+    assert!(result.is_err() || found.get("key").unwrap().is_some(), "{context}: an acknowledged write is lost");
+    let mut closed = None;
+    wait_until("the directory is unlocked", || {
+        closed = KvStore::open_storage(Arc::new(disk.clone()), options()).ok();
+        closed.is_some()
+    });
+    assert!(closed.unwrap().get("large").unwrap() == Some(large(b'2')), "{context}: lost after the close");
+    result
 }

@@ -462,6 +462,7 @@ fn a_small_store_is_repaired_in_little_space() {
     let disk = MemoryStorage::new();
     let store = KvStore::open_storage(Arc::new(disk.clone()), Options::default()).unwrap();
     store.set("key", "value").unwrap();
+    wait_until("the next segment is prepared", || store.stats().segments == 2);
     let killed = disk.after_kill();
     let plan = plan_storage(Arc::new(killed.clone())).unwrap();
     let log_bytes: u64 = segments(&killed).iter().map(|name| killed.open(name).unwrap().length().unwrap()).sum();
