@@ -8,7 +8,7 @@
 //! - A value that was read, or found after opening, counts as acknowledged, because it must not disappear.
 //! - A batch takes effect completely or not at all.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use crate::report::{Change, Report, value_of};
 
@@ -35,6 +35,8 @@ pub struct Oracle {
     batches: HashMap<(u64, u64), (u64, Vec<Change>)>,
     /// For each unacknowledged operation, the keys that it changes.
     in_progress: HashMap<(u64, u64), Vec<usize>>,
+    /// The key, run and operation number of every set that was not refused.
+    written: HashSet<(usize, u64, u64)>,
     /// The number of acknowledged writes in all runs.
     pub acknowledged: u64,
 }
@@ -51,6 +53,7 @@ impl Oracle {
             found: vec![None; keys],
             batches: HashMap::new(),
             in_progress: HashMap::new(),
+            written: HashSet::new(),
             acknowledged: 0,
         }
     }
@@ -90,6 +93,7 @@ impl Oracle {
                 let operation = (self.run, *number);
                 for key in self.in_progress.remove(&operation).unwrap_or_default() {
                     self.keys[key].retain(|entry| entry.operation != Some(operation));
+                    self.written.remove(&(key, self.run, *number));
                 }
                 self.batches.remove(&operation);
                 Ok(())
@@ -103,6 +107,7 @@ impl Oracle {
         let operation = (self.run, number);
         for change in changes {
             let value = matches!(change, Change::Set(_)).then(|| value_of(self.run, number));
+            self.written.extend(value.is_some().then_some((change.key(), self.run, number)));
             self.keys[change.key()].push(Entry {
                 operation: Some(operation),
                 value,
@@ -141,12 +146,13 @@ impl Oracle {
             self.forget_replaced(key);
             return Ok(());
         }
-        // A concurrent write may have replaced the value before the read was reported. So check only that the value has
-        // the format that `value_of` produces.
+        // A concurrent write may have replaced the value before the read was reported. So accept any value that was
+        // written to this key.
+        let was_written = |run, number| self.written.contains(&(key, run, number)) && value_of(run, number) == value;
         let mut parts = value.splitn(3, '.').map(str::parse::<u64>);
         match (parts.next(), parts.next()) {
-            (Some(Ok(run)), Some(Ok(number))) if value_of(run, number) == value => Ok(()),
-            _ => Err(format!("key {key} was read as {value:?}, which was never written")),
+            (Some(Ok(run)), Some(Ok(number))) if was_written(run, number) => Ok(()),
+            _ => Err(format!("key {key} was read as {value:?}, which was never written to this key")),
         }
     }
 
@@ -264,6 +270,13 @@ mod tests {
         replay("intent 1 s0; read 0 =1; value 0 =1").unwrap();
         replay("intent 1 s0; value 0 =1; value 1 -; dumped; value 0 -").unwrap_err();
         replay("read 0 nonsense").unwrap_err();
+    }
+
+    #[test]
+    fn read_must_return_a_value_that_was_written_to_its_key() {
+        replay("intent 1 s0; done 1; intent 2 s0; done 2; read 0 =1").unwrap();
+        replay("intent 1 s0; done 1; read 1 =1").unwrap_err();
+        replay("intent 1 s0; refused 1 no-space; read 0 =1").unwrap_err();
     }
 
     #[test]
