@@ -1,4 +1,6 @@
-//! Queues the commands between MULTI and EXEC, and converts them to one transaction.
+//! Queues the commands between MULTI and EXEC, and converts them to one transaction. The queue only holds
+//! memory and never calls the engine. Its methods return a [`What`], which tells the connection to run a request
+//! (`Ask`) or to send an error (`Refuse`). A fixed reply such as `QUEUED` is a `Ping` request with that reply text.
 //!
 //! Invariants: the queue has at most [`MAX_TRANSACTION_KEYS`] requests, and a limited number of bytes. After a refused
 //! command, EXEC runs nothing. As in Redis, a command with an invalid argument is queued, and EXEC returns its error.
@@ -22,15 +24,18 @@ const OVERHEAD_BYTES: usize = size_of::<Verb>() + size_of::<Reply>();
 /// The queued commands of one connection.
 #[derive(Debug, Default)]
 pub(super) struct Queue {
+    /// The number of queued commands. A command such as MGET becomes several requests.
     commands: usize,
+    /// The requests that the engine must run.
     verbs: Vec<Verb>,
-    parts: Vec<Reply>,
+    /// The reply format of each queued request, in order.
+    replies: Vec<Reply>,
     /// The number of keys in the queued commands, counting duplicates. A command without a key counts as one key.
     keys: usize,
     /// The size of the commands and of prepared replies, in bytes.
     content_bytes: usize,
     /// Whether a command was refused.
-    is_broken: bool,
+    is_aborted: bool,
 }
 
 impl Queue {
@@ -41,7 +46,7 @@ impl Queue {
 
     /// Drops all commands. EXEC will run nothing.
     pub(super) fn abandon(&mut self) {
-        *self = Self { is_broken: true, ..Self::default() };
+        *self = Self { is_aborted: true, ..Self::default() };
     }
 
     /// Queues a command of size `bytes`, if the command is allowed in a transaction. Returns what the caller must do
@@ -52,7 +57,7 @@ impl Queue {
             What::Ask(Verb::Watch { .. }, _) => return What::Refuse(invalid("WATCH inside MULTI is not allowed")),
             // A command that carries a token, such as AUTH, runs immediately and is never queued.
             What::Ask(Verb::Auth { .. }, _) => what,
-            What::Ask(verb, _) if let Some(refusal) = refuse_all_keys(&verb) => refusal,
+            What::Ask(verb, _) if let Some(refusal) = refuse_if_store_wide(&verb) => refusal,
             What::Ask(verb, reply) => {
                 let keys = match &verb {
                     Verb::Transaction { conditions, verbs, .. } => conditions.len() + verbs.len(),
@@ -63,7 +68,7 @@ impl Queue {
             }
             What::Nothing | What::Last(..) | What::Refuse(_) | What::Unsupported(..) => what,
         };
-        self.is_broken |= matches!(what, What::Refuse(_) | What::Unsupported(..));
+        self.is_aborted |= matches!(what, What::Refuse(_) | What::Unsupported(..));
         what
     }
 
@@ -76,7 +81,7 @@ impl Queue {
     /// Checks the limits, and then stores the requests of one command. `frame_bytes` is the maximum size of a command.
     fn push(&mut self, keys: usize, bytes: usize, frame_bytes: usize, requests: impl Iterator<Item = Request>) -> What {
         let queued = What::Ask(Verb::Ping, Reply::Word("QUEUED"));
-        if self.is_broken {
+        if self.is_aborted {
             return queued;
         }
         self.content_bytes += bytes;
@@ -93,10 +98,10 @@ impl Queue {
         for (verb, reply) in requests {
             if matches!(verb, Verb::Ping | Verb::Unwatch) {
                 // These verbs need no result from the engine.
-                self.parts.push(Reply::Local(Box::new(reply)));
+                self.replies.push(Reply::Local(Box::new(reply)));
             } else {
                 self.verbs.push(verb);
-                self.parts.push(reply);
+                self.replies.push(reply);
             }
         }
         self.commands += 1;
@@ -105,17 +110,17 @@ impl Queue {
 
     /// The request for EXEC.
     pub(super) fn exec(self) -> What {
-        if self.is_broken {
+        if self.is_aborted {
             return What::Ask(Verb::Unwatch, Reply::Aborted);
         }
         let verb = Verb::Transaction { conditions: Vec::new(), verbs: self.verbs, watched: true };
-        let steps = Steps { length: Some(self.commands), parts: self.parts, otherwise: "" };
+        let steps = Steps { length: Some(self.commands), parts: self.replies, otherwise: "" };
         What::Ask(verb, Reply::Steps(Box::new(steps)))
     }
 }
 
 /// Returns an error if `verb` applies to the whole store. Such verbs are not allowed in a transaction.
-fn refuse_all_keys(verb: &Verb) -> Option<What> {
+fn refuse_if_store_wide(verb: &Verb) -> Option<What> {
     let command = match verb {
         Verb::Scan { .. } => "scan in multi",
         Verb::Keys { .. } => "keys in multi",

@@ -20,11 +20,11 @@ use crate::tls;
 #[command(arg_required_else_help = false)]
 pub struct Config {
     #[command(subcommand)]
-    what: What,
+    command: Command,
 }
 
 #[derive(Debug, Subcommand)]
-enum What {
+enum Command {
     /// Check a configuration file, and the certificates and tokens that it names
     ///
     /// Flags and environment variables are ignored. Exit code 0: the file is valid, 2: it is invalid.
@@ -49,9 +49,9 @@ enum What {
 impl Config {
     /// Runs the command and writes the result to `out`.
     pub(super) fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
-        match self.what {
-            What::Check { file } => check(&file, out),
-            What::Print { arguments } => print(&arguments, out),
+        match self.command {
+            Command::Check { file } => check(&file, out),
+            Command::Print { arguments } => print(&arguments, out),
         }
     }
 }
