@@ -52,8 +52,8 @@ pub struct Options {
     /// file. The store keeps all files open. A store of 8 GB has about 1,000 files, which reaches the default limit of
     /// open files on most systems (`ulimit -n`).
     pub segment_bytes: u64,
-    /// The read rate limit of a compaction, in bytes per second; default 64 MiB. It leaves disk bandwidth for requests.
-    /// If clients overwrite keys at a higher rate, compactions exceed the limit to keep up.
+    /// How fast a compaction may read, in bytes per second; default 64 MiB. The limit leaves disk bandwidth for
+    /// requests. If clients overwrite keys at a higher rate, compactions exceed the limit to keep up.
     pub compaction_bytes_per_second: u64,
     /// The checkpoint of the index is updated each time the log has grown by this many bytes; default 24 MiB. For a
     /// large index, the log must also have grown by half the size of the checkpoint. After a crash, opening the store

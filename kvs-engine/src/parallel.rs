@@ -1,4 +1,4 @@
-//! Distributes independent tasks to a few threads.
+//! Distributes independent tasks to a few threads. Each call starts its own threads and joins them before it returns.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::{self, Builder, available_parallelism};

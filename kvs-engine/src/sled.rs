@@ -1,5 +1,5 @@
 //! `SledEngine` implements [`KvsEngine`] on top of the `sled` crate. It locks a data directory, in which sled keeps its
-//! files.
+//! files. It starts two threads: one commits writes, and the other removes expired keys.
 //!
 //! The invariants of the trait apply, but sled alone does not guarantee durability. So the engine applies a write to
 //! sled at once, and queues the result. A committer thread flushes sled, fsyncs sled's files, and then returns the
@@ -9,13 +9,13 @@
 //! # What sled does and does not guarantee
 //! * sled's `flush` does not do a full fsync. A power loss can still lose data in the disk's cache, a change of the
 //!   file size, or a blob. (A blob is a separate file for a large value.) So the engine fsyncs sled's files through its
-//!   own file handles. The kernel reports write errors on these handles too.
+//!   own file handles. The kernel reports sled's failed writes on these handles too.
 //! * sled buffers writes in user space. So with the policies [`Interval`](crate::SyncPolicy::Interval) and
 //!   [`Os`](crate::SyncPolicy::Os), the engine still calls sled's `flush` before it acknowledges a write, and skips
 //!   only the fsync. This ensures that a crash of the process loses no acknowledged write.
 //! * sled's background thread writes, collects garbage and fsyncs twice a second, whatever the policy. That thread may
-//!   move a page of more than 128 KiB; values of several KiB produce such pages. The moved copy becomes durable only
-//!   with the engine's next fsync or the kernel's writeback. A power loss before then can lose the page.
+//!   move a page of more than 128 KiB, a size that pages reach if values have several KiB. The moved copy becomes
+//!   durable only with the engine's next fsync or the kernel's writeback. A power loss before then can lose the page.
 //! * sled does not distinguish a torn tail from earlier damage, and may silently truncate unreadable data. The `kvs`
 //!   engine distinguishes the two cases and refuses to open damaged data.
 //! * A full disk or any other failed write poisons the store, so reads fail too. The `kvs` engine still serves reads on
@@ -235,6 +235,7 @@ impl Inner {
         self.database().as_ref().map_or_else(|| self.queue.check().and(Err(Error::Closed)), work)
     }
 
+    /// Refuses further operations, waits for the last commit, and releases sled and the directory lock.
     fn close(&self) -> Result<()> {
         let database = self.database.write().unwrap_or_else(PoisonError::into_inner).take();
         self.queue.close();

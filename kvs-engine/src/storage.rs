@@ -142,7 +142,7 @@ pub trait StorageFile: Send + Sync + 'static {
     fn sync_data(&self) -> io::Result<()>;
 
     /// Hints that the kernel should start writing these cached bytes to the device. This shortens a later
-    /// [`sync_data`](Self::sync_data). A long fsync would delay the fsyncs of other files.
+    /// [`sync_data`](Self::sync_data). That matters because a long fsync delays the fsyncs of other files.
     fn begin_writeback(&self, _offset: u64, _bytes: u64) {}
 
     /// Hints that the whole file will be read soon, so that the kernel starts caching it. Does not wait.

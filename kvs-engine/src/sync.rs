@@ -29,7 +29,8 @@ pub(crate) use shuttle::{
     thread,
 };
 
-/// Locks a mutex even if a thread panicked while holding it. The engine handles panics by poisoning its log instead.
+/// Locks a mutex even if a thread panicked while holding it. The engine does not rely on mutex poisoning: after a
+/// panic, it poisons its log.
 pub(crate) trait Lock<'a> {
     type Guard;
 

@@ -1,5 +1,6 @@
 //! Reconciles `KvsBackup` and `KvsBackupSchedule` objects. For a backup, this module creates a Job. For a schedule, it
-//! creates and deletes backups. It also writes the status and the events of both kinds.
+//! creates and deletes backups. It also writes the status and the events of both kinds, and relabels scheduled backups
+//! so that Argo CD does not prune them.
 //!
 //! Invariants: a backup that is complete or failed never changes again. The reconcile of an unchanged backup or
 //! schedule writes nothing. A schedule creates its new backup before it deletes old ones.

@@ -47,7 +47,7 @@ pub enum Command {
 /// The arguments of `kvs-operator run`.
 #[derive(Debug, clap::Args)]
 pub struct RunArguments {
-    /// Server image for stores without spec.image; existing ones get it at their next restart
+    /// Server image for stores without spec.image; existing stores get it at their next restart
     #[arg(long, env = "KVS_SERVER_IMAGE", default_value = DEFAULT_SERVER_IMAGE)]
     pub server_image: String,
     /// The namespace to manage; by default all namespaces

@@ -1,5 +1,5 @@
 //! Starts the watches and the three controllers for stores, backups and schedules. When this process becomes the
-//! leader, it also relabels the PVCs of deleted stores.
+//! leader, it also relabels the PVCs of deleted stores, and starts polling the admin port of each ready store member.
 //!
 //! Invariant: no reconcile starts before every watch is synchronized and this process is the leader.
 

@@ -244,7 +244,7 @@ impl KvsStore {
         self.spec.desired_state == DesiredState::Running && self.has(ConditionType::Available)
     }
 
-    /// Whether the store names this backup in `spec.bootstrap` and has not restored it yet.
+    /// Whether the store names this backup or its directory in `spec.bootstrap`, and has not restored it yet.
     #[must_use]
     pub fn awaits(&self, backup: &KvsBackup) -> bool {
         let has_begun = self.status.as_ref().is_some_and(|status| status.restored.is_some());

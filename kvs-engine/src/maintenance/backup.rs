@@ -7,8 +7,8 @@
 //!
 //! By default, the files are copied, as reflinks if the file system supports them.
 //! [`KvStore::backup_linked`](crate::KvStore::backup_linked) hard-links the sealed segments instead, because those
-//! files never change. The exception is the last segment: it is always copied, because a store may append to it after
-//! the next open.
+//! files never change. The segment with the newest record is always copied, because a store may append to it after the
+//! next open.
 //!
 //! Invariants: the manifest is written last, so that an incomplete backup can't be opened; a file that the backup
 //! shares with its source is never written again.

@@ -1,7 +1,8 @@
 //! Repairs a store: saves the intact records of a damaged store, and reports the lost ones.
 //!
 //! [`plan`] reads everything and writes nothing. [`Plan::save_into`] writes the saved entries into a **new** directory.
-//! The damaged directory is never changed, because it may be the user's only copy.
+//! Both leave the damaged directory unchanged, because it may be the user's only copy. Only `Plan::release_ballast`
+//! changes that directory: it deletes the ballast file, which holds no data.
 //!
 //! As in recovery, the intact record with the highest sequence determines the state of a key. So if the newest record
 //! of a key is damaged, the previous record applies: an older value or a removed key reappears. The repair reports a

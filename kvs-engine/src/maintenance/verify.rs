@@ -6,7 +6,7 @@
 //!   checkpoint;
 //! * it continues after the first damage, so that one report shows all damage.
 //!
-//! The report also has notes for torn tails and orphaned files, which recovery removes.
+//! The report also has notes for torn tails and orphaned files. These are not damage, and recovery removes them.
 
 mod finding;
 pub(crate) mod online;

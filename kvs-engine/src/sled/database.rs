@@ -1,5 +1,6 @@
 //! `Database` applies operations to sled. sled makes a write visible to other threads before it is durable. So the
-//! write's result is queued until the next fsync, as is the result of any read that saw the write.
+//! write's result is queued until the committer has committed the write. The result of a read that saw the write is
+//! queued too.
 //!
 //! Invariants:
 //! * a writer locks its key's shard in `PendingKeys` before it changes the key. It unlocks the shard only after it has
@@ -162,6 +163,7 @@ impl Database {
         Ok(Some(Held { value: value.to_vec(), expires_at }))
     }
 
+    /// Writes values and expiry times to sled atomically, without a flush. A change of `None` removes its key.
     fn write(&self, writes: &[Change]) -> Result<()> {
         if writes.iter().any(|(_, change)| matches!(change, Some(Held { expires_at: Some(_), .. }))) {
             self.has_expiry.store(true, Ordering::SeqCst);

@@ -1,4 +1,5 @@
-//! Removes expired keys in the background, to free their space. Readers do not depend on this removal.
+//! Removes expired keys in the background, to free their space. Reads treat an expired key as missing even before it is
+//! removed.
 //!
 //! The engine stores the expiry time of each key in a separate sled tree. A thread scans this tree repeatedly. The
 //! thread pauses between scans, so that scanning takes about 5 % of its time, or 25 % while it finds expired keys.
@@ -15,8 +16,8 @@ use crate::operation::Operation;
 const PAUSE: Duration = Duration::from_secs(1);
 /// After a scan that found no expired key, the thread pauses for at least `scan duration * PAUSE_FACTOR`.
 const PAUSE_FACTOR: u32 = 20;
-/// Replaces `PAUSE_FACTOR` after a scan that removed keys. sled removes a key several times more slowly than it reads
-/// one, even if keys are removed in batches.
+/// Replaces `PAUSE_FACTOR` after a scan that removed keys. The factor is smaller because such a scan is slow: sled
+/// takes several times longer to remove a key than to read one, even in batches.
 const REMOVAL_PAUSE_FACTOR: u32 = 3;
 /// The time limit of one scan. Closing the store waits for a scan in progress.
 const MAX_SCAN_TIME: Duration = Duration::from_millis(100);

@@ -1,4 +1,6 @@
-//! Checks the directory of a sled store and fsyncs its files, because sled does not fsync them reliably.
+//! Checks the directory of a sled store and fsyncs its files, because sled does not fsync them reliably. It also
+//! deletes snapshots that sled did not finish. If the process runs as root, it gives sled's files to the directory's
+//! owner.
 //!
 //! ```text
 //! <dir>/LOCK       created by this engine; locked while the store is open
@@ -148,7 +150,7 @@ impl Barrier for Files {
     }
 }
 
-/// Sets the owner of a directory's files to the directory's owner, and fsyncs the directory.
+/// Gives the root-owned files in a directory to the directory's owner, and fsyncs the directory.
 fn sync_directory(path: &Path) -> io::Result<()> {
     let directory = File::open(path)?;
     give_to_owner(&directory)?;

@@ -3,8 +3,10 @@
 //! Root may run a command, or a server, on the data directory of a service user. The files that root creates there get
 //! the owner and group of the directory, because the service could not open them otherwise.
 //!
-//! Invariant: this process changes the owner only of files that it has just created. This is a security rule. The
-//! directory's owner could have replaced an existing file with a link to another user's file.
+//! Invariant: this process changes the owner only of files that it has just created. This is a security rule: the
+//! directory's owner could have replaced an existing file with a link to another user's file. The exception is
+//! `give_to_owner`, for files that sled creates. It changes existing root-owned files, but skips symbolic and hard
+//! links.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write as _};

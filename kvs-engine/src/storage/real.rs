@@ -1,4 +1,6 @@
-//! `RealStorage` implements `Storage` for a real directory, using the system calls of the operating system.
+//! `RealStorage` implements `Storage` for a real directory, using the system calls of the operating system. It can
+//! create the directory and its parents, and it creates and locks the file `LOCK`. New files have mode 0600. If the
+//! process runs as root, they get the directory's owner (see `owner.rs`).
 
 mod lock;
 mod map;

@@ -6,12 +6,12 @@
 //! ```
 //!
 //! A field is `*`, a number or a range `a-b`, each with an optional step `/n`, or a comma-separated list of these. If
-//! both the day of the month and the day of the week are restricted, a date needs to match only one of them. Other cron
-//! implementations do the same.
+//! both the day of the month and the day of the week are restricted (do not begin with `*`), a date needs to match only
+//! one of them. Other cron implementations do the same.
 //!
-//! Invariants: if the change to daylight saving time skips a scheduled time, the backup runs at the next time that
-//! exists. If a scheduled time occurs twice because the clocks go back, the backup runs once. The search for a
-//! scheduled time terminates even if the schedule matches no date.
+//! Invariants: if the change to daylight saving time skips a scheduled time, the backup runs later by the length of the
+//! gap, for example at 3:30 instead of 2:30. If a scheduled time occurs twice because the clocks go back, the backup
+//! runs once. The search for a scheduled time terminates even if the schedule matches no date.
 
 use std::ops::RangeInclusive;
 

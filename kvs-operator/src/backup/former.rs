@@ -52,7 +52,7 @@ pub(crate) fn scheduled_at(backup: &KvsBackup) -> Option<Timestamp> {
     backup.annotations().get(names::SCHEDULED_AT)?.parse().ok()
 }
 
-/// Whether the Job of `newer` removed the data of `old`.
+/// Whether the Job of `newer` removed the data of `old`. `newer` must be complete.
 pub(crate) fn has_removed(newer: &KvsBackup, old: &KvsBackup) -> bool {
     directory(old).is_some_and(|name| newer.spec.replaces.iter().any(|other| other == name)) && !has_kept(newer, old)
 }
@@ -62,6 +62,7 @@ pub(crate) fn directory(backup: &KvsBackup) -> Option<&str> {
     backup.status.as_ref()?.path.as_deref()?.rsplit('/').next()
 }
 
+/// Whether the Job of `newer` reported that it kept `old`, because `old` has another storeId.
 fn has_kept(newer: &KvsBackup, old: &KvsBackup) -> bool {
     let kept = newer.status.iter().flat_map(|status| &status.kept);
     directory(old).is_some_and(|name| kept.into_iter().any(|other| other == name))

@@ -1,4 +1,5 @@
-//! Builds the Job of a backup: one pod that receives the backup from the store and writes it to the volume.
+//! Builds the Job of a backup: one pod that receives the backup from the store and writes it to the volume. The pod
+//! then deletes the older backups in `spec.replaces` from the volume. This module is pure.
 //!
 //! Invariants: the pod satisfies the Pod Security Standard `restricted`, and has a read-only root file system and no
 //! service account token. The pod of a failed attempt remains, with the cause in its termination message. If an attempt
@@ -38,8 +39,8 @@ const SEARCH_TTL_SECONDS: i32 = 300;
 const SILENCE_SECONDS: u32 = 60;
 
 /// If this environment variable is set, `kvs-client backup` looks for a complete backup from an earlier KvsBackup of
-/// the same name. If one exists, the client reports it and makes no new backup. This option, `EXISTING_ONLY` and
-/// `REMOVE_SAME_STORE` are environment variables, because an older client would reject an unknown flag.
+/// the same name. If one exists, the client reports it and makes no new backup. This option and the two below are
+/// environment variables instead of flags, because an older client would reject an unknown flag.
 const REPORT_EXISTING: &str = "KVS_BACKUP_REPORT_EXISTING";
 /// If this environment variable is set, the client only searches for an existing backup and never makes a new one.
 const EXISTING_ONLY: &str = "KVS_BACKUP_EXISTING_ONLY";

@@ -20,7 +20,8 @@ use crate::runtime::cluster::Cluster;
 use crate::store::secrets::Secrets;
 use crate::store::validate::{Settings, validate};
 
-/// If a backup's store is missing, the operator waits this long before it searches the volume for an existing backup.
+/// If a backup's store is missing or unavailable, the operator waits this long before it searches the volume for an
+/// existing backup.
 const STORE_MISSING: SignedDuration = SignedDuration::from_mins(1);
 
 /// Reads the state that `plan.rs` needs to decide the next step. `stores` is the cache of all stores.

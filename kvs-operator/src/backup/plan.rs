@@ -44,8 +44,8 @@ pub enum PodResult {
 /// The prerequisites of a Job.
 #[derive(Debug, Default)]
 pub struct Prerequisites {
-    /// The store to back up, and the result of validating its spec. If that store is unavailable, this field may
-    /// instead hold a store that is waiting to be restored from the backup.
+    /// The store to back up, and the result of validating its spec. If that store is missing or unavailable, this field
+    /// may instead hold a store that is waiting to be restored from the backup.
     pub store: Option<(KvsStore, Result<ValidStore, Vec<ValidationError>>)>,
     /// Whether the PVC exists and is not being deleted.
     pub has_claim: bool,

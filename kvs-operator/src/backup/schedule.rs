@@ -124,8 +124,8 @@ fn store_replaced(former: &[&KvsBackup]) -> ConditionValue {
     ConditionValue::yes("OtherStoreId", &message).with_event(Trigger::Changed, Event::warning(STORE_REPLACED, message))
 }
 
-/// Builds the backup for a scheduled time. The new backup replaces the oldest complete backups, so that `keep.last`
-/// backups remain.
+/// Builds the backup for a scheduled time. Its `spec.replaces` lists the oldest backups in `complete`, whose data its
+/// Job will delete. `keep.last` backups remain, including the new one.
 fn backup(schedule: &KvsBackupSchedule, complete: &[&KvsBackup], due: Timestamp) -> KvsBackup {
     let KvsBackupSchedule { spec, .. } = schedule;
     let name = schedule.name_any();

@@ -1,7 +1,7 @@
 //! Builds the status of a backup, and the events for its changes.
 //!
-//! Invariants: this module is pure. The status changes only if something happens, and never after the backup is
-//! complete or failed.
+//! Invariants: this module is pure. The status changes only when the backup's state changes, and never after the backup
+//! is complete or failed.
 
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};

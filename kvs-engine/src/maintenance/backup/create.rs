@@ -33,6 +33,7 @@ struct BackupWriter<'a, W> {
 }
 
 impl<W: Waiter> BackupWriter<'_, W> {
+    /// Flushes the log, then writes the segments, the files in `also`, `BACKUP` and the manifest, in that order.
     fn run(mut self, also: &[&str]) -> Result<Backup> {
         let log = self.log;
         log.commit.flush()?;
@@ -87,8 +88,8 @@ impl<W: Waiter> BackupWriter<'_, W> {
         if sealed.records == 0 {
             return Ok(sealed);
         }
-        // The file is copied if a hard link fails, for example across file systems or after a compaction has unlinked
-        // the file.
+        // Mark the segment as shared before linking it, so that the log never reuses its file. If the link fails, for
+        // example across file systems or after a compaction has unlinked the file, the segment is copied.
         if may_link {
             part.segment.share();
         }

@@ -1,4 +1,5 @@
-//! Restores a backup into a new directory.
+//! Restores a backup into an empty or missing directory. The backup is only read. If the restore fails, it deletes the
+//! files that it has copied.
 //!
 //! Invariants: exactly the files that the backup lists are restored, byte by byte; the manifest is written last, so
 //! that an incomplete restore can't be opened.
@@ -72,6 +73,7 @@ fn contents_of(storage: &dyn Storage) -> Result<Contents> {
     Ok(contents)
 }
 
+/// Copies the listed files, verifies the copied segments, and then commits the manifest.
 fn copy_all(from: &dyn Storage, to: &dyn Storage, contents: &Contents) -> Result<Restored> {
     let failed = |error| Error::io(format!("restoring into {}", to.path("").display()), error);
     let (segments, others): (Vec<_>, Vec<_>) = contents.files.iter().partition(|entry| id_of(&entry.name).is_some());

@@ -172,8 +172,8 @@ impl Salvage {
             _ => true,
         };
         let found = keys_in(&bytes);
-        // The output of a compaction has gaps, so the sequences in the damaged range are unknown. In that case, use the
-        // segment's highest sequence as an upper bound.
+        // A segment that a compaction wrote has gaps in its sequences, so the sequences in the damaged range are
+        // unknown. In that case, use the segment's highest sequence as an upper bound.
         let highest = if last_sequence > 0 { last_sequence } else { sealed.map_or(0, |sealed| sealed.last) };
         let keys = found.iter().map(|(key, removed)| self.key_loss(key, *removed, highest)).collect::<Vec<_>>();
         // Count the missing sequences, starting at `finding.sequence`. Stop at the segment's last sequence.

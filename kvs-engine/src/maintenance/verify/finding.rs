@@ -7,7 +7,7 @@ use serde::{Serialize, Serializer};
 
 use crate::error::{Error, Result};
 
-/// The maximum number of findings in a report. To limit memory, the report only counts further damage.
+/// The maximum number of findings in a report. Damage beyond this limit is counted but not listed, to limit memory.
 pub const MAX_FINDINGS: usize = 10_000;
 
 /// The result of a verification.

@@ -1,4 +1,4 @@
-//! Verifies the files of an open store while the store serves reads and writes.
+//! Verifies the files of an open store while the store serves reads and writes. It never changes a file.
 //!
 //! Invariants: only immutable bytes are checked. A sealed segment is checked completely, and an unsealed segment up to
 //! its last durable record. A segment stays readable while it is in use, even after a compaction has unlinked the file.

@@ -71,7 +71,7 @@ impl Content {
         self.edits.push(Edit::Length(length));
     }
 
-    /// Makes all changes durable, except those for which an fsync failed.
+    /// Makes all changes durable, except those that an earlier, failed fsync should have written.
     pub(super) fn sync(&mut self) {
         for edit in self.edits.drain(..) {
             match edit {
