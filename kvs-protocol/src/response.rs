@@ -47,7 +47,8 @@ pub enum Answer {
     Bool(bool),
     /// For `count`, `length` and `add`. A client also decodes the result of `ttl` as a number.
     Number(i64),
-    /// For `ttl`: the remaining time; `None` if the key never expires. A client receives it as a number or null.
+    /// For `ttl`: the remaining time; `None` if the key never expires. A client receives the milliseconds as a number,
+    /// or null.
     Expiry(Option<TimeLeft>),
     /// For a transaction: the result of each request in it. The JSON protocol sends only `true`, which means that all
     /// conditions of the batch were met.

@@ -1,6 +1,6 @@
 //! Provides the version of a program and the commit from which it was built.
 //!
-//! Invariant: only `main` reads the commit at compile time, so a new commit id does not recompile the libraries.
+//! Invariant: the commit id is compiled only into each program's `main`, so a new id does not recompile the libraries.
 
 use std::sync::{LazyLock, OnceLock};
 

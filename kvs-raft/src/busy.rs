@@ -13,8 +13,8 @@ const COUNTERS: u16 = 4096;
 /// The index of the counter for multi-key operations. While such an operation is in progress, every key is busy.
 const MULTI_KEY: usize = COUNTERS as usize;
 
-/// The amount that each write adds to a counter, which increments both of the counter's halves. The upper 32 bits count
-/// all writes so far, and the lower 32 bits count the operations in progress.
+/// The upper 32 bits of a counter count all writes so far, and the lower 32 bits count the operations in progress. Each
+/// write adds this amount, which increments both halves.
 const ONE_WRITE: u64 = (1 << 32) + 1;
 
 /// Counts writes by key. Clones share the counters.

@@ -1,5 +1,6 @@
 //! Founds (bootstraps) the group. The founder is the member that has data, or the first member if no member has data.
-//! The founder starts as the only voter, and then adds the other members.
+//! This module queries all members over the network. On the founder, it writes a new group id to the store and starts
+//! Raft with the founder as the only voter. `membership.rs` then adds the other members.
 //!
 //! Invariant: a group is founded only when every configured member responds, has the same member list, and belongs to
 //! no group.
@@ -15,7 +16,8 @@ use crate::machine;
 use crate::node::Node;
 use crate::store::GROUP_KEY;
 
-/// Founds the group if this member is the founder. On failure, returns a message that tells the user what to fix.
+/// Founds the group if this member is the founder. On failure, returns a message that tells the user what to fix. If
+/// all members are empty although `is_founded` is set, the founder stops with a fatal error.
 pub(crate) async fn found(node: &Node) -> Result<(), String> {
     let mut with_data = Vec::new();
     for address in &node.own.members {
@@ -53,7 +55,8 @@ async fn found_as_only_voter(node: &Node) -> Result<(), Box<dyn std::error::Erro
     let metadata = node.own.local.metadata();
     let store = node.frontend.store.get();
     store.set(GROUP_KEY, GroupId::new(metadata.former_group.as_ref()).0)?;
-    // Fsync the store first, so that a power failure can't restore the Raft log position from a previous group.
+    // Fsync the store first. Otherwise a power failure could undo the removal of a previous group's log position from
+    // the store.
     machine::sync_store(&store)?;
     Ok(node.raft.initialize(BTreeMap::from([(metadata.node, BasicNode::new(&node.own.address))])).await?)
 }

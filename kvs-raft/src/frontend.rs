@@ -23,8 +23,8 @@ pub(crate) struct Frontend {
     pub(crate) leadership: Arc<Leadership>,
     /// Signals the member to stop.
     pub(crate) stop: Notify,
-    /// Counts the direct reads that still wait for a leadership confirmation. Each such read holds a clone of this
-    /// `Arc`.
+    /// Counts the direct reads (see `DirectRead`) that wait for a leadership confirmation. Each of them holds a clone
+    /// of this `Arc`.
     unconfirmed: Arc<()>,
 }
 
@@ -58,6 +58,7 @@ impl Frontend {
         self.queue.push(&operation, stored_bytes(&store, &operation), completion);
     }
 
+    /// Queues the result of a direct read until a majority has confirmed the leader.
     fn confirm_later(&self, read: DirectRead) {
         if let Err(error @ Error::Corruption { .. }) = read.result {
             // The local value is damaged, so this member exits. The client can retry on the next leader.

@@ -1,5 +1,5 @@
-//! Defines `GroupId`, which identifies a group. Members compare their ids, so that the data of two different groups is
-//! never mixed.
+//! Defines `GroupId`, which identifies a Raft group. Members compare their ids, so that the data of two different
+//! groups is never mixed.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,8 +1,8 @@
 //! Tracks whether this member is the leader, because only the leader may serve reads from its own store.
 //!
-//! Once a leader has applied the first entry of its own term, its store has every acknowledged write. A read fetches
-//! the value first, and then confirms that the member is still the leader of that term. The confirmation proves that no
-//! other leader accepted a newer write before the value was fetched.
+//! Once a leader has applied the first entry of its own term, its store has every acknowledged write. A *direct read*
+//! bypasses the log: it fetches the value from the store first, and then confirms that the member is still the leader
+//! of that term. The confirmation proves that no other leader accepted a newer write before the value was fetched.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

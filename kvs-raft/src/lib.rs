@@ -1,11 +1,12 @@
-//! Replicates a store across several members with Raft, so that the store survives the loss of a minority of them.
+//! Replicates a store across several members with Raft, so that the store survives the loss of a minority of them. A
+//! *member* is one server, and the *group* is the Raft cluster that the members form.
 //!
 //! [`ReplicatedStore`] implements the engine interface. Every member accepts every request, and forwards it to the
 //! leader. The leader appends the request to the log of all members. When a majority has fsynced the entry, each member
 //! applies it to its own [`KvStore`](kvs_engine::KvStore).
 //!
 //! Each member keeps its Raft log and its vote in the subdirectory `raft` of its data directory. It listens for the
-//! other members on a TCP port, which is part of its configured address.
+//! other members on the TCP port of its configured address. Raft runs on a thread of its own, the *Raft thread*.
 //!
 //! The openraft crate implements the Raft protocol. No other crate of this project uses openraft's types.
 

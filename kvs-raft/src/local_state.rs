@@ -26,7 +26,8 @@ pub(crate) const METADATA_FILE: &str = "member.json";
 pub(crate) struct Metadata {
     /// The Raft node id. A member that starts with an empty data directory gets a new id.
     pub(crate) node: u64,
-    /// The directory of the store, if a snapshot has replaced the original store.
+    /// The name of the store's directory inside `raft`, after a snapshot or a rebuild has replaced the original store.
+    /// `None` while the store is in the data directory itself.
     pub(crate) store: Option<String>,
     vote: Option<StoredVote>,
     /// The last entry that was removed from the log: its term and its index.
@@ -102,8 +103,8 @@ impl LocalState {
         RealStorage::create(&self.directory).map_or(u64::MAX, |disk| disk.free_bytes())
     }
 
-    /// Leaves the group, and records `store` as the name of the store's directory. The member gets a new node id, so
-    /// that the old group does not recognize it as a member.
+    /// Leaves the group: erases the vote and all other metadata, and records only `store` and `former_group`. The
+    /// member gets a new node id, so that the old group does not recognize it as a member.
     ///
     /// # Errors
     /// As [`change`](Self::change).

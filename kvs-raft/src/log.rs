@@ -1,5 +1,6 @@
-//! Stores a member's Raft log on disk in a [`FramedLog`], and caches the newest entries in memory. Raft indexes start
-//! at 0 and the sequence numbers of a `FramedLog` start at 1, so `sequence = index + 1`.
+//! Stores a member's Raft log on disk in a [`FramedLog`], and caches the newest entries in memory. The vote and the
+//! purge position are written to `member.json`. Raft indexes start at 0 and the sequence numbers of a `FramedLog`
+//! start at 1, so `sequence = index + 1`.
 //!
 //! Invariant: an entry and a vote are durable before they are reported to openraft.
 

@@ -45,8 +45,8 @@ pub(crate) async fn compact_log(node: Arc<Node>) {
     }
 }
 
-/// Purges the entries up to the last snapshot. If there is no snapshot, starts building one, so that the next call can
-/// purge.
+/// Deletes the log entries up to the last snapshot. If there is no snapshot, starts building one, so that the next call
+/// can purge.
 pub(crate) async fn purge_first_entries(node: &Node) -> Result<(), String> {
     let snapshot = node.raft.metrics().borrow_watched().snapshot;
     let done = match snapshot {

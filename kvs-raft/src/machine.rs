@@ -1,4 +1,5 @@
-//! Gives a member access to the async runtime, the network, random numbers and blocking disk I/O.
+//! Gives a member access to the machine that it runs on: the async runtime, TCP, random numbers and threads for
+//! blocking disk I/O. (The Raft state machine is in `state.rs`.)
 //!
 //! Unit tests replace this module with `simulation/machine.rs`, so that a seed determines the order of all events.
 

@@ -1,4 +1,6 @@
-//! Opens the store, the log and the listener of a member, before the member joins its group.
+//! Opens the store, the log and the listener of a member, before the member joins its group. Opening creates missing
+//! directories, and carries out a pending `recover`. If the member needs a rebuild, opening contacts the other members
+//! and may delete the store and the log (see `rebuild.rs`).
 //!
 //! Invariant: a member without a stored Raft vote belongs to no group, and deletes its log at startup. Leaving a group
 //! therefore takes only one atomic write, which removes the vote from `member.json`.
@@ -35,7 +37,7 @@ pub struct Group {
     /// the addresses can change the data.
     pub secrets: Vec<Vec<u8>>,
     /// Whether the group was founded earlier, and so should have data. If this is set and all members are empty, the
-    /// first member reports an error instead of creating an empty store.
+    /// first member in `members` reports an error instead of creating an empty store.
     pub is_founded: bool,
 }
 
@@ -74,6 +76,7 @@ impl Member {
     }
 }
 
+/// Opens the store and the log. Deletes the log if the member belongs to no group.
 async fn open_files(directory: &Path, options: &Options, local: &Arc<LocalState>) -> Result<Frontend> {
     let raft = directory.join(DIRECTORY);
     let queue = Arc::new(Queue::default());
@@ -82,7 +85,7 @@ async fn open_files(directory: &Path, options: &Options, local: &Arc<LocalState>
     let open_log = || FramedLog::open(&log_directory, log_options(options));
     leave_if_requested(&raft, open_log, &store).await?;
     if local.metadata().vote().is_none() {
-        // The store may contain the Raft state of a former group, for example after a restore.
+        // The store may contain the Raft state of a former group, for example after a restore. Remove that state.
         store.get().leave_group()?;
         if log_directory.exists() {
             fs::remove_dir_all(&log_directory).map_err(failed("removing", &log_directory))?;

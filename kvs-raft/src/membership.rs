@@ -1,4 +1,6 @@
-//! Changes the membership of the group step by step, until it matches the configured list of members.
+//! Changes the membership of the group step by step, until it matches the configured list of members. The leader polls
+//! all members over the network, and purges the start of its log before it adds the first member. A member without a
+//! group tries to found one (see `founding.rs`).
 //!
 //! Invariants:
 //! * the leader adds or removes addresses only if a majority of the voters responds, and every responding member has
@@ -45,7 +47,7 @@ fn next_step(
     has_caught_up: impl Fn(u64) -> bool,
 ) -> Option<Step> {
     if let [_, .., last] = &members.get_joint_config()[..] {
-        // A leader crashed during a membership change. That change must complete first.
+        // There are two sets of voters, so a leader crashed during a membership change. Complete it first.
         return Some(Step::SetVoters(last.clone()));
     }
     if let Some((node, address)) = wanted.iter().find(|(node, _)| members.get_node(node).is_none()) {

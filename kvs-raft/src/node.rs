@@ -77,8 +77,8 @@ fn config() -> Config {
         max_in_snapshot_log_to_keep: u64::MAX,
         broadcast_submitted_on_append: Some(true),
         enable_pre_vote: Some(true),
-        // A restarted leader must win a new election. A power failure may have cost it log entries. If it resumed its
-        // old term, it would write different entries at the same indexes.
+        // A restarted leader must win a new election. In a power failure it may have lost log entries that it had
+        // already sent. If it resumed its old term, it would write different entries at the same indexes.
         enable_leader_restore: Some(false),
         // Without this probe, a partial network partition could block every election.
         quorum_loss_probe_interval: Some(1_000),
@@ -143,7 +143,7 @@ impl Node {
         self.raft.trigger().transfer_leader(next).await.map_err(|error| error.to_string())
     }
 
-    /// Keeps [`Leadership`](crate::leadership::Leadership) up to date.
+    /// Keeps [`Leadership`](crate::leadership::Leadership) up to date, and sets the fatal error if openraft fails.
     pub(crate) async fn watch_leader(self: Arc<Self>) {
         let mut metrics = self.raft.metrics();
         let mut leader = None;

@@ -1,8 +1,8 @@
 //! Queues client operations for the Raft thread, and groups them into batches. Each batch becomes one log entry.
 //!
 //! A batch is first *queued*. It is *sent* once this member has proposed it or has forwarded it to the leader. A sent
-//! batch completes, times out, or is requeued. The queue also holds direct reads until a majority has confirmed the
-//! leader.
+//! batch completes, times out, or is requeued. The queue also holds the results of direct reads, which bypass the log,
+//! until a majority has confirmed the leader.
 //!
 //! Invariant: operations leave the queue in the order of their arrival.
 

@@ -19,8 +19,8 @@ use crate::tasks::{sleep, timeout};
 const TIMEOUT: Duration = Duration::from_secs(3);
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Discards the member's node id and its files, if the other members can replace the data. Returns whether it discarded
-/// them.
+/// Discards the member's data and node id, if the other members can replace the data. Returns whether it did. This
+/// function only rewrites `member.json`. The old store and log are deleted when the caller reopens the files.
 ///
 /// # Errors
 /// I/O errors. After an error, the data is unchanged.

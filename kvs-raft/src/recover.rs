@@ -36,7 +36,7 @@ pub fn leave_at_next_start(data: &Path) -> io::Result<()> {
     File::open(directory)?.sync_all()
 }
 
-/// Leaves the group if the marker file exists.
+/// If the marker file exists, applies the rest of the log to the store, leaves the group, and deletes the marker.
 pub(crate) async fn leave_if_requested(
     directory: &Path,
     open_log: impl FnOnce() -> Result<FramedLog>,

@@ -87,8 +87,8 @@ impl ReplicatedStore {
         !is_leaving && frontend.is_ready(&metrics.borrow_watched())
     }
 
-    /// Waits until this member has applied all earlier writes. These are the writes that any member has acknowledged,
-    /// and the writes that were submitted to this member.
+    /// Waits until this member has applied all earlier writes. A write is earlier if, before this call, any member
+    /// acknowledged it or it was submitted to this member.
     fn catch_up(&self) -> Result<()> {
         let (sender, receiver) = mpsc::channel();
         let read = Operation::Get { key: POSITION_KEY.to_vec() };

@@ -77,6 +77,7 @@ async fn fail_timed_out(node: Arc<Node>) {
     }
 }
 
+/// Waits for the stop signal, transfers leadership, and closes the queue, which ends `run`.
 async fn stop_on_request(node: Arc<Node>) {
     node.frontend.stop.notified().await;
     hand_over::before_stop(&node).await;

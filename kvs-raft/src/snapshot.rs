@@ -1,8 +1,9 @@
 //! Builds snapshots. A snapshot is a copy of the store. A member needs a snapshot if the leader has already purged log
 //! entries that the member lacks.
 //!
-//! The store is copied only when a member needs the snapshot. The copy may therefore be newer than the metadata of the
-//! snapshot. The receiver skips the entries that the copy already contains.
+//! Building a snapshot only fsyncs the store and records the last applied entry as the snapshot's metadata. The store
+//! is copied later, into a temporary directory, when the snapshot is sent. The copy may therefore be newer than the
+//! metadata. The receiver skips the entries that the copy already contains.
 
 use std::io;
 use std::sync::Arc;

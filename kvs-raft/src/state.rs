@@ -1,4 +1,5 @@
-//! Implements the Raft state machine, which applies committed entries to the store.
+//! Implements the Raft state machine, which applies committed entries to the store. Installing a snapshot replaces the
+//! store and deletes the old one.
 //!
 //! Invariants:
 //! * the changes of an entry and the new `Position` are written to the store atomically, so no entry is applied twice
@@ -103,6 +104,7 @@ impl State {
         self.position.map(|Position { term, index, .. }| LogId::new_term_index(term, index))
     }
 
+    /// Applies one entry, unless the store already contains it. Retries while the disk is full.
     pub(crate) async fn apply_one(&mut self, entry: &Entry) -> io::Result<Results> {
         let (term, index) = (**entry.log_id.committed_leader_id(), entry.log_id.index());
         self.meta.last_log_id = Some(entry.log_id);

@@ -64,7 +64,7 @@ pub(crate) fn is_voter(members: &Membership, node: u64) -> bool {
 }
 
 impl Status {
-    /// Builds the status. `has_leader` tells whether a majority can reach the leader. `last_entry` is this member's
+    /// Builds the status. The leader's address is reported only if `has_leader` is set. `last_entry` is this member's
     /// last log entry.
     pub(crate) fn new(metrics: &Metrics, has_leader: bool, last_entry: Option<LogId>) -> Self {
         let metrics = metrics.borrow_watched();

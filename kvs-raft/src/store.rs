@@ -1,4 +1,6 @@
-//! Opens a member's store, and replaces it when the member receives a snapshot from the leader.
+//! Opens a member's store, and replaces it when the member receives a snapshot from the leader. The original store is
+//! in the data directory, and a received store is in `raft/store-*`. `member.json` names the current store, and this
+//! module deletes all others.
 //!
 //! Invariant: the old store stays until the new one is complete on the disk.
 
@@ -37,7 +39,7 @@ pub(crate) struct CurrentStore {
 }
 
 impl CurrentStore {
-    /// Opens the store, and removes the files of an interrupted replacement.
+    /// Deletes every store except the one that `member.json` names, and opens that store. Creates it if it is missing.
     ///
     /// # Errors
     /// As [`KvStore::open_with`].
@@ -78,7 +80,7 @@ impl CurrentStore {
         Ok(TemporaryDirectory(Some(directory)))
     }
 
-    /// Replaces the store by a received one.
+    /// Replaces the store by a received one, and deletes the old store.
     ///
     /// # Errors
     /// As [`KvStore::open_with`]. After an error, the member keeps the old store.

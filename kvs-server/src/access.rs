@@ -200,8 +200,8 @@ impl Session {
             let credentials = self.access.credentials();
             let by_token = token.and_then(|digest| credentials.of_token(&digest));
             let by_certificate = self.certificate_names.as_ref().and_then(|names| credentials.of_certificate(names));
-            // Store the role before the generation. A concurrent call between the two writes then finds an outdated
-            // generation, and recomputes the role instead of using a stale one.
+            // Store the role before the generation. In the opposite order, a concurrent call could find the new
+            // generation and use the old role.
             self.role.store(rank(by_token).max(rank(by_certificate)), Ordering::SeqCst);
             self.decided.store(generation, Ordering::SeqCst);
             drop(token);

@@ -1,5 +1,6 @@
 //! Defines and runs the commands of `kvs-server`, such as `verify` and `backup`, which work on a store that no server
-//! has open.
+//! has open. The exceptions are `config` and `recover`, which open no store. If `repair` or `restore` fails, this
+//! module writes the cause to the file that `--termination-log` names.
 //!
 //! Invariants:
 //! * without a command, the program starts the server;

@@ -47,8 +47,8 @@ impl DataDir {
             Some(path) => Self::named(path.clone(), settings.engine)?,
             None => Self::in_parent(Path::new("."), settings.engine)?,
         };
-        // The directory of a replicated member must not be opened without replication. It could lack the group's newest
-        // writes, and new writes to it would never reach the group.
+        // A member of a replicated store must not be opened without replication. Its directory could lack the group's
+        // newest writes, and new writes to it would never reach the group.
         if settings.replication.is_none() && directory.path.join(MEMBER_FILE).exists() {
             return Err(ServerError::Configuration(format!(
                 "{} belongs to a member of a replicated store; start it with --replication-members, and \

@@ -50,7 +50,7 @@ impl Subcommands {
             write_list(&mut raw, self.forms, |raw, form| write_word(raw, form));
             return local(Reply::Raw(raw));
         }
-        // `Plain` instead of `Err`, because these errors abort an open transaction.
+        // These errors must abort an open transaction. `Decoded::Plain` does that, and `Err` does not.
         Ok(Decoded::Plain(self.refuse(subcommand)))
     }
 

@@ -1,7 +1,8 @@
 //! Writes null, maps and sets in the protocol version of a connection, because RESP2 and RESP3 encode them differently.
 //!
-//! Invariant: replies about the connection itself are first encoded in RESP3, which is a superset of RESP2. Conversion
-//! to RESP2 happens only when a reply is sent, because an earlier `HELLO` in the pipeline may still change the version.
+//! Invariant: a reply that is built while its command is decoded is first encoded in RESP3, which is a superset of
+//! RESP2. Conversion to RESP2 happens only when a reply is sent, because an earlier `HELLO` in the pipeline may still
+//! change the version.
 
 use super::write::write_array;
 

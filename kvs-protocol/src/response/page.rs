@@ -53,8 +53,8 @@ impl Page {
 }
 
 impl Entry {
-    /// Decodes an entry on a line of its own, such as `{"key":"k","value":"v"}`. The arguments of an unconditional
-    /// `set` have the same format.
+    /// Decodes an entry on a line of its own, such as `{"key":"k","value":"v"}`. The line is parsed as the arguments of
+    /// an unconditional `set`, which have the same format.
     ///
     /// # Errors
     /// Returns a message that describes why the line is invalid.

@@ -1,4 +1,5 @@
-//! Sends the messages of openraft to another member: appends, votes, snapshots and leadership transfers.
+//! Sends the messages of openraft to another member: appends, votes, snapshots and leadership transfers. If the peer
+//! reports that `recover` has replaced the group, this member stops with a fatal error.
 //!
 //! Invariants: the client checks the peer's node id when it connects, because another node may have taken over the
 //! address. Every failure is reported as "unreachable", so that openraft backs off before it retries.
@@ -232,9 +233,9 @@ pub(crate) struct Peers {
 }
 
 impl Peers {
-    /// Stops this member with a fatal error if `recover` has replaced its group. A member of the old group that comes
-    /// back online connects to all voters during its first election. It therefore detects the new group before it can
-    /// serve outdated data.
+    /// Stops this member with a fatal error if `recover` has replaced its group. When a member of the old group comes
+    /// back online, it connects to all voters during its first election. The member therefore detects the new group
+    /// before it can serve outdated data.
     fn fail_if_replaced(&self, address: &str, hello: &Hello) {
         if hello.group.as_ref().zip(self.store.group()).is_some_and(|(theirs, ours)| theirs.replaces(&ours)) {
             let cause =

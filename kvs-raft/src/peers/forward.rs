@@ -29,8 +29,8 @@ struct Submit<'a> {
 
 /// Timeout for writing a batch to the leader.
 const TIMEOUT: Duration = Duration::from_secs(1);
-/// Timeout for a TCP acknowledgement from the leader, which is the only way to detect a network partition. After a
-/// leader change, the forwarder also waits at most this long for the old leader's responses.
+/// Timeout for a TCP acknowledgement from the leader. Only this timeout lets the forwarder detect a network partition.
+/// After a leader change, the forwarder also waits at most this long for the old leader's responses.
 const NETWORK_TIMEOUT: Duration = Duration::from_millis(800);
 
 /// Sends batches to the current leader, and reconnects when the leader changes.
@@ -174,8 +174,8 @@ async fn receive_all(mut reader: Reader, replaced: impl Future<Output = ()>, in_
             () = &mut replaced => Err(io::ErrorKind::TimedOut.into()),
         };
         let Ok(Response::Submit(results)) = response else {
-            // Any other response means that the peer is not the leader. The peer has not applied this batch or any
-            // later batch.
+            // A response other than `Submit` is a refusal: the peer has not applied this batch or any later batch.
+            // After an I/O error, the outcome of the batches is unknown.
             in_flight.locked().abort(response.is_ok());
             return;
         };

@@ -1,4 +1,5 @@
-//! Accepts TCP connections from other members, and serves their requests.
+//! Accepts TCP connections from other members, and serves their requests. It passes Raft messages to openraft, submits
+//! forwarded client operations, and writes received snapshots to disk.
 //!
 //! Invariant: the requests of one connection start in order, and their responses are sent in order.
 

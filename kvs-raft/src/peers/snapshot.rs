@@ -1,4 +1,5 @@
-//! Sends and receives snapshots, which are copies of the files of a store.
+//! Sends and receives snapshots, which are copies of the files of a store. Both ends keep the copy in a temporary
+//! directory inside `raft`.
 //!
 //! A transfer has no overall timeout, but both ends abort it if one chunk times out.
 
@@ -57,7 +58,8 @@ pub(super) async fn send_snapshot(
     }
 }
 
-/// Receives the files of a snapshot into a new directory.
+/// Receives the files of a snapshot into a new directory. If they don't fit on the disk, this member stops with a fatal
+/// error, and requests a rebuild if it has an outdated store.
 pub(super) async fn receive_files(
     reader: &mut (impl AsyncRead + Send + Unpin),
     files: &[(String, u64)],

@@ -1,5 +1,5 @@
 //! Starts, stops and damages the members of a simulation, on five machines with one member each. The first `listed`
-//! machines form the group.
+//! machines form the group. The stores and logs are real files in a temporary directory.
 
 use std::cell::{Cell, RefCell};
 use std::fs;

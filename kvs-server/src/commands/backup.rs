@@ -23,7 +23,7 @@ pub struct Backup {
     #[arg(long, value_name = "DIR")]
     to: PathBuf,
 
-    /// Create hard links instead of copies, if the backup is on the same file system. Changing the files of such a
+    /// Create hard links instead of copies, if the backup is on the same file system. Changing a linked file of the
     /// backup also changes the store
     #[arg(long)]
     link: bool,

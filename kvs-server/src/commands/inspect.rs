@@ -1,4 +1,5 @@
-//! Implements `kvs-server dump`, `scan`, `stats` and `flush`, which open a store and print its entries or statistics.
+//! Implements `kvs-server dump`, `scan` and `stats`, which print the entries or statistics of a store. Also implements
+//! `flush`, which opens the store for writing, discards an incomplete last write, and fsyncs the data.
 
 use std::io::Write;
 

@@ -1,5 +1,5 @@
 //! Implements `kvs-server recover`, which marks a member of a replicated store so that it starts a new group at its
-//! next start. The command does not open the store.
+//! next start. The command only writes a marker file into the data directory, and does not open the store.
 
 use std::io::{ErrorKind, Write};
 use std::path::PathBuf;

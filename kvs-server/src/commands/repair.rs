@@ -1,5 +1,6 @@
 //! Implements `kvs-server repair`, which reports the losses in a damaged store and saves the intact data into a new
-//! directory. The damaged data is never changed.
+//! directory. With `--replace`, the new directory becomes the data directory, and the damaged one is renamed. The
+//! damaged data is never changed.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
