@@ -1,4 +1,5 @@
-//! Provides the operator's metrics and health checks. These modules read the caches and never call the API server.
+//! Provides the operator's metrics and health checks. These modules read the watch caches and never call the API
+//! server. `health` serves HTTP on the admin port.
 
 pub mod backups;
 pub mod health;

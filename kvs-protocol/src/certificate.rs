@@ -1,8 +1,8 @@
 //! Reads the validity period of an X.509 certificate, because none of the project's dependencies exposes the period.
 //! The server exports the period as a metric, and the operator reports it in a condition.
 //!
-//! Invariants: no input causes a panic. A certificate that can't be parsed yields `None`, and the only effect is a
-//! missing metric.
+//! Invariants: no input causes a panic. A certificate that can't be parsed yields `None`. The server then leaves the
+//! certificate out of the metric, and the operator reports it as unusable.
 //!
 //! ```text
 //! Certificate: SEQUENCE { TBSCertificate: SEQUENCE { [0] version?, INTEGER serial, SEQUENCE algorithm, Name issuer,

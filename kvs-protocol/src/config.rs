@@ -165,8 +165,9 @@ pub struct LimitsConfig {
     /// wait.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub output_bytes: Option<u64>,
-    /// Memory that all connections share for large requests and responses, in bytes. The default fits two frames that
-    /// each hold a value of `maxValueBytes`. One connection's unread responses can use a quarter of this memory.
+    /// Memory that all connections share for large requests and responses, in bytes. The default is 64 MiB, or room for
+    /// two requests of the maximum size if that is more. One connection's unread responses can use a quarter of this
+    /// memory.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub in_flight_bytes: Option<u64>,
     /// Maximum number of jobs that wait for a worker of the pool. When the queue is full, requests fail with the error

@@ -1,7 +1,9 @@
-//! Opens a client connection over plain TCP or TLS, and authenticates it with a token.
+//! Opens a client connection over plain TCP or TLS, and authenticates it with a token. Reads the PEM files that the
+//! caller names.
 //!
-//! Invariants: a server is accepted only if its certificate has the expected name and is signed by one of the caller's
-//! CAs. A token is sent only after that check, and is never printed.
+//! Invariants: with TLS, a server is accepted only if its certificate has the expected name and is signed by one of the
+//! caller's CAs, and the token is sent only after that check. Without TLS, the token is sent unencrypted. A token is
+//! never printed.
 
 use std::io;
 use std::path::{Path, PathBuf};

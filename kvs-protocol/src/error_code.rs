@@ -26,7 +26,8 @@ words! {
         NotSupported => "not_supported",
         /// A frame, key, value or batch exceeds a limit. The message names the limit.
         TooLarge => "too_large",
-        /// The server is overloaded, or too many bytes are in flight. The same request can succeed later.
+        /// The server is overloaded, or out of memory for large requests and responses. The same request can succeed
+        /// later.
         Busy => "busy",
         /// The volume is full. Reads and removals continue, and writes resume when space is available.
         NoSpace => "no_space",

@@ -121,8 +121,8 @@ impl FrameBuffer {
     }
 
     /// Returns the buffer's size after shrinking. The buffer shrinks only if it is larger than `max_bytes` and less
-    /// than a quarter full. A buffer that just doubled to fit an incomplete line is at least a quarter full, so it does
-    /// not shrink again.
+    /// than a quarter full. The threshold is a quarter so that a buffer that just doubled for an incomplete line does
+    /// not shrink right away.
     fn kept_bytes(&self, max_bytes: usize) -> usize {
         let pending = self.end - self.start;
         if self.bytes.len() > max_bytes && pending < self.bytes.len() / 4 {

@@ -15,8 +15,8 @@ pub const MAX_BATCH_CHANGES: usize = 10_000;
 /// Maximum number of keys in the commands between MULTI and EXEC. The limit is high, because client libraries send bulk
 /// loads as transactions.
 pub const MAX_TRANSACTION_KEYS: usize = 100_000;
-/// Maximum size of the commands between MULTI and EXEC, in bytes. With a limit of `frame` bytes for a single command,
-/// the effective limit is `max(frame, min(3 * frame, MAX_TRANSACTION_BYTES))`.
+/// Maximum size of the commands between MULTI and EXEC, in bytes. The effective limit is three times the limit of a
+/// single command, capped at this value, but never less than the limit of a single command.
 pub const MAX_TRANSACTION_BYTES: usize = 16 * 1024 * 1024;
 /// Maximum number of entries in one page of a scan.
 pub const MAX_PAGE_ENTRIES: u32 = 10_000;

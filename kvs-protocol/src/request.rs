@@ -4,7 +4,8 @@
 //! The parser has three modules. `decode` reads the outer object, `body` reads the verb's arguments, and `options`
 //! reads the values of options. `fast_path` bypasses the parser for a plain `get` or `set`.
 //!
-//! Invariant: each request has one verb, and only one encoding.
+//! Invariant: each request has exactly one verb (its operation, such as `set`), and `encode` always writes the same
+//! request as the same bytes.
 
 mod batch_input;
 mod body;

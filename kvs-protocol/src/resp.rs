@@ -1,9 +1,9 @@
 //! Implements RESP, the protocol of Redis, as a second encoding of this server's requests and responses. Commands are
 //! the same in RESP2 and RESP3. Responses use RESP2 unless the client sends `HELLO 3`.
 //!
-//! [`Decoder`] splits the received bytes into commands and words. It converts a command to one request, or to several
-//! if the command has many keys. Each request comes with a [`Reply`] that specifies the format of the response.
-//! [`Replies`] encodes the response in that format.
+//! [`Decoder`] splits the received bytes into commands, and each command into words: its name and its arguments. It
+//! converts a command to one request, or to one request per key for MGET, EXISTS and DEL. Each request comes with a
+//! [`Reply`] that specifies the format of the response. [`Replies`] encodes the response in that format.
 //!
 //! Invariants:
 //! * a command is decoded only when it is complete. Each byte is read a bounded number of times, no matter how the

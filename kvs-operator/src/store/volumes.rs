@@ -3,8 +3,8 @@
 //!
 //! Invariants:
 //! * A PVC never shrinks. It grows only after it is bound, because the API server rejects the resize of an unbound PVC.
-//! * If the StatefulSet owns a PVC, Kubernetes deletes the PVC with the store. Kubernetes updates this owner reference
-//!   only while the member has a pod, so the operator updates it for a hibernated store.
+//! * If the StatefulSet owns a PVC, Kubernetes deletes the PVC with the store. Kubernetes updates that owner reference
+//!   only while the member has a pod, so the operator updates it for members without a pod, as in a hibernated store.
 //! * Other owner references are kept.
 
 use k8s_openapi::api::apps::v1::StatefulSet;

@@ -52,7 +52,7 @@ pub fn count_schedules(schedules: &[Arc<KvsBackupSchedule>], now: Timestamp) -> 
 }
 
 /// Whether two scheduled times have passed since the last successful backup; `None` if the schedule is invalid. One
-/// passed time does not make a schedule late, because that backup may still be in progress.
+/// scheduled time is not enough, because its backup may still be in progress.
 fn is_late(schedule: &KvsBackupSchedule, now: Timestamp) -> Option<bool> {
     let (cron, zone) = parse_schedule(&schedule.spec).ok()?;
     let succeeded = schedule.status.as_ref().and_then(|status| status.last_successful_time.as_deref()?.parse().ok());

@@ -2,8 +2,7 @@
 //! metrics while it has no running pod.
 //!
 //! Invariants: each store is counted once. A store that a user has paused or hibernated does not count as a problem.
-//! Each unavailable store has its own series with the duration of its outage, so that many short outages do not look
-//! like a long one.
+//! Outages are timed per store, so that short outages of many stores do not look like one long outage.
 
 use std::collections::HashMap;
 use std::time::Duration;

@@ -5,7 +5,7 @@
 //! * decoding takes one pass and builds no tree of JSON values, so the length of the line bounds the memory use;
 //! * an error quotes only a short part of the input, so the response to a long invalid line is short;
 //! * a line that is not a JSON object is [`ErrorCode::Malformed`] and ends the connection. Otherwise a web page could
-//!   send requests by posting lines of JSON;
+//!   send requests in the body of an HTTP POST, because the server would skip the HTTP headers as invalid lines;
 //! * if a line is a valid JSON object but an invalid request, the connection stays open. This holds even if the object
 //!   contains a number or a string that no Rust type can represent.
 
@@ -100,9 +100,8 @@ fn error_response(error: &serde_json::Error, line: &[u8]) -> Response {
     Response { body: Err(WireError { code, message: cause_of(error) }), id }
 }
 
-/// Returns the JSON syntax error of a line, or `None` if the line is valid JSON. This function parses the whole line
-/// again. The request parser's error is not conclusive, because that parser also fails on valid JSON such as `1e999` or
-/// `"\ud800"`.
+/// Returns the JSON syntax error of a line, or `None` if the line is valid JSON. The line must be parsed again for
+/// this, because the request parser also fails on some valid JSON, such as `1e999` or `"\ud800"`.
 fn json_syntax_error(line: &[u8]) -> Option<String> {
     if let Err(error) = std::str::from_utf8(line) {
         return Some(format!("it is not UTF-8, at byte {}", error.valid_up_to() + 1));

@@ -33,7 +33,7 @@ words! {
         Scan => "scan",
         /// Counts keys.
         Count => "count",
-        /// Removes all keys.
+        /// Removes all keys, or all keys with a prefix.
         Clear => "clear",
         /// Returns information about the server.
         Info => "info",

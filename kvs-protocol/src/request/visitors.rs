@@ -7,8 +7,8 @@ use crate::text::StrVisitor;
 /// An error message quotes at most this many characters of an unknown name.
 const QUOTED_CHARACTERS: usize = 32;
 /// Describes an unexpected string without quoting it. serde's default error quotes the whole string, which can be as
-/// long as the request. To avoid that error, the decoder calls visitors through `deserialize_any`, and they refuse
-/// strings with this description.
+/// long as the request. The decoder therefore calls each visitor through `deserialize_any`, so that the visitor's own
+/// `visit_str` receives the string and returns an error with this description.
 pub(super) const STRING: Unexpected<'static> = Unexpected::Other("string");
 
 /// Truncates, escapes and quotes a name from a client, for use in an error message.

@@ -101,12 +101,13 @@ pub(super) fn update(key: Vec<u8>, condition: Expected, action: Action) -> Verb 
     Update { key, condition, action }.into()
 }
 
-/// A command whose steps run atomically. Only one step writes a reply.
+/// Builds a command that runs several requests atomically. Only one of the requests writes a reply.
 pub(super) fn steps(steps: Vec<(Verb, Reply)>) -> DecodeResult {
     transaction(Vec::new(), steps, None, "")
 }
 
-/// A command whose steps run atomically if the conditions hold. `length` and `otherwise` are the fields of [`Steps`].
+/// Builds a command that runs several requests atomically if the conditions hold. `length` and `otherwise` are the
+/// fields of [`Steps`].
 pub(super) fn transaction(
     conditions: Vec<(Vec<u8>, Expected)>,
     steps: Vec<(Verb, Reply)>,

@@ -1,8 +1,8 @@
 //! `Decoder`: decodes requests from the bytes of one connection.
 //!
-//! Invariants: a command with many keys becomes one request for each key. The caller takes one request at a time, so
-//! the caller's limits on pending requests also apply within a command. The bytes of the command stay in the buffer
-//! until its last key is taken.
+//! Invariants: outside a transaction, MGET, EXISTS and DEL become one request for each key. The caller takes one
+//! request at a time, so the caller's limits on pending requests also apply within a command. The bytes of the command
+//! stay in the buffer until its last key is taken.
 
 use std::sync::Arc;
 

@@ -49,7 +49,7 @@ pub(super) fn set(mut words: Words<'_>) -> DecodeResult {
 }
 
 /// Parses an option with a time, such as `EX 10`. The option may be repeated, but not combined with another expiry
-/// option.
+/// option. `before` is an earlier time option of the command, and `keeps` is true after `KEEPTTL` or `PERSIST`.
 fn time_option<'a>(
     option: &[u8],
     words: &mut Words<'a>,

@@ -1,5 +1,5 @@
-//! Parses and matches the glob patterns of `SCAN MATCH`. A pattern can contain `*`, `?`, `[abc]`, `[a-z]`, `[^a]`, and
-//! `\` before a literal character.
+//! Parses and matches the glob patterns of commands such as `SCAN MATCH` and `KEYS`. A pattern can contain `*`, `?`,
+//! `[abc]`, `[a-z]`, `[^a]`, and `\` before a literal character.
 //!
 //! Invariants: matching is not recursive, so no pattern can exhaust the stack. [`Pattern::matches`] takes at most
 //! `text length * pattern length` steps, and needs no preparation. [`Matcher`] builds a table first and then takes one

@@ -141,8 +141,8 @@ fn flush(mut words: Words<'_>) -> DecodeResult {
 fn info(words: Words<'_>) -> DecodeResult {
     let sections: Vec<String> = words.map(lower).collect();
     if sections == ["keyspace"] {
-        // If the client requests only `keyspace`, run `count` instead of `info`. The reply then has the number of keys
-        // even if counting is slow.
+        // If the client requests only `keyspace`, run `count` instead of `info`, because `info` omits the number of
+        // keys if the engine is slow to count them.
         return ask(Verb::Count, Reply::Keyspace);
     }
     ask(Verb::Info { section: None }, Reply::Info { sections })

@@ -1,4 +1,5 @@
-//! Defines `Replies`, which encodes responses as RESP, such as `+OK`, `:1`, `$-1` or `-ERR ..`.
+//! Defines `Replies`, which encodes responses as RESP, such as `+OK`, `:1`, `$-1` or `-ERR ..`. Encoding a successful
+//! `HELLO`, `CLIENT SETNAME` or `RESET` also changes the connection's RESP version or name.
 //!
 //! Invariants: each command gets one reply, in the order of the commands. An error message never contains a line end.
 
@@ -186,6 +187,7 @@ impl Replies {
         }
     }
 
+    /// Counts one key of a command such as DEL. After the last key, writes the total, or the first error.
     fn count(&mut self, is_last: bool, body: Result<Answer, WireError>, out: &mut Vec<u8>) {
         match body {
             Ok(Answer::Bool(false)) => {}

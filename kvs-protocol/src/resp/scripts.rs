@@ -1,7 +1,7 @@
 //! Decodes EVAL, EVALSHA and SCRIPT without running Lua. The server recognizes the scripts of some libraries, and runs
-//! equivalent requests.
+//! equivalent requests. `EVAL` and `SCRIPT LOAD` add to the process-wide cache in `loaded`.
 //!
-//! Invariant: a script whose text is not in the directory `scripts` is refused.
+//! Invariant: a script is refused unless it matches a `.lua` file in the directory `scripts`.
 
 mod known;
 mod loaded;

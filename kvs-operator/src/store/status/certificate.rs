@@ -1,4 +1,4 @@
-//! Builds the condition TLSReady, and reports a certificate that is expired or not valid yet.
+//! Builds the condition TLSReady, and reports a certificate that is expired or not valid yet. This module is pure.
 //!
 //! Invariant: no message contains a relative time, such as the days until expiry. Such a message would keep changing,
 //! and each reconcile would write the status.

@@ -61,7 +61,8 @@ pub(super) fn former_leaving(store: &KvsStore) -> Progress {
     Progress::new(Stage::Changing, "FormerStoreLeaving", message)
 }
 
-/// Builds the Progressing condition. `expansion` is set while a volume is being expanded.
+/// Chooses what the Progressing condition reports: the activity of the members, a volume expansion, or `Stopped`
+/// because of an invalid spec or a `fault`. `expansion` is the message to show while a volume is being expanded.
 pub(super) fn decide(
     members: Progress,
     is_accepted: bool,
@@ -84,8 +85,8 @@ pub(super) fn decide(
     }
 }
 
-/// The activity of the members, ignoring any problems. `held` contains the pending changes of a paused store, and
-/// `cause` is the reason why a member is not ready.
+/// The activity of the members, ignoring problems that need manual action. `held` contains the pending changes of a
+/// paused store, and `cause` is the reason why a member is not ready.
 pub(super) fn of_members(
     store: &KvsStore,
     observed: &Observed,

@@ -33,8 +33,8 @@ impl Rollout {
             Some(valid) => (if is_running { i32::from(valid.members) } else { 0 }, is_running),
             None => (live.max(i32::from(is_running)), is_running || live > 0),
         };
-        // A new StatefulSet has an empty status until its controller has processed it. Pods of a deleted StatefulSet
-        // may already be running, so count the pods directly in that case.
+        // A new StatefulSet has an empty status until its controller has processed it. Until then, count the pods
+        // directly, because pods of a deleted StatefulSet may still be running.
         let status = set.and_then(|set| set.status.as_ref()).filter(|status| status.observed_generation.is_some());
         if let Some(status) = status {
             let (ready, updated) = (status.ready_replicas.unwrap_or(0), status.updated_replicas.unwrap_or(0));

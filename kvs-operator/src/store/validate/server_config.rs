@@ -14,8 +14,8 @@ use crate::quantity::Amount;
 
 /// Builds the configuration. `store` is `namespace/name`.
 ///
-/// `allow_unauthenticated` stays unset, because a server with a store name accepts unauthenticated clients by default.
-/// Setting the field would restart all existing pods, and older server images would reject the field.
+/// `allow_unauthenticated` stays unset, because it defaults to true when `store` is set. Setting the field would
+/// restart all existing pods, and older server images would reject the field.
 pub(super) fn build(store: String, spec: &KvsStoreSpec, has_token: bool, tls: Option<&ServerTls>) -> ServerConfig {
     let EngineConfig { compaction_threshold, cache_capacity, sync_policy } =
         spec.engine_config.clone().unwrap_or_default();

@@ -30,7 +30,7 @@ pub struct ValidStore {
     pub members: u8,
     /// The number of members in the Raft group; `None` if the store has never had more than one member.
     pub group: Option<u8>,
-    /// Whether the members have formed their group. If so, they must never create a new, empty group.
+    /// Whether the members have formed their Raft group. Once they have, they must never create a new, empty group.
     pub is_founded: bool,
     /// The server's image: `spec.image` or the operator's default. The existing pods may run an older image.
     pub image: String,

@@ -1,4 +1,5 @@
-//! Recognizes a script by its text, and caches the SHA-1 of that text for `EVALSHA`.
+//! Recognizes a script by its text, and caches the SHA-1 of that text for `EVALSHA`. All connections of the process
+//! share the cache.
 //!
 //! Invariants: two texts are the same script if they differ only in white space, semicolons, quotes and case. The cache
 //! holds only recognized scripts, and has at most [`MAX_LOADED`] entries.
