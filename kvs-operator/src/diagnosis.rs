@@ -208,8 +208,9 @@ fn last_exit_of_server(pod: &Pod) -> Option<Problem> {
     Some(Problem { pod_failure: Some(PodFailure::ServerExit), ..Problem::waits(WAITING_FOR_MEMBERS, message) })
 }
 
-/// Whether the current server process has ever been ready. The container status field `started` can't tell, because
-/// /livez already succeeds during log replay.
+/// Whether the current server process has ever been ready. The process counts as having been ready if the pod's Ready
+/// condition last changed more than `REPORT_DELAY` after the process started. The container status field `started` does
+/// not show readiness, because /livez already succeeds during log replay.
 fn was_ready(pod: &Pod, server: &ContainerStatus) -> bool {
     let began = server.state.as_ref().and_then(|state| state.running.as_ref()?.started_at.as_ref());
     let changed = condition(pod, "Ready").and_then(|ready| ready.last_transition_time.as_ref());

@@ -1,8 +1,9 @@
 //! Runs the commands of `kvs-operator`. For `run`, it connects to the API server, opens the admin port, joins the
 //! leader election and starts the controllers.
 //!
-//! Invariants: an error is one line on stderr, with exit code 1. On SIGTERM, `run` releases the Lease and exits with
-//! code 0 within `SHUTDOWN_LIMIT`. If the Lease is lost, `run` exits with code 1 at once.
+//! Invariants: an error is one line on stderr, with exit code 1. On SIGTERM, `run` waits at most `SHUTDOWN_LIMIT` for
+//! the reconciles in progress, then releases the Lease and exits with code 0. If the Lease is lost, `run` exits with
+//! code 1 at once.
 
 use std::io::{IsTerminal, Write};
 use std::pin::{Pin, pin};
@@ -29,10 +30,11 @@ use crate::selftest;
 use crate::telemetry::health;
 use crate::telemetry::metrics::Metrics;
 
-/// How long the process may take to exit after SIGTERM. If the exit interrupts a reconcile, the next leader repeats it.
+/// How long the reconciles in progress may continue after SIGTERM. If the exit interrupts a reconcile, the next leader
+/// repeats it.
 ///
-/// The limit is short, because no operator starts a reconcile during the shutdown. Another operator takes about a
-/// second to notice that the Lease is free, so stores are without an operator for about 2 s at most.
+/// The limit is short, because no operator starts a reconcile during the shutdown. A standby operator needs up to one
+/// more second to detect the released Lease, so reconciles pause for up to about 2.5 s.
 const SHUTDOWN_LIMIT: Duration = Duration::from_millis(1500);
 /// The time limit for connecting to the API server.
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);

@@ -1,8 +1,9 @@
 //! Implements `kvs-operator selftest`, which `helm test` runs. The command creates a KvsStore through the API server,
 //! waits until the store is Ready, and then deletes the store and its data.
 //!
-//! Invariants: the test changes only its own store, and deletes it even after a failure. If the store does not become
-//! Ready, the last line of the output gives the cause from the store's conditions.
+//! Invariants: the test changes only its own store, and deletes it even after a failure. If a signal kills the process,
+//! the store is left behind. If the store does not become Ready, the last line of the output gives the cause from the
+//! store's conditions.
 
 use std::hash::{BuildHasher, RandomState};
 use std::time::{Duration, Instant};

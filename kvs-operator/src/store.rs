@@ -1,5 +1,6 @@
-//! Reconciles a `KvsStore`: validates the spec, reads the existing objects, applies the manifests, and writes the
-//! status and the events. It changes only objects that belong to the store.
+//! Reconciles a `KvsStore`: validates the spec, reads the existing objects, polls the members, applies the manifests,
+//! and writes the status and the events. It changes or deletes only objects that belong to the store, including its
+//! pods; `store/apply.rs` lists the writes.
 
 pub mod apply;
 pub mod build;

@@ -122,7 +122,7 @@ pub struct KvsBackupStatus {
     #[schemars(extend("format" = "date-time"))]
     pub started_at: Option<String>,
 
-    /// When the backup completed or failed. Also set when the Job completed without a report.
+    /// When the backup completed or failed. Also set if the Job completed but did not report the backup's result.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "date-time"))]
     pub completed_at: Option<String>,

@@ -9,7 +9,8 @@ use serde::{Deserialize, Serialize};
 #[serde(default, rename_all = "camelCase")]
 pub struct Disruption {
     /// Managed: the operator creates a PodDisruptionBudget that keeps a quorum of the members. Disabled: no
-    /// PodDisruptionBudget. A store with one member has none, because it would block the drain of its node.
+    /// PodDisruptionBudget. A store with one member never gets a budget, because the budget would block the drain of
+    /// the member's node.
     pub budget: DisruptionBudget,
 }
 

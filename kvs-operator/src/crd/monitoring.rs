@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 #[derive(JsonSchema, Deserialize, Serialize, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Monitoring {
-    /// Auto: create a PodMonitor if the cluster has this kind. Enabled: create a PodMonitor, and warn if the cluster
-    /// does not have this kind. Disabled: no PodMonitor.
+    /// Auto: create a PodMonitor if the PodMonitor CRD is installed. Enabled: create a PodMonitor, and warn if the CRD
+    /// is missing. Disabled: no PodMonitor.
     pub pod_monitor: PodMonitorMode,
 
     /// Additional labels of the PodMonitor, for the podMonitorSelector of a Prometheus.
@@ -23,10 +23,10 @@ pub struct Monitoring {
 /// Whether the operator creates a PodMonitor.
 #[derive(JsonSchema, Deserialize, Serialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PodMonitorMode {
-    /// The operator creates a PodMonitor if the cluster has this kind.
+    /// The operator creates a PodMonitor if the PodMonitor CRD is installed.
     #[default]
     Auto,
-    /// The operator creates a PodMonitor, and warns if the cluster does not have this kind.
+    /// The operator creates a PodMonitor, and warns if the PodMonitor CRD is missing.
     Enabled,
     /// The operator creates no PodMonitor.
     Disabled,

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 #[derive(JsonSchema, Deserialize, Serialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[serde(default, rename_all = "camelCase")]
 pub struct UpdateOptions {
-    /// LeaderLast: replace the pods one after the other. OnDelete: replace a pod when you delete it.
+    /// LeaderLast: replace the pods one after the other, the leader last. OnDelete: replace a pod when you delete it.
     pub strategy: UpdateStrategy,
 
     /// Paused: keep the current pod template and configuration. Active: resume the rollout.
@@ -18,7 +18,7 @@ pub struct UpdateOptions {
 /// Update strategy of the pods.
 #[derive(JsonSchema, Deserialize, Serialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum UpdateStrategy {
-    /// The pods are replaced one after the other.
+    /// The pods are replaced one after the other, the leader last.
     #[default]
     LeaderLast,
     /// A pod is replaced when you delete it.

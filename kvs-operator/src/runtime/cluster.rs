@@ -1,8 +1,7 @@
 //! Reads and writes objects in the API server on behalf of the reconcilers.
 //!
 //! Invariants: each call has a time limit. Each write is counted in the metrics, except for dry runs. Reads and applies
-//! are retried after a transient failure. A reconcile makes about 20 calls. Without the retries, one failure would
-//! force the operator to repeat the whole reconcile.
+//! are retried after a transient failure, so that one failed call does not repeat a whole reconcile of about 20 calls.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -167,7 +166,8 @@ impl<K: Object> Objects<K> {
         patched
     }
 
-    /// Deletes the object with this uid. It is not an error if the object no longer exists.
+    /// Deletes the object `name`. If `uid` is set, deletes the object only if it has this uid. It is not an error if
+    /// the object no longer exists.
     ///
     /// # Errors
     /// When the API server refuses the call or does not respond.

@@ -1,5 +1,5 @@
-//! Runs the leader election by reading and writing a Lease. Only the operator that holds the Lease reconciles. The
-//! other operators stand by and write nothing.
+//! Runs the leader election by reading and writing a Lease. Only the operator that holds the Lease reconciles, and a
+//! background task renews its Lease. The other operators stand by and write nothing.
 //!
 //! Invariants: if a leader can't renew its Lease in time, its process exits. On shutdown, a leader releases the Lease
 //! after its last write. [`election`] makes the decisions, and [`write_fence`] blocks the writes of a former leader.
@@ -26,8 +26,8 @@ use crate::telemetry::metrics::Metrics;
 use election::{Call, Election, Response};
 use write_fence::WriteDeadline;
 
-/// The timeout of one API call. Three attempts fit between a leader's last confirmed renewal and the end of its
-/// leadership.
+/// The timeout of one API call. If a renewal times out, the leader has time for a second attempt before its leadership
+/// ends.
 const CALL_LIMIT: Duration = Duration::from_secs(2);
 /// The maximum number of calls for releasing the Lease. One call is not always enough, because the Lease must be read
 /// again after a lost response.

@@ -1,5 +1,7 @@
 //! Writes to the API server to make the objects of a store match their manifests. This module decides which objects are
-//! written and in which order; `apply/object.rs` writes each one.
+//! written and in which order; `apply/object.rs` writes each one. This module also creates the members' shared Secret,
+//! deletes optional objects that the spec does not require, patches the PVCs, and deletes pods that have an outdated
+//! template.
 //!
 //! Invariants:
 //! * An object that does not belong to the store is never changed.
@@ -98,7 +100,8 @@ impl Applier<'_> {
         self.restart_next().await
     }
 
-    /// Replaces one pod that has an outdated template, if the other members can serve clients without that pod.
+    /// Deletes the outdated pod that `next_restart` chooses, if any, so that Kubernetes recreates it with the new
+    /// template.
     async fn restart_next(&mut self) -> Result<(), Error> {
         if self.is_held(ManagedKind::StatefulSet, true) {
             return Ok(());
@@ -131,7 +134,7 @@ impl Applier<'_> {
         Ok(())
     }
 
-    /// Deletes objects that the spec no longer requires.
+    /// Deletes the store's optional objects that are not in `wanted`.
     async fn remove_unwanted(&mut self, wanted: &[Manifest]) -> Result<(), Error> {
         let optional = [
             (ManagedKind::NetworkPolicy, true),
@@ -153,7 +156,7 @@ impl Applier<'_> {
         Ok(())
     }
 
-    /// Patches the PVCs of the members.
+    /// Patches the labels, the owner reference, the member count annotation and the size of the members' PVCs.
     async fn update_claims(&mut self) -> Result<(), Error> {
         let Observed { claims, stateful_set, pods, .. } = &mut *self.observed;
         let objects = self.cluster.objects::<PersistentVolumeClaim>(&self.store.namespace);

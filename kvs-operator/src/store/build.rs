@@ -5,8 +5,8 @@
 //! * It copies four values from the live objects. The PVC template is copied because it is immutable. The configuration
 //!   hash, the server image and the restart time are copied because changing them would restart the pods.
 //! * While the rollout of a replicated store is paused, it also copies the whole pod template.
-//! * If the store depends on a default value, the manifest sets that value explicitly. An apply reverts manual changes
-//!   only in fields that the manifest sets.
+//! * If the store depends on a default value, the manifest sets that value explicitly, because an apply reverts manual
+//!   changes only in fields that the manifest sets.
 
 mod addons;
 mod config_hash;

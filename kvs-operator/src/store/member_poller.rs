@@ -6,7 +6,8 @@
 //! * Each poll has a timeout and a maximum response size. The number of concurrent polls is limited.
 //! * A missing response never marks a volume as full.
 //! * Several consecutive responses must agree before a volume changes between full and not full. Otherwise a store with
-//!   an almost full volume would get a new status at each poll.
+//!   an almost full volume would get a new status at each poll. The first poll of a pod is an exception: it sets the
+//!   volume's state directly.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};

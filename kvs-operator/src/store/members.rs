@@ -4,10 +4,10 @@
 //! membership of their group themselves.
 //!
 //! Invariants:
-//! * Each pod's template determines whether the pod joins the Raft group or runs alone. While the group exists, a new
-//!   pod therefore never starts alone and serves an empty store.
+//! * A pod joins the Raft group if its template has the member list, and runs alone otherwise. The template keeps the
+//!   list while the group exists, so that a new pod never serves an empty store on its own.
 //! * There are at least as many pods as group members, so that a quorum can always respond.
-//! * A replicated store stays replicated, even with one member. If all its volumes are lost, it fails instead of
+//! * A replicated store stays replicated, even with one member. If all its volumes are lost, the store fails instead of
 //!   starting without data.
 
 use k8s_openapi::api::apps::v1::StatefulSetSpec;
@@ -67,8 +67,8 @@ pub fn next_members(store: ValidStore, observed: &Observed) -> ValidStore {
             let is_done = observed.reports.group.as_ref().is_some_and(|found| found.is_within(&store.name, group));
             (if is_done { group } else { noted.unwrap_or(listed).max(group) }, Some(group))
         }
-        // Start with one member. During a restore, that member restores the backup, and the others later replicate its
-        // data.
+        // Run one unreplicated member while the rollout is paused, a restore is pending, or PVCs of a deleted store
+        // remain. In a restore, this member restores the backup, and the others later replicate its data.
         _ if is_held || is_restoring(observed) || former_claims(&store.name, observed).next().is_some() => (1, None),
         _ => (store.members, store.group),
     };

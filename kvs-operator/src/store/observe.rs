@@ -1,4 +1,5 @@
-//! Reads the existing objects of a store at the start of a reconcile. This module never writes to the API server.
+//! Reads the existing objects of a store at the start of a reconcile, and polls the admin ports of its members through
+//! `MemberPoller`. This module never writes to the API server.
 //!
 //! Invariant: all objects are read from the API server, not from a cache, so that a reconcile always sees the
 //! operator's last write.

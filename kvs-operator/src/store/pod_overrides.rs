@@ -1,7 +1,8 @@
 //! Validates the overrides in `spec.podTemplate`, and merges them into the pod template.
 //!
-//! Invariants: overrides can't change fields that the operator sets, so they can't break a server. Unknown fields are
-//! an error, because ignoring them would hide a typo.
+//! Invariants: overrides can't change the operator's labels, annotations and volumes, or the server's image, command,
+//! ports and settings. They can change other fields that the operator sets, such as probes and security contexts.
+//! Unknown fields are an error, because ignoring them would hide a typo.
 
 use k8s_openapi::api::core::v1::{Container, ContainerPort, PodSpec, PodTemplateSpec, VolumeMount};
 use kube::api::ObjectMeta;

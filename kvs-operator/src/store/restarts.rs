@@ -1,7 +1,9 @@
-//! Chooses the pod that is replaced next, when a store with several pods gets a new pod template.
+//! Chooses the pod that is replaced next, when a store with several pods gets a new pod template. This module is pure;
+//! `apply.rs` deletes the chosen pod.
 //!
-//! Invariants: only one pod is replaced at a time, and only while all other members have caught up. The leader is
-//! replaced last, so that writes pause only once, for the few milliseconds of the leadership transfer.
+//! Invariants: only one pod is replaced at a time. A healthy member of a Raft group is replaced only while all members
+//! have caught up. A failing pod is replaced first, without that check. A healthy leader is replaced last, so that
+//! writes pause only once, for the few milliseconds of the leadership transfer.
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
@@ -67,8 +69,8 @@ pub fn next_restart<'a>(store: &ValidStore, observed: &'a Observed) -> Option<&'
         None => has_started(pod) || leaves(pod),
     };
     let may_stop = match &observed.reports.group {
-        // No Raft group exists yet. Only the first member is ready and has the data. The other members wait until the
-        // first member restarts with the new template.
+        // No leader reports a Raft group, as in a scale-up from one member. Only the first member is ready and has the
+        // data. The other members wait until the first member restarts with the new template.
         None => observed.pods.iter().filter(|pod| is_ready(pod)).count() == 1,
         Some(group) => group.is_complete(),
     };

@@ -1,5 +1,5 @@
 //! Finds the backup from which a new store is restored, adds the init container that restores it, and detects when the
-//! restore is complete.
+//! restore is complete. This module reads the KvsBackup from the API server, and writes nothing.
 //!
 //! Invariants:
 //! * If a store has `spec.bootstrap`, its server never starts before the backup is restored.

@@ -5,7 +5,8 @@
 //! Secret. The members' shared Secret is the only Secret that the operator creates.
 //!
 //! A running server reloads a changed Secret, and keeps working if the new content is unusable. A starting server would
-//! fail, so no pod is created or replaced while a Secret is unusable.
+//! fail, so the operator neither writes the StatefulSet of a running store nor replaces its pods while a Secret is
+//! unusable.
 
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::Timestamp;

@@ -155,8 +155,8 @@ fn conditions<'a>(
         conditions.set(ConditionType::TlsReady.as_str(), tls_ready);
     }
     // When Ready becomes False, record an event only if no other event reports the cause. A node may report a server's
-    // exit some time after the pod became unready. That late report changes the condition's message, which also
-    // triggers an event.
+    // exit some time after the pod became unready. The late report changes only the message of Ready, so after an exit
+    // a new message also triggers an event.
     let needs_event = conditions.events.is_empty() && !progress.has_event && !is_ready;
     let has_exit = cause.is_some_and(|cause| cause.pod_failure == Some(PodFailure::ServerExit))
         && progress.stage == Stage::Starting;

@@ -2,9 +2,9 @@
 //!
 //! Invariants:
 //! * This module is pure: time and responses are parameters.
-//! * There are never two leaders. Leadership ends `RENEW_DEADLINE` after the leader **sent** its last confirmed write.
-//!   Another candidate waits at least `LEASE_SECONDS` after it **read** that write, and `LEASE_SECONDS` is longer than
-//!   `RENEW_DEADLINE`.
+//! * There are never two leaders, unless a user deletes the Lease. Leadership ends `RENEW_DEADLINE` after the leader
+//!   **sent** its last confirmed write. Another candidate waits at least `LEASE_SECONDS` after it **read** that write,
+//!   and `LEASE_SECONDS` is longer than `RENEW_DEADLINE`.
 //! * The timestamps in the Lease only inform users. The election never relies on them, because clocks of two machines
 //!   may differ.
 //! * Each write contains the resource version that was read, so the API server accepts only one of two concurrent
@@ -20,7 +20,7 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::api::ObjectMeta;
 
 // The next three durations are the defaults of Kubernetes' own components. A dead leader is replaced within 17 s, and a
-// network outage of less than 10 s has no effect.
+// leader survives a network outage of a few seconds.
 
 /// Other candidates may take the Lease if they observe no renewal for this many seconds.
 const LEASE_SECONDS: u16 = 15;

@@ -14,7 +14,7 @@ use crate::names;
 use crate::runtime::cluster::Objects;
 
 /// Makes the operator the field manager of all fields that were set by an update, such as `kubectl edit`. The next
-/// apply then removes those fields unless the manifest contains them. Metadata is an exception, because
+/// apply then removes those fields unless the manifest contains them. Metadata fields are not taken over, because
 /// `kubectl rollout restart` sets an annotation there. Returns the updated object, or `None` if there was no field to
 /// take over.
 pub(super) async fn take_over(

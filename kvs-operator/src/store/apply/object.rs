@@ -65,7 +65,7 @@ pub(super) async fn write(
 }
 
 /// Applies a manifest to an existing object. If the API server rejects the manifest, takes over the manually edited
-/// fields and tries again.
+/// fields and tries again. The takeover is a real write to `managedFields`, even if `mode` is `DryRun`.
 pub(super) async fn update(
     objects: &Objects<DynamicObject>,
     manifest: &Manifest,

@@ -1,6 +1,6 @@
 //! Builds the NetworkPolicy, which restricts access to the ports of the members.
 //!
-//! Invariants: only members can reach the peer port. Every pod can reach the admin port, because Prometheus may run
+//! Invariants: only members can reach the peer port. The admin port is open to every source, because Prometheus may run
 //! anywhere, and the port exposes no keys or values. Outgoing traffic is not restricted. No policy applies to
 //! connections through `kubectl port-forward` or `kvs-client --store`, because they come from the node itself.
 

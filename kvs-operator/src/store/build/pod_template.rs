@@ -1,8 +1,9 @@
 //! Builds the pod template of a member. The pod runs the server on its data volume, and has no access to the Kubernetes
 //! API.
 //!
-//! Invariants: the pod satisfies the Pod Security Standard `restricted` and has a read-only root file system. The
-//! template changes only if the pod must restart, because any change restarts the pod.
+//! Invariants: without overrides from `spec.podTemplate`, the pod satisfies the Pod Security Standard `restricted` and
+//! has a read-only root file system. The template changes only if the pod must restart, because any change restarts the
+//! pod.
 
 use k8s_openapi::api::core::v1::{
     ConfigMapKeySelector, ConfigMapVolumeSource, Container, ContainerPort, EnvVar, EnvVarSource, HTTPGetAction,
