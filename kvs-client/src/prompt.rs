@@ -1,4 +1,5 @@
-//! `repl`: reads commands line by line and runs them over one connection.
+//! `repl`: reads commands line by line and runs them over one connection. On a terminal, a separate thread runs the
+//! line editor, which also reads and writes the history file.
 //!
 //! Invariants on a terminal: the async runtime keeps running while the user edits a line, because the runtime drives
 //! the port forwarding. After an error, the prompt continues. Ctrl-C cancels the running command and discards the input
@@ -39,8 +40,8 @@ const QUIT_COMMANDS: [&str; 2] = ["quit", "exit"];
 /// The commands that change the store.
 const CHANGES: [&str; 6] = ["set", "rm", "expire", "add", "clear", "batch"];
 /// How long to search the remaining input for commands that change the store. If the prompt stops because it can't
-/// write a result, it must report such skipped commands. The search needs a time limit, because the input may pause or
-/// never end.
+/// write a result, it must report that these commands were not run. The search needs a time limit, because the input
+/// may pause or never end.
 const LOOKAHEAD_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Reads and runs lines until the input ends.

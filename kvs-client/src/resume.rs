@@ -1,5 +1,5 @@
 //! Saves the progress of an import or export in a checkpoint file beside the data file, so that `--resume` can continue
-//! from that point.
+//! from that point. The checkpoint file is `<data file>.resume`, and is deleted when the transfer is complete.
 //!
 //! Invariants: the checkpoint records only completed work, and the work after the checkpoint is safe to repeat. The
 //! checkpoint file is complete or absent, even after a crash. A checkpoint is refused if it belongs to another store or
@@ -81,7 +81,7 @@ impl Checkpoint {
         files::write_atomically(&self.path, text.as_bytes()).map_err(|error| cannot_write(&self.path, &error))
     }
 
-    /// Removes the file after all work is done.
+    /// Deletes the checkpoint file. Call this after all work is done.
     pub(crate) fn remove(&self) -> Result<(), Error> {
         files::remove(&self.path).map_err(|error| {
             Error::Data(format!(

@@ -7,7 +7,7 @@
 //! * A request is sent again only if the server refused it, or if it is idempotent. `rm`, `take`, `add` and conditional
 //!   changes are not idempotent.
 //! * If a server stops responding, a change is not sent again as long as that server could still apply the original
-//!   request. A late original would overwrite newer writes.
+//!   request. Otherwise, the original could be applied after the retry, and overwrite newer writes.
 //! * If a request of a pipeline is sent again, all later requests are sent again too, so that the last write to a key
 //!   wins.
 //! * An error says whether the change may have been applied.
@@ -90,7 +90,7 @@ impl Session {
         Error::NotAServer { place: self.place(), cause: format!("unexpected response to `{verb}`") }
     }
 
-    /// The name of the target, for use in error messages.
+    /// The name of the target, for use in error messages. For a connected store, the name includes the pod.
     pub(crate) fn place(&self) -> String {
         self.connection.as_ref().map_or_else(|| self.target_name(), |connection| connection.place.clone())
     }
@@ -140,7 +140,8 @@ impl Session {
     }
 
     /// Like [`call`](Self::call), for requests that are sent without waiting for each response. `results` must be
-    /// empty. After an error, it holds the results of the requests before the failed one.
+    /// empty. After an error, it holds the results of the requests before the failed one. The server may have applied
+    /// later requests too.
     pub(crate) async fn pipeline(
         &mut self,
         requests: &[Request],
@@ -275,8 +276,8 @@ impl Session {
     /// Whether the server at `place` has restarted since `moment`. If so, requests that were sent before the restart
     /// can't be applied any more. Returns `false` if that server does not respond, even if another member does.
     async fn has_started_since(&mut self, place: &str, moment: Instant) -> bool {
-        // Measure the elapsed time before sending the request. Otherwise, a slow response could make the old server
-        // appear to have restarted.
+        // Measure the elapsed time before sending the request. Otherwise, a slow response could make the elapsed time
+        // exceed the old server's uptime, which would count as a restart.
         let age_s = moment.elapsed().as_secs();
         let Ok(info) = self.info(Some("server")).await else { return false };
         if self.connection.take_if(|connection| connection.place != place).is_some() {
@@ -290,7 +291,7 @@ impl Session {
     /// be lost.
     ///
     /// As an exception, a read from a pod reuses the connection regardless of idle time. This is safe, because a lost
-    /// read is retried within seconds. Forwarding a new port would be too slow for tab completion.
+    /// read is retried within seconds. The exception is for tab completion, which has no time to forward a new port.
     fn drop_stale_connection(&mut self, idempotency: Idempotency) {
         let may_be_idle = idempotency == Idempotency::ReadOnly && self.is_store();
         let is_old = !may_be_idle && self.last_response.is_some_and(|last| last.elapsed() > MAX_IDLE_TIME);

@@ -1,8 +1,9 @@
-//! Connects to a KvsStore in a Kubernetes cluster through a forwarded port of one of its pods.
+//! Connects to a KvsStore in a Kubernetes cluster through a forwarded port of one of its pods. Reads the KvsStore, its
+//! Secrets and its pods from the API server.
 //!
-//! Invariants: the cluster is not changed, and no local port is opened: the forwarded port of the pod is used directly
-//! as a stream. Each new connection looks up the store and its pod again, so the death of a pod breaks only the current
-//! connection.
+//! Invariants: no Kubernetes object is changed. No local port is opened, because the pod's forwarded port is used
+//! directly as a stream. Each new connection looks up the store and its pod again, so the death of a pod breaks only
+//! the current connection.
 
 #[cfg(feature = "kubernetes")]
 mod connect;

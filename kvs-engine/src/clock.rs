@@ -47,7 +47,7 @@ impl Clock {
     }
 
     /// Moves the clock forward to `time` if the clock is behind. The members of a replicated store use this method to
-    /// follow their leader's clock.
+    /// follow their leader's clock. Advancing the default clock affects all stores of the process.
     pub fn advance_to(&self, time: u64) {
         match &self.source {
             Some(source) => source.highest.fetch_max(time, Ordering::Relaxed),

@@ -1,5 +1,5 @@
 //! `Draft` computes the result and the changes of an operation from the current values of its keys. All engines share
-//! these rules.
+//! these rules. This module does no I/O.
 //!
 //! An engine locks and reads the keys of an operation, adds their values to a draft, and writes the draft's changes as
 //! one atomic step.
@@ -31,7 +31,7 @@ impl Held {
 /// A key and its new value; `None` removes the key.
 pub(crate) type Change = (Vec<u8>, Option<Held>);
 
-/// The keys of an operation, with their values after the operation.
+/// An in-memory copy of an operation's keys and values, which `apply` changes.
 pub(crate) struct Draft {
     keys: BTreeMap<Vec<u8>, State>,
     /// The undo log of a running transaction: the previous state of each changed key, oldest first.

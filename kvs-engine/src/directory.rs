@@ -1,5 +1,5 @@
-//! Opens and locks a data directory. Also checks whether the directory is empty, holds a store, or holds an incomplete
-//! copy of a store.
+//! Opens or creates a data directory, and locks it. Locking for writing creates the file `LOCK`. Also checks whether
+//! the directory is empty, holds a store, or holds an incomplete copy of a store.
 
 use std::path::Path;
 
@@ -67,7 +67,8 @@ pub(crate) fn sorted_names(storage: &dyn Storage) -> Result<Vec<String>> {
     Ok(names)
 }
 
-/// Refuses a directory with the file [`UNFINISHED_NAME`]. Such a store lacks data even if all its files are intact.
+/// Refuses a directory with the file [`UNFINISHED_NAME`]. A store in that directory lacks data, even if all its files
+/// are intact.
 ///
 /// # Errors
 /// [`Error::WrongFolder`] and I/O errors.

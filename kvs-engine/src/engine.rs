@@ -187,7 +187,7 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     fn close(&self) -> Result<()>;
 
     /// The error that stopped the engine from acknowledging operations, if any. The library never ends the process; the
-    /// server exits when it gets such an error.
+    /// server exits when this method returns an error.
     fn fatal(&self) -> Option<Error>;
 
     /// Applies one operation and blocks until its result is durable.

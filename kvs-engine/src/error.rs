@@ -164,7 +164,7 @@ pub(crate) fn is_full(error: &io::Error) -> bool {
 }
 
 impl Error {
-    /// Converts a transient I/O error: a full disk, or too many open files.
+    /// Converts a transient I/O error: a full disk, or too many open files. Returns `None` for any other error.
     pub(crate) fn transient(error: &io::Error) -> Option<Self> {
         let is_out_of_files = matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE));
         if is_full(error) { Some(Self::NoSpace) } else { is_out_of_files.then_some(Self::TooManyFiles) }

@@ -1,4 +1,5 @@
-//! Completes commands, flags and the keys of the store when the user presses the tab key at the prompt.
+//! Completes commands, flags and the keys of the store when the user presses the tab key at the prompt. To complete a
+//! key, it sends scan requests to the server.
 //!
 //! Invariants: if the store is slow or unreachable, completion times out quickly and leaves the line unchanged.
 //! Suggested keys are quoted, so that the prompt parses them back to the original bytes. Only the common prefix of all

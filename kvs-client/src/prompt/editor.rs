@@ -97,10 +97,10 @@ impl Editor {
         }
     }
 
-    /// Saves the new lines. If this fails, the error is reported once and the history is disabled.
+    /// Saves the new lines. If this fails, the error is reported once and the history file is not written again.
     fn save(&mut self, lines: &[String]) {
         for line in lines {
-            // Add each line separately, because any line can begin with a space and must then be left out. Adding to
+            // Add each line separately, so that the editor can leave out each line that begins with a space. Adding to
             // the in-memory history can't fail.
             let _ = self.lines.add_history_entry(line.as_str());
         }

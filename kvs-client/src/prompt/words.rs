@@ -55,7 +55,7 @@ pub(super) fn lines(text: &str) -> Vec<&str> {
 /// quote. Any other quote may be an apostrophe, as in `don't`.
 fn line_end(text: &str) -> Option<usize> {
     // Inside quotes, `quote` is `(quote character, whether the quote began a word)`. `held` is the position of the
-    // first newline inside that quote.
+    // first newline inside the quotes: the line ends there if the quote is never closed.
     let (mut quote, mut held) = (None, None);
     let (mut is_escaped, mut is_in_word) = (false, false);
     for (index, character) in text.char_indices() {

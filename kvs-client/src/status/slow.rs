@@ -22,7 +22,7 @@ use crate::session::Session;
 
 /// The section of `info` with the slow log.
 const SECTION: &str = "slowlog";
-/// The steps of a request in chronological order, as the server names them.
+/// The fields with a request's durations, in microseconds: the total, then each step in chronological order.
 const TIMES: [&str; 6] = ["tookUs", "queueUs", "indexUs", "logUs", "syncUs", "answerUs"];
 
 /// Prints the slow log.

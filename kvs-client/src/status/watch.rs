@@ -71,7 +71,7 @@ async fn snapshot(session: &mut Session) -> Result<Snapshot, Error> {
 }
 
 /// Computes the rates and latencies between two snapshots, and returns them as JSON. Gauges, such as the number of
-/// keys, come from `now`. A figure that the engine does not report is null.
+/// keys, come from `now`. An unreported gauge or quantile is null, and an unreported rate is zero.
 fn between(before: &Snapshot, now: &Snapshot, place: &str) -> Value {
     let seconds = now.at.duration_since(before.at).as_secs_f64().max(1e-3);
     let rate = |section: &str, field: &str| {

@@ -1,4 +1,5 @@
-//! Selects a pod of a store and opens a connection to it.
+//! Selects a pod of a store and opens a connection to it. Reads the KvsStore, its Secrets and its pods from the API
+//! server. May forward a port to several ready pods at once, and test each pod with a read.
 
 use std::time::Duration;
 
@@ -62,8 +63,8 @@ pub(super) async fn connect(
 
 /// Tests a pod with a read before the real request is sent. The probe detects two cases:
 /// * A member is cut off from the other members. It takes seconds to respond, so `connect` chooses a faster member.
-/// * The pod has just died, but the API server still forwards its port. A removal would get no response there, and the
-///   client could not tell whether the removal was applied.
+/// * The pod has just died, but the API server still forwards its port. A request that can't be retried, such as `rm`,
+///   would get no response, and its outcome would be unknown.
 async fn probe(connection: &mut Connection) -> Result<(), Error> {
     let read = Verb::Exists { key: b"kvs-client".to_vec() };
     let (place, advice) = (connection.place.clone(), "try again");

@@ -34,7 +34,7 @@ impl Background {
 
     /// Marks the store as closed. The background thread finishes or aborts its job, and exits.
     pub(super) fn close(&self) {
-        // Hold the lock to avoid a lost wake-up: no thread can then be between its check of `is_closed` and its wait.
+        // Hold the lock, so that a waiter can't miss the notification between checking `is_closed` and waiting.
         let _is_woken = self.is_woken.locked();
         self.is_closed.store(true, Ordering::Release);
         self.signalled.notify_all();

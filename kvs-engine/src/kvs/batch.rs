@@ -3,8 +3,8 @@
 //! If a batch changes a key several times, only the last mutation is written, because no reader could see the others.
 //!
 //! [`LINE_BYTES`] limits the size of a line, which is a trade-off. Each extra line costs 41 bytes on disk. But long
-//! lines make reads slow, because a get reads, verifies and searches a whole line. In a measurement, a get took 0.9 us
-//! with one mutation per line, 1.4 us with three or four, and 400 us with 1,000.
+//! lines make reads slow, because a lookup must read, verify and search a whole line. In a measurement, a get took
+//! 0.9 us with one mutation per line, 1.4 us with three or four, and 400 us with 1,000.
 //!
 //! Invariant: the keys of a line have different hashes. An index entry consists of a hash and a line's position, so it
 //! identifies exactly one key.

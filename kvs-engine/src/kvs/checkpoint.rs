@@ -1,5 +1,6 @@
 //! Reads the file `CHECKPOINT`, which is a copy of the index on disk. Opening a store reads the checkpoint and the
-//! newest part of the log, instead of the whole log.
+//! newest part of the log, instead of the whole log. This file only reads, on up to four threads; `checkpointer.rs`
+//! writes the checkpoint.
 //!
 //! ```text
 //! line    {"checkpoint":{"version":4,"log":"…","hash_key":"…"}} in the log's frame, sequence S of the first part
@@ -136,8 +137,8 @@ pub(crate) fn read(storage: &dyn Storage, manifest: &Manifest) -> Result<Start, 
     start.known.highest_segment = known.map(|known| known.id).max().unwrap_or(0);
     // For each slot, whether its segment still exists. Every entry needs this lookup, so use a vector, which is fast.
     let mut alive = vec![false; MAX_SLOTS as usize];
-    // Skip a segment whose records are all newer than the checkpoint. When the checkpoint was written, that segment
-    // number belonged to an empty or a deleted segment.
+    // Skip a segment that is missing from the manifest. Also skip a segment whose records are all newer than the
+    // checkpoint: when the checkpoint was written, its number belonged to an empty or a deleted segment.
     let is_known = |known: &&Covered| manifest.lists(known.id) && !manifest.begins_after(known.id, newest.sequence);
     for covered @ Covered { slot, id, sealed_bytes, .. } in newest.segments.iter().filter(is_known).copied() {
         if !manifest.matches_checkpoint(id, sealed_bytes) {

@@ -1,4 +1,6 @@
-//! `Compactor` rewrites the segments that have a lot of reclaimable space, while reads and writes continue.
+//! `Compactor` rewrites the segments that have a lot of reclaimable space, while reads and writes continue. It creates
+//! and deletes segment files, changes the manifest and the index, and may seal the active segment. It runs on the
+//! store's background thread, except that `compact_all` runs on the caller's thread.
 //!
 //! Compactions start when enough space is reclaimable ([`trigger`]), and continue until another one would free too
 //! little. [`picker`] chooses the segments, and [`step`] rewrites them. Checkpoints are written between steps.
@@ -6,8 +8,9 @@
 //! Two rules cover a full disk:
 //! * while writes are refused, a compaction is due as soon as it can free the missing space. It then accepts a smaller
 //!   gain, and runs at the highest rate;
-//! * a step may use the space of the ballast file. If the step's output still does not fit, the compactor first runs
-//!   the other steps to free space. Then it retries the failed step's input segments one by one.
+//! * a step may use the space of the ballast file, which reserves disk space for this case. If the step's output still
+//!   does not fit, the compactor first runs the other steps to free space. Then it retries the failed step's input
+//!   segments one by one.
 
 mod picker;
 pub(super) mod rate_limiter;
@@ -149,8 +152,8 @@ impl Compactor {
     fn compact_most_reclaimable(&self) -> Result<bool> {
         let mut unsealed = self.log.segments.all();
         unsealed.retain(|segment| segment.sealed.get().is_none() && segment.record_bytes() > 0);
-        // If several segments are unsealed, the segment thread is behind. Sealing them all here would delay writers,
-        // because the next segment can't be prepared meanwhile.
+        // If several segments are unsealed, the thread that seals and prepares segments is behind. Sealing them all
+        // here would delay writers, because the next segment can't be prepared meanwhile.
         let needs_seal = matches!(&unsealed[..], [active] if is_worth_compacting(active, self.min_gain_percent()));
         drop(unsealed);
         if needs_seal && self.candidates().is_empty() {
@@ -163,8 +166,8 @@ impl Compactor {
     /// kept removals shrank by at least `MIN_GAIN_PERCENT`.
     ///
     /// A removal must be kept while another segment may have an older value of its key. Ordinary compactions never
-    /// rewrite a segment that has only live records. Without this method, such a segment would force the store to keep
-    /// the removals forever.
+    /// rewrite a segment that has only live records. Without this method, one old segment with only live records would
+    /// force the store to keep all newer removals forever.
     fn drop_removals(&self) -> Result<bool> {
         let kept_bytes = || self.log.segments.all().iter().map(|segment| segment.kept_bytes()).sum::<u64>();
         let before_bytes = kept_bytes();

@@ -1,4 +1,6 @@
-//! `Core` connects the components of an open store. It checks each operation and passes it to the right component.
+//! `Core` connects the components of an open store. It checks each operation and passes it to the right component. It
+//! also holds the lock of the data directory. When a writable store closes, `Core` seals the log and may write a
+//! checkpoint before it releases the lock.
 
 use std::path::PathBuf;
 use std::time::Instant;
@@ -216,7 +218,7 @@ impl Service for Core {
         self.reader.log.close();
     }
 
-    /// Seals the log, writes a checkpoint and unlocks the directory.
+    /// Seals the log, writes a checkpoint if needed, and unlocks the directory.
     fn seal(&self) -> Result<Vec<PathBuf>> {
         // Wait for a compaction that runs on a caller's thread: sealing must be the manifest's last change.
         let (log, _running) = (&self.reader.log, self.background.begin_job());

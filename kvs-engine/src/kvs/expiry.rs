@@ -1,9 +1,10 @@
-//! `ExpiryRemover` removes expired keys, to free their space. Readers do not depend on this removal: they treat an
-//! expired key as missing at once.
+//! `ExpiryRemover` removes expired keys, to free their space. It reads segment files, and appends removal records to
+//! the log; a replicated store sends the removals through its Raft log. Readers do not depend on this removal: they
+//! treat an expired key as missing at once.
 //!
-//! No list of expiring keys is kept in memory. Instead, the background thread searches a segment at the earliest expiry
-//! time of the segment's keys. It searches the segment again once a quarter of the remaining expiring keys have
-//! expired. Searches are spaced so that they take about 5 % of the thread's time, or 50 % if expired keys pile up.
+//! No list of expiring keys is kept in memory. Instead, the background thread searches a segment when the first of its
+//! keys expires. It searches the segment again once a quarter of the remaining expiring keys have expired. Searches are
+//! spaced so that they take about 5 % of the thread's time, or 50 % if expired keys pile up.
 
 use std::time::{Duration, Instant};
 
@@ -65,7 +66,7 @@ impl ExpiryRemover {
                 break;
             }
             let next = self.remove_expired_of(&segment, now).unwrap_or_else(|error| {
-                // Log only at debug level, because a compaction reports damaged segments.
+                // Log only at debug level: reporting a damaged segment is left to compactions.
                 tracing::debug!(segment = segment.id, %error, "could not search for expired keys");
                 now.saturating_add(RETRY_DAMAGED_MS)
             });
@@ -86,8 +87,8 @@ impl ExpiryRemover {
     /// Removes the expired keys of a segment. Returns when to search it again; `u64::MAX` if no other key expires.
     fn remove_expired_of(&self, segment: &Arc<Segment>, now: u64) -> Result<u64> {
         // Resetting `first_expiry` loses no expiry time, because a writer appends its record before it lowers
-        // `first_expiry`. So either the record is below `appended`, or its writer lowers `first_expiry` after the
-        // reset.
+        // `first_expiry`. So either the record's offset is below `appended` (this search or its retry reads the
+        // record), or its writer lowers `first_expiry` after the reset.
         segment.first_expiry.swap(u64::MAX, Ordering::AcqRel);
         let appended = segment.appended.load(Ordering::Relaxed);
         let end = segment.written.load(Ordering::Acquire);
@@ -122,8 +123,8 @@ impl ExpiryRemover {
         Ok(if later.is_empty() { u64::MAX } else { *later.select_nth_unstable(place).1 })
     }
 
-    /// Removes the expired keys among `keys`, by running a get for each key. Does not wait until the removals are
-    /// durable.
+    /// Removes the expired keys among `keys`, by running a get for each key: a get removes a key that has expired. Does
+    /// not wait until the removals are durable.
     pub(super) fn remove_if_expired(&self, keys: Vec<Vec<u8>>) {
         let mut keys = keys.into_iter();
         while keys.len() > 0 {

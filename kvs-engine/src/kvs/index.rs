@@ -1,7 +1,7 @@
 //! `Index` maps the hash of each key to the position of its record, in memory.
 //!
-//! A slot of the index takes 12 bytes, whatever the length of the key. For comparison, a `HashMap<String, LogPointer>`
-//! takes about 117 bytes for a key of 24 bytes.
+//! A slot of the index's hash tables takes 12 bytes, whatever the length of the key. For comparison, a
+//! `HashMap<String, LogPointer>` takes about 117 bytes for a key of 24 bytes.
 //!
 //! One part of the hash selects a [`Shard`], which has its own lock. The shard stores another 32 bits of the hash. Two
 //! keys can have the same shard and the same 32 bits, so a hit is only a candidate: the caller compares the key in the
@@ -96,7 +96,8 @@ impl Index {
         self.shards[shard].locked()
     }
 
-    /// The index entry of a key, if the entry points at the line at `offset` in the segment `slot`.
+    /// The index entry of a key, if the entry points at the line at `offset` in a segment. `slot` is the segment's slot
+    /// in the segment table.
     pub(crate) fn entry_at(&self, slot: u32, offset: u64, key: &[u8]) -> Option<(KeyHash, Location)> {
         let hash = self.hash(key);
         let place = self.lock(hash).candidates(hash).find(|place| place.slot() == slot && place.offset() == offset)?;

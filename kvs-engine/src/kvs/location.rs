@@ -1,4 +1,5 @@
-//! `Location` encodes the position and the size of a key's record in eight bytes.
+//! `Location` encodes the position and the size of a key's record in eight bytes. It identifies the segment by its
+//! slot: a small, reusable index into the segment table.
 //!
 //! ```text
 //! bits   meaning

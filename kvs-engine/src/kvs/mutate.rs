@@ -34,8 +34,8 @@ pub(super) const PENDING: &str = "the response is still pending";
 /// The result of looking up a key, with the shard lock that keeps the result valid.
 type Locked<'a> = (Found, MutexGuard<'a, Shard>);
 
-/// Write access to the keys of a store. Each method takes its `completion` only if it succeeds; after an error, the
-/// caller passes the completion to [`refuse`](Self::refuse).
+/// Write access to the keys of a store. A method takes the completion out of its `Option` only on success. After an
+/// error, the caller passes the completion to [`refuse`](Self::refuse).
 pub(super) struct Writer {
     pub(super) reader: Reader,
     pub(super) usage: Arc<Usage>,

@@ -1,4 +1,9 @@
-//! Opens a store: locks its directory, and builds the index from the checkpoint and the newer part of the log.
+//! Opens a store: locks its directory, and builds the index from the checkpoint and the newer part of the log. If the
+//! directory has no store, creates one.
+//!
+//! Opening changes files: it deletes a leftover `CHECKPOINT.new` and an unusable `CHECKPOINT`, and truncates a torn
+//! delta. The log's recovery also cuts off a torn tail and deletes orphaned files. For a read-only store, the caller
+//! passes a storage overlay, so the files on disk stay unchanged.
 //!
 //! Invariants: no file is read before the directory is locked; a directory with an incomplete copy of a store is
 //! refused.

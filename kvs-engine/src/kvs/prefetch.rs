@@ -1,6 +1,6 @@
 //! Prefetches the data of several keys into the CPU cache before they are looked up: first the index slots of all keys,
-//! then their records. In this way, the CPU waits for the cache misses of many keys at the same time. A compaction
-//! prefetches only the index slots, because it has read the records already.
+//! then their records. In this way, the cache misses of many keys overlap. A compaction prefetches only the index
+//! slots, because it has read the records already.
 //!
 //! Invariant: prefetching never changes a result. If the data changes before a key is looked up, the lookup is only
 //! slower.

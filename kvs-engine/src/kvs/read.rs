@@ -213,8 +213,8 @@ impl Reader {
     }
 }
 
-/// Checks for a hash collision when the index has returned a record that does not contain `key`. Such a record is valid
-/// only if it contains another key with the same hash.
+/// Checks for a hash collision when the index has returned a record that does not contain `key`. The index entry is
+/// correct only if the record contains another key with the same hash.
 ///
 /// # Errors
 /// [`RecordError::Misplaced`] if the record has no such key, or the reason why the payload is not a record.

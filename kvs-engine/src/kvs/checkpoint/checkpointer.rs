@@ -1,5 +1,6 @@
 //! `Checkpointer` writes a full checkpoint to `CHECKPOINT.new` and renames it, or appends a delta to `CHECKPOINT`. The
-//! store serves requests meanwhile. A crash at each step leaves the following state:
+//! store serves requests meanwhile. To make room, the checkpointer may first delete the obsolete segment file that a
+//! compaction kept for reuse. A failed rename poisons the log. A crash at each step leaves the following state:
 //!
 //! | crash after …                                | leaves …                                                 |
 //! |----------------------------------------------|----------------------------------------------------------|
@@ -13,7 +14,7 @@
 //! * the log is fsynced after the last shard is copied, and before the closing line of the checkpoint or delta is
 //!   written. So every record that the checkpoint refers to is durable;
 //! * after the store is opened, and after a failed write, the next checkpoint is a full one. So a delta never follows a
-//!   torn write, and never lacks a removal.
+//!   torn write, and the shards have recorded every removal that a delta needs.
 
 use std::time::{Duration, Instant};
 
@@ -120,8 +121,8 @@ impl Checkpointer {
         let bytes_per_second = self.usage.background_bytes_per_second(self.log.space.is_read_only(), &self.options);
         let mut pause = limiter.count(bytes, bytes_per_second);
         while !pause.is_zero() {
-            // After a crash, recovery must replay all records that were appended during the checkpoint. So stop pausing
-            // once the log has grown by more bytes than the checkpoint has written.
+            // A slow checkpoint slows down recovery, which must replay all records that were appended meanwhile. So
+            // stop pausing once the log has grown by more bytes than the checkpoint has written.
             let grown_bytes = self.scheduler.grown_bytes().saturating_sub(counted);
             if grown_bytes > written_bytes {
                 limiter.cancel_delay();

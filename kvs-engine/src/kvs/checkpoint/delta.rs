@@ -30,7 +30,8 @@ pub(in crate::kvs) struct LastCheckpoint {
     /// checkpoint write. The checkpoint includes the index entries of all records before that offset.
     ///
     /// The map is empty if an earlier process wrote the checkpoint. A delta is impossible then, because the shards have
-    /// not recorded the removals after that checkpoint.
+    /// not recorded the removals after that checkpoint. The checkpointer also clears the map to force a full
+    /// checkpoint.
     pub(super) ends: BTreeMap<u64, u64>,
 }
 

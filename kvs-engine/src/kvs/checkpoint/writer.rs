@@ -1,5 +1,5 @@
-//! `Writer` writes a checkpoint file from front to back. `checkpointer.rs` decides when to write, and selects the
-//! entries.
+//! `Writer` writes one part of a checkpoint file (the full index or a delta), and fsyncs the file. `checkpointer.rs`
+//! decides when to write, and selects the entries.
 //!
 //! Invariants: the last line of a part comes after all its blocks; a part is durable before it counts as written.
 

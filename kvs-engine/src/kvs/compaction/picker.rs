@@ -15,8 +15,8 @@ const MAX_INPUT_SEGMENTS: u64 = 16;
 /// How long a damaged segment is skipped before it is tried again. Each attempt reports the damage again.
 pub(super) const DAMAGE_RETRY: Duration = Duration::from_mins(1);
 
-/// Selects the sealed segments that are worth compacting and have at most `room_bytes` bytes to keep. Skips segments in
-/// which a compaction recently found damage.
+/// Selects the sealed segments that are worth compacting and whose output would take at most `room_bytes` bytes. Skips
+/// segments in which a compaction recently found damage.
 pub(super) fn candidates(mut segments: Vec<Arc<Segment>>, min_percent: u64, room_bytes: u64) -> Vec<Arc<Segment>> {
     segments.retain(|segment| segment.sealed.get().is_some() && is_worth_compacting(segment, min_percent));
     segments.retain(|segment| !is_recently_damaged(segment) && segment.retained_bytes() <= room_bytes);

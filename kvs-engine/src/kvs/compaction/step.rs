@@ -17,7 +17,7 @@
 //! Invariants:
 //! * a record is dropped only if the record that replaced it is durable. Therefore the log is fsynced before the
 //!   manifest changes;
-//! * a removal is dropped only if no other segment can hold an older value of its key. A segment can't hold such a
+//! * a removal is dropped only if no other segment can hold an older value of its key. A segment can't hold an older
 //!   value if its first sequence is higher than the removal's, or if it was compacted after the removal;
 //! * an index entry is moved only if it still points at the old position, so a concurrent write wins;
 //! * a segment is deleted only if the compaction found all records that the index refers to in that segment.
@@ -83,7 +83,8 @@ fn output_failed(action: &str, error: std::io::Error) -> Error {
 }
 
 impl Step<'_> {
-    /// Runs one compaction step without a retry; returns the number of bytes read and written.
+    /// Replaces `inputs` with one new segment. Deletes the input files, except one that the next step may overwrite.
+    /// Does not retry. Returns the number of bytes read and written.
     pub(super) fn run(&self, inputs: &[Arc<Segment>]) -> Result<(u64, u64)> {
         // The thread that appends a record updates the index before it releases the shard's lock. So the index lookups
         // of this step see every record up to the sequence `known`.

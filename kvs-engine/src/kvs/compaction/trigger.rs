@@ -21,7 +21,8 @@ fn threshold_bytes(record_bytes: u64, options: &Options) -> u64 {
     options.compaction_threshold_bytes.max(record_bytes / 100 * u64::from(options.compaction_dead_percent))
 }
 
-/// Returns the backlog: the number of reclaimable bytes above the threshold at which a compaction starts.
+/// Returns the backlog: the number of reclaimable bytes above the threshold at which a compaction starts. `kept_bytes`
+/// is the part of `reclaimable_bytes` that consists of removal records that earlier compactions had to keep.
 pub(in crate::kvs) fn backlog_bytes(
     reclaimable_bytes: u64,
     kept_bytes: u64,

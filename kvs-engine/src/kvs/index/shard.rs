@@ -119,7 +119,7 @@ impl Shard {
     }
 
     /// Returns this shard's delta for a checkpoint, sorted by hash. A hash has changed if it has a new entry or is in
-    /// `removed`, and the delta has all entries of each changed hash. A hash without entries gets a tombstone.
+    /// `removed`. The delta has all entries of each changed hash. A hash without entries gets a tombstone.
     pub(crate) fn delta(&self, removed: Vec<u32>, is_new: impl Fn(Location) -> bool) -> Vec<(u32, Location)> {
         let new = self.entries_from(0).filter(|(_, place)| is_new(*place)).map(|(bits, _)| bits);
         let mut hashes: Vec<u32> = new.chain(removed).collect();
