@@ -1,5 +1,6 @@
 //! `backup`: downloads a backup of a running store into a directory, DIR. `kvs-server restore` creates a store from
-//! that directory.
+//! that directory. The command also writes DIR.sha256 and the file of `--termination-log`, and deletes the older
+//! backups that `--remove` names.
 //!
 //! Invariants: DIR exists only when the backup is complete (see `partial`). An older backup is removed only after the
 //! new backup is complete.
@@ -7,7 +8,7 @@
 //! | killed after               | leaves                                                                      |
 //! |----------------------------|-----------------------------------------------------------------------------|
 //! | DIR.partial is created     | that directory, which the next run empties and fills again                  |
-//! | DIR.sha256 is written      | the same, and a checksum file without a backup, which the next run replaces |
+//! | DIR.sha256 is written      | DIR.partial and DIR.sha256; the next run replaces both                      |
 //! | DIR.partial is renamed     | the backup; `--reuse` reports it, a run without the flag fails              |
 //! | an older backup is renamed | NAME.removing, which the next run with `--remove NAME` deletes              |
 

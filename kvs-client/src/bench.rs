@@ -1,4 +1,5 @@
-//! `bench`: puts load on a server, and measures throughput and latency.
+//! `bench`: puts load on a server, and measures throughput and latency. It writes keys with the prefix
+//! `kvs-client/bench/`, and removes them at the end. With `--keep`, or after Ctrl-C, the keys stay in the store.
 //!
 //! There are two kinds of load:
 //! * closed loop: each connection keeps a fixed number of requests in flight, so a slow response delays the next

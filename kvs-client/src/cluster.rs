@@ -1,4 +1,5 @@
-//! Makes all calls of the client to the Kubernetes API server. A `Cluster` is bound to one namespace.
+//! Calls the Kubernetes API server: reads objects, creates KvsStores and KvsBackups, patches KvsStores, and forwards
+//! ports of pods. A `Cluster` is bound to one namespace.
 //!
 //! Invariants: each call names the permission that it needs, and has a time limit. A proxy from the environment is used
 //! only where kubectl would use it. No error contains the URL of a proxy, which may include a password.
@@ -167,7 +168,8 @@ impl Cluster {
     }
 
     /// Calls `poll` until it returns `Ok(Ok(value))`, or until `limit` expires. `Ok(Err(state))` describes an operation
-    /// that is still in progress. On a terminal, each new `state` is printed once.
+    /// that is still in progress. On a terminal, each new `state` is printed once. If `limit` expires, the error names
+    /// the expected result (`awaited`) and the command that shows the progress (`next`).
     pub(crate) async fn wait_for<T>(
         &self,
         awaited: &str,

@@ -65,7 +65,7 @@ pub(crate) enum Error {
     #[error("no response from {place} within {} s; {advice}", limit.as_secs())]
     Timeout { place: String, limit: std::time::Duration, advice: &'static str },
 
-    /// The last attempt of a change failed with the inner error. The change may still have been applied, because an
+    /// The last attempt of a write failed with the inner error. The write may still have been applied, because an
     /// earlier attempt got no response.
     #[error("{0}; an earlier attempt sent the change, which may have been applied")]
     AfterSending(Box<Self>),

@@ -1,4 +1,5 @@
-//! `export`: writes all entries of a store into a file or a pipe, in a format that `import` reads.
+//! `export`: writes all entries of a store into a file or a pipe, in a format that `import` reads. An export
+//! into FILE also writes FILE.partial and, with `--resume`, the checkpoint FILE.resume (see `partial`).
 //!
 //! Invariants: a key that exists during the whole export is written exactly once. A restart of the server invalidates
 //! the scan cursor. An export into a file then starts again. An export into a pipe fails, because the reader has

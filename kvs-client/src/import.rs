@@ -1,5 +1,6 @@
 //! `import`: stores the entries of a file or of a Redis server. A task reads the source into a queue, while the session
-//! stores the previous batch of entries as one pipeline.
+//! stores the previous batch of entries as one pipeline. Existing keys are overwritten, except with `--if-missing`.
+//! With `--resume`, the import writes the checkpoint FILE.resume, and deletes it on success.
 //!
 //! Invariants:
 //! * Keys are set in the order of the source, so the last entry for a key wins.

@@ -2,7 +2,8 @@
 
 use crate::error::Error;
 
-/// Runs `work` until it completes or the user presses Ctrl-C. Every command can be repeated after an interruption.
+/// Runs `work` until it completes or the user presses Ctrl-C.
+/// After Ctrl-C, the server may still apply a request that was already sent.
 pub(crate) async fn interruptible<T>(work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
     tokio::select! {
         // Poll `work` first, so that it starts without waiting for the signal handler to be installed.

@@ -9,8 +9,8 @@
 //! * `output` prints the results.
 //!
 //! Invariants: data goes to standard output, everything else to standard error. An error says what happened, where, and
-//! what to do next. It is one line and has no control characters. Kubernetes is used only if the command line names a
-//! store.
+//! what to do next. It is one line and has no control characters. Kubernetes is used only if the command line or
+//! `KVS_STORE` names a store.
 
 #![forbid(unsafe_code)]
 #![cfg_attr(

@@ -11,8 +11,8 @@ use crate::arguments::Arguments;
 use crate::error::{Error, cannot_write};
 use crate::output;
 
-/// The text that replaces the line `cmd=""` in the bash completion script. Bash splits `--output=js` into three words.
-/// Without this patch, the script from clap_complete 4.6 treats `=` as the flag's name.
+/// The text that replaces the line `cmd=""` in the bash completion script. Bash splits `--output=js` into `--output`,
+/// `=` and `js`. Without this patch, the script from clap_complete 4.6 treats `=` as the flag's name.
 const EQUALS_SIGN: &str = r#"    if [[ ${cur} == "=" ]]; then
         cur=""
     elif [[ ${prev} == "=" ]]; then

@@ -1,4 +1,6 @@
-//! `Output`: writes results to standard output, as text for users, JSON for programs, or raw bytes for pipes.
+//! `Output`: writes results to standard output, as text for users, JSON for programs, or raw bytes for pipes. This
+//! module also writes errors, messages and the progress line to standard error. A global flag records whether a
+//! progress line is on the terminal.
 //!
 //! | result | text | json | raw |
 //! |---|---|---|---|

@@ -30,11 +30,11 @@ pub(crate) struct ConnectionFlags {
     #[arg(long, global = true, value_name = "NAMESPACE/NAME")]
     store: Option<StoreName>,
 
-    /// With --store and kubectl: the kubeconfig file; by default the file that kubectl uses [env: KVS_KUBECONFIG]
+    /// For --store and the kubectl commands: the kubeconfig file; by default the same as kubectl [env: KVS_KUBECONFIG]
     #[arg(long, global = true, value_name = "FILE")]
     kubeconfig: Option<PathBuf>,
 
-    /// With --store and kubectl: the context of the kubeconfig; by default the current one [env: KVS_CONTEXT]
+    /// For --store and the kubectl commands: the kubeconfig context; by default the current one [env: KVS_CONTEXT]
     #[arg(long, global = true, value_name = "NAME")]
     context: Option<String>,
 

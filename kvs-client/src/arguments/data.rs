@@ -130,7 +130,7 @@ pub(crate) enum DataCommand {
         /// Print the activity every second: requests, latencies, pool, log, compaction; end with Ctrl-C
         #[arg(long, env = "KVS_STATUS_WATCH", value_parser = BoolishValueParser::new())]
         watch: bool,
-        /// With --watch, the interval
+        /// With --watch, the time between updates
         #[arg(long, value_name = "SECONDS", default_value_t = 1, env = "KVS_STATUS_EVERY",
               value_parser = clap::value_parser!(u32).range(1..=3_600))]
         every: u32,

@@ -153,7 +153,7 @@ pub(crate) struct KubectlBackupFlags {
     /// The existing PVC for the backup
     #[arg(long, value_name = "CLAIM", env = "KVS_KUBECTL_BACKUP_CLAIM")]
     pub(crate) claim: String,
-    /// The directory of the volume that holds the backups; by default the store's name
+    /// The directory for the backups, within the volume; by default the store's name
     #[arg(long, value_name = "DIR", env = "KVS_KUBECTL_BACKUP_PATH")]
     pub(crate) path: Option<String>,
     /// The name of the KvsBackup; by default the store's name and the time

@@ -1,4 +1,5 @@
-//! Parses command lines with clap, and turns clap's errors into messages of one line.
+//! Parses command lines with clap, and turns clap's errors into messages of one line. Prints the help or the
+//! version if the command line asks for it.
 //!
 //! Invariants: an error is one line that helps the user to correct the mistake. If a wrong value comes from an
 //! environment variable, the error names that variable. If the command is missing or unknown, the error lists the valid

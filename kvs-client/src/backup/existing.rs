@@ -80,8 +80,9 @@ pub(super) fn report(directory: &Path) -> Result<BackupReport, Error> {
     })
 }
 
-/// Removes the backup `name`, which must have the same parent directory as the backup `new`. A missing backup is not an
-/// error.
+/// Deletes the backup `name` and its checksum file from the parent directory of the backup `new`. The backup is first
+/// renamed to NAME.removing, so that a crash can't leave an incomplete backup under its name. A missing backup is not
+/// an error.
 pub(super) fn remove(new: &Path, name: &str) -> Result<(), Error> {
     if !is_plain_name(name) || new.file_name() == Some(name.as_ref()) {
         return Err(Error::Usage(format!("--remove {name}: want the name of another directory beside the backup")));

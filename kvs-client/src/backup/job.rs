@@ -1,7 +1,7 @@
 //! Reads the additional backup options that the operator's Job sets, and finds the backups of earlier Jobs.
 //!
-//! The Job passes these options as environment variables, because a store may run an older image. An older client
-//! ignores an unknown variable but rejects an unknown flag.
+//! The Job runs the client from the store's image, which may be older than the operator. An older client rejects an
+//! unknown flag but ignores an unknown environment variable, so the Job passes these options as environment variables.
 //!
 //! Invariants: if an earlier KvsBackup of the same name left a backup, that backup is reported and never changed. With
 //! [`SAME_STORE`], an old backup is removed only if it has the same storeId as the new backup.

@@ -1,4 +1,5 @@
-//! `PartialBackup`: writes the files of a backup into DIR.partial, and renames that directory to DIR.
+//! `PartialBackup`: writes the files of a backup into DIR.partial, and renames that directory to DIR. If an
+//! interrupted backup left files in DIR.partial, they are deleted first.
 //!
 //! Invariants:
 //! * The directory is renamed only after the backup is complete, matches the server's checksum and is durable.

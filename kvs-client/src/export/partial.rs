@@ -47,7 +47,7 @@ impl PartialFile {
         self.truncate(state.bytes).map(|()| (state.lines, state.cursor))
     }
 
-    /// Empties the file.
+    /// Empties the file and deletes its checkpoint.
     pub(super) fn restart(&mut self) -> Result<(), Error> {
         // Delete an old checkpoint even without --resume. Otherwise a later run with --resume would apply the old
         // position to the new file.
@@ -73,7 +73,7 @@ impl PartialFile {
         checkpoint.write()
     }
 
-    /// Gives the file its final name.
+    /// Fsyncs the file, renames it to FILE and deletes the checkpoint.
     pub(super) fn finish(&self) -> Result<(), Error> {
         self.file.sync_all().map_err(|error| self.failed(&error))?;
         rename_new(&self.partial, &self.path).map_err(|error| {
@@ -107,7 +107,6 @@ fn lock(partial: &Path) -> Result<File, Error> {
         // * Another export renamed the file after it was opened here.
         // * The file is a hard link to a complete export, which an older client can leave behind when it is killed.
         //   Unlink the file, so that the complete export is not overwritten.
-        //
         let locked = file.metadata().map_err(failed)?;
         let is_there = fs::metadata(partial).is_ok_and(|there| there.ino() == locked.ino());
         match locked.nlink() {

@@ -10,7 +10,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 use crate::input::Position;
 
-/// The maximum number of entries in a batch. The server is idle between two batches, so large batches keep it busier.
+/// The maximum number of entries in a batch. The server is idle between two batches, so larger batches import faster.
 /// This maximum is several times the server's limit for pending requests.
 const MAX_ENTRIES: usize = 8 * 1024;
 /// The maximum size of the keys and values in a batch, in bytes. A larger entry gets its own batch.

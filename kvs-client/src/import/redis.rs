@@ -1,5 +1,5 @@
 //! `RedisSource`: reads the string keys of a running Redis or Valkey server over the network, with their values and
-//! TTLs.
+//! TTLs. It changes no data in Redis.
 //!
 //! Invariants: the value and the expiry of a key are read in one transaction. Each transaction has one key, as Redis
 //! Cluster requires. Redis has to buffer at most [`GROUP_BYTES`] of replies at a time, unless a single value is larger.

@@ -14,7 +14,7 @@ use crate::output::Output;
 
 /// One of the four commands.
 pub(super) struct Change {
-    /// The message to print when the change is complete.
+    /// The message to print when `condition` is met.
     done: &'static str,
     /// The name of the spec field. The command sets the field to `value`. An unset field counts as `default`.
     field: &'static str,

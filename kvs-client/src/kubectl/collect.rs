@@ -1,4 +1,5 @@
-//! Reads a store and all related objects from the cluster, for `doctor` and `report`. It changes nothing.
+//! Reads a store and all related objects from the cluster, for `doctor` and `report`. It also fetches
+//! `/status` and `/metrics` from each running server, through a forwarded port. It changes nothing.
 //!
 //! Invariants: only the store itself must be readable. If another part (such as the pods or the events) is forbidden or
 //! missing, the remaining parts are still collected. All parts are read concurrently, so the slowest call determines

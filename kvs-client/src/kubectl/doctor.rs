@@ -1,4 +1,4 @@
-//! `doctor`: finds the causes of a store's problems, and lists the root cause first.
+//! `doctor`: finds the causes of a store's problems, and lists the root cause first. It changes nothing.
 //!
 //! The operator diagnoses a store and sets its conditions. This module prints the conditions, and adds the next command
 //! to type. The submodules detect problems that no condition can report.
@@ -56,7 +56,7 @@ fn reported(store: &Value, id: &StoreName) -> Vec<Finding> {
 /// Orders the findings. `management` holds the findings that explain why the operator is not applying the spec, such as
 /// a stopped operator.
 ///
-/// If the pods don't match the requested state (running or hibernated), `management` comes first, because it explains
+/// If a running store has no pods, or a hibernated store still has pods, `management` comes first, because it explains
 /// the other findings. Otherwise `management` comes last.
 fn in_order(store: &Value, id: &StoreName, mut management: Vec<Finding>, faults: Vec<Finding>) -> Vec<Finding> {
     management.extend(paused(store, id));

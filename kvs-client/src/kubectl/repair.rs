@@ -1,9 +1,11 @@
-//! Runs `repair` for a hibernated store. A first Job reads the store's volume and reports which keys can be saved and
-//! which are lost. With `--yes`, a second Job saves the keys.
+//! Runs `repair` for a hibernated store, by creating Jobs that mount the store's PVC. A first Job reports which keys
+//! can be saved and which are lost. With `--yes`, a second Job replaces the data directory with the keys that can be
+//! saved, and keeps the damaged data in `data.damaged`. Kubernetes deletes each Job an hour after it finishes.
 //!
-//! Invariants: nothing is written without `--yes`, and the losses are printed before anything is written. The Jobs run
-//! only for a hibernated store. If a member starts during a repair, the server's lock file keeps it from opening the
-//! data. The pods satisfy the Pod Security Standard `restricted` and have no service account token.
+//! Invariants: the data is not changed without `--yes`. Except with JSON output, the losses are printed before the
+//! second Job starts. The Jobs run only for a hibernated store. If a member starts during a repair, the server's lock
+//! file keeps the member from opening the data. The pods satisfy the Pod Security Standard `restricted` and have no
+//! service account token.
 
 use std::time::Duration;
 
@@ -143,7 +145,8 @@ fn job(store: &Value, name: &str, step: Step) -> Value {
     })
 }
 
-/// Runs the Job of a step to its end and returns its report.
+/// Creates a Job, waits for it, and returns the report in its termination message. If `limit` expires, the Job keeps
+/// running.
 async fn run_job(cluster: &Cluster, id: &StoreName, job: Value, limit: Duration) -> Result<Value, Error> {
     let jobs = cluster.api::<Job>();
     let job: Job = serde_json::from_value(job).expect("the fields of a Job");
@@ -189,6 +192,7 @@ fn progress(pod: &Value) -> String {
     words.map_or_else(|| "its pod is reading the volume".to_owned(), |words| words.trim_end().to_owned())
 }
 
+/// Whether the dry run found no damage.
 fn is_sound(plan: &Value) -> bool {
     plan["losses"].as_array().is_none_or(Vec::is_empty)
         && plan["lossesLeftOut"].as_u64().unwrap_or(0) == 0

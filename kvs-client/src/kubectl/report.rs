@@ -1,7 +1,9 @@
-//! `report`: writes a directory with everything that a maintainer needs to diagnose a store.
+//! `report`: writes a directory with everything that a maintainer needs to diagnose a store. It reads the store's
+//! Secrets, only to redact their values, and changes nothing in the cluster.
 //!
-//! Invariants: no byte of a Secret's value is written (see `redaction.rs`). If some objects or logs can't be read, the
-//! report lists them and still includes everything else. The directory is new, and only its owner can read it.
+//! Invariants: the values of those Secrets are removed from every file (see `redaction.rs`). If a Secret can't be read,
+//! the report warns that it may contain the value. If other objects or logs can't be read, the report lists them and
+//! still includes everything else. The directory is new, and only its owner can read it.
 
 mod redaction;
 

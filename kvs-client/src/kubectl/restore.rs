@@ -1,4 +1,5 @@
-//! `restore`: creates a store from a backup, with the spec of the store that was backed up.
+//! `restore`: creates a KvsStore from a backup, and waits until it is ready. The spec is copied from the store that was
+//! backed up, or from the store that `--like` names.
 //!
 //! Invariants: no existing store is changed. The new store is running and managed, even if the old store is
 //! hibernated or paused.

@@ -68,8 +68,8 @@ fn unseen(collected: &Collected) -> Option<String> {
     if store["status"]["observedGeneration"].as_i64() == store["metadata"]["generation"].as_i64() {
         return None;
     }
-    // Find the time of the last change in `managedFields`. If the store was created or changed recently, the operator
-    // may simply not have processed it yet.
+    // The operator may not have processed a recent change yet, so report only an old one. `managedFields` has the time
+    // of the last change.
     let created: Timestamp = store["metadata"]["creationTimestamp"].as_str()?.parse().ok()?;
     let fields = store.pointer("/metadata/managedFields").and_then(Value::as_array);
     let changes = fields.into_iter().flatten().filter(|entry| entry["subresource"].is_null());

@@ -53,9 +53,9 @@ fn full_volume(collected: &Collected, id: &StoreName) -> Option<Finding> {
     ))
 }
 
-/// Finds the operator's event about a failed fsync during the current outage. After the restart, the server often can't
-/// open its data on the failing disk. The `Degraded` condition then shows that startup error, so only the event names
-/// the original cause.
+/// Finds the operator's event about a failed fsync during the current outage. A failed fsync makes the server restart,
+/// and the restarted server often can't open its data on the failing disk. The `Degraded` condition then shows that
+/// startup error, so only the event names the original cause.
 fn failed_fsync(collected: &Collected, id: &StoreName) -> Option<Finding> {
     let degraded = Condition::find(&collected.store, "Degraded");
     let since = degraded.filter(|degraded| degraded.holds && degraded.reason == "ServerFailed")?.since?;
