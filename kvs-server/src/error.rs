@@ -1,4 +1,5 @@
 //! Defines `ServerError`, the reasons why the server can't start or continue, and maps each reason to an exit code.
+//! Also writes the termination log, the file from which Kubernetes reads why the server exited.
 
 use std::io;
 use std::net::SocketAddr;

@@ -2,9 +2,9 @@
 //! requests pass through this module.
 //!
 //! Invariants:
-//! * the `match` in `Handler::handle` covers every verb, so the compiler reports a missing one;
 //! * `access` authorizes a request before any part of it runs;
-//! * only [slow](Handler::is_slow) requests wait for the disk, and they run on separate threads.
+//! * [slow](Handler::is_slow) requests, such as `scan` and `clear`, run on threads that the `Handler` starts for them,
+//!   so that they do not block the threads that serve clients.
 
 mod all_keys;
 mod backup_stream;
@@ -48,7 +48,7 @@ pub(crate) struct Handler {
     backups: Arc<Semaphore>,
     clear_lock: ClearLock,
     slow_log: SlowLog,
-    /// Runs requests that may wait for the disk.
+    /// The threads for slow requests; see `is_slow`.
     slow: SharedQueuePool,
     is_replicated: bool,
 }
@@ -102,14 +102,14 @@ impl Handler {
         });
     }
 
-    /// Whether a request may wait for the disk or for other members, or take long.
+    /// Whether a request may block its thread for long: it scans or clears the store, or waits for the Raft leader.
     pub(crate) const fn is_slow(&self, verb: &Verb) -> bool {
         let needs_leader = self.is_replicated && matches!(verb, Verb::Watch { .. });
         let is_clear = matches!(verb, Verb::Clear { .. } | Verb::ClearMatching { .. });
         needs_leader || is_clear || matches!(verb, Verb::Scan { .. } | Verb::Count | Verb::Keys { .. })
     }
 
-    /// Runs a job on a thread that may wait for the disk. If the queue of those threads is full, the job is dropped.
+    /// Runs a job on one of the threads for slow requests. If their queue is full, the job is dropped.
     pub(crate) fn spawn_slow(&self, job: impl FnOnce() + Send + 'static) {
         let _ = self.slow.spawn(job);
     }

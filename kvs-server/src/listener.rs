@@ -1,8 +1,9 @@
 //! Accepts clients on the client port, and starts a task for each connection.
 //!
 //! Invariants:
-//! * idle connections never lock out new clients. At the connection limit, `Connections` closes an idle connection;
-//! * if no connection is idle, one accepted client waits for a slot, and all other clients wait in the listen backlog;
+//! * at the connection limit, `Connections` closes a connection that has been idle long enough, so that idle
+//!   connections can't lock out new clients forever;
+//! * until a slot is free, one accepted client waits for it, and all other clients wait in the listen backlog;
 //! * a failed `accept` is retried.
 
 mod connections;

@@ -1,4 +1,5 @@
-//! Writes the server's own log to standard error, as text or JSON.
+//! Writes the server's own log to standard error, as text or JSON. Installs the process-wide logger and panic hook. A
+//! separate thread writes the lines; see `backlog`.
 
 mod backlog;
 

@@ -1,5 +1,5 @@
-//! Starts the program `kvs-server`: parses the arguments, starts the log, runs the server or a command, and sets the
-//! exit code.
+//! Starts the program `kvs-server`: parses the arguments, starts the log, adjusts the resource limits of the process,
+//! runs the server or a command, and sets the exit code. If the server fails, writes the termination log.
 
 use std::io;
 use std::process::ExitCode;

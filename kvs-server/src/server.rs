@@ -1,9 +1,10 @@
 //! Runs a server: binds its addresses, opens the store, serves clients and shuts down. Handles SIGTERM, SIGINT and
-//! SIGHUP.
+//! SIGHUP. Starts the tokio runtime and the thread pool. If the engine fails, writes `last-failure.json` to the data
+//! directory.
 //!
-//! The server binds its ports before it opens the store, so that no data changes if a port is already in use. At
-//! shutdown, the server reports that it is not ready, stops accepting clients, completes pending requests and closes
-//! the engine.
+//! The server binds the client and admin ports before it opens the store, so that no data changes if one of these ports
+//! is in use. At shutdown, the server reports that it is not ready, stops accepting clients, completes pending requests
+//! and closes the engine.
 //!
 //! Invariants:
 //! * no shutdown loses an acknowledged write;

@@ -1,4 +1,6 @@
-//! Replaces a damaged data directory by the repaired one.
+//! Replaces a damaged data directory (`DATA`) by a repaired copy. Writes the intact data into `DATA.repairing`, swaps
+//! the two directories, and keeps the damaged one as `DATA.damaged`. To free space for the copy, deletes the ballast
+//! file of the damaged directory and any `DATA.repairing` that an earlier run left behind.
 //!
 //! Invariants:
 //! * the data directory exists at every moment, because a server that starts without it would create an empty store.

@@ -9,19 +9,19 @@
 //! | crash after …                                 | leaves …                                                  |
 //! |-----------------------------------------------|-----------------------------------------------------------|
 //! | `DATA.restoring` is created, or partly filled | that directory, which the next run replaces; no `DATA`    |
-//! | `restored.json` is written in it              | the same                                                  |
-//! | it is renamed                                 | `DATA`, with the note that names the backup               |
+//! | `restored.json` is written in that directory  | that directory, which the next run replaces; no `DATA`    |
+//! | `DATA.restoring` is renamed to `DATA`         | `DATA`, with the note that names the backup               |
 //!
-//! An existing `DATA` is an exception: it may be the root of a volume, which a rename can't replace. The scratch
-//! directory is then a subdirectory of `DATA`. When the subdirectory is complete, its files are moved into `DATA`:
-//! first the log files, then the manifest.
+//! If `DATA` already exists, it may be the root of a volume, which a rename can't replace. The scratch directory is
+//! then a subdirectory of `DATA`. When the subdirectory is complete, its files are moved into `DATA`: first the log
+//! files, then the manifest, and last the note.
 //!
 //! | crash after …                                 | leaves …                                                  |
 //! |-----------------------------------------------|-----------------------------------------------------------|
 //! | `DATA/.restoring` is partly filled            | that directory, which the next run replaces               |
-//! | `restored.json.new` is written in it          | the same                                                  |
-//! | it is renamed to `restored.json`              | that directory; the next run moves its files              |
-//! | some of its files are moved                   | a log without a manifest, which does not open; as above   |
+//! | `restored.json.new` is written there          | that directory, which the next run replaces               |
+//! | that file is renamed to `restored.json`       | that directory; the next run moves its files              |
+//! | some files are moved into `DATA`              | a log that does not open; the next run moves the rest     |
 //! | the manifest is moved                         | `DATA`; the next run moves the note                       |
 
 use std::ffi::{OsStr, OsString};
@@ -96,11 +96,11 @@ impl RestoreRequest<'_> {
         let target_exists = self.to.is_dir();
         let sibling = with_suffix(self.to, ".restoring");
         let scratch = if target_exists { self.to.join(SCRATCH_NAME) } else { sibling.clone() };
-        // Ignore an incomplete `restored.json`. No file has been moved in that case, because moving starts only after
-        // it is complete.
+        // An unreadable `restored.json` in the scratch directory counts as missing. No file has been moved in that
+        // case, because files are moved only after `restored.json` is complete.
         let is_of_this_backup = |note: Option<Note>| note.is_some_and(|note| note.backup == id);
-        // `rm DATA/*` leaves the hidden scratch directory behind. Resuming from it without a manifest would give an
-        // empty store.
+        // A user's `rm DATA/*` deletes the files that were already moved, but not the hidden scratch directory. If the
+        // manifest was among the deleted files, resuming would give an empty store.
         let has_manifest =
             || [self.to, scratch.as_path()].iter().any(|directory| directory.join(LAST_NAMES[0]).exists());
         if target_exists && note(&scratch).is_ok_and(is_of_this_backup) && has_manifest() {
@@ -225,7 +225,7 @@ fn note(directory: &Path) -> Result<Option<Note>, ServerError> {
     Ok(Some(note))
 }
 
-/// Removes the remains of an interrupted restore, unless that restore is still running.
+/// Deletes a scratch directory with all its files. Fails if a running restore holds the directory's lock.
 fn clear(scratch: &Path) -> Result<(), ServerError> {
     let failed = failed("cannot clear", scratch);
     let _lock = scratch.join(LOCK_NAME).exists().then(|| lock_directory(scratch)).transpose()?;

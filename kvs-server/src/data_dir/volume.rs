@@ -1,9 +1,9 @@
 //! Polls the data directory of a running server for its free space and for missing files, and logs when another program
-//! removes or replaces files in it.
+//! removes or replaces files in it. Writes only one file: if only `identity.json` is missing, it is recreated.
 //!
 //! Invariants:
 //! * reading the last result never blocks. A separate thread queries the file system, because a query can hang while a
-//!   network file system is unreachable. If the health probes waited for it, Kubernetes would restart the server;
+//!   network file system is unreachable. If the health probes hung too, Kubernetes would restart the server;
 //! * files that the engine itself removes are never reported; see [`KvsEngine::missing_files`](kvs_engine::KvsEngine).
 
 use std::fs::{File, Metadata};
@@ -116,7 +116,7 @@ impl WatchedDataDir {
     fn query(&mut self) -> VolumeState {
         let Some(opened) = &self.opened else { return VolumeState::default() };
         self.was_moved = is_moved(&self.path, opened, self.was_moved);
-        // A closed or failed store can't list its missing files. In that case, keep the previous list.
+        // If the store can't list its missing files, for example after a failure, keep the previous list.
         if let Some(Ok(mut missing)) = self.store.upgrade().map(|store| store.missing_files()) {
             let has_all_data = missing.is_empty();
             let is_missing = |identity: &Identity| !is_in_place(identity, &self.path, has_all_data);

@@ -7,13 +7,13 @@
 //! * the text of an entry is generated only when a user reads the slow log, because under overload all requests are
 //!   slow.
 //!
-//! | time | from | to |
-//! |---|---|---|
-//! | queue | the request was read | a job began it |
-//! | index | a job began it | it was completed, if it needed no commit |
-//! | log | | the remaining time: the wait for the previous commit group, and the write of its own group |
-//! | sync | the fsync of its group began | the fsync ended |
-//! | response | the request was completed | its response was written, which waits for earlier responses and the client |
+//! | part of the latency | time spent |
+//! |---|---|
+//! | queue | between reading the request and starting to run it |
+//! | index | running a request that needs no commit |
+//! | log | running a write, except its fsync: waiting for the previous commit group, and writing its own group |
+//! | sync | in the fsync of the request's commit group |
+//! | response | between completing the request and writing its response: waiting for earlier responses and the client |
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};

@@ -1,4 +1,5 @@
-//! Runs the requests that scan the store page by page: `KEYS`, and `clear` with a prefix or a pattern.
+//! Runs the requests that may visit every key. `KEYS` lists the matching keys. `clear` durably deletes all keys, or the
+//! keys that match a prefix or a pattern.
 
 use kvs_engine::limits::{CLEAR_BATCH_KEYS, MAX_PAGE_KEYS};
 use kvs_engine::{Mutation, Result, Scan};
@@ -46,6 +47,8 @@ pub(super) fn clear_matching(store: &dyn Store, pattern: &Pattern) -> Result<i64
     remove(store, pattern.prefix(), |key| matcher.matches(key))
 }
 
+/// Removes the keys with `prefix` for which `is_wanted` is true, and returns their number. Writes one batch for each
+/// page of the scan, so the removal is not atomic.
 fn remove(store: &dyn Store, prefix: Vec<u8>, is_wanted: impl Fn(&[u8]) -> bool) -> Result<i64> {
     let mut scan = Scan { prefix, values: false, max_keys: CLEAR_BATCH_KEYS, ..Scan::default() };
     let mut removed = 0;

@@ -30,7 +30,8 @@ type Part = Result<BackupPart, WireError>;
 /// Starts a backup on a thread of its own. The backup holds one of the `slots` while it runs.
 ///
 /// # Errors
-/// [`ErrorCode::Busy`] while another backup is running, and [`ErrorCode::NotSupported`] if the engine has no backups.
+/// [`ErrorCode::Busy`] while another backup is running. An engine without backups reports [`ErrorCode::NotSupported`],
+/// either here or as the only part of the stream.
 pub(super) fn begin(store: &Arc<dyn Store>, slots: &Arc<Semaphore>) -> Result<BackupParts, WireError> {
     let slot = Arc::clone(slots).try_acquire_owned().map_err(|_| refusal(&**store))?;
     let (sender, parts) = channel(STREAM_PARTS);

@@ -1,5 +1,5 @@
-//! Tracks the open client connections in `Connections`. The server uses this list to evict idle connections and to
-//! announce a shutdown.
+//! Tracks the open client connections in `Connections`. The server uses this list to evict idle connections, to
+//! announce a shutdown, and to abort the connections that are still open at the shutdown's deadline.
 //!
 //! Invariant: a client is evicted only after a minimum idle time.
 

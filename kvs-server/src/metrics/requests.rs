@@ -140,7 +140,7 @@ impl RequestMetrics {
         [0, 1, 2].map(|outcome| self.operations.iter().map(|operation| operation.outcomes[outcome].get()).sum())
     }
 
-    /// The duration histograms that are named after an operation. Each one appears once, even if operations share it.
+    /// The duration histograms, except the one labelled `other`. A histogram that operations share appears only once.
     pub(super) fn durations(&self) -> impl Iterator<Item = &Histogram> {
         let of_keys = |(name, _): &(&OperationName, _)| name.duration_label() == name.as_str();
         OperationName::ALL.iter().zip(&self.operations).filter(of_keys).map(|(_, operation)| &operation.duration)

@@ -93,8 +93,8 @@ impl Running {
     pub(super) fn run_since(&self, admitted: Instant, began: Instant, job: impl FnOnce()) {
         self.queued.fetch_sub(1, Ordering::SeqCst);
         self.options.observer.began(began.duration_since(admitted));
-        // `AssertUnwindSafe` is justified: a job either owns its data, or borrows data that is consistent between
-        // replies. Shared data is behind locks that stay usable after a panic.
+        // `AssertUnwindSafe` is justified: a job either owns its data, or borrows a connection's buffers, which are
+        // consistent after each complete reply. Shared data is behind locks that stay usable after a panic.
         let outcome = catch_unwind(AssertUnwindSafe(job));
         self.options.observer.ended(began.elapsed(), outcome.is_err());
         self.release();

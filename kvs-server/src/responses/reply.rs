@@ -47,7 +47,8 @@ impl Reply {
     }
 
     /// Strips the data that the operation does not return to the client. For example, `exists` and `length` drop the
-    /// value, and an unconditional `set` drops the flag in `Outcome::Stored`.
+    /// value, and an unconditional `set` drops the flag in `Outcome::Stored`. If `expire` stored nothing, the reply
+    /// becomes `KeyNotFound`.
     pub(crate) fn without_unused_value(self, operation: OperationName) -> Self {
         match (operation, self) {
             (OperationName::Exists, Self::Engine(Ok(Outcome::Value(value)))) => {

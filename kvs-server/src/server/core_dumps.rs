@@ -1,4 +1,5 @@
-//! Disables core dumps if the server's memory contains private keys or tokens.
+//! Disables core dumps if clients use TLS or tokens, because the server's memory then contains a private key or tokens.
+//! Lowers both the soft and the hard `RLIMIT_CORE` of the process.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 

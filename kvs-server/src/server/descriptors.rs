@@ -1,8 +1,8 @@
 //! Raises the open file limit (`RLIMIT_NOFILE`) to the hard limit, and decides how many file descriptors clients may
 //! use.
 //!
-//! Invariant: clients never use the file descriptors that the engine's log needs. If the engine can't open the next
-//! segment, it refuses writes.
+//! Invariant: clients can't use up all file descriptors. Some are reserved for the engine's log, because the engine
+//! refuses writes if it can't open the next segment.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 

@@ -1,4 +1,7 @@
 //! Opens the store on a separate thread, so that the server can react to signals while it loads a large log.
+//! Creates or updates `identity.json` in the data directory. With replication, starts the Raft member, which listens
+//! for the other members. Without replication, deletes the keys that record a Raft membership, which a restored backup
+//! may contain.
 //!
 //! Invariant: a server that is asked to stop before its store is open stops at once. This is safe, because the server
 //! has acknowledged no write, and the next start recovers from an interrupted open.

@@ -72,7 +72,7 @@ impl Shared {
         Arc::clone(&self.limits.read().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Changes the limits for new connections.
+    /// Changes the limits for new connections. The limit of the memory pool changes for open connections too.
     pub(crate) fn set_limits(&self, limits: Limits) {
         self.memory.set_limit(limits.in_flight_bytes);
         *self.limits.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(limits);

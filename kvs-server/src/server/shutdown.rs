@@ -12,7 +12,8 @@ use crate::error::ServerError;
 use crate::limits::{FATAL_CHECK, FATAL_DRAIN_DEADLINE, RUNTIME_END_DEADLINE};
 use crate::store::Store;
 
-/// Gives connections time to complete pending requests. The listener must have stopped accepting clients.
+/// Gives connections time to complete pending requests, and then aborts the connections that are still open. If the
+/// engine has failed, only waits briefly. The listener must have stopped accepting clients.
 pub(super) async fn drain(shared: &Shared, has_failed: bool, stop: &Stop) {
     let connections = &shared.connections;
     connections.drain();

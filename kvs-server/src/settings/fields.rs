@@ -224,7 +224,7 @@ impl Field {
 /// # Errors
 /// [`ServerError::Configuration`] names the flag of the setting and its bounds.
 pub(super) fn check_bounds(config: &ServerConfig, max_value_bytes: usize) -> Result<(), ServerError> {
-    // Paths are left out, because `flat` fails on a path that is not UTF-8.
+    // Settings with file paths are left out, because `flat` panics on a file path that is not UTF-8.
     let given = flat(&ServerConfig {
         data_dir: None,
         termination_log: None,

@@ -3,7 +3,7 @@
 //! Invariants:
 //! * polling reports a change only after two consecutive polls see the same content, because related files may be
 //!   replaced one by one. SIGHUP skips this wait;
-//! * a rejected change is retried only on SIGHUP;
+//! * if a reload fails, the same content is reloaded again only on SIGHUP;
 //! * files have a size limit;
 //! * a reload never blocks on a pipe.
 
