@@ -1,10 +1,13 @@
 //! Implements the log, which stores payloads, assigns each one a sequence number, and reports when a payload is
 //! durable. The log does not interpret the payloads.
 //!
-//! `commit` queues lines, writes them in groups and fsyncs once for each group. `segments` manages the files, and
-//! `space` decides which appends are accepted while the disk is full. This file has the steps that need all three
-//! modules: preparing the next segment and sealing the full ones. `recovery` opens a log, and `format` defines its
-//! bytes. [`FramedLog`] offers the log as a separate component.
+//! Each payload is stored as one line of a segment file. `commit` queues lines, writes them in groups and fsyncs once
+//! for each group. `segments` manages the files, and `space` decides which appends are accepted while the disk is full.
+//! `recovery` opens a log, and `format` defines its bytes. [`FramedLog`] offers the log as a separate component.
+//!
+//! This file has the steps that need `commit`, `segments` and `space` together: preparing the next segment and sealing
+//! the full ones. Sealing truncates a segment after its last record and stores its length in the manifest. These steps
+//! also grow and release the ballast file, which reserves space for a full disk.
 //!
 //! Lock order: `maintenance`, space reservation, manifest, write buffer, segment supply, space state.
 //! Only the first three locks are held across I/O.
@@ -128,8 +131,8 @@ impl<W: Waiter> Log<W> {
             }
             Some(error) => SpaceState::GrowthRefused(error),
         };
-        // Update the state, with one exception: the failure affected only an oversized segment for one long line. Other
-        // writes then stay allowed, because there may still be room for a segment of the usual size.
+        // Keep the old state if only an oversized segment for one long line could not be created. Other writes then
+        // stay allowed, because there may still be room for a segment of the usual size.
         if ballast.is_err() || created.is_ok() || wanted.for_removal || capacity <= usual_capacity {
             self.space.set_state(state);
         }
@@ -142,8 +145,8 @@ impl<W: Waiter> Log<W> {
         self.checked(self.segments.seal(retired))
     }
 
-    /// Seals `oldest`, the oldest retired segment. After a failure, the segment thread retries later. The caller must
-    /// hold `maintenance`.
+    /// Seals `oldest`, the oldest retired segment. A retired segment takes no more appends and waits for sealing. After
+    /// a failure, the segment thread retries later. The caller must hold `maintenance`.
     fn seal_oldest(&self, oldest: &Unsealed) -> Result<()> {
         let sealed = self.seal(oldest);
         self.supply.sealed(sealed.is_ok());
@@ -174,7 +177,8 @@ impl<W: Waiter> Log<W> {
         self.checked(self.segments.replace(inputs, output))
     }
 
-    /// Calls `attempt(false)`. If the disk is full, frees the space of the ballast file and calls `attempt(true)`.
+    /// Calls `attempt(false)`. If the disk is full, deletes the ballast file to free its space, and calls
+    /// `attempt(true)`.
     pub(crate) fn with_ballast<T>(&self, attempt: impl Fn(bool) -> Result<T>) -> Result<T> {
         match attempt(false) {
             Err(Error::NoSpace) => {

@@ -1,12 +1,14 @@
 //! Builds the index from the log when a store is opened.
 //!
-//! Several threads read the records, in any order.
+//! Several threads read the records, in any order. The replay changes only the index and the byte counts of the
+//! segments; it writes no file.
 //!
 //! Invariants:
 //! * the record with the highest sequence determines the state of a key;
 //! * removals stay in the index as tombstones until the whole log is read, because a thread may read a key's older
 //!   value after the key's removal;
-//! * the keys of a line have different hashes.
+//! * the keys of a line have different hashes. If two of them collide, the caller must repeat the replay with another
+//!   hash key.
 
 use std::convert::Infallible;
 
@@ -53,7 +55,7 @@ impl<'a> Replay<'a> {
         self.collided.load(Ordering::Relaxed)
     }
 
-    /// Adds some records of a segment to the index.
+    /// Adds a batch of records from one segment to the index.
     pub(super) fn visit(
         &self,
         table: &SegmentTable,

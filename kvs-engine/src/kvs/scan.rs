@@ -1,4 +1,5 @@
-//! Reads a page of a scan: goes through the index in the order of hashes, and reads the record of each entry.
+//! Reads a page of a scan: goes through the index in the order of hashes, and reads the record of each entry. A scan
+//! can also write: it removes the expired keys that it finds.
 //!
 //! Invariants:
 //! * a key has one hash, and one index entry as long as the key exists. So a scan finds every key at most once;
@@ -20,9 +21,9 @@ use crate::scan::{Cursor, Entry, Page, PageBuilder, Scan};
 
 /// How many entries of a shard are copied at once under the shard's lock. The copy takes a few microseconds.
 const SLICE_ENTRIES: usize = 256;
-/// A page reads at most `MAX_PAGE_RECORDS` records, and each record counts as `1 + size / COUNTED_BYTES` records. So a
-/// page ends after about 20 MB of long records. The size matters because a scan reads every record completely, even if
-/// its key does not match.
+/// Each record counts as `1 + size / COUNTED_BYTES` records towards a page's limit of `MAX_PAGE_RECORDS`. So a page
+/// ends after reading about 20 MB, even if the records are long. The size matters because a scan reads every record
+/// completely, even if its key does not match.
 const COUNTED_BYTES: u64 = 1024;
 
 /// Reads one page.
@@ -78,8 +79,8 @@ fn begin_of(index: &Index, scan: &Scan) -> Result<(usize, u32)> {
     if usize::from(shard) < SHARDS { Ok((shard.into(), bits)) } else { Err(Error::WrongCursor) }
 }
 
-/// Reads the record of an index entry. Returns its sequence and entry if the key has the scan's prefix. The keys of
-/// a line have different hashes, so `hash` selects exactly one of them.
+/// Reads the record of an index entry. Returns the record's sequence and an `Entry` for the page, if the key has the
+/// scan's prefix. The keys of a line have different hashes, so `hash` selects exactly one of them.
 fn read_entry(
     reader: &Reader,
     hash: KeyHash,

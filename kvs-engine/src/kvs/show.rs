@@ -1,6 +1,6 @@
 //! Implements the fast path for gets, which reads several values that are already durable. The caller gets each value
-//! by reference, after the record's checksum is verified. This saves a copy, an allocation and a completion. Meanwhile,
-//! the next records are prefetched.
+//! by reference, after the record's checksum is verified. This saves a copy, an allocation and a completion. While the
+//! caller handles one value, the next records are prefetched.
 //!
 //! Invariants:
 //! * only durable values are passed to the caller;

@@ -1,4 +1,7 @@
-//! Defines `KvStore`, the public handle of a store. It starts the threads, and passes each call to a component.
+//! Defines `KvStore`, the public handle of a store. Opening a store locks its directory and recovers its log. A
+//! writable store also starts three threads: for commits, for preparing and sealing segments, and for background work
+//! such as compaction. The handle passes each call to a component. Only two functions here change files directly:
+//! `remove_from` deletes a store's files, and `build` creates and deletes the marker file `UNFINISHED`.
 
 use std::path::{Path, PathBuf};
 
@@ -57,7 +60,8 @@ impl KvStore {
             .is_ok_and(|files| files.flatten().any(|file| file.file_name().to_str().is_some_and(is_part)))
     }
 
-    /// Removes the files of a closed store. Other files in the directory stay.
+    /// Deletes the files of a store, which must be closed: this function does not lock the directory. Files are
+    /// selected by name, so any file that is named like a segment is deleted too. Other files in the directory stay.
     ///
     /// # Errors
     /// I/O errors.
@@ -174,7 +178,8 @@ impl KvStore {
     /// Does not wait until the changes are durable. Call [`kick`](KvsEngine::kick) to write them.
     ///
     /// The operations may use the space that is reserved for removals, so that no replica falls behind on a full disk.
-    /// The caller must therefore stop adding data while [`is_read_only`](Self::is_read_only) is true.
+    /// To keep that space from running out, the caller must stop adding data while [`is_read_only`](Self::is_read_only)
+    /// is true.
     ///
     /// ```
     /// use kvs_engine::{KvStore, Limits, Operation, Outcome};

@@ -1,5 +1,6 @@
-//! `Updater` applies operations that depend on the current values of their keys: conditional sets, takes, updates and
-//! transactions.
+//! `Updater` applies operations that depend on the current values of their keys: conditional sets, takes (get and
+//! remove), updates and transactions. It locks the keys' index shards, reads the values, and appends the changes to the
+//! log. Before the first write with an expiry, it also raises the format version in the manifest.
 //!
 //! Invariant: a response that reports an expired key as missing waits until the key's removal is durable. Otherwise,
 //! the key could reappear after a crash, if the system clock went backwards.
@@ -51,8 +52,9 @@ impl Updater {
         Ok(results)
     }
 
-    /// Locks the keys, adds their values to the draft, calls `act` and writes the draft's changes. If `uses_ballast` is
-    /// true, the changes may use the space that is reserved for removals. After an error, nothing is written.
+    /// Locks the keys, adds their values to `draft` (an in-memory working copy), calls `act` and writes the draft's
+    /// changes. If `uses_ballast` is true, the changes may use the space that is reserved for removals. After an error,
+    /// nothing is written.
     fn decide_locked(
         &self,
         mut keys: Vec<Vec<u8>>,

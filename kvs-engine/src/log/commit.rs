@@ -6,6 +6,9 @@
 //! thread writes the group ([`GroupCommit::request_commit`]). Lines that arrive meanwhile form the next group and share
 //! one fsync.
 //!
+//! A failed write or fsync poisons the log: all further writes are refused, and a short-lived thread passes the error
+//! to the queued waiters.
+//!
 //! Submodules:
 //! * `policy.rs` decides how long a group grows;
 //! * `buffer.rs` stores the lines;
@@ -177,8 +180,8 @@ impl<W: Waiter> GroupCommit<W> {
         let found = self.supply.wait_for(Wanted { bytes, for_removal: purpose == Purpose::Shrink });
         self.count_stall(began);
         let buffer = self.queue.lock();
-        // If the active segment has changed, another waiting append has already switched to a new segment. That segment
-        // has room, so ignore any error in `found`.
+        // If the active segment has changed, another waiting append has already switched to a new segment. Ignore any
+        // error in `found` then: the caller checks whether the new segment has room.
         if buffer.active.segment.id == active {
             found?;
         }
@@ -314,8 +317,8 @@ impl<W: Waiter> GroupCommit<W> {
         }
     }
 
-    /// As [`flush`](Self::flush), but the commit thread does the work. Use this method while changing files in the
-    /// directory, where `flush` could deadlock as follows:
+    /// As [`flush`](Self::flush), but the commit thread does the work. A thread that is changing files in the directory
+    /// must use this method, because `flush` could deadlock:
     /// * `flush` runs callbacks on the calling thread;
     /// * a callback drops the store's last handle, which closes the store;
     /// * the close waits for the directory change that the same thread is making.
@@ -434,9 +437,9 @@ impl<W: Waiter> GroupCommit<W> {
         self.supply.end(error.clone());
         self.queue.wake_all();
         if !waiters.is_empty() {
-            // Notify on a separate thread to avoid a deadlock. The caller may be changing the directory, and a callback
-            // that drops the store's last handle would wait for that change. If no thread can be started, the waiters
-            // are dropped, and each of them reports `Closed`.
+            // Notify on a separate thread to avoid a deadlock. A callback may drop the store's last handle, which
+            // closes the store. The close waits for file changes in the directory, and this thread may be making one.
+            // If no thread can be started, the waiters are dropped, and each of them reports `Closed`.
             let result = Err(error.clone());
             let thread = thread::Builder::new().name("log-notify".to_owned());
             if let Err(error) = thread.spawn(move || notify_all(waiters, &result)) {

@@ -2,8 +2,9 @@
 //! It locks a directory, keeps segment files and a manifest there, and runs two background threads.
 //!
 //! Invariants:
-//! * sequences increase by one with each entry. They start at 1, or at `before` after `purge_before` emptied the log;
-//! * an entry is reported as durable only after its fsync;
+//! * sequences increase by one with each entry. They start at 1. If `purge_before(n)` empties the log, they continue at
+//!   `n`;
+//! * under the default sync policy, an entry is reported as durable only after its fsync;
 //! * truncated and purged entries never reappear.
 
 mod core;

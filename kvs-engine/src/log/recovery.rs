@@ -1,5 +1,6 @@
-//! Opens a log after a clean shutdown or a crash: reads and checks the segments that the manifest lists, decides where
-//! the log ends, and deletes orphaned files.
+//! Opens a log after a clean shutdown or a crash: reads and checks the segments that the manifest lists, cuts off a
+//! torn write at the end, deletes orphaned files, and writes a new manifest. In a new directory, creates an empty log.
+//! `open.rs` runs the steps.
 
 mod begin;
 pub(crate) mod checkpoint_state;

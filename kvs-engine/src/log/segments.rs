@@ -47,8 +47,7 @@ pub(crate) struct SegmentManager {
     storage: Arc<dyn Storage>,
     /// The log ID: 32 hexadecimal digits in the manifest and in every segment.
     log: String,
-    /// The current manifest. This lock has rank 1 in the lock order, and is held across I/O while the manifest is
-    /// written.
+    /// The current manifest. This lock is held across I/O while the manifest is written; `log.rs` has the lock order.
     manifest: Mutex<Manifest>,
     /// Whether the manifest's format version allows records with an expiry time.
     has_expiry: AtomicBool,

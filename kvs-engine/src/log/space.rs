@@ -1,5 +1,5 @@
-//! `SpaceManager` decides which writes are accepted as the volume fills up. It also grows and releases the ballast
-//! file, which reserves disk space.
+//! `SpaceManager` decides which writes are accepted as the volume fills up. It also grows, shrinks and deletes the
+//! ballast file, which reserves disk space.
 //!
 //! Invariants:
 //! * while the ballast file is below its full size, writes that make the data larger are refused;
@@ -36,12 +36,12 @@ pub(super) enum SpaceState {
 pub(crate) struct SpaceManager {
     storage: Arc<dyn Storage>,
     sizes: Sizes,
-    /// Whether a compaction is using the ballast. This lock has rank 1 in the lock order, and is taken before the
-    /// manifest's lock. It is held across I/O while space is reserved for the ballast or for a segment.
+    /// Whether a compaction is using the ballast. This lock is taken before the manifest's lock. It is held across I/O
+    /// while space is reserved for the ballast or for a segment.
     is_lent: Mutex<bool>,
     /// The length of the ballast file.
     ballast_bytes: AtomicU64,
-    /// This lock is the last in the lock order (rank 4), and is never held across I/O.
+    /// This lock is the last in the lock order, and is never held across I/O.
     state: Mutex<SpaceState>,
     /// Whether `state` is `Available`. A write checks this flag to avoid locking `state`. Set while `state` is locked.
     is_available: AtomicBool,
@@ -118,7 +118,7 @@ impl SpaceManager {
     pub(crate) fn missing_bytes(&self) -> u64 {
         match *self.state.locked() {
             SpaceState::Available => return 0,
-            // Ask for just one byte. Any freed space lets some removals succeed, and those removals make more space
+            // Report just one byte. Any freed space lets some removals succeed, and those removals make more space
             // reclaimable.
             SpaceState::AllRefused(_) => return 1,
             SpaceState::GrowthRefused(_) => {}
@@ -131,7 +131,8 @@ impl SpaceManager {
         wanted_bytes.saturating_sub(self.storage.free_bytes())
     }
 
-    /// Releases the ballast for a compaction, until [`end_loan`](Self::end_loan).
+    /// Deletes the ballast file, so that a compaction can use its space. The file is not recreated before
+    /// [`end_loan`](Self::end_loan).
     pub(crate) fn lend_ballast(&self) {
         let mut guard = self.lock();
         *guard.is_lent = true;

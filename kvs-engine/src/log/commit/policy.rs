@@ -1,9 +1,10 @@
-//! `CommitPolicy` decides how long a group of records grows before it is written and fsynced.
+//! `CommitPolicy` decides how long a group of records grows before it is written and fsynced. It only computes the
+//! delay; `queue.rs` does the waiting.
 //!
-//! New records wait in a queue while a group is being committed. If the next commit began immediately, the clients that
-//! just received a response would send their next requests to a busy disk. Two groups would then alternate, and every
-//! client would wait for two fsyncs. So the next group waits briefly for the requests of these clients. This wait is
-//! called the commit delay.
+//! New records wait in a queue while a group is being committed. If the next commit began immediately, it would not
+//! include the next requests of the clients that just received a response. The clients would split into two alternating
+//! groups, and every request would wait for two fsyncs. So the next group waits briefly for the requests of these
+//! clients. This wait is called the commit delay.
 //!
 //! Invariant: a group is delayed at most once, and for at most half the duration of the last commit.
 //!
@@ -101,8 +102,9 @@ impl CommitPolicy {
     /// Records the result of a commit delay: the group waited for `missing` records, and `arrived` records came. The
     /// delay was successful if `arrived >= missing * 3 / 4`.
     ///
-    /// This threshold excludes clients that write without waiting for responses, because a delay does not help them.
-    /// Such clients deliver only about half of the missing records, because the delay lasts half as long as an fsync.
+    /// A delay does not help clients that write without waiting for responses, so it must count as a miss for them.
+    /// These clients write at a steady rate, and the delay lasts half as long as an fsync. So they deliver only about
+    /// half of the missing records, which is below the threshold.
     pub(super) fn record_wait(&mut self, missing: u64, arrived: u64) {
         if arrived * 4 >= missing * 3 {
             self.misses = self.misses.saturating_sub(1);

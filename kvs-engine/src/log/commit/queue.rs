@@ -18,7 +18,7 @@ const IDLE_TICK: Duration = Duration::from_secs(1);
 pub(super) type Locked<'a, W> = MutexGuard<'a, WriteBuffer<W>>;
 
 pub(super) struct CommitQueue<W> {
-    /// The write buffer. Its lock has rank 2 in the lock order: it is taken after the locks of the index.
+    /// The write buffer. Its lock is taken after the shard locks of a store's index; `log.rs` has the log's lock order.
     buffer: Mutex<WriteBuffer<W>>,
     /// Wakes the commit thread.
     work: Condvar,

@@ -1,5 +1,6 @@
 //! `GroupWriter` does the I/O of a commit. It writes one group to the segment files, fsyncs them, and reports the
-//! duration and size of both steps to the `Observer` from the options.
+//! duration and size of both steps to the `Observer` from the options. If a write fails because the disk is full, it
+//! deletes the ballast file and retries the write once.
 //!
 //! Invariants: an fsync is never retried; after an error, the content of the files is unknown, so the caller must
 //! poison the log.

@@ -15,7 +15,8 @@ use crate::storage::{StorageFile, read_all, read_exact_at};
 /// The size limit for a file that consists of one line, in bytes: enough to list 100,000 segments, with spare room.
 const MAX_LIST_BYTES: u64 = 64 * 1024 * 1024;
 
-/// Encodes `payload` as JSON in a framed line. The line's lag is 0, which marks `sequence` itself as durable.
+/// Encodes `payload` as JSON in a framed line. The line's lag field (see `frame.rs`) is 0, which marks `sequence`
+/// itself as durable.
 pub(crate) fn json_line(sequence: u64, payload: &impl Serialize) -> Vec<u8> {
     let payload = serde_json::to_vec(payload).expect("numbers and text have a JSON form");
     let mut line = Vec::new();

@@ -1,5 +1,6 @@
 //! Encodes and tracks groups, which are lines that take effect atomically. The first line of a group is called its
-//! announcement, and says how many lines follow.
+//! announcement, and says how many lines follow. These groups are unrelated to the groups of `commit.rs`, which only
+//! share an fsync.
 //!
 //! One line with many mutations would be atomic as well. But to get one mutation, a reader would have to read, verify
 //! and search the whole line.

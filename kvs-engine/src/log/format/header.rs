@@ -1,5 +1,5 @@
-//! Writes and checks the header, which is the first line of a segment file. The header has the format version, the log
-//! ID and the segment number, so that recovery detects a renamed file or a file of another store.
+//! Encodes, reads and checks the header, which is the first line of a segment file. The header has the format version,
+//! the log ID and the segment number, so that recovery detects a renamed file or a file of another store.
 //!
 //! Invariant: a header is accepted only if it equals, byte for byte, the header that a supported version writes.
 

@@ -2,6 +2,7 @@
 //!
 //! The file is one framed line, whose sequence is the manifest's generation. Each change replaces the whole file: write
 //! `MANIFEST.new`, fsync it, rename it, fsync the directory. A crash at any point leaves the old or the new manifest.
+//! On a full disk, `Manifest::write` deletes the ballast file to make room.
 //!
 //! Invariants: an unlisted segment is not part of the log; a segment that is listed must exist; a segment's file is
 //! deleted only after a manifest that does not list the segment is durable.
@@ -101,8 +102,8 @@ impl Sealed {
         self.last = self.last.max(sequence);
     }
 
-    /// Whether the segment may contain a value that a removal with this sequence made obsolete. If so, the removal must
-    /// be kept.
+    /// Whether the segment may contain a value that the removal record at `sequence` made obsolete. If so, a compaction
+    /// must keep that removal record, or the value would reappear.
     pub(crate) fn may_hold_older(&self, sequence: u64) -> bool {
         self.first <= sequence && self.compacted_at.is_none_or(|at| at < sequence)
     }
@@ -267,7 +268,7 @@ impl Manifest {
     }
 
     /// Whether the directory's `MANIFEST` file contains this manifest. Compares the contents instead of the file's
-    /// identity, because every change creates a new file.
+    /// identity, because every change creates a new file. Also returns `true` if the file exists but can't be read.
     pub(crate) fn is_current(&self, storage: &dyn Storage) -> bool {
         let line = self.to_line();
         let found = storage.open_to_read(MANIFEST_NAME).and_then(|file| {

@@ -1,4 +1,5 @@
-//! Defines `Core`, the state that the handles and threads of a [`FramedLog`](super::FramedLog) share.
+//! Defines `Core`, the state that the handles and threads of a [`FramedLog`](super::FramedLog) share. `Core` locks the
+//! directory, recovers the log, and implements appends and reads.
 
 use super::options::{Entry, LogOptions, ReadLimits};
 use super::sparse_index::SparseIndex;
@@ -23,7 +24,7 @@ use crate::threads::{Job, Service};
 /// State shared by handles and threads.
 pub(super) struct Core {
     pub(super) log: Log<EntryWaiter>,
-    /// In the lock order, this lock has rank 3: it is taken after the write buffer's lock. It is never held across I/O.
+    /// This lock is taken after the write buffer's lock. It is never held across I/O.
     pub(super) index: Mutex<SparseIndex>,
     pub(super) waiters: Arc<DurabilityWaiters>,
     payload_bytes: usize,

@@ -6,8 +6,8 @@
 //! a crash leaves either the old log or the new one.
 //!
 //! Copying also ensures that no file in the manifest has a line beyond the new end of the log. Such a line could
-//! reappear as an entry. Its prefix also stores a durable sequence, so recovery could report the removed entries as
-//! missing.
+//! reappear as an entry. Its prefix could also mark removed entries as durable, and recovery would then report their
+//! absence as corruption.
 //!
 //! | crash after …                             | leaves …                        | next open …                     |
 //! |-------------------------------------------|---------------------------------|---------------------------------|
@@ -132,8 +132,8 @@ pub(super) fn purge(core: &Core, before: u64) -> Result<()> {
     Ok(())
 }
 
-/// Replaces the removed segments by a new last segment. Call it only while appends are blocked and everything is
-/// durable.
+/// Replaces the segments from `end.removed_from` on by a new last segment, and deletes their files. Call it only while
+/// appends are blocked and everything is durable.
 fn move_end(core: &Core, end: &NewEnd) -> Result<()> {
     core.log.with_ballast(|is_last_attempt| {
         let room_bytes = if is_last_attempt { 0 } else { core.log.segment_bytes };
@@ -152,7 +152,8 @@ fn copy_failed(error: std::io::Error) -> Error {
 fn create_end(core: &Core, end: &NewEnd, room_bytes: u64) -> Result<Arc<Segment>> {
     let kept_bytes = end.kept.as_ref().map_or(0, |(_, first, stop)| stop.offset - first.offset);
     // Allow for the longest possible header, because the segment's number is not known yet. The capacity still stays
-    // within the maximum file size: the copy omits at least one line, which outweighs the longer header.
+    // within the maximum file size: the copy omits at least one line, and any line is longer than the extra digits in
+    // the header.
     let capacity = room_bytes.max(header_line(core.log.segments.log(), MAX_NUMBER).len() as u64 + kept_bytes);
     core.log.segments.create(capacity, Preallocation::Zeros).map_err(copy_failed)
 }

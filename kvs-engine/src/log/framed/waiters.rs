@@ -71,7 +71,7 @@ pub(super) struct DurabilityWaiters {
     /// Number of threads that wait in `drain` for `pending` to reach zero.
     draining_threads: AtomicUsize,
     drained: Condvar,
-    /// This lock is the last in the lock order (rank 4). No callback runs and no lock is taken while it is held.
+    /// This lock is the last in the lock order. No callback runs and no lock is taken while it is held.
     registry: Mutex<Registry>,
 }
 

@@ -1,4 +1,6 @@
-//! Chooses the segment that a newly opened log appends to, seals the other unsealed segments, and writes the manifest.
+//! Chooses or creates the segment that a newly opened log appends to, and writes the manifest. Every other unsealed
+//! segment is truncated after its last record and sealed, or deleted if it has no records. On a full disk, this module
+//! may delete the ballast file to make room.
 //!
 //! Invariant: the new manifest is durable before anything is appended, and before any file in the old manifest is
 //! deleted.

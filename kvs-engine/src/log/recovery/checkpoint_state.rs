@@ -1,4 +1,5 @@
-//! `CheckpointState` describes which records of a log a checkpoint covers, so that recovery can skip them.
+//! `CheckpointState` describes which records of a log a checkpoint covers, so that recovery can skip them. A checkpoint
+//! is a saved copy of a store's index, and covers the records that the copy already reflects.
 
 use std::collections::BTreeMap;
 

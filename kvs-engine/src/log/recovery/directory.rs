@@ -1,4 +1,6 @@
-//! Reads the manifest when a log is opened, or creates the manifest for a new log. Deletes orphaned files.
+//! Reads the manifest when a log is opened, or creates the manifest for a new log. Also deletes the files that an open
+//! log does not need: segment files that `orphans.rs` classifies as deletable, `MANIFEST.new`, `BACKUP` and
+//! `RESERVE.removals`.
 //!
 //! Invariants: a new log is never created in a directory that may have lost its manifest; a file is never deleted while
 //! a crash could restore a manifest that lists it.
@@ -35,9 +37,9 @@ pub(crate) fn read_or_create(storage: &dyn Storage, holds: Holds) -> Result<Mani
     Ok(manifest)
 }
 
-/// Deletes files that the manifest does not list. If such a file proves that the manifest is outdated or from another
-/// store, fails and deletes nothing. Returns a number above all existing segment numbers of this log. `last` is the
-/// last sequence in the listed segments.
+/// Deletes the orphaned and obsolete files of this log. If an unlisted segment file proves that the manifest is
+/// outdated or from another store, fails and deletes nothing. Returns a number above all existing segment numbers of
+/// this log. `last` is the last sequence in the listed segments.
 pub(super) fn remove_orphans(storage: &dyn Storage, manifest: &Manifest, last: u64) -> Result<u64> {
     let failed = |error| Error::io("deleting orphaned files", error);
     let mut highest = manifest.segments.iter().map(|entry| entry.id).max().unwrap_or(0);

@@ -1,4 +1,5 @@
-//! Recovers the end of the log: cuts off a torn write, and makes the remaining records durable again.
+//! Recovers the end of the log: cuts off a torn write by overwriting it with zeros. Also rewrites and fsyncs the
+//! remaining records that may not be durable. Only the files of unsealed segments are written.
 //!
 //! Invariants: no acknowledged record is cut off; no record is visible before it is durable.
 
@@ -68,9 +69,9 @@ fn visit_open(opening: &Opening<'_>, open: &Open) -> Result<()> {
     })
 }
 
-/// Rewrites and fsyncs all records that may not be durable. After a failed fsync, the operating system may return
-/// cached bytes that never reached the disk. The operating system has marked these bytes as clean, so an fsync alone
-/// would not write them.
+/// Rewrites and fsyncs all records that may not be durable, and writes the zeros that replace a torn tail. After a
+/// failed fsync, the operating system may return cached bytes that never reached the disk. The operating system has
+/// marked these bytes as clean, so an fsync alone would not write them.
 fn write_again(opening: &Opening<'_>, open: &Open, durable: u64) -> Result<()> {
     let first = open.scan.records.iter().find(|found| found.sequence > durable).map(|found| found.offset);
     let from = first.unwrap_or(open.scan.end_offset);

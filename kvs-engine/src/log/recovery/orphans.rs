@@ -1,10 +1,11 @@
-//! Classifies orphans, which are segment files that the manifest does not list. Most orphans are left by a crash, and
-//! recovery deletes those. But if a user restored an older manifest, or the manifest of another store, the orphans
-//! contain the data. An orphan can also be a user's own file that is named like a segment, such as `20260131.log`.
+//! Classifies orphans, which are segment files that the manifest does not list. This module only reads. Most orphans
+//! are left by a crash, and `directory.rs` deletes those. But if a user restored an older manifest, or the manifest of
+//! another store, the orphans contain the data. An orphan can also be a user's own file that is named like a segment,
+//! such as `20260131.log`.
 //!
-//! Invariants: never delete a file that may hold the only copy of a record, or that this log did not create. An orphan
-//! from a crash is either empty or duplicates records of listed segments, because of a compaction. So such an orphan
-//! has no record after the end of the log.
+//! Invariants: never delete a file that may hold the only copy of a record, or that this log did not create. In a
+//! store, an orphan from a crash is either empty, or an input or output of a compaction. So it has no record after the
+//! end of the log.
 
 use std::io;
 

@@ -1,5 +1,6 @@
-//! `Opening` reads the segment files while a log is being opened. A sealed segment must be complete to its last byte;
-//! `end.rs` decides where the unsealed segments end.
+//! `Opening` reads the segment files while a log is being opened, on several threads, and passes their records to a
+//! callback. It writes no file. A sealed segment must be complete to its last byte; `end.rs` decides where the unsealed
+//! segments end.
 
 use std::io;
 

@@ -1,4 +1,5 @@
-//! Classifies the end of a log after a crash: clean, a torn write, or corruption of acknowledged data.
+//! Classifies the end of a log after a crash: clean, a torn write, or corruption of acknowledged data. Also finds the
+//! valid lines that follow damage. This module does no I/O.
 //!
 //! Recovery applies the first matching rule below. `expected` is the sequence that should come next after the last
 //! valid line. `durable` is the highest sequence that the manifest or any valid line marks as durable, including lines
@@ -9,8 +10,8 @@
 //!    **corruption**. A torn write leaves zeros, never a wrong byte or a shorter file.
 //! 4. Otherwise it is a **torn tail**, which was never acknowledged: it is cut off, with all later bytes.
 //!
-//! If the last lines of a group are missing, the whole group is torn. Recovery cuts the log at the start of the group,
-//! unless the group's first line was durable (rule 2).
+//! If the last lines of an atomic group (see `format/group.rs`) are missing, the whole group is torn. Recovery cuts the
+//! log at the start of the group, unless the group's first line was durable (rule 2).
 
 use serde::de::IgnoredAny;
 

@@ -1,5 +1,5 @@
-//! Manages the ballast file, which reserves disk space. The space is released when the volume is full, so that
-//! operations which free space can continue.
+//! Creates, resizes and deletes the ballast file `RESERVE.compaction`, which holds no data and only reserves disk
+//! space. The space is released when the volume is full, so that operations which free space can continue.
 //!
 //! A compaction, or a write that is already in progress, may use the whole ballast. Removals may use
 //! [`Sizes::for_removals`] bytes.
@@ -91,6 +91,7 @@ pub(crate) fn shrink(storage: &dyn Storage, bytes: u64) -> io::Result<u64> {
     Ok(length.min(bytes))
 }
 
+/// Opens the ballast file. If that fails with a permanent error, deletes the directory entry and creates an empty file.
 fn open(storage: &dyn Storage) -> io::Result<Arc<dyn StorageFile>> {
     match storage.open(NAME) {
         Ok(file) => return Ok(file),

@@ -1,8 +1,8 @@
-//! Finds files that another program removed, replaced or truncated while the log has them open.
+//! Finds files that another program removed, replaced or truncated while the log has them open. Changes no file.
 //!
-//! Invariant: a file that the log itself deletes is never reported. The log removes a file from the durable manifest
-//! before deleting the file, and never reuses a segment number. So this module checks the files first and the manifest
-//! afterwards. If the manifest still lists a missing file, another program deleted that file.
+//! Invariant: a file that the log itself deletes is never reported. An open log removes a file from the durable
+//! manifest before deleting the file, and never reuses a segment number. So this module checks the files first and the
+//! manifest afterwards. If the manifest still lists a missing file, another program deleted that file.
 
 use std::path::PathBuf;
 

@@ -1,5 +1,6 @@
 //! Reuses the file of a compacted segment for the output of the next compaction. Overwriting a file takes less I/O than
-//! creating a new file and deleting the old one.
+//! creating a new file and deleting the old one. The file is renamed and gets a new header. If the file can't be
+//! reused, it is deleted.
 //!
 //! Invariant: a file is overwritten only if no reader can see it. All of these conditions must hold:
 //! * the durable manifest does not list the file;
@@ -7,8 +8,8 @@
 //! * this process created the file;
 //! * no backup has linked the file.
 //!
-//! A link count of one does not prove the last condition. A process that opened a backup as a store may have unlinked
-//! the file and still be reading it.
+//! A link count of one does not prove the last condition. Another process may have opened the backup as a store,
+//! deleted the backup's link, and still be reading the file.
 //!
 //! After a crash, the file has its old or its new name, and the manifest lists neither.
 

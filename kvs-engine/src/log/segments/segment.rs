@@ -6,8 +6,8 @@
 //! * the file of a sealed segment is not written again, because a backup may share it as a hard link. There are two
 //!   exceptions. Recovery may unseal the last segment, and a compaction may reuse a file that was never shared
 //!   (`reuse.rs`);
-//! * a file is zero-filled and fsynced before its first record. So an append changes no metadata of the file system,
-//!   and unwritten bytes read as zero after a crash.
+//! * a file for appends is preallocated and fsynced before its first record. So an append does not change the file's
+//!   length, and unwritten bytes read as zero after a crash.
 
 use std::io;
 use std::path::PathBuf;
@@ -28,7 +28,7 @@ const MAX_TAKEN_NAMES: u32 = 10_000;
 
 /// One file of the log.
 pub(crate) struct Segment {
-    /// The number in the file name; never used twice in one directory.
+    /// The number in the file name; not reused while the log is open.
     pub(crate) id: u64,
     pub(crate) file: Arc<dyn StorageFile>,
     /// Where the first record begins.

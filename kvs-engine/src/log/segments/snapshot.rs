@@ -44,9 +44,10 @@ impl Snapshot {
         };
         let mut parts: Vec<Part> = manifest.segments.iter().rev().map(part).collect();
         parts.reverse();
-        // After the flush and before the manifest was read, a compaction may have dropped removal records up to
-        // `manifest.durable`. A store that is opened from the backup must assign sequences above `manifest.durable`.
-        // Otherwise, its compactions could drop a new removal while an older value of the key still exists.
+        // A compaction may have finished between the flush and the read of the manifest. Its output then claims that
+        // all removals up to some sequence, at most `manifest.durable`, are applied (`compacted_at`). So a store that
+        // is opened from the backup must assign sequences above `manifest.durable`. Otherwise, a new removal could
+        // count as applied and be dropped, while an older value of the key still exists.
         Self { last_sequence: last_sequence.max(manifest.durable), manifest, parts }
     }
 }

@@ -1,5 +1,6 @@
-//! `SegmentSupply` provides the next segment for appends, and collects the full ones for sealing. The segment thread
-//! prepares and seals the segments ([`Log::run_segments`](crate::log::Log::run_segments)).
+//! `SegmentSupply` provides the next segment for appends, and queues the full ones, called retired, for sealing. It
+//! does no I/O: the segment thread prepares and seals the segments
+//! ([`Log::run_segments`](crate::log::Log::run_segments)).
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -29,7 +30,7 @@ pub(crate) enum Task {
 
 #[derive(Default)]
 pub(crate) struct SegmentSupply {
-    /// In the lock order, this lock has rank 3: it is taken after the write buffer's lock. It is never held across I/O.
+    /// This lock is taken after the write buffer's lock. It is never held across I/O.
     state: Mutex<State>,
     /// Wakes the segment thread.
     work: Condvar,

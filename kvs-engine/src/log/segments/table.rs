@@ -1,4 +1,5 @@
-//! `SegmentTable` maps slots to segments. Readers use an immutable copy, a `View`.
+//! `SegmentTable` maps slots to segments. A slot is a small number that the index stores instead of the segment number.
+//! Readers use an immutable copy of the table, a `View`.
 //!
 //! Invariants: as long as the index refers to a slot, the slot holds the same segment; a view needs no lock.
 
@@ -9,7 +10,7 @@ use crate::sync::{Arc, StdArc};
 /// stale index entry does not find a different segment in the slot.
 const MIN_SLOTS: usize = 1024;
 
-/// Maps slots to segments. A slot is a small number that the index stores instead of the segment number.
+/// Maps slots to segments.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct SegmentTable {
     slots: Vec<Option<Arc<Segment>>>,
