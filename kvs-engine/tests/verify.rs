@@ -77,8 +77,8 @@ fn undamaged_store_verifies_when_open_killed_or_closed() {
     assert_eq!(closed.bytes, total, "every byte of every file was read");
 }
 
-/// Flips every bit of every file. Verification must report each flip, and must classify it as damage if and only if the
-/// store can't be opened.
+/// Flips every bit at the start of each file, where the records are, and a sample of the later bits. Verification must
+/// report each flip, and must classify the flip as damage if and only if the store can't be opened.
 #[test]
 fn verification_and_opening_agree_about_every_flipped_bit() {
     for killed in [false, true] {
@@ -104,7 +104,7 @@ fn verification_and_opening_agree_about_every_flipped_bit() {
                 let report = verify_storage(&disk.after_kill()).unwrap_or_else(|error| panic!("{name} {bit}: {error}"));
                 damaged += u32::from(!report.is_sound());
                 assert!(!report.findings.is_empty(), "{name} bit {bit} was flipped, and nothing is reported");
-                // Opening a store takes a hundred times as long as verifying it.
+                // Open the store only for every 61st bit, because opening takes 100 times as long as verifying.
                 if bit % 61 != 0 {
                     disk.flip_bit(&name, bit);
                     continue;
@@ -408,7 +408,8 @@ fn segment_of_another_store_is_not_deleted() {
     assert_eq!(content_of(&disk, "00000099.log"), content_of(&other, "00000001.log"));
 }
 
-/// Foreign files have names like segments: one name is a date, and the other is the highest possible segment number.
+/// Two files that the store did not write are named like segments. One name is a date, and the other is the highest
+/// possible segment number.
 #[test]
 fn foreign_files_are_kept_and_do_not_advance_segment_numbers() {
     let disk = MemoryStorage::new();

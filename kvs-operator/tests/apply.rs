@@ -83,8 +83,9 @@ async fn the_first_apply_writes_six_objects_and_the_second_writes_nothing() {
     assert_eq!(fixture.server.writes(), [""; 0]);
 }
 
-/// If the StatefulSet's status were newer than the observed pods, the store would become Ready while its members are
-/// listed as not ready. The next reconcile would then rewrite the status of an idle store.
+/// The response to an apply may have a StatefulSet status that is newer than the observed pods. With that status, the
+/// store would become Ready while its members are listed as not ready. The next reconcile would then rewrite the status
+/// of an idle store.
 #[tokio::test]
 async fn an_apply_keeps_the_stateful_set_status_that_was_read_before_the_pods() {
     for spec in ["{}", "{threadPool: {strategy: rayon}}"] {

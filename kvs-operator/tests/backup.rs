@@ -1,4 +1,5 @@
-//! Tests the plan and the status of backups and schedules at each stage of a backup.
+//! Tests the plan and the status of backups and schedules at each stage of a backup. `KVS_FIX=1` rewrites the expected
+//! Jobs in tests/golden-jobs.
 #![allow(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
 use crate::support;
@@ -369,7 +370,7 @@ fn a_manual_backup_that_never_starts_fails_after_a_day() {
     let (is_failed, event) = look(&monday, &nothing, "2026-12-01T02:00:00Z");
     assert!(is_failed && event.reason == "NeverBegan" && event.severity == EventType::Warning, "{event:?}");
     assert!(event.note.contains("StoreMissing") && event.note.contains("KvsStore orders"), "{}", event.note);
-    // A backup also fails if an unrelated Job blocks the backup's Job name for 24 hours.
+    // A backup also fails if an unrelated Job has the name that the backup's Job needs for 24 hours.
     let mut other = job(&monday, json!({}));
     other.metadata.owner_references.as_mut().unwrap()[0].uid = "another".into();
     let taken = Observed { job: Some(other), pod_result: None, prerequisites: None };

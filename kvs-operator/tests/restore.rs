@@ -68,7 +68,7 @@ fn pod(observed: &Observed, phase: &str, code: Option<i32>) -> Pod {
     Pod { metadata, spec: template.spec, status: serde_json::from_value(status).unwrap() }
 }
 
-/// A cluster in which the store was applied while its backup existed.
+/// A cluster in which the restore has begun: the StatefulSet was applied while the backup existed.
 fn begun() -> Observed {
     let new = Observed { source: BootstrapSource::Backup(source()), ..Observed::default() };
     let mut set = stateful_set(&valid(&store_with(SPEC)), &new);
@@ -147,7 +147,8 @@ fn a_started_restore_continues_if_the_kvs_backup_is_deleted_or_recreated() {
         assert!(restores(&pod_spec(&restoring, SPEC)), "the pod continues");
         let done = [pod(&live, "Pending", Some(0))];
         assert_eq!(restoring.source.restored(set, &done), Some(source()), "the restore completes later");
-        // None of the following cases shows that this store's restore has started, so the problem remains.
+        // The backup's problem is still reported if the StatefulSet is missing, belongs to another store, or does not
+        // restore a backup.
         assert!(checked().or_in_progress("monday", uid, None).problem().is_some());
         assert!(checked().or_in_progress("monday", "another store", set).problem().is_some());
         let empty = stateful_set(&valid(&store_with("{}")), &Observed::default());

@@ -1,4 +1,5 @@
-//! `Members` runs all members of a replicated store in one process, each with its own directory.
+//! `Members` runs all members of a replicated store in one process. Each member has its own temporary directory and
+//! listens on a loopback port.
 
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
@@ -22,6 +23,7 @@ pub(crate) struct Members {
     pub(crate) directory: TempDir,
     /// The member list that a member gets when it is opened.
     pub(crate) addresses: Vec<String>,
+    /// The value of `Group::is_founded` that a member gets when it is opened: whether the group should have data.
     pub(crate) is_founded: bool,
     /// The time of each member's machine, in milliseconds.
     pub(crate) times: Vec<Arc<AtomicU64>>,

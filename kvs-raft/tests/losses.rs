@@ -11,8 +11,8 @@ use crate::group::{Members, retry, wait_for};
 
 const VALUE: &[u8] = b"the value that is damaged";
 
-/// Creates three members that store `VALUE` under `key`. The first member's store is directly in its data directory,
-/// because that member did not receive a snapshot.
+/// Creates three members that store `VALUE` under `key`. The first member receives no snapshot, so its segment files
+/// are directly in its data directory, where `damage` finds them.
 fn with_a_key() -> Members {
     let members = Members::with_existing_store(|store| store.set("key", VALUE).unwrap());
     members.wait_until_all_vote();

@@ -137,7 +137,7 @@ fn a_leader_with_an_outdated_list_removes_no_member() {
     members.open(0);
     members.addresses = all;
     members.make_leader(0);
-    // The leader checks the membership five times during this sleep, so it has enough chances to change it.
+    // The leader checks the membership five times during this sleep, so a wrong removal has time to happen.
     std::thread::sleep(Duration::from_secs(1));
     members.stop(0);
     retry(|| members.store(1).set("key", "value"));

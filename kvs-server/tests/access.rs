@@ -1,5 +1,5 @@
 //! Authentication, the limits for unauthenticated clients, and the protection of secrets. `access_matrix.rs` tests the
-//! permissions.
+//! permissions. The tests start real server processes; one test makes the server listen on `0.0.0.0`.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use crate::support;
@@ -160,8 +160,8 @@ fn failed_authentications_are_delayed_counted_and_close_the_connection() {
     // Meanwhile, a client with a valid token can still connect.
     let mut client = Talk::plain(server.addr);
     assert_eq!(authenticate(&mut client, Protocol::Json, READER), r#"{"ok":null}"#);
-    // An authenticated client may pipeline many requests, but that gives it no additional guesses. A valid token after
-    // too many wrong ones is refused.
+    // An authenticated client may pipeline many requests, but pipelining gives it no additional guesses. A valid token
+    // after too many wrong ones is refused.
     let guesses = "{\"auth\":{\"token\":\"guess\"}}\n".repeat(100);
     client.send(format!(
         "{guesses}{{\"auth\":{{\"token\":\"{WRITER}\"}}}}\n{{\"set\":{{\"key\":\"k\",\"value\":\"v\"}}}}\n"
@@ -318,8 +318,8 @@ fn secrets_do_not_leak_into_logs_responses_or_files() {
     let (_, printed, _) = output(command().current_dir(here.path()).args(["config", "print"]).args(arguments));
     assert!(printed.contains("authTokens: tokens"), "{printed}");
     seen.push(printed);
-    // Start a server on an occupied port, so that it fails and writes the cause to the termination log.
     seen.push(server.stop());
+    // Start a server on an occupied port, so that it fails and writes the cause to the termination log.
     let occupied = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = occupied.local_addr().unwrap().to_string();
     let (_, _, error) = output(command().current_dir(here.path()).args(arguments).args(["--addr", &addr]));

@@ -1,7 +1,7 @@
 //! Permissions: every verb with every role, over every transport, in both protocols, in every state of a connection.
 //!
-//! Each combination is a `Cell`. The cells are generated, so that none is missing. A cell counts as tested only if its
-//! response was checked.
+//! Each combination is a `Cell`. The cells are generated, so that none is missing. The test starts real server
+//! processes and opens one connection for each cell. A cell counts as tested only if its response was checked.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use crate::support;
@@ -318,7 +318,8 @@ fn judge(cell: &Cell, response: &str) {
     assert_eq!(!is_refusal(response, cell.role), cell.is_permitted(), "{cell:?}: {response}");
 }
 
-/// Sends the request of each cell on its own connection, because some responses are long.
+/// Sends the request of each cell and checks the first line of the response. Each cell needs its own connection,
+/// because the rest of a long response stays unread. Returns the number of cells.
 fn judge_all(servers: &Servers, mut connections: Vec<(Cell, Talk)>) -> usize {
     // Send all wrong tokens first, because the server delays its response to each wrong token by half a second.
     for (cell, client) in connections.iter_mut().filter(|(cell, _)| cell.state == State::AfterFailure) {

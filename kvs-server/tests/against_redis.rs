@@ -1,4 +1,5 @@
-//! Compares the replies of the server with those of Redis, command by command.
+//! Compares the replies of the server with those of Redis, command by command. The test starts both servers as
+//! processes on loopback ports. If Redis is not installed, the test is skipped, or fails if `CI` is set.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use crate::support;
@@ -47,8 +48,8 @@ fn words(line: &str) -> Vec<String> {
     line.split(' ').map(word).collect()
 }
 
-/// Whether two replies match. Our error message may have extra text at the end. TTLs may differ, because the two
-/// commands run at different times.
+/// Whether two replies match. Our error message may have extra text at the end. Any number above 40 may differ by 20%,
+/// because it may be a TTL and the two commands run at different times.
 fn agree(redis: &Reply, ours: &Reply) -> bool {
     match (redis, ours) {
         (Reply::Error(redis), Reply::Error(ours)) => ours.starts_with(redis.trim_end_matches([' ', '.'])),

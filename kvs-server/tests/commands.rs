@@ -291,8 +291,8 @@ fn an_interrupted_restore_starts_over_and_a_completed_one_is_skipped() {
 fn a_fifo_in_place_of_a_file_does_not_block_a_restore() {
     let here = with_store();
     succeed(here.path(), &["backup", "--to", "backup"]);
-    // Each iteration replaces one more file with a FIFO. The restore opens these files in reverse list order, so it
-    // always fails on the newest FIFO. The directory `data.restoring` simulates an interrupted restore.
+    // Each iteration replaces one more file with a FIFO. The restore opens the last file of the list first, so it
+    // always fails on the FIFO of the current iteration. `data.restoring` simulates an interrupted restore.
     fs::create_dir(here.path().join("data.restoring")).unwrap();
     for name in ["data.restoring/LOCK", "backup.sha256", "backup/BACKUP"] {
         let _ = fs::remove_file(here.path().join(name));

@@ -1,4 +1,5 @@
-//! Helpers for the tests of crashes, damage and I/O faults.
+//! Helpers for the tests of crashes, damage and I/O faults. The helpers use in-memory directories; only
+//! `save_for_debugging` writes to the real file system.
 
 #![allow(dead_code, reason = "each test binary uses only some of the helpers")]
 
@@ -131,7 +132,8 @@ pub(crate) fn data_files(disk: &MemoryStorage) -> Vec<String> {
     names
 }
 
-/// Writes the files of a directory to disk for inspection; returns their location.
+/// Copies the files of `disk` to `$CARGO_TARGET_TMPDIR/<label>` for inspection, and returns that path. Deletes any
+/// existing directory at that path first.
 pub(crate) fn save_for_debugging(disk: &MemoryStorage, label: &str) -> PathBuf {
     let directory = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(label);
     let _ = std::fs::remove_dir_all(&directory);

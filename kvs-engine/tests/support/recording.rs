@@ -197,8 +197,8 @@ impl Writer {
 /// The acknowledged and pending changes of all writers at one moment, by writer number.
 pub(crate) type Promises = BTreeMap<usize, Writer>;
 
-/// Describes how `found` violates `promises`; `None` if there is no violation. Each key begins with its writer's number
-/// and a slash.
+/// Describes the first writer whose keys in `found` do not match its acknowledged and pending changes; `None` if all
+/// writers match. Each key begins with its writer's number and a slash.
 pub(crate) fn broken_promise(promises: &Promises, found: &Model) -> Option<String> {
     let of = |writer: usize| -> Model {
         let prefix = format!("{writer}/");
@@ -221,7 +221,7 @@ impl Player {
         self.writers.clone()
     }
 
-    /// Replays one note. Returns whether the directory or the guarantees have changed.
+    /// Replays one note. Returns whether the directory or the set of acknowledged writes has changed.
     pub(crate) fn play(&mut self, note: &Note) -> bool {
         const SUCCEEDED: &str = "the call succeeded when it was recorded";
         match note {

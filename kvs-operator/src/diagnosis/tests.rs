@@ -1,3 +1,5 @@
+//! Tests the problem that `explain` reports for each state of a pod and its PVC.
+
 use super::*;
 use crate::problem::Effect;
 

@@ -16,7 +16,7 @@ type Refuse = dyn Fn(&Call) -> Option<u16> + Send + Sync;
 /// A call that may change an object.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Call {
-    /// `apply`, `dry run`, `merge` or `delete`.
+    /// `apply`, `dry run`, `merge`, `create` or `delete`.
     pub(crate) verb: &'static str,
     /// The plural name of the object's kind, followed by the object's name.
     pub(crate) object: String,
@@ -32,7 +32,7 @@ pub(crate) struct ApiServer {
 }
 
 impl ApiServer {
-    /// Starts without objects.
+    /// Spawns the task of an empty server. Returns the server, and a client that reaches it without a socket.
     pub(crate) fn start() -> (Arc<Self>, Client) {
         let (service, mut handle) = tower_test::mock::pair::<Request<Body>, Response<Body>>();
         let server = Arc::new(Self {
@@ -76,7 +76,7 @@ impl ApiServer {
         self.requests.swap(0, Ordering::Relaxed)
     }
 
-    /// The writes since the last call of this function, as `VERB OBJECT`. Dry runs are omitted.
+    /// Returns the recorded writes as `VERB OBJECT`, and clears the record. Dry runs are omitted.
     pub(crate) fn writes(&self) -> Vec<String> {
         let calls = std::mem::take(&mut *self.calls.lock().unwrap());
         let writes = calls.into_iter().filter(|call| call.verb != "dry run");
