@@ -1,5 +1,5 @@
 //! The crate's integration tests, with one module for each subject. The modules form a single test binary, so the
-//! linker runs only once.
+//! linker runs only once. `rate.rs`, `startup.rs` and `transfer.rs` are separate test binaries.
 
 mod bench;
 mod changes;

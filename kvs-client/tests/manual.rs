@@ -1,4 +1,5 @@
-//! Tests the completion scripts in real shells, and the manual pages with a real formatter.
+//! Tests the completion scripts in real shells, and the manual pages with a real formatter. The tests need bash, zsh,
+//! fish and groff.
 use crate::support;
 
 use std::fs;

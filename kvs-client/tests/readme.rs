@@ -31,6 +31,7 @@ const MARK: &str = "next command of the tour";
 struct Checkout(tempfile::TempDir);
 
 impl Checkout {
+    /// Links the built programs into a temporary directory, and adds a fake `cargo` whose `build` does nothing.
     fn new() -> Self {
         let directory = tempfile::tempdir().unwrap();
         for name in ["Makefile", "Cargo.toml", "tests"] {

@@ -355,7 +355,7 @@ fn an_export_to_a_terminal_has_no_bar_or_control_characters() {
     }
 }
 
-/// Like other messages, the message about a restarted export must appear below the progress bar.
+/// A message during an export must appear below the progress bar. The test uses the message about a restarted server.
 #[test]
 fn messages_during_an_export_appear_below_the_bar() {
     let entries: Vec<String> = (0..16).map(|number| format!("{{\"key\":\"{number}\",\"value\":\"v\"}}")).collect();

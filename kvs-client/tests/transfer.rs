@@ -31,7 +31,7 @@ fn write_bytes(file: &Path, keys: u32) {
     fs::write(file, text).unwrap();
 }
 
-/// The lines of a file in sorted order, because a store has no order.
+/// The lines of a file in sorted order, because an export writes the keys in no particular order.
 fn sorted(file: &Path) -> Vec<String> {
     let mut lines: Vec<String> = fs::read_to_string(file).unwrap().lines().map(str::to_owned).collect();
     lines.sort_unstable();
@@ -123,8 +123,8 @@ fn two_exports_never_write_into_one_file() {
     drop(other);
     assert_eq!(server.run(arguments("export", &file, &[])).code, Some(0));
     assert_eq!(fs::read_to_string(&file).unwrap(), "{\"key\":\"k\",\"value\":\"v\"}\n");
-    // If an older client is killed just before it finishes, its partial file can remain as a hard link to the finished
-    // export. The next export must not overwrite the finished export through that link.
+    // If an older version of the client is killed just before it finishes, its partial file can remain as a hard link
+    // to the finished export. The next export must not overwrite the finished export through that link.
     let kept = directory.path().join("kept.jsonl");
     fs::rename(&file, &kept).unwrap();
     fs::hard_link(&kept, directory.path().join("all.jsonl.partial")).unwrap();

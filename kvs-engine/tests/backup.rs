@@ -155,8 +155,8 @@ fn source_never_overwrites_linked_segments() {
     assert!(contents(&KvStore::open_with(&restored, options()).unwrap()) == wanted);
 }
 
-/// A store opened from a linked backup shares files with the source. Either store may still read a file after unlinking
-/// it. So the other store must never overwrite the file, even if it holds the last link.
+/// A store opened from a linked backup shares files with the source. One store may unlink a shared file and still read
+/// it through an open handle. So the other store must never overwrite the file, even if the link count is 1.
 #[test]
 fn formerly_shared_file_is_never_overwritten() {
     for source_is_deleted in [true, false] {
@@ -422,8 +422,8 @@ fn non_empty_target_directory_is_refused() {
 }
 
 /// A backup also contains files that do not belong to the engine, such as `identity.json`. If a power loss left only
-/// such a file, the directory would open as an empty store. So the backup must make the directory entries of the
-/// segments durable before it creates that file.
+/// `identity.json`, the directory would open as an empty store. So the backup must make the directory entries of the
+/// segments durable before it creates `identity.json`.
 #[test]
 fn backup_interrupted_by_power_loss_never_opens_as_an_empty_store() {
     const EIO: i32 = 5;

@@ -79,7 +79,7 @@ fn example(bytes: u64) -> (MemoryStorage, KvStore, Model) {
     (disk, store, model)
 }
 
-/// The offsets of the lines in a file.
+/// The byte range of each line in a file.
 fn lines_of(name: &str, content: &[u8]) -> Vec<Range<usize>> {
     if name == "CHECKPOINT" {
         // The checkpoint is binary, so treat the whole file as one line.
@@ -229,7 +229,7 @@ fn recovery_after_kill_truncates_only_an_unterminated_line() {
     let disk = live.after_kill();
     assert!(reported(&disk, &model, "nothing flipped").is_none());
     let (mut in_lines, mut behind) = (0, 0);
-    // Damaged checkpoints are tested above.
+    // `every_flipped_bit_is_detected_after_clean_shutdown` covers damaged checkpoints.
     for name in data_files(&disk).into_iter().filter(|name| name != "CHECKPOINT") {
         let content = content_of(&disk, &name);
         let lines = lines_of(&name, &content);

@@ -1,5 +1,5 @@
 //! `Cluster` is a fake Kubernetes API server on a local port. It serves only what the client uses: a KvsStore, its
-//! pods, Secrets, and port forwarding over a WebSocket.
+//! pods, Secrets, and port forwarding over a WebSocket. Its thread runs until the test process exits.
 //!
 //! The protocol for port forwarding is that of Kubernetes. The first byte of each binary message is the channel: 0 for
 //! data, 1 for errors. The first message on each channel contains the port.

@@ -1,4 +1,5 @@
-//! Fake servers that misbehave in ways that the real server does not.
+//! Fake servers that misbehave in ways that the real server does not. Each fake listens on a loopback port, on a thread
+//! that runs until the test process exits.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};

@@ -1,4 +1,5 @@
-//! Shared helpers: run the client and the server as processes, and wait with a deadline.
+//! Shared helpers: run the client and the server as processes, and wait with a deadline. The first use of the server
+//! may run `cargo build` (see `server_program`).
 #![allow(
     dead_code,
     clippy::unwrap_used,

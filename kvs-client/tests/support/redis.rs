@@ -8,7 +8,8 @@ use std::process::{Child, Command, Stdio};
 
 use super::until;
 
-/// Debian's package redis-tools installs the `redis-server` binary under this name.
+/// Debian's package redis-tools installs the `redis-server` binary under this name. The binary acts as a server if it
+/// is started through a link named `redis-server`.
 const PROGRAM: &str = "/usr/bin/redis-check-rdb";
 
 /// A running Redis server with persistence disabled. The server is killed when the test ends.

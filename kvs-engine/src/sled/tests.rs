@@ -15,8 +15,8 @@ const DEADLINE: Duration = Duration::from_secs(30);
 /// How long to wait for an event that must not happen.
 const WATCH: Duration = Duration::from_millis(100);
 
-/// A barrier whose fsync blocks until the test sends the result to return. After the test has dropped the sender, all
-/// fsyncs succeed.
+/// Replaces the engine's fsync. Each fsync blocks until the test sends the result to return. After the test has dropped
+/// the sender, all fsyncs succeed.
 struct Gate {
     reached: Sender<()>,
     results: Receiver<io::Result<()>>,
@@ -59,7 +59,7 @@ impl Gated {
         receiver
     }
 
-    /// Waits until the committer has reached the barrier.
+    /// Waits until the committer thread has begun an fsync.
     fn wait_for_sync(&self) {
         self.reached.recv_timeout(DEADLINE).expect("the committer reaches the barrier");
     }
@@ -210,7 +210,7 @@ fn policy_interval_fsyncs_under_continuous_writes() {
     assert!(store.engine.stats().syncs > 0, "the first write is older than the policy allows");
 }
 
-/// A barrier whose `prepare` step fails, so that the blobs are not durable.
+/// A `Barrier` that fails in `prepare`, the step that fsyncs the blobs (sled's files for large values).
 struct Unprepared;
 
 impl Barrier for Unprepared {

@@ -79,7 +79,7 @@ impl Fixture for Kvs {
     }
 }
 
-/// Like [`Kvs`], but the options make the store rotate and compact after a few records.
+/// Like [`Kvs`], but with segments of 64 KiB and a low compaction threshold, so that the store compacts often.
 pub(crate) struct KvsSmallSegments(tempfile::TempDir);
 
 impl Fixture for KvsSmallSegments {

@@ -138,7 +138,7 @@ mod kvs {
     engine_with_disk!(crate::contract::fixture::Kvs);
 }
 
-/// The `kvs` engine with the smallest segments, so that it rotates and compacts all the time.
+/// The `kvs` engine with small segments, so that it rotates and compacts often.
 mod kvs_with_small_segments {
     every_engine!(crate::contract::fixture::KvsSmallSegments);
     engine_with_disk!(crate::contract::fixture::KvsSmallSegments);

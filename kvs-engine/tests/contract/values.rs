@@ -133,8 +133,8 @@ pub(crate) fn show_values_yields_only_durable_values<F: Fixture>() {
     assert_eq!(shown(&engine, &[b"stays", b"changes", b"goes", b"comes"], 4), [old, new.clone(), None, new]);
 }
 
-/// The result of any operation reveals whether a key exists. So the operation must wait until the write that created or
-/// removed the key is durable.
+/// Even an operation that changes nothing reveals whether its key exists. So its result must wait until the write that
+/// created or removed the key is durable.
 pub(crate) fn results_wait_until_the_writes_they_depend_on_are_durable<F: Fixture>() {
     let fixture = F::new();
     let gate = Arc::new(Gate::default());

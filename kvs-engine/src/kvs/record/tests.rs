@@ -1,5 +1,5 @@
-//! Tests that both this parser and a general JSON parser can read every written record, and that this parser refuses
-//! other payloads.
+//! Tests that both the record parser and a general JSON parser can read every written record, and that the record
+//! parser refuses invalid payloads.
 
 use proptest::prelude::*;
 

@@ -30,8 +30,8 @@ const SEGMENT_BYTES: u64 = 4 * 1024;
 const SHORT_LINES: usize = 200;
 const SHORT_STEP: usize = 61;
 
-/// Single-byte and multi-byte characters, some with many set bits and some with few. Some flips turn them into zeros,
-/// newlines or spaces.
+/// Single-byte and multi-byte characters, some with many set bits and some with few. One flipped bit can turn some of
+/// their bytes into a zero, a newline or a space.
 const CHARACTERS: [char; 12] = ['a', 'z', '0', '9', ' ', ' ', '@', 'J', '*', '\u{c0}', '\u{2000}', '\\'];
 
 /// A log with records of many lengths, and the offset of each line.

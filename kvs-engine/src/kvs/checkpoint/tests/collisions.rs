@@ -44,8 +44,8 @@ enum Step {
     Compact,
     /// Writes to the store until another full checkpoint or delta has been written.
     Checkpoint,
-    /// Reopens the store. With `true`, it reopens after a clean shutdown, using the checkpoint. With `false`, it
-    /// reopens after a crash, without a checkpoint.
+    /// Reopens the store. `true`: after a clean shutdown, from the checkpoint. `false`: after a crash, with an empty
+    /// checkpoint, so that recovery replays the whole log.
     Reopen(bool),
     /// Opens the store again after a crash, with the existing checkpoint.
     Kill,
@@ -153,8 +153,8 @@ proptest! {
     }
 }
 
-/// The keys of this batch have different hashes, so they are in one line. If the store were reopened with a hash key
-/// that makes them collide, one index entry would refer to both keys.
+/// Under the store's random hash key, the two `KEYS` have different hashes, so the batch writes both into one log line.
+/// Under `SECRET`, one index entry would refer to both keys. So recovery must choose another hash key.
 #[test]
 fn a_collision_within_a_line_replaces_the_hash_key() {
     let disk = MemoryStorage::new();

@@ -1,5 +1,5 @@
 //! Tests how recovery maps a checkpoint's slots to segments, and how it assigns slots to segments that the checkpoint
-//! does not list.
+//! does not list. A slot is the small number by which an index entry refers to a segment.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Tests that a damaged segment is reported again after a while, and does not cause useless compactions.
+//! Tests that a damaged segment is reported again after `DAMAGE_RETRY`, and does not cause useless compactions.
 
 use std::time::{Duration, Instant};
 

@@ -33,7 +33,7 @@ struct Held {
     bytes: Vec<u8>,
 }
 
-/// Maps all sealed segments, as readers do.
+/// Memory-maps all sealed segments, as readers do.
 fn hold(store: &KvStore) -> Vec<Held> {
     let mut segments = store.core().reader.log.segments.all();
     segments.retain(|segment| segment.sealed.get().is_some());
