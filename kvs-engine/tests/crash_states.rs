@@ -7,7 +7,8 @@
 //!
 //! The test records a workload once, and replays its storage calls one by one. After each call, the test creates crash
 //! states: all unsynced changes lost, all kept, one lost, one kept, and random subsets. For some states, the power
-//! fails again during recovery.
+//! fails again during recovery. The disk is in memory. A state that fails the check is saved in
+//! `target/tmp/crash-state`.
 
 use crate::support;
 
@@ -62,7 +63,7 @@ fn record_workload(seed: u64) -> Vec<Note> {
             }
         });
         expire(&store, &recording, &mut models, &now);
-        // For odd seeds, skip the close, so that the second round begins with a crash recovery.
+        // For odd seeds, dropping the last handle closes the store.
         if seed.is_multiple_of(2) {
             store.close().expect("the disk works");
         }
@@ -187,7 +188,7 @@ struct Counted<'a> {
     second: &'a AtomicU64,
     /// Number of segment files that were reused for another segment.
     recycled: &'a AtomicU64,
-    /// Number of writes to an existing checkpoint.
+    /// Number of writes that append a delta to an existing checkpoint.
     parts: &'a AtomicU64,
 }
 

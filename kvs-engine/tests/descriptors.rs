@@ -2,7 +2,8 @@
 //! mentions `ulimit`. The store is not poisoned, and writes resume automatically. Reopening a store must not need more
 //! file descriptors than the running store used.
 //!
-//! The limit applies to the whole process, so these tests run one after another, in their own test binary.
+//! The tests lower `RLIMIT_NOFILE`. That limit applies to the whole process, so the tests run one after another, in
+//! their own test binary.
 
 mod support;
 
@@ -33,6 +34,7 @@ fn used_descriptors() -> u64 {
     open.filter_map(number).max().unwrap_or(0) + 1
 }
 
+/// Sets the soft limit of open files for the whole process. `None` raises the soft limit to the hard limit.
 fn limit(descriptors: Option<u64>) {
     let Rlimit { current: _, maximum } = getrlimit(Resource::Nofile);
     let current = descriptors.or(maximum);

@@ -203,8 +203,8 @@ fn remove_soon(store: &KvStore, key: &str) {
     wait_until("a removal is accepted", || store.remove(key).is_ok());
 }
 
-/// The values are short, so each removal frees little space. Even enough removals to fill the ballast with their
-/// records free less than one segment.
+/// The values are short, so each removal frees little space. The removal records use up their part of the ballast
+/// before the removals have freed one segment.
 #[test]
 fn all_keys_can_be_removed_on_a_full_disk() {
     let disk = MemoryStorage::new();

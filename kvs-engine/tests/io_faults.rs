@@ -43,8 +43,9 @@ struct Run {
     /// The calls that failed.
     failed: Vec<String>,
     calls: u64,
-    /// The acknowledged state. `maybe` holds the changes whose outcome is unknown.
+    /// The acknowledged state.
     model: Model,
+    /// The changes of the write that poisoned the store. They may or may not have reached the disk.
     maybe: Option<Vec<Change>>,
     /// Whether the store was poisoned.
     poisoned: bool,

@@ -136,12 +136,14 @@ fn killed_with_parts(disk: &MemoryStorage, store: &KvStore, model: &mut Model) -
     panic!("no delta was appended to a checkpoint");
 }
 
+/// Replaces the checkpoint file with `content`.
 fn put(storage: &MemoryStorage, content: &[u8]) {
     let _ = storage.remove(NAME);
     storage.create(NAME).expect("created").write_at(content, 0).expect("written");
 }
 
-/// Restarts after a clean shutdown, a crash and a power loss, each with a checkpoint in between.
+/// Restarts the store after a clean shutdown, a crash and a power loss in turn. Between two restarts, the test writes
+/// enough data to trigger a checkpoint.
 #[test]
 fn checkpoints_lose_nothing_across_shutdown_kill_and_power_loss() {
     let mut disk = MemoryStorage::new();
@@ -254,8 +256,8 @@ fn removals_survive_a_failed_checkpoint_delta() {
 }
 
 /// Recovery must ignore a torn or damaged delta and all later deltas. Recovery must also truncate the ignored deltas
-/// from the file. Otherwise, a later read might return the correct bytes, and the ignored deltas would become valid
-/// again.
+/// from the file. Otherwise, if the damage was a transient read error, the next recovery would accept the ignored
+/// deltas.
 #[test]
 fn torn_or_damaged_delta_loses_no_data() {
     let disk = MemoryStorage::new();

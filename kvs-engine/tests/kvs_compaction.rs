@@ -106,7 +106,7 @@ fn dropping_removals_does_not_double_the_disk_usage() {
     assert!(most < 30, "{most} deleted files were still open, of {segments} segments");
 }
 
-/// After each step of a compaction, creates a user's file with the name of the next segment.
+/// Simulates another program: after each step of a compaction, creates a file with the name of the next segment.
 struct Neighbour {
     disk: MemoryStorage,
     files: AtomicUsize,
@@ -126,7 +126,7 @@ impl Observer for Neighbour {
 }
 
 /// A compaction recycles an obsolete file by renaming it to the name of the next segment. That rename must not
-/// overwrite a user's file.
+/// overwrite another program's file.
 #[test]
 fn compaction_never_renames_over_a_foreign_file() {
     let disk = MemoryStorage::new();
@@ -200,7 +200,7 @@ fn retained_removals_do_not_create_an_oversized_segment() {
 }
 
 /// In a batch with one element, most bytes are framing. Framing is not reclaimable, so it must not trigger compactions.
-/// The test also checks this after a compaction has dropped most elements of larger batches, and after a restart.
+/// Framing must also count as live after a compaction has dropped most elements of larger batches, and after a restart.
 #[test]
 fn framing_of_live_batches_is_not_counted_as_reclaimable() {
     let manual = Options { compaction_threshold_bytes: u64::MAX, ..options() };

@@ -1,5 +1,5 @@
-//! Tests that a segment number is never reused, even after crashes. A checkpoint refers to segments by number, and
-//! recovery does not reread the records that the checkpoint covers.
+//! Tests that a new segment never gets a number that the checkpoint lists, even after crashes. Recovery does not reread
+//! the records that the checkpoint covers, so a reused number would inherit the old segment's index entries.
 
 #![expect(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 

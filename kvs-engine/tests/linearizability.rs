@@ -43,7 +43,7 @@ const FILLER_BYTES: usize = 1_400;
 #[derive(Debug, Clone)]
 enum Request {
     Get(&'static str),
-    /// Reads a key with `show_values`, and falls back to a get.
+    /// Reads a key with `show_values`. If that call does not deliver a result, falls back to a get.
     Show(&'static str),
     Set(&'static str, Vec<u8>),
     SetIf(&'static str, Condition, Vec<u8>),

@@ -4,6 +4,8 @@
 //! The model is a list of the store's successive states. The list starts with the newest state that is known to be
 //! durable. After a clean shutdown or a process crash, the store must be in the last state. After a power loss, it may
 //! be in any state of the list. All results must match the map, with every sync policy.
+//!
+//! The disk is in memory. A directory that fails to open is saved in `target/tmp/model`.
 
 use crate::support;
 

@@ -153,8 +153,8 @@ fn records_overwritten_during_a_futile_compaction_are_reclaimed_when_idle() {
     }
 }
 
-/// Sets one key twice, each time with a value that fills a segment. The storage call `delayed` is delayed once, after
-/// the first set.
+/// Sets one key twice, each time with a value that fills a segment. After the first set, one storage call sleeps for
+/// `delay`. `delayed` is the name of that call and the name of its file.
 fn set_twice(delayed: (&'static str, &'static str), delay: Duration) -> KvStore {
     let disk = MemoryStorage::new();
     let armed = Arc::new(AtomicBool::new(false));

@@ -1,5 +1,6 @@
 //! Generates a store fixture, which consists of the store's directory after a process crash and the expected keys and
-//! values.
+//! values. The store is generated in memory. Only the ignored test `write_the_fixture` writes to disk: it creates the
+//! directory `KVS_FIXTURE_FOLDER` and a `.jsonl` file next to that directory.
 //!
 //! Invariants: a fixture has
 //! - every kind of segment: compacted, sealed, active and prepared;

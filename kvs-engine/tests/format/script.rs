@@ -37,6 +37,7 @@ fn python(arguments: &[&str]) -> Output {
     Command::new("python3").args(arguments).output().expect("python3 is installed (apt-get install python3)")
 }
 
+/// Runs the script on a segment file. If the script rejects the segment, returns the script's standard error.
 fn accepts(segment: &Path, compacted: bool) -> Result<(), String> {
     let output = python(&[SCRIPT, segment.to_str().expect("text"), if compacted { "compacted" } else { "appended" }]);
     match output.status.success() {

@@ -17,7 +17,7 @@ use crate::support::{content_of, wait_until};
 const EIO: i32 = 5;
 
 /// Opens a log and returns it with a flag and a counter. While the flag is set, every fsync of the first segment
-/// blocks. The counter counts these fsyncs.
+/// blocks. The counter counts all fsyncs of that segment after the log was opened.
 fn gated(storage: &MemoryStorage) -> (FramedLog, Arc<AtomicBool>, Arc<AtomicU64>) {
     let (shut, syncs) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
     let (hook_shut, hook_syncs) = (Arc::clone(&shut), Arc::clone(&syncs));
@@ -332,8 +332,8 @@ fn panicking_callback_does_not_block_other_callbacks() {
     wait_until("the other callback has run", || notified.load(Ordering::SeqCst));
 }
 
-/// If a background thread of the log panics, every waiting caller must get an error. A caller may be waiting for that
-/// thread or for a sequence number to become durable.
+/// If a background thread of the log panics, every waiting caller must get an error. Here, one caller waits for the
+/// thread to prepare a segment, and another caller waits for a sequence number to become durable.
 #[test]
 fn panic_in_a_background_thread_fails_all_waiters() {
     let armed = Arc::new(AtomicBool::new(false));

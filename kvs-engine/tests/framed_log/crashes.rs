@@ -1,5 +1,5 @@
 //! Simulates a crash at every point of a truncation or purge. Recovery must find the old log or the new log, never a
-//! mixture.
+//! mixture. The disk is in memory. A state that fails the check is saved in `target/tmp/framed_log`.
 
 use std::sync::Arc;
 

@@ -229,9 +229,8 @@ fn append_during_truncation_follows_the_new_last_entry() {
     assert_eq!(contents(&open(&storage.after_power_loss(|| false))), expected);
 }
 
-/// Several threads append while the log is truncated again and again. Sequence numbers must have no gaps. The log must
-/// contain every entry that was appended after the last truncation. After a crash, the log must be in one of its
-/// earlier states.
+/// Several threads append while the log is truncated again and again. Sequence numbers must have no gaps, and the final
+/// entries must survive every kind of restart.
 #[test]
 fn concurrent_appends_and_truncations_leave_no_gaps() {
     let storage = MemoryStorage::new();

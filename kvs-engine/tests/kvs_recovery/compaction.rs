@@ -76,7 +76,7 @@ fn removal_is_kept_while_an_older_segment_holds_the_value() {
             let (remover, asker) = (Arc::clone(&remover), std::thread::current().id());
             let last_synced = Mutex::new(String::new());
             Hooked::new(&storage, move |call, name| {
-                // Until `remover` is set, the fsyncs of this thread belong to its writes.
+                // The test thread runs the compaction. Before `remover` is set, that thread's fsyncs come from sets.
                 let is_compacting = std::thread::current().id() == asker && remover.lock().unwrap().is_some();
                 if call != "sync" || !name.ends_with(".log") || !is_compacting {
                     return Ok(());

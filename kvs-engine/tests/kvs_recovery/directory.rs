@@ -1,4 +1,6 @@
-//! Tests the data directory: locking, foreign and missing files, and the contents of the log files.
+//! Tests the data directory: locking, foreign and missing files, and the contents of the log files. Most tests use a
+//! temporary directory on a real disk. One test creates a sparse file of 1 TiB, and one runs `sh`, `grep`, `cut` and
+//! `tr`.
 
 use std::sync::Arc;
 

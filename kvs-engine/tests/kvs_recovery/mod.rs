@@ -1,5 +1,5 @@
-//! Guarantees of the `kvs` engine after failures: crashes, damage, failing calls, and a full disk. Every test ends with
-//! the same check: the store contains all acknowledged writes and no other data.
+//! Tests the guarantees of the `kvs` engine after failures: crashes, damage, failing calls, and a full disk. The main
+//! invariant is that the store contains all acknowledged writes and no other data.
 
 mod closing;
 mod compaction;

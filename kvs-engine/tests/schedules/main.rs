@@ -28,9 +28,9 @@ use shuttle::{Config, Runner};
 
 use disk::Disk;
 
-/// Number of schedules for each scenario: more than 10,000 in total.
+/// Number of schedules for each scenario. All scenarios together run more than 10,000.
 const SCHEDULES: usize = 1_000;
-/// Number of schedules for each scenario with `KVS_TORTURE=full`: more than a million in total.
+/// Number of schedules for each scenario with `KVS_TORTURE=full`. All scenarios together run more than a million.
 const TORTURE_SCHEDULES: usize = 100_000;
 /// Number of preemptions by Shuttle's PCT (probabilistic concurrency testing) scheduler. Most concurrency bugs need one
 /// or two.

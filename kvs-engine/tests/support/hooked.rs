@@ -10,7 +10,7 @@ use kvs_engine::storage::{Mapped, MemoryStorage, Storage, StorageFile};
 /// block or return an error.
 type Hook = dyn Fn(&str, &str) -> io::Result<()> + Send + Sync;
 
-/// A directory in memory with a hook before each call.
+/// A directory in memory with a hook before each call that changes or fsyncs data.
 #[derive(Clone)]
 pub(crate) struct Hooked {
     inner: MemoryStorage,
