@@ -60,7 +60,7 @@ impl Buffers {
     }
 
     /// Maximum size of unread responses, in bytes. A client that sends a whole pipeline before it reads gets a higher
-    /// maximum. Otherwise the client and the server would deadlock.
+    /// maximum. Otherwise the client and the server would each wait for the other to read.
     pub(super) fn max_output_bytes(&self) -> usize {
         if self.memory.pool().is_full() {
             return self.client.limits.output_bytes.min(FULL_POOL_BATCH_BYTES);

@@ -1,4 +1,5 @@
-//! Tracks the timeouts of a connection with one timer, which wakes the connection at the earliest deadline.
+//! Tracks the timeouts of a connection with one timer, which wakes the connection at the earliest deadline. An
+//! expired deadline closes the connection, or frees the spare memory of an idle connection.
 //!
 //! Invariant: every wait for the client has a deadline. The client has no deadline while it waits for the server.
 

@@ -44,7 +44,7 @@ impl Dispatcher {
         }
         let job = Job::new(&self.client, Arc::clone(&pipeline.responses), pipeline.lend());
         let is_accepted = shared.pool.spawn(move || job.run()).is_ok();
-        // The job has already ended if it ran inline or if the pool refused it, so take back its remaining requests.
+        // If the job ran inline or the pool refused it, the job has already ended. Take back its remaining requests.
         pipeline.reclaim();
         if is_accepted {
             self.backoff = None;

@@ -18,8 +18,8 @@ use super::reader::Received;
 use crate::operation::OperationName;
 use crate::responses::pending::ResponseFormat;
 
-/// If the undecoded input exceeds this size in bytes, the thread commits its writes before it decodes the input.
-/// Decoding that much input would delay the commit for too long.
+/// If the undecoded input exceeds this size in bytes, the thread first commits the writes that it has already enqueued
+/// in the engine. Decoding that much input would delay their commit for too long.
 const COMMIT_FIRST_BYTES: usize = 256 * 1024;
 
 /// What a connection does with new input.

@@ -1,4 +1,5 @@
-//! Runs the waiting requests of one connection as a `Job`, on a thread that the pool chooses.
+//! Runs the waiting requests of one connection as a `Job`, on a thread that the pool chooses. The job passes each
+//! request to the handler, which reads or writes the store. A slow request, such as a scan, moves to a separate thread.
 //!
 //! Invariant: each request that a job has begun gets a reply. When the job ends, the remaining requests return to the
 //! connection. Both rules also hold if the pool refuses the job or the job panics.
@@ -21,11 +22,11 @@ pub(super) struct Job {
     handler: Arc<Handler>,
     session: Arc<Session>,
     responses: Arc<ResponseQueue>,
-    /// Whether the job runs on a thread that serves sockets. Such a thread commits the job's writes when it becomes
-    /// idle.
+    /// Whether the job runs on a thread that serves sockets. That thread commits the job's writes when it becomes
+    /// idle. On any other thread, the job commits its writes when it ends.
     is_inline: bool,
     waiting: WaitingRequests,
-    /// The number of the request that is running.
+    /// The sequence number of the request that is running.
     current: Option<u64>,
 }
 

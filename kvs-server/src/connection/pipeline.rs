@@ -33,7 +33,7 @@ pub(super) struct Pipeline {
     len: usize,
     /// The memory of all pending requests, in bytes.
     bytes: usize,
-    /// The number of the last request.
+    /// The sequence number of the last request.
     last: u64,
     last_is_backup: bool,
 }
@@ -140,8 +140,8 @@ impl Pipeline {
             || is_in_progress && self.responses.has_work(may_write)
     }
 
-    /// Whether the last pending request is a backup. The connection then accepts no more requests. A backup runs on its
-    /// own thread, so later requests would overtake it.
+    /// Whether the last pending request is a backup. The connection then accepts no requests until the backup is sent.
+    /// A backup runs on its own thread, so later requests would overtake it.
     pub(super) fn ends_with_backup(&self) -> bool {
         self.last_is_backup && !self.is_empty()
     }

@@ -30,8 +30,7 @@ impl Protocol {
         match beginning {
             [] | [b'P' | b'p'] => None,
             [b'{', ..] => Some(Self::JsonLines),
-            // An empty line and PING are the only lines of plain text that RESP clients may send. RESP commands may
-            // follow such a line.
+            // A RESP client may begin with a command, or with one of two lines of plain text: an empty line or `PING`.
             [b'*' | b'\r', ..] | [b'P' | b'p', b'I' | b'i', ..] => Some(Self::Resp),
             [TLS_HANDSHAKE, ..] => Some(Self::Tls),
             [b'A'..=b'Z', ..] => Some(Self::Text),

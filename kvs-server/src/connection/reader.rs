@@ -191,7 +191,7 @@ impl RequestReader {
         }
     }
 
-    /// Frees input that will not be decoded.
+    /// Discards all undecoded input, and frees the buffer's memory.
     pub(super) fn discard(&mut self) {
         self.frames.consume(self.frames.pending().len());
         self.frames.shrink_fully();

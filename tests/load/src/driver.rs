@@ -190,7 +190,7 @@ impl<'a> Driver<'a> {
         Ok(())
     }
 
-    /// Handles an event of a socket.
+    /// Handles an event of the socket `number`. `time_ns` is the time at which the load stops sending.
     pub(crate) fn handle_event(
         &mut self,
         number: usize,

@@ -100,7 +100,7 @@ impl Load {
     /// Runs the load. Returns an outcome for each group.
     ///
     /// # Errors
-    /// If no connection could be opened, or a response is invalid.
+    /// If a connection can't be opened, or a response is invalid.
     pub fn run(&self) -> io::Result<Vec<Outcome>> {
         let epoll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
         let mut drivers = Vec::new();

@@ -32,8 +32,8 @@ pub struct Outcome {
     pub seconds: f64,
     /// Latencies of successful requests in nanoseconds, from the time when each one was due.
     pub latency: Histogram,
-    /// How long after their due time the requests of an open loop were sent, in nanoseconds. This delay is usually the
-    /// generator's fault. The exception is when every connection was at its limit of pending requests.
+    /// How long after their due time the requests of an open loop were sent, in nanoseconds. The generator causes this
+    /// delay, unless every connection is at its limit of pending requests.
     pub sent_late: Histogram,
     /// For each [`SLOT`] interval, the maximum latency of the requests that were due in it, in nanoseconds.
     pub worst_ns: Vec<u64>,

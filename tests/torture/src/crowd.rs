@@ -1,9 +1,10 @@
-//! `Crowd`: misbehaving clients that stay idle, never finish their request line, or never read responses.
+//! `Crowd`: misbehaving clients that stay idle, never finish their request line, or never read responses. One
+//! background thread drives all clients over TCP.
 //!
 //! Invariants:
 //! - All clients are connected before a measurement begins.
 //! - A disconnected client reconnects at once, so that the load stays constant.
-//! - The clients act at different times.
+//! - The clients take turns, so that their requests do not arrive in bursts.
 //! - Dropping the crowd disconnects all clients.
 
 use std::io::{self, Read as _, Write as _};

@@ -1,8 +1,8 @@
 //! Determines what a process was doing when it was killed, from the files that it left.
 //!
 //! Invariant: nothing is derived from timing. A segment file that is missing from the manifest was being created or
-//! deleted. If such a file ends with zeros, it is a newly prepared segment. If it ends with a record, it is the input
-//! or output of a compaction. FORMAT.md describes these files.
+//! deleted. If an unlisted file ends with zeros, it is a newly prepared segment. If it ends with a record, it is the
+//! input or output of a compaction. FORMAT.md describes these files.
 
 use std::io;
 use std::path::Path;

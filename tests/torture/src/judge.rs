@@ -1,5 +1,8 @@
 //! Runs the `workload` program in a scratch directory, optionally under the system call tracer. Passes the program's
 //! reports to the `Oracle`, which checks them for lost data.
+//!
+//! Scratch directories are created in the temporary directory or in `/dev/shm`. The first `Scratch` of a process also
+//! deletes every `kvs-torture-PID-*` directory in both places whose process has exited.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -68,14 +71,14 @@ impl Scratch {
         Ok(Self { directory: TempDir::with_prefix_in(prefix, parent)? })
     }
 
-    /// The path of the data directory. It is nested two levels deep, so that the tracer also counts the calls that
-    /// create the directory.
+    /// The path of the data directory. The tracer watches its parent, and so also counts the calls that create the
+    /// data directory.
     #[must_use]
     pub fn data(&self) -> PathBuf {
         self.directory.path().join("watched").join("data")
     }
 
-    /// Copies the files to another scratch directory.
+    /// Copies the data directory into a new scratch directory.
     ///
     /// # Errors
     /// If they can't be copied.

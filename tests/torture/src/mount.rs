@@ -1,5 +1,5 @@
 //! `LoopMount`: a file system on a loop device. A test can fill it, or shut it down while a process is using it.
-//! Requires root.
+//! Requires root. Creates the image file in a temporary directory, and runs `mkfs` and `mount` in a child shell.
 //!
 //! Invariant: the mount and the device are always removed, whatever happens to the test. The mount lives in the mount
 //! namespace of a shell, which exits when its standard input closes. The kernel then removes the namespace, the mount

@@ -31,7 +31,8 @@ pub struct Oracle {
     keys: Vec<Vec<Entry>>,
     /// For each key, the value that the workload reported after it last opened the store.
     found: Vec<Option<Option<String>>>,
-    /// The batches that began after the workload last reported all values, with their start times.
+    /// The batches that began after the workload last reported all values, by run and operation number. Each has its
+    /// start time and its changes.
     batches: HashMap<(u64, u64), (u64, Vec<Change>)>,
     /// For each unacknowledged operation, the keys that it changes.
     in_progress: HashMap<(u64, u64), Vec<usize>>,

@@ -43,7 +43,6 @@ impl Process {
         let reader = std::thread::spawn(move || {
             let Some(output) = output else { return };
             for line in BufReader::with_capacity(64 * 1024, output).lines().map_while(Result::ok) {
-                // A kill can leave the last line incomplete. An incomplete line does not count as a report.
                 let Some(report) = Report::parse(&line) else { continue };
                 if sender.send(report).is_err() {
                     return;

@@ -1,4 +1,7 @@
 //! `Server`: a `kvs-server` process under test. It is started through a shell, so that a test can set resource limits.
+//! It listens on a free loopback port, and writes `data` and `server.log` in the given directory.
+//!
+//! Invariant: dropping a `Server` kills the process.
 
 use std::fs::File;
 use std::io;

@@ -4,9 +4,9 @@
 //! Invariants:
 //! - Calls are numbered across all threads, in the order of entry. Only calls that can change or fsync a file in the
 //!   watched directory count. So a test reaches every call by repeating the run with the next number.
-//! - A call has no effect if it fails or if the process is killed at its entry.
-//! - If the program changes files in a way that the tracer can't observe (io_uring, a shared writable mapping), the run
-//!   fails.
+//! - A call has no effect if the tracer makes it fail, or kills the process at its entry.
+//! - If the program creates a shared writable mapping of a watched file, the run fails, because the tracer can't
+//!   observe writes to the mapping. The tracer can't observe writes through io_uring either.
 //!
 //! The tracer uses ptrace(2) and reads each system call from the registers, so it works only on x86-64.
 

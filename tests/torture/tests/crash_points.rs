@@ -1,5 +1,5 @@
-//! Crashes the workload at every system call that changes or fsyncs a file. Each run kills the process at the next
-//! call, until a run completes. The tests also crash the subsequent recovery at each of its system calls.
+//! Crashes the workload at every system call that changes or fsyncs a file. Run N kills the process at call N, until a
+//! run completes. After some of these crashes, the tests also crash the recovery at each of its system calls.
 #![allow(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,8 +24,8 @@ const PHASES: [&str; 9] = ["open", "set", "remove", "batch", "rotate", "compact"
 /// Calls that a crash must hit, by name and file. An empty file name stands for the parent of the data directory.
 ///
 /// The list includes fsyncs, because no other check would notice if the engine omitted one. A missing fsync loses no
-/// data on an in-memory file system, and rarely any on a real disk. The directory operations in the list prove that the
-/// tracer intercepts such calls.
+/// data on an in-memory file system, and rarely any on a real disk. The list includes `openat`, `renameat` and
+/// `unlinkat` to prove that the tracer intercepts directory operations.
 const CALLS: [(&str, &str); 8] = [
     ("fsync", ""),
     ("fsync", "data"),

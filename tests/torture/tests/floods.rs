@@ -1,6 +1,6 @@
 //! Tests the server with misbehaving clients. Well-behaved clients are not affected, and memory use is bounded. Excess
 //! requests are refused with a typed error instead of being delayed. The server recovers after running out of file
-//! descriptors.
+//! descriptors. Each test starts a `kvs-server` process. One test also creates a cgroup, which requires root.
 //!
 //! Invariants: well-behaved clients send the same load with and without the misbehaving clients. The kernel enforces
 //! the memory limits. Durations are always printed, but checked only in the long versions, which run alone on the
@@ -266,7 +266,7 @@ fn overload_is_refused_without_losing_throughput() {
         assert!(due >= OVERLOAD * 0.95, "only {due:.2} times its capacity was due, instead of {OVERLOAD} times");
         assert_eq!((overloaded.errors, overloaded.closed), (0, 0));
         assert!(overloaded.done + overloaded.late > 0, "no request succeeded under overload");
-        // Only the long version makes the following check. In a short run, the clients may be short of CPU time and
+        // Only the long version makes the following checks. In a short run, the clients may be short of CPU time and
         // reach their limit of pending requests before they overload the server.
         if is_full() {
             assert!(

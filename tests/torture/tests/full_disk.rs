@@ -1,5 +1,6 @@
 //! Tests a full disk. Reads continue, and writes fail with a typed error. Removals and compaction use the space of the
-//! ballast file. The store opens after a crash, and resumes writes automatically once space is available.
+//! ballast file. The store opens after a crash, and resumes writes automatically once space is available. Each
+//! test fills its own file system on a loop device, which requires root.
 #![allow(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
 use std::path::Path;

@@ -1,5 +1,5 @@
 //! Injects faults into every system call that changes or fsyncs a file: one-time errors, permanent errors and short
-//! writes.
+//! writes. The tests run the `workload` program or a `kvs-server` under ptrace, in temporary directories.
 //!
 //! Invariants: after a failed fsync, no write is acknowledged, the engine reports that it is poisoned, and a server
 //! exits. All previously acknowledged writes survive. If a page of a mapped file can't be read, the process dies, and
@@ -274,8 +274,8 @@ fn unreadable_mapped_page_kills_the_process_and_the_next_open_reports_it() {
     }
 }
 
-/// Runs a server with a fault in one system call, and a client that writes keys one after another. The client stops the
-/// server after the last write. A poisoned server must exit by itself, so the test stops it only after a timeout.
+/// Runs a server with a fault in one system call, and a client that writes keys one after another. The client sends
+/// SIGTERM after the last write. A poisoned server must exit by itself, so it gets SIGTERM only after `TIMEOUT`.
 fn fail_server(program: &Path, call: u64) -> Result<ServerEnd, String> {
     let scratch = tempfile::TempDir::with_prefix("kvs-torture-").map_err(|error| error.to_string())?;
     let (data, errors) = (scratch.path().join("data"), scratch.path().join("errors"));

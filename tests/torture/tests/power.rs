@@ -1,5 +1,6 @@
 //! Simulates a power loss by shutting down the file system under a running process. All data that was not fsynced is
 //! lost, including the in-memory part of the journal. All acknowledged data must be present after the next mount.
+//! Each test mounts its own file systems on loop devices, which requires root.
 #![allow(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
 use std::path::Path;
@@ -12,7 +13,7 @@ const WORKLOAD: &str = env!("CARGO_BIN_EXE_workload");
 const WRITERS: u64 = 8;
 const KEYS: usize = 300;
 const IMAGE_MIB: u64 = 48;
-/// Few keys, with values so large that segments are preallocated by reserving space instead of writing zeros.
+/// The large workload has few keys. Its values are so large that segments are preallocated with `fallocate`.
 const LARGE_KEYS: usize = 12;
 const LARGE_BYTES: usize = 256 * 1024;
 /// How long a process may continue after the power loss: all its writes fail, so it must exit.

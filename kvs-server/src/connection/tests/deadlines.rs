@@ -112,7 +112,8 @@ async fn frame_deadline_pauses_while_the_server_does_not_read() {
     assert_eq!(serving.await.unwrap(), CloseReason::Client);
 }
 
-/// A client that sends without a pause nearly always has an incomplete line in transit.
+/// A client that sends without a pause nearly always has an incomplete line in transit. That client would time out if
+/// the deadline did not restart with each request.
 #[tokio::test]
 async fn frame_deadline_restarts_per_request_and_grows_with_its_size() {
     let server = server_with(Limits::for_values(1_000_000), None);

@@ -198,7 +198,8 @@ async fn stalled_unauthenticated_clients_use_little_memory() {
     }
 }
 
-/// Nearly all Redis clients send a pipeline this way. Without read-ahead, client and server would deadlock.
+/// Nearly all Redis clients send a whole pipeline before they read. Without read-ahead, client and server would
+/// deadlock.
 #[tokio::test(start_paused = true)]
 async fn a_client_may_write_a_whole_pipeline_before_it_reads() {
     const GETS: usize = 10_000;

@@ -1,5 +1,6 @@
-//! The `workload` program: opens a store, reports its contents, and then reports each operation. `kvs_torture::report`
-//! defines the format.
+//! The `workload` program: opens or creates the store in the given directory, and reports its contents on standard
+//! output. It then runs a `Script` that sets and removes keys, and reports each operation. One script also writes a
+//! backup next to the data directory. `kvs_torture::report` defines the format of the reports.
 //!
 //! Invariants: the program keeps writing after an error, so that the test can detect a write that the store wrongly
 //! acknowledges. The program exits when its standard output is closed.
@@ -94,7 +95,7 @@ struct Workload {
     /// The standard output. It is unbuffered, so that a kill can't lose a line that was already reported.
     output: File,
     numbers: AtomicU64,
-    /// The worst error so far, for the last report.
+    /// The name of the first error, for the last report. The error `poisoned` replaces any other.
     trouble: Mutex<Option<String>>,
 }
 

@@ -1,7 +1,7 @@
 //! The x86-64 system calls that change or fsync files, and the registers that hold their arguments.
 //!
 //! Invariant: every call that can change a file in the watched directory is either listed in this module or reported as
-//! [`UNSEEN`].
+//! [`UNSEEN`]. The exception is io_uring, whose calls do not name the files that they change.
 
 use std::os::unix::ffi::OsStringExt as _;
 use std::os::unix::fs::FileExt as _;
@@ -96,7 +96,7 @@ pub(super) fn changes_files(pid: Pid, registers: &user_regs_struct) -> Option<(&
     if let Some((_, name, register)) = BY_DESCRIPTOR.iter().find(|(known, ..)| *known == number) {
         return Some((name, opened(pid, arguments[*register]).into_iter().collect()));
     }
-    // For a rename, return the new path, because it shows which file is replaced.
+    // For a rename, return the new path first, because it shows which file is replaced.
     if let Some((_, name, registers)) = BY_PATH.iter().find(|(known, ..)| *known == number) {
         let paths = registers.iter().rev().filter_map(|register| text_at(pid, arguments[*register]));
         return Some((name, paths.collect()));
