@@ -1,4 +1,5 @@
-//! Tests docs/client.md: runs each of its examples, and checks that it documents every command and flag.
+//! Tests docs/client.md: runs each of its examples with bash, in a temporary directory and against a real server. Also
+//! checks that the page documents every command, flag and exit code.
 use crate::support;
 
 use std::path::Path;

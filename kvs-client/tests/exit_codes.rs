@@ -10,7 +10,7 @@ use std::thread;
 use rustix::process::{Pid, Signal, kill_process};
 use support::{Server, client, fake, run, until};
 
-/// Asserts a command's exit code, and that its output contains `words`.
+/// Asserts a command's exit code, and that its standard error contains `words`.
 fn check(code: i32, words: &str, command: &mut Command) {
     let outcome = run(command);
     assert_eq!(outcome.code, Some(code), "{outcome:?}");

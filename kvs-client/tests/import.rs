@@ -155,7 +155,7 @@ fn a_rejected_line_is_reported_while_the_pipe_is_open() {
     assert!(outcome.errors.contains("standard input:2: ") && outcome.errors.contains("; 1 keys"), "{}", outcome.errors);
 }
 
-/// The parser must not recount all quotes of a record after each line. For this input, recounting would take hours.
+/// The CSV parser must not recount all quotes of a record after each line. For this input, that would take hours.
 #[test]
 fn a_value_of_many_lines_is_parsed_in_linear_time() {
     const LINES: usize = 4 * 1024 * 1024;

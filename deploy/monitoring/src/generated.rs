@@ -1,5 +1,5 @@
-//! Lists the path and content of every generated file. The files are generated from the metric catalogues, the rules
-//! and the dashboards.
+//! Computes the path and content of every generated file from the metric catalogues, the rules and the dashboards. This
+//! module does no I/O; main.rs writes the files.
 
 use crate::{dashboards, document, rules};
 

@@ -1,4 +1,6 @@
-//! The program `kvs-monitoring`: writes the files that are generated from the catalogues, the rules and the dashboards.
+//! The program `kvs-monitoring`. `generate` writes the rule files, the dashboards and their documentation. `pictures`
+//! queries a Prometheus over HTTP and writes one SVG image per dashboard. Both commands overwrite existing files in the
+//! given directory. `rules` only prints.
 
 use std::fs;
 use std::io::{self, Write as _};

@@ -93,8 +93,8 @@ impl Prometheus {
         Self::start_with(directory, &configuration(targets))
     }
 
-    /// Starts a Prometheus with `configuration`. Any file that the configuration refers to must exist in `directory`.
-    /// Waits for the first scrape of each known target.
+    /// Writes `configuration` to prometheus.yaml in `directory`, and starts a Prometheus there. Any file that the
+    /// configuration refers to must exist in `directory`. Waits for the first scrape of each known target.
     ///
     /// # Errors
     /// As [`start`](Self::start).
@@ -112,7 +112,7 @@ impl Prometheus {
     }
 
     fn start_once(program: &Path, directory: &Path) -> Result<Self, Error> {
-        // Another program may take the port before Prometheus does, so try several ports.
+        // Another program may take the port before Prometheus binds it. The caller then retries with a new port.
         let addr = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
         let log = directory.join("prometheus.log");
         let child = Command::new(program)

@@ -1,4 +1,4 @@
-//! The alert rules, and the generated files for Prometheus.
+//! Defines the types of alerts and recording rules, and generates the text of the Prometheus rule file. No I/O.
 //!
 //! Expressions use placeholders:
 //! * `@5m` is a duration, and `#3600` is a number of seconds. Tests divide both by a scale, so that the production

@@ -3,7 +3,7 @@
 //! queries of panels with `may_be_empty`, and the complete expressions of alerts. The test also checks the metrics with
 //! promtool, counts the series and measures the duration of scrapes.
 //!
-//! With `KVS_PICTURES=DIRECTORY`, the test draws the servers' dashboards into that directory after 30 s of load. The
+//! With `KVS_PICTURES=DIRECTORY`, the test draws the last 30 s of the servers' dashboards into that directory. The
 //! alert tests draw the operator's dashboard, because they run a real operator.
 #![allow(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 

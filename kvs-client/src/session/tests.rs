@@ -182,7 +182,7 @@ async fn a_long_idle_connection_is_not_reused() {
         assert!(is_about_kubeconfig(&error), "a new connection is needed: {error}");
         assert_eq!(theirs.read(&mut [0; 1]).await.unwrap(), 0, "nothing was sent");
     }
-    // At a plain address, even a read needs a new connection, because the client would not retry a lost read.
+    // At a plain address, even a read needs a new connection, because the client does not retry after a timeout there.
     let (listener, target) = listen(ConnectOptions::default()).await;
     tokio::spawn(responds_once(listener));
     let (mut session, _silent) = with_one_connection().await;

@@ -170,7 +170,7 @@ impl Dashboard {
     }
 
     /// Links to the other dashboards, which Grafana finds by the tag of their job. A link keeps the selected variable
-    /// values only if both dashboards have the same job. The targets of another job have different labels.
+    /// values only if both dashboards have the same job, because the targets of another job have different labels.
     fn links(&self) -> Vec<Value> {
         let link = |job: &str| {
             json!({

@@ -127,8 +127,8 @@ pub const ALERTS: &[Alert] = &[
         // * A store has lost its targets.
         // * More running stores are unscraped than 6 hours ago.
         //
-        // Deleting a store meets only the first condition. A store that is never scraped is in both counts, so it does
-        // not affect the comparison.
+        // Deleting a store meets only the first condition. A store that is never scraped also counted as unscraped 6
+        // hours ago, so it does not affect the comparison.
         expression: concat!(
             "(max by (%store) (max_over_time(up{job=\"kvs-server\",kvsstore!=\"\"}[@6h])) unless max by (%store) \
              (up{job=\"kvs-server\"})) and on () (",
@@ -452,7 +452,7 @@ pub const ALERTS: &[Alert] = &[
         severity: Ticket,
         by: Server,
         // A request's duration is measured only after the server has read the request. With the `inline` pool, only the
-        // timer delay reveals how long requests wait before they are read.
+        // timer delay (how late the server's timers fire) reveals how long requests wait before they are read.
         expression: "histogram_quantile(0.9, sum by (%server, le) (rate(kvs_timer_delay_seconds_bucket[@5m]))) > 0.05",
         wait: "10m",
         summary: "A server gets too little CPU time.",
@@ -616,8 +616,9 @@ pub const ALERTS: &[Alert] = &[
         name: "KvsScrapesFailing",
         severity: Ticket,
         by: Server,
-        // A failed scrape marks the target's series as stale, which resets the `for` timer of the other alerts. If a
-        // target stays down, `up` changes only once, so this alert does not fire.
+        // Intermittent failures can hide other alerts: a failed scrape marks the target's series as stale, which resets
+        // their `for` timers. If a target stays down, `up` changes only once, and KvsDown or KvsOperatorDown applies
+        // instead.
         expression: "max by (%server) (changes(up{job=~\"kvs-server|kvs-operator\"}[@15m])) >= 8",
         wait: "5m",
         summary: "Some scrapes of a server or an operator fail.",
@@ -729,7 +730,8 @@ pub const ALERTS: &[Alert] = &[
         name: "KvsOperatorWatchErrors",
         severity: Ticket,
         by: Operator,
-        // A restart of the API server breaks every watch once. Persistent failures repeat at least every 30 s.
+        // A restart of the API server breaks every watch once, so the expression holds for only 10 minutes, which is
+        // less than `wait`. Persistent failures repeat at least every 30 s.
         expression: "sum by (%operator) (increase(kvs_operator_watch_errors_total[@10m])) > 0",
         wait: "15m",
         summary: "The operator does not receive changes from the API server.",

@@ -1,4 +1,5 @@
-//! The building blocks of faults: clients, files and certificates that cause problems.
+//! The building blocks of faults: threads that send requests, suspend a process or fill a volume, and functions that
+//! corrupt a data file or write a certificate.
 //!
 //! Invariant: dropping an effect stops its background work.
 
@@ -90,7 +91,7 @@ impl Drop for Hiccups {
     }
 }
 
-/// Grows a file until this value is dropped: first by several megabytes at once, then steadily.
+/// Grows a file until this value is dropped: first by `first_mb` MB at once, then by `bytes_per_second`.
 pub struct Filling(Arc<AtomicBool>);
 
 impl Filling {

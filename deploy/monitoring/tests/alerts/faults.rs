@@ -1,7 +1,7 @@
 //! Faults to inject into real servers, and the alerts that each fault must raise.
 //!
-//! Invariants: every alert about a server has a fault, here or in clients.rs. Each `Fault` has an `end` function, whose
-//! result says whether the alerts must then resolve.
+//! Invariants: every alert about a single server has a fault, here or in clients.rs. Each `Fault` has an `end`
+//! function, whose result says whether the alerts must then resolve.
 
 use std::fs;
 use std::io::Write as _;
@@ -26,11 +26,11 @@ pub struct Fault {
     /// The name of the server that gets this fault.
     pub name: &'static str,
     pub alerts: &'static [&'static str],
-    /// Starts a server with the flags and files that this fault needs.
+    /// Prepares a server with the flags and files that this fault needs.
     pub server: fn(&Scene) -> Server,
     /// Starts the fault.
     pub begin: fn(&mut Server) -> Effect,
-    /// Ends the fault. Called after the fault's `Effect` is dropped. Returns `false` if the alerts keep firing.
+    /// Ends the fault. Called after the fault's `Effect` is dropped. Returns `true` if the alerts must then resolve.
     pub end: fn(&mut Server) -> bool,
 }
 
@@ -116,7 +116,7 @@ const SERVERS: &[Fault] = &[
         alerts: &["KvsRequestsHang"],
         end: heal,
         server: |scene| plain(scene, "hung-disk", &[]),
-        // All operations hang, as on a frozen file system or a network volume without a connection.
+        // Every fsync hangs, as on a frozen file system or a network volume without a connection.
         begin: |server| {
             server.fault("hang");
             let mut writer = TcpStream::connect(server.addr).unwrap();

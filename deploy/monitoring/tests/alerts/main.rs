@@ -3,7 +3,8 @@
 //! unless it is related to an expected alert. The alerts must resolve after the fault.
 //!
 //! The short version of the tests runs three faults. The long version, `KVS_TORTURE=full` (make torture-alerts), runs
-//! all faults. `KVS_FAULTS=full-disk,flood` runs only the named faults, for development.
+//! all faults; it needs root, because it mounts loopback file systems. `KVS_FAULTS=full-disk,flood` runs only the named
+//! faults, for development.
 #![allow(clippy::unwrap_used, unreachable_pub, reason = "a panic fails the test and names the line")]
 
 #[path = "../../../../kvs-engine/tests/support/before_each.rs"]
@@ -40,7 +41,7 @@ const WARM_UP: Duration = Duration::from_secs(4);
 const EXTRA_FAULT_TIME: Duration = Duration::from_secs(20);
 /// Alerts whose rules cover hours or days. Even with scaled durations, they take minutes to resolve.
 const LONG_RANGE_ALERTS: [&str; 3] = ["KvsErrorBudgetSlowBurn", "KvsLatencyBudgetSlowBurn", "KvsRestartsOften"];
-/// Alerts that are not about a single server. Separate tests cover them.
+/// Alerts about operators and missing targets. The operator test below and targets.rs cover them.
 const NON_SERVER_ALERTS: [&str; 13] = [
     "KvsMetricsAbsent",
     "KvsStoreUnwatched",

@@ -22,7 +22,6 @@ fn missing_server_targets_raise_metrics_absent() {
     until_it_fires(&prometheus, "KvsMetricsAbsent");
 }
 
-/// This test and the next are slow, so only the long version runs them.
 #[test]
 #[ignore = "slow; make torture-alerts runs it"]
 fn missing_operator_targets_raise_metrics_absent() {

@@ -201,8 +201,8 @@ fn respond(mut stream: TcpStream, state: &Mutex<State>) -> std::io::Result<()> {
         // Without a Content-Length, the body continues until the connection closes.
         stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nConnection: close\r\n\r\n")?;
         let kind = kind_of(path).to_owned();
-        // Report all objects, so that the client sees changes made between its list request and this watch. The client
-        // therefore receives the listed objects twice.
+        // Report every object as added, so that the client does not miss an object that was created between its list
+        // request and this watch. The client therefore receives the listed objects twice.
         for object in state.objects.get(&kind).iter().flat_map(|objects| objects.values()) {
             stream.write_all(event("ADDED", object, state.version).as_bytes())?;
         }

@@ -1,4 +1,6 @@
-//! Shared helpers: servers with simulated disk faults, operators, and background load.
+//! Shared test helpers: `kvs-server` child processes with simulated disk faults, a stand-in for the operator, and
+//! background load. The helpers listen on loopback ports, write to temporary directories and compile disk.c with `cc`.
+//! Dropping a `Server` kills its process.
 #![allow(
     dead_code,
     clippy::unwrap_used,
@@ -54,8 +56,8 @@ fn program(name: &str) -> PathBuf {
     program
 }
 
-/// Picks an address for a server. The address stays free before the server starts and during restarts. The port is
-/// below 32768, outside the ephemeral range, so that no outgoing connection can take it.
+/// Picks an address for a server. The port is below 32768, outside the ephemeral range, so that no outgoing connection
+/// can take it before the server starts or during a restart.
 fn own_address() -> SocketAddr {
     static NEXT: AtomicU16 = AtomicU16::new(0);
     let first = 20_000 + (std::process::id() % 1_000) as u16 * 10;
@@ -92,7 +94,8 @@ pub struct Server {
 }
 
 impl Server {
-    /// Starts a server with this name. Without `data_dir`, the server gets a temporary data directory.
+    /// Prepares a server; `run` starts its process. Without `data_dir`, the server gets a temporary data directory.
+    /// `{directory}` in `arguments` expands to the server's temporary directory.
     pub fn start(name: &'static str, data_dir: Option<&Path>, library: Option<&Path>, arguments: &[&str]) -> Self {
         let scratch = TempDir::new().unwrap();
         let directory = scratch.path().to_owned();
