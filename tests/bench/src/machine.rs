@@ -1,5 +1,6 @@
 //! System statistics for a measurement: CPU time, memory, bytes written to the device, load average, and the current
-//! fsync latency. Reads /proc, and writes a temporary file to measure fsync.
+//! fsync latency. Reads /proc, and writes a temporary file to measure fsync. `sync_file_system` flushes a whole file
+//! system, and `Highest` starts a sampling thread.
 
 use std::fs::{self, File};
 use std::io::{self, Read};

@@ -1,5 +1,8 @@
 //! Compares the kvs engine with its peers in one run, with interleaved rounds and in the same directory.
-//! tests/bench/README.md explains each figure.
+//! tests/bench/README.md explains each figure (benchmark). Each measurement runs in a child process.
+//!
+//! In `--folder`, a run replaces engine.jsonl and engine-rounds.jsonl. It keeps the stores in the subdirectory `data`,
+//! which it deletes before and after measuring. With `--document`, it also rewrites the table in that document.
 
 mod figure;
 mod figures;
@@ -50,7 +53,7 @@ struct Run {
     /// Smoke test: one round with a twentieth of the counts
     #[arg(long)]
     quick: bool,
-    /// Directory for results and temporary data
+    /// Directory for results and temporary data. A run deletes the subdirectory `data`
     #[arg(long, default_value = "target/bench")]
     folder: PathBuf,
     /// Update the measured rows in the table of this document, and keep its other rows

@@ -1,4 +1,5 @@
-//! Helpers for measurements: quantiles, and the costs that are recorded with each result.
+//! Helpers for measurements: quantiles, and the costs that are recorded with each result. `Meter` flushes the store's
+//! whole file system, and writes a temporary file next to the store to measure the fsync latency.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -60,7 +61,8 @@ impl Meter {
     }
 
     /// Records `seconds` and `probe_us`, and the per-operation costs `cpu_us` and `device_bytes`. Flushes the page
-    /// cache before it reads the device's counter, so that `device_bytes` includes deferred writes.
+    /// cache before it reads the device's counter, so that `device_bytes` includes deferred writes. Returns the
+    /// elapsed seconds.
     pub fn finish(mut self, operations: u64, metrics: &mut Metrics) -> Result<f64> {
         let seconds = self.start.elapsed().as_secs_f64();
         let cpu_time = machine::cpu_time()?.saturating_sub(self.cpu_time);

@@ -173,7 +173,8 @@ pub fn document(path: &Path, command: &str, all: &[Row], measured: &[RowResult],
     Ok(fs::write(path, format!("{before}\n{}{generated}\n{after}", machine::description()))?)
 }
 
-/// The updated content of a generated section, without the description of the machine.
+/// The updated content of a generated section, without the description of the machine. `all` selects and orders the
+/// rows: a row of the document that is missing from `all` is dropped.
 fn updated_section(generated: &str, all: &[Row], measured: &[RowResult], below: Option<&str>) -> String {
     // Empty lines separate the machine description, the table and the text below the table.
     let mut parts = generated.trim().splitn(3, "\n\n").skip(1);

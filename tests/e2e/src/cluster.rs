@@ -1,5 +1,6 @@
 //! `Cluster`: the real Kubernetes cluster on which the tests run. It also builds kubectl, Helm and kvs-client commands
-//! for that cluster.
+//! for that cluster, and installs the operator. `prepare` and `purge` delete all test namespaces. They also delete
+//! every CRD, ClusterRole, ClusterRoleBinding and namespace with the label `app.kubernetes.io/part-of=aryavarth-kvs`.
 //!
 //! Invariants: the operator that the tests install is the only one running. The tests refuse to run on a cluster whose
 //! KvsStore CRD belongs to another installation.
@@ -122,7 +123,7 @@ impl Cluster {
         self.program(&self.settings.tools.join("promtool"))
     }
 
-    /// Disconnects a node from the network (`cut`) or reconnects it (`heal`).
+    /// A command that disconnects a node from the network (`verb` is `cut`) or reconnects it (`verb` is `heal`).
     #[must_use]
     pub fn link(&self, verb: &str, node: &str) -> Program {
         // The kubeconfig is at .cluster/NAME/kubeconfig.

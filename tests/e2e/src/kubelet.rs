@@ -1,7 +1,8 @@
-//! `Kubelet`: a fake kubelet, for tests with more pods than the machine can run.
+//! `Kubelet`: a fake kubelet, for tests with more pods than the machine can run. A background task watches the pods of
+//! one namespace and patches their status: a backup pod becomes completed, and any other pod running and ready.
 //!
-//! Invariants: the fake kubelet sets the status only of unschedulable pods, so it never conflicts with a real kubelet.
-//! It reports a backup pod as completed, and any other pod as running and ready. Dropping the `Kubelet` stops it.
+//! Invariants: only pods without a node are patched. Tests keep their pods unschedulable with `NO_NODE`, so that the
+//! fake kubelet never conflicts with a real kubelet. Dropping the `Kubelet` stops the task.
 
 use futures::StreamExt as _;
 use k8s_openapi::api::core::v1::{Container, Pod};

@@ -1,4 +1,5 @@
-//! `Namespace`: the namespace of a test. It admits only pods that satisfy the Pod Security Standard `restricted`.
+//! `Namespace`: creates and deletes the namespace of a test, and runs kubectl in it. The namespace admits only pods
+//! that satisfy the Pod Security Standard `restricted`.
 
 use std::rc::Rc;
 

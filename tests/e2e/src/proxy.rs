@@ -115,7 +115,7 @@ type Killer = dyn Fn() + Send + Sync;
 type Error = Box<dyn std::error::Error + Send + Sync>;
 type HandlerResult = Result<Response<UnsyncBoxBody<Bytes, Error>>, Error>;
 
-/// The proxy. Dropping this value stops it.
+/// The proxy. Dropping this value closes the listener, but not the open connections.
 pub struct Proxy {
     /// The local address.
     pub address: SocketAddr,

@@ -1,4 +1,5 @@
-//! The test runner: runs a group of tests in parallel, and reports the results.
+//! The test runner: runs a group of tests in parallel, and reports the results. It creates a namespace for each test.
+//! Afterwards it deletes the namespace, unless other tests share it, or the test failed and `KVS_E2E_KEEP` is set.
 //!
 //! Invariants: a failure or panic of one test does not stop the others. A failure is printed at once with its
 //! diagnostics, and its cause is repeated at the end.

@@ -1,4 +1,4 @@
-//! `until`: polls a condition until a deadline. All waiting in the tests uses it.
+//! `until`: polls a condition until a deadline.
 
 use std::time::Duration;
 

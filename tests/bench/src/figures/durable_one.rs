@@ -16,7 +16,7 @@ use crate::peer::Name;
 use crate::row::{Better, Goal, Row};
 
 const SETS: u64 = 3_000;
-/// Number of consecutive sets in one turn. Each turn also runs `TURN / 2` fsync probes.
+/// Sets and probes alternate in turns. Each turn runs `TURN / 2` fsync probes and then `TURN` sets.
 const TURN: u64 = 20;
 
 /// The parameters of the child process.

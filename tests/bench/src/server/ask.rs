@@ -1,4 +1,5 @@
-//! Sends single requests to a server, each on its own connection, and reads metrics from the admin port.
+//! A small TCP client for a server under benchmark. It sends single requests, each on its own connection, loads keys in
+//! batches, and reads metrics from the admin port.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};

@@ -1,4 +1,5 @@
-//! The `Figure` trait, the servers that figures share, and the runner for rounds.
+//! The `Figure` trait, which defines one benchmark, and the runner for its rounds. `Bench` starts and stops the servers
+//! that figures share, and creates and deletes their directories.
 //!
 //! Invariants: each round measures every server, and the order rotates between rounds. While one server is measured,
 //! the others are idle.
@@ -55,7 +56,7 @@ impl Bench {
         Ok(self.loaded.get_mut(&contestant).expect("the server was inserted above"))
     }
 
-    /// Starts a server with an empty directory.
+    /// Starts a server with an empty directory. Deletes any previous directory of this server and `purpose`.
     pub fn fresh(&self, contestant: Contestant, purpose: &str, options: Options) -> Result<Running> {
         let directory = self.directory.join(format!("{}-{purpose}", contestant.as_str()));
         if directory.exists() {
@@ -64,7 +65,7 @@ impl Bench {
         Running::start(&self.programs, contestant, &directory, options)
     }
 
-    /// Stops the loaded servers, to free memory and disk space for later figures.
+    /// Kills the loaded servers and deletes their directories, to free memory and disk space for later figures.
     pub fn forget_loaded(&mut self) -> Result<()> {
         while let Some((_, running)) = self.loaded.pop_first() {
             let directory = running.directory.clone();
@@ -152,7 +153,7 @@ pub fn metrics<const COUNT: usize>(named: [(&str, f64); COUNT]) -> Metrics {
     named.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
 }
 
-/// Runs `work`, which returns its number of operations. Records the server's CPU time per operation as
+/// Runs `work`, which returns a result and its number of operations. Records the server's CPU time per operation as
 /// `{prefix}cpu_us`, and the server's resident memory as `{prefix}resident_mib`.
 pub fn with_cost<T>(
     server: &Running,

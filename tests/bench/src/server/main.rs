@@ -1,5 +1,9 @@
 //! Compares the server with Redis and Valkey in one run, with interleaved rounds. The server runs on one core, the load
-//! on another. tests/bench/README.md explains each figure.
+//! on another. tests/bench/README.md explains each figure (benchmark). The servers are child processes on loopback.
+//!
+//! In `--folder`, a run replaces server.jsonl and server-rounds.jsonl. It keeps the servers' data in the subdirectory
+//! `server-data`, which it deletes before and after measuring. With `--document`, it also rewrites the tables in that
+//! document, and the chart strategies.svg next to the document.
 
 mod ask;
 mod chart;
@@ -41,7 +45,7 @@ struct Arguments {
     /// Smoke test: one round with a twentieth of the counts
     #[arg(long)]
     quick: bool,
-    /// Directory for results and temporary data
+    /// Directory for results and temporary data. A run deletes the subdirectory `server-data`
     #[arg(long, default_value = "target/bench")]
     folder: PathBuf,
     /// Update the chart and the measured rows in the tables of this document, and keep its other rows

@@ -1,4 +1,6 @@
-//! `Running`: a server process under benchmark, pinned to a CPU core.
+//! `Running`: a server process under benchmark. By default it is pinned to one CPU core. The server keeps its data and
+//! its log in the given directory. `Options::in_a_group` creates a cgroup, which requires root. Dropping a `Running`
+//! kills the server, but does not delete the directory.
 //!
 //! Invariants: the server exits with the benchmark, even if the benchmark is killed. Every server listens only on
 //! loopback.

@@ -1,5 +1,5 @@
-//! Builds an `LD_PRELOAD` library that simulates a network disk by delaying every `fdatasync` of a server. Results
-//! measured with the library are labelled accordingly.
+//! Compiles the shim with `cc`. The shim is an `LD_PRELOAD` library that simulates a network disk by delaying every
+//! `fdatasync` of a server. Results that are measured with the shim have `slow-disk` in their names.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,5 +1,7 @@
 //! Kills the operator just before or after its writes, and tests that the restarted operator completes the interrupted
 //! work.
+//!
+//! The long version of a test runs under `make torture-operator`; every other run uses the short version.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,13 +19,13 @@ use crate::scenarios::{Baseline, SECRETS_AND_BACKUPS, SPEC_CHANGES};
 /// The number of parallel runs in the long version.
 const PARALLEL_RUNS: usize = 8;
 
-/// Kills each operator after its first write has taken effect.
+/// Kills each operator process after its first write has taken effect.
 pub(super) async fn after_each_write(namespace: Namespace) -> TestResult {
     let baseline = SPEC_CHANGES.baseline(&namespace).await?;
     kill_every_operator(&namespace, "crash-a", baseline, 1, Verdict::KillAfter).await
 }
 
-/// Kills each operator before its second write is sent.
+/// Kills each operator process before its second write reaches the API server.
 pub(super) async fn before_each_second_write(namespace: Namespace) -> TestResult {
     let baseline = SPEC_CHANGES.baseline(&namespace).await?;
     kill_every_operator(&namespace, "crash-b", baseline, 2, Verdict::KillBefore).await
@@ -88,7 +90,7 @@ pub(super) async fn at_a_single_write(namespace: Namespace) -> TestResult {
     kill_at_writes(&namespace, "crash-c", baseline, chosen).await
 }
 
-/// Two kill points for every write of a run: one before the write and one after it.
+/// Two kill points for every write of a run. A kill point is (number of the write, whether the kill comes after it).
 fn all_kill_points(baseline: &Baseline) -> Vec<(u64, bool)> {
     (1..=baseline.writes).flat_map(|write| [(write, false), (write, true)]).collect()
 }

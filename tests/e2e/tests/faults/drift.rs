@@ -1,4 +1,6 @@
 //! Tests that the operator restores each managed field that was changed or removed, and recreates deleted objects.
+//!
+//! The long version of a test runs under `make torture-operator`; every other run uses the short version.
 
 use std::time::{Duration, Instant};
 
@@ -78,7 +80,8 @@ pub(super) async fn every_field_of_optional_kinds(namespace: Namespace) -> TestR
     fixture.tear_down().await
 }
 
-/// Changes every field of every object of these kinds. There must be at least `minimum` objects.
+/// Changes the managed fields of each object of these kinds, then deletes the object, and times each repair. There must
+/// be at least `minimum` objects.
 async fn check_repairs(fixture: &Fixture, kinds: &[ApiResource], minimum: usize) -> TestResult {
     let resources = settled_resources(fixture, kinds, minimum).await?;
     let mut times = Vec::new();
@@ -178,7 +181,7 @@ fn api(fixture: &Fixture, kind: &ApiResource) -> Api<DynamicObject> {
 }
 
 /// Changes a field and waits until the whole object is restored, including another user's additions. Returns `None` if
-/// the API server rejected the change.
+/// the API server rejected the change, or if the change had no effect.
 async fn time_repair(
     api: &Api<DynamicObject>,
     expected: &Value,
@@ -263,7 +266,8 @@ fn stable_fields(object: &DynamicObject) -> Value {
     stable_fields
 }
 
-/// Whether a field identifies the owner of an object. Kubernetes deletes an object whose owner does not exist.
+/// Whether a field identifies the owner of an object. Tests leave these fields alone, because Kubernetes deletes an
+/// object whose owner does not exist.
 pub(crate) fn is_identity(pointer: &str) -> bool {
     pointer.starts_with("/metadata/ownerReferences/")
         && ["/uid", "/name", "/kind", "/apiVersion"].iter().any(|end| pointer.ends_with(end))

@@ -1,5 +1,7 @@
 //! Tests the operator with an API server that rejects, loses, repeats and delays requests. Watches are also slowed
-//! down, interrupted or expired.
+//! down, interrupted or expired. After some writes, the operator is killed.
+//!
+//! The long version of a test runs under `make torture-operator`; every other run uses the short version.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};

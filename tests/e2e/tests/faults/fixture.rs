@@ -1,7 +1,8 @@
 //! `Fixture`: the environment of a fault test. It consists of a namespace whose quota forbids pods, a volume for the
-//! store's PVC, and an operator behind a proxy.
+//! store's PVC, and a local operator process behind a proxy.
 //!
-//! Invariant: everything is deleted with the namespace, including the volume.
+//! `tear_down` deletes the namespace. The PersistentVolumes and their StorageClass are cluster-scoped, and remain until
+//! `delete_storage_class` deletes them at the end of the run.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -29,7 +30,7 @@ pub(crate) const CLASS: &str = "kvs-faults";
 const BACKUP_LABEL: &str = "kvs.aryavarth.io/backup";
 /// How many characters of a backup's uid appear in the name of the backup's directory.
 const UID_PART: usize = 8;
-/// The maximum lifetime of an operator. In the long version, an operator may live through a whole test.
+/// The maximum lifetime of an operator. Under `make torture-operator`, one operator may run for a whole test.
 pub(crate) const OPERATOR_LIFETIME_LIMIT: Duration = Duration::from_secs(3600);
 
 /// The environment of a store.
@@ -153,7 +154,7 @@ impl Fixture {
         }
     }
 
-    /// Deletes the environment.
+    /// Stops the proxy and starts to delete the namespace. The PersistentVolume remains.
     pub(crate) async fn tear_down(self) -> Result<(), Failure> {
         let Self { namespace, directory, .. } = self;
         drop(directory);
@@ -202,7 +203,7 @@ impl Fixture {
         let unreadable = |error| Failure::Unexpected(format!("an object has no JSON form: {error}"));
         let live = serde_json::to_value(object).map_err(unreadable)?;
         let metadata = &live["metadata"];
-        // These fields contain the state of other controllers.
+        // Other controllers write the annotations and finalizers of these kinds.
         let is_foreign = matches!(kind, "PersistentVolumeClaim" | "Pod" | "Job");
         let is_own_kind = matches!(kind, "KvsStore" | "KvsBackup");
         let mut normalized = json!({

@@ -3,6 +3,8 @@
 //! The load has a fixed rate. Every server may use all cores, so that background work does not compete with the serving
 //! core. The benchmark sends our server no compaction command. Instead, the benchmark sets the compaction threshold so
 //! that the load triggers a compaction, and reads the start time from the server's metrics.
+//!
+//! Each server runs in a cgroup, so that the measured memory includes Redis' forked child. This requires root.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -49,7 +51,8 @@ impl Rewrite {
         Options { flags: flags.unwrap_or_default(), on_every_core: true, in_a_group: true, ..Options::default() }
     }
 
-    /// Starts a server whose log contains each key twice.
+    /// Starts a server whose log contains each key twice. Restarts our server with a compaction threshold that the load
+    /// reaches after about `BEGINS_AFTER`.
     fn prepare(bench: &Bench, contestant: Contestant, keys: u64) -> Result<Running> {
         let server =
             bench.fresh(contestant, "rewrite", Self::options((contestant == Contestant::Ours).then_some(NEVER)))?;

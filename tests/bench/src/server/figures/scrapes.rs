@@ -26,8 +26,8 @@ const EVERY: Duration = Duration::from_secs(1);
 const PAUSE: Duration = Duration::from_millis(2);
 /// Minimum number of timed scrapes.
 const SCRAPES: usize = 1_000;
-/// Maximum number of load runs, each [`SECONDS`] long, during which scrapes are timed. If these runs end before
-/// `SCRAPES` scrapes have completed, the p99 latency of a scrape is certainly too high.
+/// Maximum number of load runs, each [`SECONDS`] long, during which scrapes are timed. If fewer than `SCRAPES`
+/// scrapes fit into these runs, the scrapes are so slow that more samples would not change the verdict.
 const MOST_LOADS: usize = 20;
 
 pub struct Scrapes;

@@ -17,7 +17,7 @@ use crate::running::{Options, Running};
 
 /// The prefix of this figure's row names.
 pub const PREFIX: &str = "strategy";
-/// The strategies. The results of the default strategy are reported as `OURS`.
+/// The strategies, as (name in the results, value of `--pool`). The default strategy is reported as `OURS`.
 pub const STRATEGIES: [(&str, &str); 4] =
     [(OURS, "inline"), ("naive", "naive"), ("sharedQueue", "sharedQueue"), ("rayon", "rayon")];
 pub const ENGINES: [&str; 2] = ["kvs", "sled"];
