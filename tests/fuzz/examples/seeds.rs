@@ -1,5 +1,5 @@
-//! Writes the seeds of the fuzz targets: the files of real stores, and the requests of clients. Run by `tests/bin/fuzz
-//! seeds`.
+//! Writes the seeds of the fuzz targets to `tests/fuzz/seeds`, overwriting files of the same name. The seeds are the
+//! files of real stores and the requests of clients. Run by `tests/bin/fuzz seeds`.
 
 use std::path::Path;
 use std::sync::Arc;

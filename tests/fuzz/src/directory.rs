@@ -36,8 +36,8 @@ pub fn sequence_of(line: &[u8]) -> Option<u64> {
 
 /// Builds log lines with valid lengths and checksums from text.
 ///
-/// A line with a prefix keeps its sequence number and, if possible, its `lag` field. Any other line becomes a payload
-/// with the next sequence number. `rewrite` may change each payload.
+/// A line with a prefix keeps its sequence number and, if possible, its `lag` field (see kvs-engine's `frame.rs`). Any
+/// other line becomes a payload with the next sequence number. `rewrite` may change each payload.
 pub fn repair_lines(text: &[u8], next: &mut u64, rewrite: impl Fn(&[u8]) -> Vec<u8>) -> Vec<u8> {
     let mut lines = Vec::new();
     for chunk in text.split(|byte| *byte == b'\n').filter(|chunk| !chunk.is_empty()) {
@@ -56,7 +56,7 @@ pub fn repair_lines(text: &[u8], next: &mut u64, rewrite: impl Fn(&[u8]) -> Vec<
 pub const RECORDS: u64 = 8;
 
 /// Builds an intact directory with two segments, each holding the keys `0` to `7`. The first segment is sealed. Also
-/// returns the offsets of the lines in the first segment.
+/// returns the offset of each record in the first segment, followed by that segment's length.
 pub fn two_segments() -> (MemoryStorage, Vec<usize>) {
     let storage = MemoryStorage::new();
     let mut ends = Vec::new();

@@ -34,7 +34,7 @@ fn content(store: &KvStore) -> Result<Content, Error> {
     }
 }
 
-/// Opens a directory with arbitrary files and uses the store.
+/// Opens a directory with arbitrary files and uses the store. Operations may return errors, but must not panic.
 pub fn check(storage: &MemoryStorage) {
     let Ok(store) = open(storage) else { return };
     let keys = content(&store).unwrap_or_default();
@@ -49,6 +49,7 @@ pub fn check(storage: &MemoryStorage) {
 }
 
 /// Opens a directory whose records are in the engine's own encoding. If the store opens, all operations must succeed.
+/// With `kill`, the store is first reopened after a simulated crash instead of a clean close.
 pub fn check_canonical(storage: &MemoryStorage, kill: bool) {
     let Ok(store) = open(storage) else { return };
     let mut expected = content(&store).expect("an opened store can be read");

@@ -2,7 +2,7 @@
 //!
 //! | byte | meaning |
 //! |---|---|
-//! | 0 | 0: the rest is the raw file; otherwise the rest describes a version 3 or 4 file with valid checksums |
+//! | 0 | 0: the rest is the raw file; 3: build a version 3 file with valid checksums; other values: version 4 |
 //! | 1 | the checkpoint's sequence |
 //! | 2… | up to a newline: the segment list for the checkpoint's last line, as JSON |
 //! | then | 13 bytes for each entry: shard, hash and location, all little-endian |

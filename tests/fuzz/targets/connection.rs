@@ -20,8 +20,8 @@ fuzz_target!(|input: &[u8]| {
     let nondeterministic = [&b"info"[..], b"client", b"hello", b"scan", b"backup"];
     let lower = bytes.to_ascii_lowercase();
     let count = |word: &[u8]| lower.windows(word.len()).filter(|window| *window == word).count();
-    // The server disconnects a client after too many failed logins. When that happens depends on how the input is
-    // split.
+    // The server disconnects a client after too many failed logins. The point of the disconnect depends on how the
+    // input is split.
     let is_locked_out = count(b"auth") >= MAX_FAILED_AUTHS as usize;
     if !is_locked_out && nondeterministic.iter().all(|word| count(word) == 0) {
         assert_eq!(responses, fuzzing::converse(guard, bytes, bytes.len()));

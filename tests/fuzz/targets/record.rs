@@ -1,6 +1,7 @@
 //! Fuzzes a log line and the record in that line.
 //!
-//! The input is one byte with the key length, then the key, then either a whole line or a line's payload.
+//! Each input is checked twice: as a whole line, and as one byte with the key length, followed by the key and a line's
+//! payload.
 #![no_main]
 
 use kvs_engine::fuzzing;

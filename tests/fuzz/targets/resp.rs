@@ -30,7 +30,7 @@ fn read(bytes: &[u8], piece_bytes: usize) -> (Vec<What>, Option<ProtocolError>) 
     (found, None)
 }
 
-/// Encodes each `Answer` variant as the response to one request.
+/// Encodes a null, a byte string, a boolean and a number, each as the response to one request.
 fn encode_responses(reply: &Reply, replies: &mut Replies, out: &mut Vec<u8>) {
     let answers = [Answer::Null, Answer::Bytes(b"v".to_vec()), Answer::Bool(true), Answer::Number(7)];
     for answer in answers {

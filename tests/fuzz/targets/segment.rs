@@ -2,9 +2,13 @@
 //!
 //! | byte | meaning |
 //! |---|---|
-//! | 0 | bit 0: the first segment is sealed; 1: it is compacted; 2: lengths and checksums are corrected; |
-//! |   | 3: records have the engine's format; 4: the first segment gets no header; |
-//! |   | 5: the process crashes between two openings; 6: the manifest says that all lines are durable |
+//! | 0, bit 0 | the first segment is sealed |
+//! | 0, bit 1 | the sealed segment is marked as compacted |
+//! | 0, bit 2 | lengths and checksums are corrected |
+//! | 0, bit 3 | with bit 2: records are rewritten in the engine's own encoding |
+//! | 0, bit 4 | the first segment gets no header |
+//! | 0, bit 5 | the store is reopened after a simulated crash |
+//! | 0, bit 6 | the manifest marks all lines as durable |
 //! | 1 | the first segment's share of the remaining input, in 1/256; 0: all input, and no second segment |
 //! | 2… | the segments' lines |
 #![no_main]

@@ -1,5 +1,5 @@
 //! `ControlGroup`: limits and measures the memory of a process. Creates a cgroup (v1 or v2) under `/sys/fs/cgroup`,
-//! which requires root.
+//! which requires root. With v2, also enables the memory controller in the root cgroup and leaves it enabled.
 //!
 //! Invariant: dropping a `ControlGroup` removes the cgroup, once its processes have exited.
 
@@ -22,7 +22,7 @@ pub struct ControlGroup {
 }
 
 impl ControlGroup {
-    /// Creates an empty group. The name must be unique to this process.
+    /// Creates an empty group. The name must be unique within this process.
     ///
     /// # Errors
     /// Fails without root, or if the kernel has no cgroups.

@@ -2,7 +2,7 @@
 //! The test then damages managed resources and kills the operator at random.
 //!
 //! Invariants: the Rust types and the API server agree about the validity of every spec and every change. For an
-//! accepted spec, the operator either creates all objects or reports the obstacle in a condition. No spec makes the
+//! accepted spec, the operator either creates all objects or reports in a condition why it cannot. No spec makes the
 //! operator panic or write endlessly. All damaged objects are restored.
 
 mod specs;
@@ -49,7 +49,8 @@ const FOREIGN_KINDS: [&str; 3] = ["PersistentVolumeClaim", "Pod", "Job"];
 /// While kills are enabled, each write kills the operator with probability `1 / KILL_ONE_IN`.
 const KILL_ONE_IN: u64 = 25;
 
-/// The amount of work for one seed.
+/// The amount of work for one seed: the number of specs to validate, stores to create, updates to validate per store,
+/// and objects to damage.
 struct Workload {
     verdicts: usize,
     stores: usize,
@@ -67,8 +68,8 @@ pub(super) async fn validation_agrees_and_stores_converge(namespace: Namespace) 
     let workload = if is_torture() {
         Workload { verdicts: 400, stores: 24, changes: 8, broken: 60 }
     } else {
-        // The short version damages no objects, because that is slow while the operator is being killed. The tests in
-        // `drift.rs` cover damaged fields.
+        // Damage objects only if `KVS_E2E_LONG` is set, because repairs are slow while the operator is being killed.
+        // The tests in `drift.rs` cover damaged fields.
         let broken = if std::env::var_os("KVS_E2E_LONG").is_some() { 12 } else { 0 };
         Workload { verdicts: 100, stores: 8, changes: 3, broken }
     };
@@ -283,8 +284,8 @@ async fn wait_until_settled(fixture: &Fixture, names: &[String]) -> Result<Snaps
 }
 
 /// Explains why a store has not reached its final state, or returns `None` if it has. In the final state, all
-/// conditions are current and have a reason and a message. The conditions must also report a problem or an expected
-/// wait.
+/// conditions are current and have a reason and a message. This test runs no pods, so no store becomes Ready: the
+/// conditions must report a problem or an expected wait instead.
 fn unsettled(store: &DynamicObject) -> Option<String> {
     let name = store.name_any();
     let found = ["Ready", "Progressing", "Degraded", "SpecAccepted"].map(|kind| condition(store, kind));

@@ -1,9 +1,10 @@
 //! Fault-injection tests of the operator with a real API server. The tests kill or suspend the operator, make API calls
-//! fail, make conflicting changes, and check that an idle operator writes nothing.
+//! fail, make conflicting changes, and check that an idle operator writes nothing. A run installs the CRDs, the roles
+//! and a StorageClass in the test cluster, and deletes them and all test namespaces at the end.
 //!
 //! `make test-long` adds the tests marked `long`. `make torture-operator` runs all tests with many more faults
-//! (`KVS_TORTURE=full`). `make scale` runs the scale test (`KVS_TORTURE=scale`). To run tests manually, pass a part of
-//! their names:
+//! (`KVS_TORTURE=full`); the comments call that run the long version. `make scale` runs the scale test
+//! (`KVS_TORTURE=scale`). To run tests manually, pass a part of their names:
 //!
 //! ```text
 //! KVS_E2E_STATE=.cluster/test KVS_E2E_TOOLS=~/.cache/aryavarth-kvs/tools nsenter --net=/run/netns/kvs-test \

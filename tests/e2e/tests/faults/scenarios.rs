@@ -274,7 +274,7 @@ async fn restore(fixture: &Fixture) -> Result<(), Failure> {
     copy.apply(&format!("{{storage: {{size: 64Mi, storageClassName: {CLASS}}}, {bootstrap}, {NO_NODE}}}")).await
 }
 
-/// Deletes everything that the steps created.
+/// Deletes all KvsBackups and KvsStores in the namespace.
 async fn delete(fixture: &Fixture) -> Result<(), Failure> {
     let namespace = &fixture.store.namespace;
     for kind in [kvs_backups(), kvs_stores()] {

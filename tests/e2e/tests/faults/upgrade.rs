@@ -21,11 +21,11 @@ use crate::fixture::touch;
 
 /// The environment variable with the path of the previous operator, which tests/bin/previous builds.
 const PREVIOUS: &str = "KVS_OPERATOR_PREVIOUS";
-/// The default server image for both operator versions. The test's pods can't pull their image. With a different
-/// default, the current operator would switch those pods to its own default image.
+/// The default server image for both operator versions. The operator switches a pod that can't pull its image to the
+/// default image, and no pod of this test can pull its image. So different defaults would replace the pods.
 const SERVER_IMAGE: (&str, &str) = ("KVS_SERVER_IMAGE", "localhost/aryavarth/kvs-server:none");
-/// Stores that use only fields that the previous operator supports. The installed CRD is the current one, so it would
-/// keep a newer field. Only the current operator would apply that field, which would change the pods.
+/// Stores that use only fields that the previous operator supports. A newer field would change the pods at the upgrade:
+/// the installed CRD is the current one and keeps the field, but only the current operator applies it.
 const STORES: [(&str, &str); 3] = [
     ("plain", "{}"),
     ("rayon", "{threadPool: {strategy: rayon, size: 2}, resources: {requests: {cpu: 10m, memory: 16Mi}}}"),

@@ -1,4 +1,5 @@
-//! Tests backups on a real volume, and stores that are restored from them.
+//! Tests backups on a real volume, and stores that are restored from them. The tests list and damage backup files from
+//! the host, through `/proc`.
 
 use std::fs;
 use std::path::PathBuf;
@@ -32,7 +33,7 @@ const KEYS: u32 = 20;
 /// A backup reports any missing prerequisite, and starts as soon as all prerequisites exist. A new store can be
 /// restored from the backup, and does not depend on the backup afterwards. A recreated KvsBackup finds its old backup,
 /// and a store can also be restored from the directory alone. A damaged backup is refused, and the error names the
-/// backup and the file. The backup and the restore are each created once with kubectl-kvs and once with a manifest.
+/// backup. The test creates backups and restores both with kubectl-kvs and with manifests.
 pub(super) async fn backup_is_restored(namespace: Namespace) -> TestResult {
     let orders = namespace.store("orders");
     back_up_orders(&namespace, "early", "").await?;

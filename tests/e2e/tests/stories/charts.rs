@@ -1,4 +1,5 @@
-//! Tests the Helm charts kvs-operator and kvs-store.
+//! Tests the Helm charts kvs-operator and kvs-store. `operator_installs` also installs the operator and the admission
+//! policy that the other tests use.
 
 use std::time::Duration;
 

@@ -1,4 +1,6 @@
-//! Runs the Kubernetes commands from the documents and from the charts' notes.
+//! Runs the Kubernetes commands from the documents and from the charts' notes. Some tests reach outside their
+//! namespace: they reinstall the operator, create and delete CRDs and a Node, and delete all stores, backups, PVCs and
+//! Secrets in the namespace `default`. They also write and delete key and certificate files in the repository's root.
 //!
 //! Invariant: the commands run as the document shows them. Each test names the placeholders and values that it
 //! replaces.

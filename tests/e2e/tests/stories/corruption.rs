@@ -1,4 +1,5 @@
-//! Tests damaged data: the server refuses to start, and the KvsStore reports the reason.
+//! Tests damaged data: the server refuses to start, and the KvsStore reports the reason. The test flips a bit on the
+//! store's volume from the host, through `/proc`, and kills the server.
 
 use std::fs::{self, OpenOptions};
 use std::os::unix::fs::FileExt as _;

@@ -1,4 +1,6 @@
-//! Tests `kubectl kvs doctor` with real faults, and the plugin's other commands with a real store.
+//! Tests `kubectl kvs doctor` with real faults, and the plugin's other commands with a real store. The tests fill and
+//! damage a store's volume through `/proc`, and kill its server. `reports_operator_faults` temporarily stops the shared
+//! operator and edits the CRD, so it must run alone.
 
 use std::fs;
 use std::io::Write as _;

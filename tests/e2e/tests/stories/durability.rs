@@ -19,8 +19,8 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::time::{sleep, timeout};
 
 /// The test kills the server after `KILL_AFTER_LINES` imported lines, and deletes the pod after `DELETE_AFTER_LINES`.
-/// If a fault has not happened by the next threshold, the import pauses until it has. So both faults hit the import,
-/// however fast the machine is.
+/// The import waits for the kill at `DELETE_AFTER_LINES`, and for the deletion at `END_AFTER_LINES`. So both faults
+/// happen during the import, however fast the machine is.
 const KILL_AFTER_LINES: usize = 10_000;
 const DELETE_AFTER_LINES: usize = 22_000;
 const END_AFTER_LINES: usize = 33_000;
@@ -50,8 +50,7 @@ struct Progress {
 type Acknowledged = BTreeMap<Vec<u8>, Vec<u8>>;
 
 /// Imports 35,000 Unicode character names while other clients write. During the import, the test kills the server with
-/// SIGKILL, and later deletes the pod. An event must report the kill. Then every acknowledged key must still have its
-/// value.
+/// SIGKILL, and later deletes the pod. Afterwards, every acknowledged key must still have its value.
 pub(super) async fn acknowledged_keys_survive(namespace: Namespace) -> TestResult {
     let characters = unicode::characters()?;
     let store = namespace.store("names");

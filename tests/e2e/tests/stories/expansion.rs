@@ -1,4 +1,4 @@
-//! Tests the expansion of a running store's volume.
+//! Tests the expansion of a running store's volume. One test creates and deletes a StorageClass.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::storage::v1::StorageClass;

@@ -1,5 +1,6 @@
 //! Tests upgrades, rollbacks and reinstallations of the operator's chart with Helm 3 and Helm 4. Each test starts from
-//! the previous chart version.
+//! the previous chart version. Before installing that version, the test deletes the operator and the CRDs, and with
+//! them all stores in the cluster.
 //!
 //! Invariant: no Helm operation on the operator or its CRDs affects a store's pod, volume or data.
 
@@ -71,7 +72,7 @@ async fn upgrade_roll_back_and_adopt(namespace: &Namespace, helm_version: Helm) 
     // Changing the default server image restarts no pod: a pod gets the new image at its next restart. If the pod can't
     // pull that image, correcting the default fixes the pod at once.
     upgrade(helm(&["upgrade", OPERATOR_RELEASE, "--set=serverImage.tag=none"])).await?;
-    // Helm 3 does not wait until the previous pods are deleted, and one of them may still be the leader.
+    // Helm 3 does not wait until the operator's old pods are deleted, and one of them may still be the leader.
     let rollout = ["rollout", "status", "deployment", OPERATOR_RELEASE, "--timeout=150s"];
     cluster.kubectl(OPERATOR_NAMESPACE).args(rollout).limit(HELM_LIMIT).succeed().await?;
     check_untouched(&store, pod.as_deref()).await?;
@@ -119,7 +120,7 @@ const CRD_SELECTOR: [&str; 2] = ["--selector", "app.kubernetes.io/part-of=aryava
 const OWNER_ANNOTATIONS: [&str; 3] =
     ["meta.helm.sh/release-name-", "meta.helm.sh/release-namespace-", "helm.sh/resource-policy-"];
 
-/// Upgrades to this chart and waits for the operator.
+/// Upgrades to the current chart and waits for the operator.
 async fn upgrade(helm: Program) -> TestResult {
     // Reset the values, because those of the previous release name an image that does not exist.
     helm.args([chart("kvs-operator")]).args(["--reset-values", "--wait", "--timeout=150s"]).succeed().await.map(drop)

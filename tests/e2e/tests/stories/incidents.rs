@@ -1,4 +1,5 @@
-//! Tests accidents and faults that affect a store.
+//! Tests accidents and faults that affect a store. The tests also act directly on the host: they write files on the
+//! store's volume, kill its server, and shut down and remount the volume's file system.
 //!
 //! Invariants: the condition Degraded and an event name the cause. Once the cause is resolved, all acknowledged data is
 //! available again.

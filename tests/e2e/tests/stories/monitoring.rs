@@ -1,7 +1,8 @@
-//! Tests the monitoring with a real Prometheus outside of the cluster. It uses deploy/monitoring/prometheus.yaml and
-//! the shipped rules to scrape the pods of a store and of the operator. Debian's Prometheus does not support Kubernetes
-//! service discovery, so it reads the pods from a file with the same labels. `make up MONITORING=1` starts the same
-//! setup.
+//! Tests the monitoring with a real Prometheus outside of the cluster. The tests start Prometheus as a local process,
+//! with a copy of the cluster's credentials in a temporary directory. Prometheus uses deploy/monitoring/prometheus.yaml
+//! and the shipped rules to scrape the pods of a store and of the operator. Debian's Prometheus does not support
+//! Kubernetes service discovery, so it reads the pods from a file with the same labels. `make up MONITORING=1` starts
+//! the same setup.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;

@@ -1,5 +1,5 @@
 //! Tests the operator's chart with `watchNamespace`: the operator manages one namespace and has no permissions
-//! elsewhere.
+//! elsewhere. The test first deletes the shared operator and the CRDs, and with them all stores in the cluster.
 //!
 //! Invariant: the operator needs only a Role in this namespace, and no ClusterRole.
 

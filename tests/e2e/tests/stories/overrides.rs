@@ -1,4 +1,5 @@
-//! Tests pod overrides, rollouts, and the optional objects of a store.
+//! Tests pod overrides, rollouts, and the optional objects of a store. One test installs and deletes the CRDs of
+//! Prometheus Operator and cert-manager, which affects the whole cluster.
 
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use kube::{Api, ResourceExt as _};

@@ -27,7 +27,7 @@ pub(super) async fn are_sufficient(namespace: Namespace) -> TestResult {
 }
 
 /// The operator has used every permission that its roles grant, so no permission is superfluous. This test must run
-/// after all other tests.
+/// after the tests that make the operator use those permissions.
 pub(super) async fn are_all_used(namespace: Namespace) -> TestResult {
     let cluster = &namespace.cluster;
     let client = || cluster.client.clone();

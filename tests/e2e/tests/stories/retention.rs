@@ -1,4 +1,5 @@
-//! Tests that data outlives its store, and that stores outlive their operator.
+//! Tests that data outlives its store, and that stores outlive their operator. Two tests uninstall the shared operator,
+//! so they must run alone.
 
 use std::time::Duration;
 
