@@ -1,4 +1,5 @@
-//! The configuration: `config check`, `config print`, reloads, and docs/configuration.md.
+//! The configuration: `config check`, `config print`, reloads, and docs/configuration.md. If `KVS_FIX` is set, one test
+//! rewrites the table of settings in that document.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use crate::support;

@@ -1,4 +1,5 @@
-//! Connections of normal clients: idle ones stay open, and long pipelines get all responses.
+//! Connections of normal clients: idle connections use TCP keepalive, and a long pipeline gets all its responses,
+//! unless the unread responses exceed the connection's memory limit.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use crate::support;
@@ -64,8 +65,8 @@ const JSON: Dialect = Dialect {
 };
 
 impl Dialect {
-    /// Writes pairs of SET and GET, waits, and then reads until the server closes the connection. Returns the number of
-    /// values received, and the text after the last value.
+    /// Writes pairs of SET and GET, calls `wait`, and then reads until the server closes the connection. Returns the
+    /// number of values received, and the text after the last value.
     fn write_all_then_read(&self, server: &Process, pairs: usize, value: &str, wait: impl FnOnce()) -> (usize, String) {
         let mut stream = TcpStream::connect(server.addr).unwrap();
         stream.set_read_timeout(Some(PATIENCE)).unwrap();

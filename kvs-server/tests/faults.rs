@@ -287,7 +287,8 @@ fn pending_requests_per_connection_are_limited() {
         let server = Embedded::start(engine.clone(), *strategy);
         let mut client = Wire::connect(server.addr);
         let mut sending = client.stream.try_clone().unwrap();
-        // Unread responses stay in the buffers of the sockets, which may be too small for all of them.
+        // Send from another thread: the server stops reading at the limit, so the write may block until the test
+        // releases the sets and reads their responses.
         let sender = std::thread::spawn(move || {
             sending.write_all("{\"set\":{\"key\":\"k\",\"value\":\"v\"}}\n".repeat(SETS).as_bytes()).unwrap();
         });
@@ -415,7 +416,8 @@ fn a_second_clear_gets_busy_and_blocks_no_other_request() {
     server.stop().unwrap();
 }
 
-/// A client that has abandoned its clear may write again, and the abandoned clear must not delete those writes.
+/// A client may time out on a clear that waits behind another clear, and then write again. The abandoned clear must not
+/// run later and delete those writes.
 #[test]
 fn an_abandoned_clear_does_not_remove_later_writes() {
     let (meeting, server, mut first) = clearing();

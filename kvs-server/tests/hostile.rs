@@ -481,8 +481,8 @@ fn growth_from_stalled_readers(server: &Process, clients: usize, request: &[u8])
 fn long_responses_to_short_requests_share_a_memory_limit() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &[]);
-    // Each client has a thousand pending `info` requests, the most expensive kind. The server must work through this
-    // backlog before it serves the next client, even on a slow machine.
+    // Each client has a thousand pending `info` requests, the most expensive kind. Keep the number of clients low: even
+    // on a slow machine, the server must process this backlog before `assert_responsive` times out.
     let grown = growth_from_stalled_readers(&server, 100, b"{\"info\":{}}\n");
     assert!(grown < GROWTH_BYTES, "grown by {grown} bytes");
     assert_responsive(&server);
@@ -506,8 +506,8 @@ fn the_kernel_buffers_little_for_a_stalled_reader() {
     assert!(kept < 1024.0 * 1024.0, "the kernel buffers {kept} bytes for the client");
 }
 
-/// Returns how many bytes the kernel holds in the send and receive buffers of the server's socket. These are the unread
-/// responses and the unread requests. Returns `None` after the server has closed the connection.
+/// Returns how many bytes the kernel holds for the server's socket: unread responses in the send buffer, and unread
+/// requests in the receive buffer. Returns `None` after the server has closed the connection.
 fn kernel_buffer_bytes(server: SocketAddr, client: &TcpStream) -> Option<(usize, usize)> {
     let spelled = |addr: SocketAddr| match addr {
         SocketAddr::V4(addr) => format!("{:08X}:{:04X}", u32::from_ne_bytes(addr.ip().octets()), addr.port()),

@@ -212,8 +212,8 @@ fn a_moved_data_directory_is_logged_once_and_again_when_it_returns() {
     std::fs::rename(&place, &aside).unwrap();
     until("the log says that the directory was moved", || (levels() == ["ERROR"]).then_some(()));
     std::fs::create_dir(&place).unwrap();
-    // Hide a segment, so that a metric changes at the server's next check of the data directory. The change proves that
-    // the server has also checked the new directory.
+    // Hide a segment, so that a metric changes at the server's next check of the data directory. When the metric has
+    // changed, the server has also checked the empty directory at the original path, which must not log a second error.
     let (segment, hidden) = (aside.join("00000001.log"), here.path().join("hidden"));
     std::fs::rename(&segment, &hidden).unwrap();
     until("the server has checked again", || (server.metric("kvs_engine_missing_files") == 2.0).then_some(()));
@@ -233,8 +233,8 @@ fn an_unread_log_blocks_neither_clients_nor_the_shutdown() {
     let file = here.path().join("kvs.yaml");
     std::fs::write(&file, "log: {level: info}\n").unwrap();
     let server = Process::start(here.path(), &flags.iter().map(String::as_str).collect::<Vec<_>>());
-    // The error quotes the invalid setting, so each error line fills the pipe. A few such lines also fill the server's
-    // log backlog.
+    // The reload error quotes this 400 kB value, so one error line fills the pipe of the server's standard error. A few
+    // more lines fill the server's log backlog.
     std::fs::write(&file, format!("log: {{level: {}}}\n", "loud".repeat(100_000))).unwrap();
     let leave_log = || {
         let lost = || server.metric("kvs_log_lines_lost_total");

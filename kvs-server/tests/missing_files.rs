@@ -38,6 +38,7 @@ fn truncate(path: &Path) {
     fs::File::options().write(true).open(path).unwrap().set_len(10).unwrap();
 }
 
+/// Asserts that the server reports `path` as missing in its readiness probe, metrics, status and log.
 fn is_noticed(server: &Process, path: &Path) {
     let began = Instant::now();
     let (code, reason) =

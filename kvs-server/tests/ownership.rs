@@ -1,5 +1,6 @@
 //! Tests commands that an administrator runs on a data directory owned by a service user. Read-only commands must
-//! change no file. All other commands must give new files to the directory's owner.
+//! change no file. All other commands must give new files to the directory's owner. The tests of file ownership need
+//! root; for any other user, they pass without checking anything.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use crate::support;
@@ -61,7 +62,8 @@ fn assert_service_owns(directory: &Path, what: &str) {
     }
 }
 
-/// Creates a store in `data/<engine>`. Its server is killed if `is_killed` is set, and otherwise shut down cleanly.
+/// Runs a server to create a store in `data/<engine>`. Then kills the server if `is_killed` is set, and otherwise shuts
+/// it down cleanly.
 fn with_data(is_killed: bool, engine: &str) -> TempDir {
     let here = tempdir().unwrap();
     let data = here.path().join("data");
@@ -130,7 +132,8 @@ fn read_permission_is_enough_for_commands_that_read() {
         let mode = if path.is_dir() { 0o555 } else { 0o444 };
         fs::set_permissions(path, fs::Permissions::from_mode(mode)).unwrap();
     }
-    // Root can write regardless of permissions, so the test switches to another user.
+    // Root can write regardless of permissions, so root runs the commands as `VISITOR`. Copy the program, because that
+    // user may have no access to the build directory.
     let program = here.path().join("kvs-server");
     fs::copy(env!("CARGO_BIN_EXE_kvs-server"), &program).unwrap();
     fs::set_permissions(here.path(), fs::Permissions::from_mode(0o777)).unwrap();

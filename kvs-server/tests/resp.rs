@@ -1,4 +1,4 @@
-//! Tests RESP2 against a running server: every command, input that is split at every byte, and invalid input.
+//! Tests RESP2 and RESP3 against a running server: commands, input that is split at every byte, and invalid input.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use crate::support;

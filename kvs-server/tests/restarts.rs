@@ -81,7 +81,7 @@ impl Drop for Ended {
 #[test]
 fn sigterm_stops_a_server_that_is_still_opening_its_store() {
     let here = tempdir().unwrap();
-    // The sled crate opens this file for reading, and blocks until the other end of the pipe is opened.
+    // Make sled's configuration file a FIFO without a writer, so that sled blocks forever when it opens the file.
     let parameters = here.path().join("sled/conf");
     std::fs::create_dir(parameters.parent().unwrap()).unwrap();
     assert!(Command::new("mkfifo").arg(&parameters).status().unwrap().success());

@@ -29,7 +29,7 @@ macro_rules! stories {
     };
 }
 
-/// Starts one server per strategy. The servers run one after the other on the same data.
+/// Starts one server per strategy, one after the other, each with an engine from `open`.
 fn each_strategy<E: KvsEngine>(open: impl Fn() -> E, scenario: fn(&Embedded, &str)) {
     for strategy in PoolStrategy::ALL {
         let server = Embedded::start(open(), *strategy);

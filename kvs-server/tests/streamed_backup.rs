@@ -163,8 +163,8 @@ fn requests_after_a_backup_wait_until_it_completes() {
     }
 }
 
-/// Creates a store with `values` values of 100 kB each, using the engine directly. A server that had written the values
-/// could reuse that memory, which would hide its memory growth during the backup.
+/// Creates a store with `values` values of 100 kB each, using the engine directly. If the server wrote the values, it
+/// could reuse the memory of those writes for the backup, and the test would measure no growth.
 fn filled(directory: &Path, values: usize) {
     let options = Options { sync: SyncPolicy::Os, ..Options::default() };
     let store = KvStore::open_with(directory.join("kvs"), options).unwrap();

@@ -355,8 +355,8 @@ fn an_invalid_key_pair_keeps_the_old_certificate_and_is_logged_once() {
         std::fs::write(&files.cert, cert).unwrap();
         std::fs::write(&files.key, key).unwrap();
         until("the reload has failed", || (server.metric("kvs_config_last_reload_successful") == 0.0).then_some(()));
-        // Change the settings file and wait for its reload, which takes two more polls. Neither poll may log the
-        // certificate error again.
+        // Change the settings file and wait for its reload, so that the server polls its files at least twice more.
+        // These polls must not log the certificate error again.
         std::fs::write(&settings, format!("limits: {{slowRequestMs: {round}000}}")).unwrap();
         until("the settings are reloaded", || {
             (server.log().matches("limits.slowRequestMs").count() == round).then_some(())

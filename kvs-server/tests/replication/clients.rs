@@ -18,7 +18,8 @@ use crate::support::{Over, PATIENCE, say, until};
 const CLIENTS: u64 = 12;
 /// The maximum number of operations on one key. This limit bounds the search of the linearizability checker.
 const OPERATIONS_OF_KEY: u64 = 80;
-/// The number of operations between two moves of a client to the next member. The moves keep clients on all members.
+/// Each time the clients together have begun this many operations, one client reconnects to the next member. Otherwise,
+/// a restarted member could be left without clients.
 const OPERATIONS_TO_MOVE: u64 = 500;
 /// How long a client waits for a response.
 const CLIENT_PATIENCE: Duration = Duration::from_secs(5);
@@ -70,7 +71,8 @@ impl<'a> Client<'a> {
     }
 }
 
-/// Sends a random operation. Returns the resulting `Action`, and whether the server responded.
+/// Sends a random operation. Returns the resulting `Action`, and whether its outcome is known. Returns `None` for a get
+/// with an unknown outcome, because it has no effect on the history.
 fn act(client: &mut Client<'_>, random: u64, key: &str, value: &str) -> Option<(Action, bool)> {
     let text = |value: &Value| value.as_str().map(|text| text.as_bytes().to_vec());
     let new = || value.as_bytes().to_vec();
@@ -134,11 +136,11 @@ impl Histories {
         let mut random = worker + 1;
         while !self.is_over.load(Ordering::SeqCst) {
             let number = self.operations.fetch_add(1, Ordering::SeqCst);
-            // All clients share four keys at a time, and then move on to the next four.
             random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
             if number.is_multiple_of(OPERATIONS_TO_MOVE) {
                 client.connection = None;
             }
+            // All clients share four keys at a time, and then move on to the next four.
             let key = number / (OPERATIONS_OF_KEY * 4) * 4 + (random >> 33) % 4;
             let called = self.clock.fetch_add(1, Ordering::SeqCst);
             let acted = act(&mut client, random >> 40, &format!("key {key}"), &number.to_string());

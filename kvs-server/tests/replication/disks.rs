@@ -1,4 +1,5 @@
-//! Clients write while the disk of one of three members fills up or loses power.
+//! Clients write while the disk of one of three members fills up or loses power. Each disk is an ext4 file system on a
+//! loop device, so these tests require root.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use std::fs::File;

@@ -1,4 +1,5 @@
-//! `Members`: a group of replicating servers, usually three.
+//! `Members`: a group of replicating servers, usually three. Each server is a child process with a data directory under
+//! one temporary directory. It listens on fixed ports, at a loopback address of its group or in a `Network`.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use std::net::{Ipv4Addr, SocketAddr};
@@ -119,7 +120,7 @@ impl Members {
         })
     }
 
-    /// Waits until all members have the newest entries.
+    /// Waits until each member is at most `LAG` entries behind the leader.
     pub(crate) fn catch_up(&self) {
         until("all members catch up", || {
             let status = self.status(self.leader());
@@ -128,6 +129,7 @@ impl Members {
         });
     }
 
+    /// Removes a member's process from the group. Dropping the result kills the process.
     pub(crate) fn take(&self, number: usize) -> Process {
         self.processes[number].write().unwrap().take().unwrap()
     }

@@ -131,7 +131,8 @@ fn recover_restarts_a_group_from_its_last_member() {
     assert_eq!(ask(json!({"get": {"key": "k"}})), "v");
 }
 
-/// Uses the fixed ports of docs/high-availability.md.
+/// Runs the first shell example of docs/high-availability.md in bash. The example's fixed ports on 127.0.0.1 must be
+/// free.
 #[test]
 fn the_documented_commands_start_three_members() {
     let page = include_str!("../../../docs/high-availability.md");

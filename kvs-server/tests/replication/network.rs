@@ -1,7 +1,8 @@
 //! `Network`: a network for three members, which can drop the packets from one member to another.
 //!
 //! Each member has its own network namespace. The test is the router between the members, and can always reach all of
-//! them. The namespaces have no names, so the kernel removes them when their last process exits.
+//! them. The router also has its own namespace, so the host's network is unchanged. The namespaces have no names, so
+//! the kernel removes them when their last process exits. Requires root and the `ip` command.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use std::fs::File;
@@ -22,8 +23,8 @@ pub(crate) struct Network {
 }
 
 impl Network {
-    /// Moves this thread into a new network namespace. Threads and processes that it starts later inherit the
-    /// namespace.
+    /// Moves this thread into a new network namespace, the router's, and connects one namespace per member to it.
+    /// Threads and processes that this thread starts later inherit the router's namespace.
     pub(crate) fn enter() -> Self {
         assert!(
             rustix::process::geteuid().is_root(),

@@ -1,4 +1,5 @@
-//! Clients write while the network drops packets between three members.
+//! Clients write while the network drops packets between three members. The test creates network namespaces, so it
+//! requires root.
 
 use std::time::Instant;
 

@@ -1,4 +1,4 @@
-//! A test CA, and the certificates that it signs.
+//! A test CA, and the certificates that it signs. `Files` writes them as PEM files into the directory of a test.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

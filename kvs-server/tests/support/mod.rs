@@ -1,5 +1,6 @@
 //! Shared test helpers. `Process` runs a server as a child process, and `Embedded` runs one inside the test process.
-//! `Wire` is a line-based TCP client, and `until` polls with a deadline.
+//! `Wire` is a line-based TCP client, and `until` polls with a deadline. Dropping a `Process` kills its server with
+//! SIGKILL, and dropping an `Embedded` requests a shutdown.
 #![allow(
     dead_code,
     clippy::unwrap_used,
@@ -172,7 +173,7 @@ impl Process {
         self.log.lock().unwrap().clone()
     }
 
-    /// Waits until the server has received nothing for a moment. Then either the clients have sent everything, or the
+    /// Waits until the server has received nothing for 200 ms. Then either the clients have sent everything, or the
     /// server has stopped reading.
     pub fn wait_until_input_pauses(&self) {
         let mut before = 0.0;

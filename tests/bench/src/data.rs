@@ -1,7 +1,7 @@
 //! Defines `Data`, which generates the same keys and values, in the same order, for every store under test.
 //!
-//! Invariants: a key depends only on its index, so that a child process can read keys that another child stored.
-//! Sorting the keys by index gives a random key order. Values are incompressible.
+//! Invariants: a key depends only on its index, so that one benchmark process can read keys that another one stored.
+//! Consecutive indexes give keys in random order. Values are random letters or bytes, so they compress poorly.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,6 +1,9 @@
-//! The `Figure` trait, which defines one benchmark, and the runner for its rounds.
+//! The `Figure` trait, which defines one benchmark, and the runner for its rounds. A peer is one of the compared
+//! storage engines. `Bench` owns the working directory, and deletes it with all contents at the start and at the end of
+//! a run. `Bench` also starts the child processes that load the shared stores, and kills some to simulate a crash.
 //!
-//! Invariants: each round measures every peer, and the order of the peers rotates between rounds.
+//! Invariants: each round measures every peer that has rounds left and has not failed. The order of the peers rotates
+//! between rounds.
 
 use std::collections::BTreeMap;
 use std::fs;
