@@ -80,6 +80,13 @@ impl ReplicatedStore {
         Status::new(metrics, has_leader, last_entry(&frontend.log))
     }
 
+    /// The content of the founding member's `identity.json`, which arrives with a snapshot. `None` if this member has
+    /// not received a snapshot.
+    #[must_use]
+    pub fn received_identity(&self) -> Option<Arc<Vec<u8>>> {
+        self.shared.frontend.store.received_identity.load_full()
+    }
+
     /// Whether clients should use this member: it is a voter, has caught up, has not failed and is not being removed.
     #[must_use]
     pub fn is_ready(&self) -> bool {

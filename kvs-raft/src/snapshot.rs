@@ -13,11 +13,8 @@ use openraft::RaftSnapshotBuilder;
 use openraft::alias::{SnapshotMetaOf, SnapshotOf};
 
 use crate::machine;
-use crate::store::{CurrentStore, TemporaryDirectory};
+use crate::store::{CurrentStore, IDENTITY, TemporaryDirectory};
 use crate::types::Types;
-
-/// The file that identifies the store. Snapshots include it, so that the backups of all members have the same identity.
-const IDENTITY: &str = "identity.json";
 
 /// The data of a snapshot.
 pub(crate) enum Snapshot {

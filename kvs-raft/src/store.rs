@@ -9,7 +9,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use kvs_engine::backup::GROUP_KEYS;
 use kvs_engine::{Error, KvStore, KvsEngine as _, Options, Result};
 
@@ -21,6 +21,8 @@ use crate::machine::{self, random};
 const STORE_PREFIX: &str = "store-";
 /// The key of the [`GroupId`]. The founder writes it, and the other members receive it in their first snapshot.
 pub(crate) const GROUP_KEY: &[u8] = GROUP_KEYS[2];
+/// The file that identifies the store. Snapshots include it, so that all members report the same store id.
+pub(crate) const IDENTITY: &str = "identity.json";
 
 /// A random directory name for a new store.
 pub(crate) fn random_store_name() -> String {
@@ -30,6 +32,8 @@ pub(crate) fn random_store_name() -> String {
 /// The open store, with the paths and options that are needed to open a received snapshot in its place.
 pub(crate) struct CurrentStore {
     current: ArcSwap<KvStore>,
+    /// The content of the file `IDENTITY` that came with a received store.
+    pub(crate) received_identity: ArcSwapOption<Vec<u8>>,
     /// The data directory, which contains the original store.
     pub(crate) data: PathBuf,
     /// The subdirectory `raft` of the data directory, which contains the stores that were received as snapshots.
@@ -55,9 +59,11 @@ impl CurrentStore {
         if current.is_some() {
             KvStore::remove_from(data)?;
         }
-        let directory = current.map_or_else(|| data.to_owned(), |name| raft.join(name));
-        let store = KvStore::open_with(directory, options.clone())?;
-        Ok(Self { current: ArcSwap::from_pointee(store), data: data.to_owned(), raft: raft.to_owned(), options, local })
+        let received = current.map(|name| raft.join(name));
+        let store = KvStore::open_with(received.as_deref().unwrap_or(data), options.clone())?;
+        let (current, received_identity) =
+            (ArcSwap::from_pointee(store), received.as_deref().and_then(identity_in).into());
+        Ok(Self { current, received_identity, data: data.to_owned(), raft: raft.to_owned(), options, local })
     }
 
     pub(crate) fn get(&self) -> arc_swap::Guard<Arc<KvStore>> {
@@ -91,8 +97,10 @@ impl CurrentStore {
         File::open(&self.raft).and_then(|directory| directory.sync_all()).map_err(failed)?;
         let name = directory.file_name().map(|name| name.to_string_lossy().into_owned());
         let old_name = self.local.metadata().store;
-        self.local.change(|metadata| (metadata.store, metadata.needs_rebuild) = (name, false)).map_err(failed)?;
+        // Even after an error, `member.json` may name the new store. The next start deletes the store that is not named.
         received.keep();
+        self.local.change(|metadata| (metadata.store, metadata.needs_rebuild) = (name, false)).map_err(failed)?;
+        self.received_identity.store(identity_in(&directory));
         let old = self.current.swap(Arc::new(store));
         // Ignore an error from closing, because the old store is deleted next. The next start removes any remaining
         // files.
@@ -106,6 +114,10 @@ impl CurrentStore {
         }
         Ok(())
     }
+}
+
+fn identity_in(directory: &Path) -> Option<Arc<Vec<u8>>> {
+    fs::read(directory.join(IDENTITY)).ok().map(Arc::new)
 }
 
 /// A directory that is deleted on drop.
@@ -129,5 +141,35 @@ impl Drop for TemporaryDirectory {
             // files.
             machine::in_background(move || drop(fs::remove_dir_all(directory)));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::local_state::METADATA_FILE;
+
+    /// The write of `member.json` can fail after its rename, so the file may name either store.
+    #[test]
+    fn both_stores_stay_until_the_next_start_if_the_metadata_cannot_be_written() {
+        let data = tempfile::tempdir().unwrap();
+        let raft = data.path().join("raft");
+        fs::create_dir(&raft).unwrap();
+        let open = || {
+            let local = Arc::new(LocalState::open(raft.clone()).unwrap());
+            CurrentStore::open(data.path(), &raft, Options::default(), local).unwrap()
+        };
+        let store = open();
+        store.get().set("key", "old").unwrap();
+        let received = store.new_directory().unwrap();
+        let (path, obstacle) = (received.path().to_owned(), raft.join(format!("{METADATA_FILE}.new")));
+        fs::create_dir(&obstacle).unwrap();
+        store.replace(received).unwrap_err();
+        assert!(KvStore::is_in(&path));
+
+        drop(store);
+        fs::remove_dir(&obstacle).unwrap();
+        assert_eq!(open().get().get("key").unwrap(), Some(b"old".to_vec()));
+        assert!(!path.exists());
     }
 }

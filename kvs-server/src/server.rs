@@ -238,12 +238,11 @@ impl Server {
         let (settings, metrics) = (&self.settings, &self.state.metrics);
         let observer = Arc::new(metrics.pool.clone());
         let options = PoolOptions { threads: settings.threads, queue_jobs: settings.limits.queue_jobs, observer };
-        let store_id = opened.identity.as_ref().map(|identity| identity.store_id.clone());
         let info = ServerInfo {
             metrics: Arc::clone(metrics),
             started: self.state.started,
             threads: settings.threads,
-            store_id,
+            store_id: Box::new(opened.store_id()),
         };
         let handler = Handler::new(Arc::clone(store), info, settings.replication.is_some())?;
         let pool = ChosenPool::open(settings.pool, options)?;

@@ -78,7 +78,7 @@ impl AdminState {
             "sync": self.metrics.labels.sync,
             "dataDir": self.data_dir.path.to_string_lossy(),
             "store": identity.map(|identity| &identity.store),
-            "storeId": identity.map(|identity| &identity.store_id),
+            "storeId": self.open.get().and_then(|open| open.opened.store_id()()),
             "nodeId": identity.map(|identity| &identity.node_id),
             "uptimeSeconds": self.started.elapsed().as_secs(),
             "connections": self.metrics.clients.open.get(),

@@ -40,7 +40,7 @@ pub struct Identity {
     /// The `namespace/name` of the store. It is `None` until a server with the setting `store` opens the directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub store: Option<String>,
-    /// A random id of the data. Each member of a replicated store generates its own id for its data directory.
+    /// A random id of the data. A member of a replicated store reports the id of the founding member instead.
     pub store_id: String,
     /// A random id of this member of the store.
     pub node_id: String,

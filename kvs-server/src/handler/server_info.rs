@@ -24,8 +24,8 @@ pub(crate) struct ServerInfo {
     pub(crate) started: Instant,
     /// The configured number of pool threads. The pools `naive` and `inline` ignore the number.
     pub(crate) threads: u32,
-    /// The store's id, by which a client recognizes the store at any address. It is `None` in tests.
-    pub(crate) store_id: Option<String>,
+    /// Returns the store's id, by which a client recognizes the store at any address; `None` in tests.
+    pub(crate) store_id: Box<dyn Fn() -> Option<String> + Send + Sync>,
 }
 
 impl ServerInfo {
@@ -57,7 +57,7 @@ impl ServerInfo {
             "engine": engine,
             "pool": pool,
             "sync": sync,
-            "storeId": self.store_id,
+            "storeId": (self.store_id)(),
             "uptimeSeconds": self.started.elapsed().as_secs(),
         });
         if let Some(commit) = commit() {

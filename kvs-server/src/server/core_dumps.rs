@@ -1,4 +1,4 @@
-//! Disables core dumps if clients use TLS or tokens, because the server's memory then contains a private key or tokens.
+//! Disables core dumps if the server uses TLS, tokens or replication, because its memory then contains secrets.
 //! Lowers both the soft and the hard `RLIMIT_CORE` of the process.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -9,9 +9,9 @@ use crate::settings::Settings;
 /// still pipe core dumps to a collector program.
 const NO_CORE_DUMP: u64 = 1;
 
-/// Disables core dumps of this process if its memory will contain private keys or tokens.
+/// Disables core dumps of this process if its memory will contain secrets.
 pub fn keep_secrets_out_of_core_dumps(settings: &Settings) {
-    if settings.auth_tokens.is_none() && settings.tls.is_none() {
+    if settings.auth_tokens.is_none() && settings.tls.is_none() && settings.replication.is_none() {
         return;
     }
     // A hard limit of 0 stays at 0, because the process may not raise it to `NO_CORE_DUMP`.

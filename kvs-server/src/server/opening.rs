@@ -36,14 +36,24 @@ pub(crate) struct Opened {
     pub(crate) replication: Option<ReplicationSource>,
 }
 
+impl Opened {
+    /// Returns a function for the current store id. A member that has received a snapshot uses the id of the snapshot.
+    pub(crate) fn store_id(&self) -> impl Fn() -> Option<String> + Send + Sync + use<> {
+        let own = self.identity.as_ref().map(|identity| identity.store_id.clone());
+        let replication = self.replication.clone();
+        move || replication.as_ref().and_then(|replication| replication().received_store_id).or_else(|| own.clone())
+    }
+}
+
 /// Returns the current state of a member of a replicated store.
-type ReplicationSource = Box<dyn Fn() -> Replication + Send + Sync>;
+type ReplicationSource = Arc<dyn Fn() -> Replication + Send + Sync>;
 
 /// The replication state, as this member reports it.
 pub(crate) struct Replication {
     pub(crate) status: Value,
     /// Whether clients should use the member.
     pub(crate) is_ready: bool,
+    received_store_id: Option<String>,
 }
 
 /// Opens the store, and creates or updates `identity.json` in the data directory.
@@ -83,8 +93,12 @@ fn open_member(path: &Path, options: Options, settings: &ReplicationSettings) ->
     let group = kvs_raft::Group { members, own, secrets: settings.secrets()?, is_founded };
     let member = kvs_raft::ReplicatedStore::open(path, options, group)?;
     let store = Arc::new(member.clone());
-    let source = move || Replication { status: serde_json::json!(member.status()), is_ready: member.is_ready() };
-    Ok((store, Box::new(source)))
+    let source = move || {
+        let identity = member.received_identity().and_then(|text| serde_json::from_slice::<Identity>(&text).ok());
+        let received_store_id = identity.map(|identity| identity.store_id);
+        Replication { status: serde_json::json!(member.status()), is_ready: member.is_ready(), received_store_id }
+    };
+    Ok((store, Arc::new(source)))
 }
 
 #[cfg(not(feature = "replication"))]

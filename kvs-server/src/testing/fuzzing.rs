@@ -58,8 +58,12 @@ impl Bench {
         let labels = Labels { engine: EngineName::Kvs, pool, sync: SyncMode::Always };
         let metrics = Arc::new(Metrics::new(labels, 1));
         let limits = Limits::for_values(MAX_VALUE_BYTES);
-        let server_info =
-            ServerInfo { metrics: Arc::clone(&metrics), started: Instant::now(), threads: 1, store_id: None };
+        let server_info = ServerInfo {
+            metrics: Arc::clone(&metrics),
+            started: Instant::now(),
+            threads: 1,
+            store_id: Box::new(|| None),
+        };
         let handler = Handler::new(Arc::new(engine.clone()), server_info, false).expect("the system can start threads");
         let pool = ChosenPool::open(pool, PoolOptions::new(1)).expect("one thread is within the limits");
         let shared = Shared::new(handler, pool, limits, metrics, Arc::default());

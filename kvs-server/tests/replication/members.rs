@@ -102,6 +102,35 @@ fn metrics_show_the_leader_and_the_lag_of_followers() {
     assert!(!text.contains("kvs_replication_missing_entries"), "only the leader reports the lag: {text}");
 }
 
+/// A client that resumes an import compares the id, and may reach another member than before.
+#[test]
+fn all_members_report_the_same_store_id() {
+    let members = Members::start();
+    let ids = |number: usize| {
+        let info: Value = serde_json::from_str(&Wire::connect(members.addrs[number]).ask(r#"{"info":{}}"#)).unwrap();
+        let status = members.processes[number].read().unwrap().as_ref().unwrap().admin("/status").1;
+        [info["ok"]["server"]["storeId"].clone(), serde_json::from_str::<Value>(&status).unwrap()["storeId"].clone()]
+    };
+    let mut seen: Vec<Value> = (0..MEMBERS).flat_map(ids).collect();
+    for number in 0..MEMBERS {
+        members.take(number).kill();
+        members.start_one(number);
+        members.wait_until_ready();
+        seen.extend(ids(number));
+    }
+    assert!(seen[0].is_string() && seen.iter().all(|id| *id == seen[0]), "{seen:?}");
+}
+
+#[test]
+fn a_member_writes_no_core_dump_with_the_shared_secret() {
+    let members = Members::new(tempfile::tempdir().unwrap(), None, MEMBERS);
+    members.start_one(0);
+    let member = members.take(0);
+    let limits = std::fs::read_to_string(format!("/proc/{}/limits", member.pid())).unwrap();
+    let core = limits.lines().find_map(|line| line.strip_prefix("Max core file size")).unwrap();
+    assert!(matches!(core.split_whitespace().nth(1), Some("0" | "1")), "the hard limit is not lowered: {core}");
+}
+
 #[test]
 fn replicated_data_cannot_be_opened_without_replication() {
     let members = Members::start();
