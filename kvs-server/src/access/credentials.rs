@@ -182,7 +182,10 @@ impl Credentials {
 
     /// Returns the highest role that is granted to any of the names in a verified certificate.
     pub(crate) fn of_certificate(&self, names: &[String]) -> Option<Role> {
-        let matches = |known: &str| names.iter().any(|name| name.eq_ignore_ascii_case(known));
+        // Only DNS names ignore case. A URI always contains a colon, and a DNS name never does.
+        let matches = |known: &str| {
+            names.iter().any(|name| if known.contains(':') { name == known } else { name.eq_ignore_ascii_case(known) })
+        };
         let roles = self.certificates.iter().filter(|(known, _)| matches(known)).map(|(_, role)| *role);
         self.any_certificate.or_else(|| roles.max_by_key(|role| rank(Some(*role))))
     }
@@ -319,6 +322,7 @@ mod tests {
         assert_eq!(of(&["a.example"]), Some(Role::Read));
         assert_eq!(of(&["a.example", "x:/b"]), Some(Role::Write));
         assert_eq!((of(&[]), of(&["b.a.example"]), of(&["*.example"])), (None, None, None));
+        assert_eq!(of(&["x:/B"]), None, "a URI is case-sensitive");
         assert_eq!(Credentials::of_any_certificate().of_certificate(&[]), Some(Role::Write));
     }
 
