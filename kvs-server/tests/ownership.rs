@@ -14,7 +14,7 @@ use std::process::Command;
 
 use kvs_engine::{KvStore, KvsEngine as _};
 use rustix::process::geteuid;
-use support::{Process, Wire, command, output};
+use support::{Process, Wire, command, output, until};
 use tempfile::{TempDir, tempdir};
 
 /// The user and the group that the data directory belongs to.
@@ -153,6 +153,34 @@ fn read_permission_is_enough_for_commands_that_read() {
     assert!(code == Some(74) && err.contains("`dump`"), "{code:?} {err}");
     for path in all_in(&data).iter().filter(|path| path.is_dir()) {
         fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
+    }
+}
+
+/// The service user can replace any file of its directory by a link to a file of root.
+#[test]
+fn root_does_not_write_through_links_in_the_data_directory() {
+    if !geteuid().is_root() {
+        return;
+    }
+    for (name, content) in
+        [("identity.json.new", Some("root's")), ("RESERVE.compaction", Some("root's")), ("LOCK", None)]
+    {
+        let here = with_data(false, "kvs");
+        let (data, target) = (here.path().join("data"), here.path().join("target"));
+        give_to_service(&data);
+        content.into_iter().for_each(|content| fs::write(&target, content).unwrap());
+        let link = data.join("kvs").join(name);
+        let _ = fs::remove_file(&link);
+        std::os::unix::fs::symlink(&target, &link).unwrap();
+        if content.is_some() {
+            // The server adds the store's name to its identity, and fills the ballast before its second segment.
+            let server = Process::start(&data, &["--store", "default/a"]);
+            until("the ballast is filled", || (server.metric("kvs_engine_segments") > 1.0).then_some(()));
+            server.stop();
+        } else {
+            assert_ne!(output(command().current_dir(&data).arg("flush")).0, Some(0));
+        }
+        assert!(fs::read(&target).ok().as_deref() == content.map(str::as_bytes), "{name}: the target was written");
     }
 }
 

@@ -15,15 +15,18 @@ use std::path::Path;
 
 use rustix::fs::OFlags;
 #[cfg(feature = "sled")]
-use rustix::{
-    fs::{AtFlags, Dir, Mode, openat, statat},
-    process::geteuid,
-};
+use rustix::fs::{AtFlags, Dir, Mode, openat, statat};
+use rustix::process::geteuid;
 
 use super::names::{check_file, parent_of};
 
 /// Only the owner can access data files.
 const FILE_MODE: u32 = 0o600;
+
+/// Whether this process is root, and `directory` belongs to another user.
+pub(super) fn is_root_in_foreign(directory: &File) -> io::Result<bool> {
+    Ok(geteuid().is_root() && directory.metadata()?.uid() != 0)
+}
 
 /// Sets the owner and group of a newly created file or directory to those of `directory`.
 ///
@@ -44,7 +47,7 @@ pub(super) fn inherit_owner(created: &File, directory: &File) {
 /// I/O errors.
 #[cfg(feature = "sled")]
 pub(crate) fn give_to_owner(directory: &File) -> io::Result<()> {
-    if !geteuid().is_root() || directory.metadata()?.uid() == 0 {
+    if !is_root_in_foreign(directory)? {
         return Ok(());
     }
     for entry in Dir::read_from(directory)? {
@@ -88,23 +91,16 @@ pub fn create_directory(path: &Path, like: &Path) -> io::Result<File> {
     Ok(created)
 }
 
-/// Creates or overwrites a small file in a data directory. A new file gets the owner and group of the directory. Does
-/// not fsync.
+/// Creates or replaces a small file in a data directory, with the owner and group of the directory. Does not fsync.
 ///
 /// # Errors
 /// If the name belongs to something other than a file, and other I/O errors.
 pub fn write_file(path: &Path, bytes: &[u8]) -> io::Result<File> {
     check_file(path)?;
-    let mut options = OpenOptions::new();
-    options.write(true).mode(FILE_MODE);
-    let mut file = match options.clone().create_new(true).open(path) {
-        Ok(created) => {
-            inherit_owner(&created, &File::open(parent_of(path))?);
-            created
-        }
-        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => options.truncate(true).open(path)?,
-        Err(error) => return Err(error),
-    };
+    // Never open an existing file, because it may be a link. If the removal fails, `create_new` reports an error.
+    let _ = std::fs::remove_file(path);
+    let mut file = OpenOptions::new().write(true).mode(FILE_MODE).create_new(true).open(path)?;
+    inherit_owner(&file, &File::open(parent_of(path))?);
     file.write_all(bytes)?;
     Ok(file)
 }

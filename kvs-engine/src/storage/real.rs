@@ -20,7 +20,7 @@ use rustix::fs::{
 use rustix::io::{Errno, retry_on_intr};
 
 use super::names::{check_file_in, not_regular_file, parent_of};
-use super::owner::{create_directory, inherit_owner, owner_for_new};
+use super::owner::{create_directory, inherit_owner, is_root_in_foreign, owner_for_new};
 use super::{Mapped, Storage, StorageFile};
 
 /// The file that is locked while a process uses the directory.
@@ -74,8 +74,12 @@ impl RealStorage {
         Ok(Self { dir, handle })
     }
 
-    /// Opens a file in the directory.
-    fn open_file(&self, name: &str, flags: OFlags) -> io::Result<File> {
+    /// Opens a file in the directory. Root does not write through a symbolic link in another user's directory, because
+    /// that user could point the link to any file.
+    fn open_file(&self, name: &str, mut flags: OFlags) -> io::Result<File> {
+        if flags.intersects(OFlags::WRONLY | OFlags::RDWR) && is_root_in_foreign(&self.handle)? {
+            flags |= OFlags::NOFOLLOW;
+        }
         let opened = retry_on_intr(|| openat(&self.handle, name, flags | OFlags::CLOEXEC, FILE_MODE))?;
         Ok(opened.into())
     }
