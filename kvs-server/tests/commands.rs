@@ -226,7 +226,8 @@ fn backups_can_be_stored_inside_the_data_directory() {
 fn repair_replace_swaps_in_the_repaired_store() {
     let here = with_store();
     let (kvs, damaged) = (here.path().join("kvs"), here.path().join("kvs.damaged"));
-    assert!(succeed(here.path(), &["repair", "--replace"]).starts_with("would save: "), "the store is intact");
+    let out = succeed(here.path(), &["repair", "--replace"]);
+    assert!(out.starts_with("would save: ") && !out.contains("--to"), "the store is intact: {out}");
     damage(&kvs, r#""key-05","value":"value 5"#);
     fs::write(kvs.join("identity.json"), IDENTITY).unwrap();
     let mut before = contents(&kvs);
@@ -459,6 +460,8 @@ fn dump_scan_stats_and_flush_work_on_both_engines() {
         assert_eq!(stats["keys"].as_u64(), (engine == "kvs").then_some(4), "{engine}");
         assert!(succeed(here.path(), &["stats"]).contains("diskBytes: "));
         assert_eq!(run(here.path(), &["verify"]).0, Some(0), "{engine}");
+        let report: Value = serde_json::from_str(&succeed(here.path(), &["verify", "--json"])).unwrap();
+        assert_eq!(report[if engine == "kvs" { "sound" } else { "readable" }], true, "{report}");
     }
 }
 

@@ -138,10 +138,10 @@ fn print(out: &mut dyn Write, plan: &Plan, to: Option<&Path>, repaired: Option<&
         (Some(to), Some(repaired)) => {
             writeln!(out, "saved: {} keys into {}, from {records} intact records", repaired.keys, to.display())
         }
-        _ => writeln!(
-            out,
-            "would save: {saved_keys} keys, from {records} intact records; nothing was written, --to DIR saves them"
-        ),
+        _ => {
+            let hint = if to.is_some() { " because the store is intact" } else { ", --to DIR saves them" };
+            writeln!(out, "would save: {saved_keys} keys, from {records} intact records; nothing was written{hint}")
+        }
     }
 }
 

@@ -28,7 +28,7 @@ impl Verify {
     pub(crate) fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
         let data_dir = self.data_dir.clone().choose()?;
         if data_dir.engine == EngineName::Sled {
-            return read_all(&*self.data_dir.open(Mode::Read, None)?, out);
+            return read_all(&*self.data_dir.open(Mode::Read, None)?, self.json, out);
         }
         let report = kvs_engine::verify::verify(&data_dir.path)?;
         if self.json {
@@ -63,9 +63,12 @@ fn print_report(out: &mut dyn Write, report: &Report) -> std::io::Result<()> {
 }
 
 /// Checks a sled store by reading all its entries, because sled has no verification of its own.
-fn read_all(store: &dyn Store, out: &mut dyn Write) -> Result<Verdict, ServerError> {
+fn read_all(store: &dyn Store, is_json: bool, out: &mut dyn Write) -> Result<Verdict, ServerError> {
     let entries = store.all_entries(Scan::default()).try_fold(0_u64, |count, entry| entry.map(|_| count + 1))?;
     store.close()?;
+    if is_json {
+        return succeed(out, &to_json(&serde_json::json!({ "readable": true, "entries": entries })));
+    }
     let caution = "sled can't tell an incomplete last write from earlier damage, so entries may be missing";
     succeed(out, &format!("readable: {entries} entries; {caution}"))
 }
