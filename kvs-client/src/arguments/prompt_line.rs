@@ -42,10 +42,8 @@ impl PromptLine {
         });
         let accept_marks = |command: clap::Command| {
             command.mut_args(|argument| {
-                // Strip the `QUOTED` mark only from positional text arguments. Numbers and times keep their own
-                // parsers.
-                let is_text = argument.get_value_parser().type_id() == TypeId::of::<OsString>();
-                match argument.is_positional() && is_text {
+                // Strip the `QUOTED` mark only from keys and values. Numbers and times keep their own parsers.
+                match argument.get_value_parser().type_id() == TypeId::of::<OsString>() {
                     true => argument.value_parser(OsStringValueParser::new().map(without_mark)),
                     false => argument,
                 }
@@ -86,5 +84,14 @@ mod tests {
         }
         let error = PromptLine::parse([("get".into(), false)]).unwrap_err().to_string();
         assert!(error.contains("usage: get "), "the program is not named: {error}");
+    }
+
+    #[test]
+    fn a_quoted_value_of_a_flag_may_begin_with_a_hyphen() {
+        for line in ["rm k --if-value", "set k v --if-value", "clear --prefix"] {
+            let words = line.split_whitespace().map(|word| (word.into(), false)).chain([("-x".into(), true)]);
+            let parsed = format!("{:?}", PromptLine::parse(words).unwrap().unwrap());
+            assert!(parsed.contains(r#""-x""#), "{parsed}");
+        }
     }
 }

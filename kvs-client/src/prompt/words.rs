@@ -74,6 +74,11 @@ fn line_end(text: &str) -> Option<usize> {
     held
 }
 
+/// Parses hexadecimal digits without a sign.
+fn hexadecimal(digits: &str) -> Option<u32> {
+    u32::from_str_radix(digits, 16).ok().filter(|_| !digits.starts_with('+'))
+}
+
 /// Parses an escape sequence after its backslash.
 fn escaped(characters: &mut Chars<'_>, word: &mut Vec<u8>) -> Result<(), String> {
     let character = characters.next().ok_or("the line ends with a backslash; write it twice")?;
@@ -84,7 +89,7 @@ fn escaped(characters: &mut Chars<'_>, word: &mut Vec<u8>) -> Result<(), String>
         '0' => word.push(0),
         'x' => {
             let digits: String = characters.by_ref().take(2).collect();
-            let byte = (digits.len() == 2).then(|| u8::from_str_radix(&digits, 16).ok()).flatten();
+            let byte = hexadecimal(&digits).filter(|_| digits.len() == 2).and_then(|byte| u8::try_from(byte).ok());
             word.push(byte.ok_or_else(|| format!("\\x{digits} is not a byte; want two hexadecimal digits"))?);
         }
         'u' => {
@@ -92,7 +97,7 @@ fn escaped(characters: &mut Chars<'_>, word: &mut Vec<u8>) -> Result<(), String>
             let (digits, rest) = rest.split_at(rest.find('}').map_or(rest.len(), |end| end + 1));
             *characters = rest.chars();
             let number = digits.strip_prefix('{').and_then(|digits| digits.strip_suffix('}'));
-            let character = number.and_then(|number| u32::from_str_radix(number, 16).ok()).and_then(char::from_u32);
+            let character = number.and_then(hexadecimal).and_then(char::from_u32);
             push(word, character.ok_or_else(|| format!("\\u{digits} is not a character; want \\u{{NUMBER}}"))?);
         }
         other => push(word, other),
@@ -148,7 +153,7 @@ mod tests {
 
     #[test]
     fn unclosed_quotes_and_invalid_escapes_are_rejected() {
-        for line in ["'a", "\"a", "a\\", "\\xg0", "\\x1", "\\u{110000}", "\\u41", "\\u{41"] {
+        for line in ["'a", "\"a", "a\\", "\\xg0", "\\x+1", "\\u{+41}", "\\x1", "\\u{110000}", "\\u41", "\\u{41"] {
             assert!(split(line).is_err(), "{line}");
         }
     }
