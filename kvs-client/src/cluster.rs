@@ -38,6 +38,8 @@ const FIELD_MANAGER: &str = "kubectl-kvs";
 const PROXY_VARIABLES: [&str; 2] = ["HTTPS_PROXY", "https_proxy"];
 /// The maximum number of objects in a list.
 const MAX_OBJECTS: u32 = 500;
+/// The largest valid `spec.replicas`.
+const MAX_MEMBERS: u64 = 5;
 /// The API group of this project's custom resources.
 const GROUP: &str = "kvs.aryavarth.io";
 
@@ -255,6 +257,12 @@ pub(crate) fn selector(store: &Value, name: &str) -> String {
             "app.kubernetes.io/name=kvs-store,app.kubernetes.io/instance={name},app.kubernetes.io/component=server"
         ),
     }
+}
+
+/// The number of a store's members, including those that are being added or removed; at least 1.
+pub(crate) fn member_count(store: &Value) -> u64 {
+    let listed = store["status"]["members"].as_array().map_or(0, |members| members.len() as u64);
+    store["spec"]["replicas"].as_u64().unwrap_or(1).clamp(1, MAX_MEMBERS).max(listed)
 }
 
 /// A condition of an object's status.

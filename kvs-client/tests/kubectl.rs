@@ -225,6 +225,31 @@ fn doctor_times_out_on_an_unresponsive_api_server() {
 }
 
 #[test]
+fn doctor_reads_the_pvcs_of_all_members() {
+    let setup = Setup::new();
+    {
+        let mut state = setup.cluster.state();
+        state.store.as_mut().unwrap()["spec"]["replicas"] = 3.into();
+        let pvc = json!({"metadata": {"name": "data-orders-2"}, "spec": {"storageClassName": "fats"}});
+        state
+            .objects
+            .insert(0, ("metadata.name%3Ddata-orders-2", 200, list("PersistentVolumeClaimList", &json!([pvc]))));
+    }
+    let outcome = setup.run("doctor orders");
+    assert!(outcome.text().contains("data-orders-2"), "{}", outcome.text());
+}
+
+#[test]
+fn report_warns_if_it_could_not_read_a_secret_to_remove() {
+    let setup = Setup::new();
+    let auth = json!({"mode": "Token", "tokenSecretRef": {"name": "auth", "key": "token"}});
+    setup.cluster.state().store.as_mut().unwrap()["spec"]["auth"] = auth;
+    setup.cluster.state().forbidden = Some("/secrets/");
+    let outcome = setup.run("report orders");
+    assert!(outcome.text().contains("may contain the value of a Secret"), "{}", outcome.text());
+}
+
+#[test]
 fn a_report_has_all_files_and_no_secrets() {
     let setup = Setup::new();
     {

@@ -22,7 +22,7 @@ use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::timeout;
 
-use crate::cluster::{Cluster, STORE, json, name_of, selector};
+use crate::cluster::{Cluster, STORE, json, member_count, name_of, selector};
 use crate::error::Error;
 use crate::kubernetes::{ClusterError, Permission};
 
@@ -84,7 +84,10 @@ impl Collected {
             let servers = join_all(running.map(|pod| part(Server::query(cluster, name_of(pod))))).await;
             (pods, servers)
         };
-        let events = [name.to_owned(), format!("{name}-0"), format!("data-{name}-0")].map(|name| {
+        let pod_names = (0..member_count(&store)).map(|ordinal| format!("{name}-{ordinal}"));
+        let pvc_names = pod_names.clone().map(|pod| format!("data-{pod}"));
+        let pvcs = pvc_names.clone().map(|name| cluster.list(cluster.api::<PersistentVolumeClaim>(), named(&name)));
+        let events = [name.to_owned()].into_iter().chain(pod_names).chain(pvc_names).map(|name| {
             cluster.list(cluster.api::<Event>(), ListParams::default().fields(&format!("involvedObject.name={name}")))
         });
         let (resource, group) = ("customresourcedefinitions", "apiextensions.k8s.io");
@@ -93,7 +96,7 @@ impl Collected {
         let crd = cluster.call(permission, crds.get(CRD_NAME));
         let ((pods, servers), pvcs, events, classes, crd, operators, leases) = tokio::join!(
             pods_with_servers,
-            part(cluster.list(cluster.api::<PersistentVolumeClaim>(), named(&format!("data-{name}-0")))),
+            part(try_join_all(pvcs).map_ok(|found| found.concat())),
             part(try_join_all(events).map_ok(|found| found.concat())),
             part(cluster.list(Api::<StorageClass>::all(client()), ListParams::default())),
             part(crd.map_ok(|found| vec![json(found)])),

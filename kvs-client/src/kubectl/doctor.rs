@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 
 use super::collect::Collected;
 use super::finding::Finding;
-use crate::cluster::{Cluster, Condition};
+use crate::cluster::{Cluster, Condition, member_count};
 use crate::error::Error;
 use crate::escape;
 use crate::kubernetes::StoreName;
@@ -122,15 +122,14 @@ fn degraded(store: &Value, id: &StoreName) -> Option<Finding> {
     Some(Finding::new(cause, &degraded.message, format!("condition Degraded: {}", degraded.summary()), next))
 }
 
-/// The next command for a damaged log. If a majority of the members is serving, the user only has to watch: the damaged
-/// member copies the data from the others when it restarts. Otherwise the log must be repaired.
+/// The next command for a damaged log. A single member needs a repair. With several members, the user only has to
+/// watch: the damaged member copies the data from the others when it restarts.
 fn recover(store: &Value, id: &StoreName) -> String {
-    let members = store["status"]["members"].as_array().map(Vec::as_slice).unwrap_or_default();
-    let serving = members.iter().filter(|member| member["ready"] == true && member["role"].is_string()).count();
-    if members.len() <= 1 || serving * 2 <= members.len() {
-        return format!("{} && {}", id.plugin("hibernate"), id.plugin("repair"));
+    if member_count(store) > 1 {
+        id.plugin("status")
+    } else {
+        format!("{} && {}", id.plugin("hibernate"), id.plugin("repair"))
     }
-    id.plugin("status")
 }
 
 /// The command that creates the Secret with the token.

@@ -45,6 +45,11 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &ReportFlags, 
     made.map_err(|error| cannot_write(&directory, &error))?;
     let mut report = Report { directory, redaction: Redaction::default(), files: 0, missing: Vec::new() };
     report.read_secrets(cluster, &collected.store).await;
+    let secrets = if report.missing.is_empty() {
+        "without any Secret's value"
+    } else {
+        "which may contain the value of a Secret"
+    };
     report.write_objects(cluster, &collected, id).await?;
     report.write_logs(cluster, &collected).await?;
     let (missing, files) = (report.missing.len(), report.files + 1);
@@ -52,7 +57,7 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &ReportFlags, 
     report.write(MISSING, &if list.is_empty() { "nothing".to_owned() } else { list })?;
     let directory = report.directory.display();
     let text = format!(
-        "{directory}: {files} files, without any Secret's value; {missing} parts could not be read ({MISSING}); review \
+        "{directory}: {files} files, {secrets}; {missing} parts could not be read ({MISSING}); review \
          the report before you share it, because it can contain key names"
     );
     output.report(&text, &json!({"folder": directory.to_string(), "files": files, "missing": report.missing}))
@@ -133,8 +138,9 @@ impl Report {
                 Err(why) => self.missing.push(format!("a server's status and metrics: {why}")),
             }
         }
-        let kubernetes = cluster.client.apiserver_version().await.map_or_else(
-            |error| format!("unknown ({error})"),
+        let permission = Permission { verb: "get", resource: "/version", group: "", is_cluster_wide: true };
+        let kubernetes = cluster.call(permission, cluster.client.apiserver_version()).await.map_or_else(
+            |error| format!("unknown ({})", error.short()),
             |version| format!("{} ({})", version.git_version, version.platform),
         );
         let image = collected.store["status"]["image"].as_str().unwrap_or("unknown");

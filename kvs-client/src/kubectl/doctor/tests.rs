@@ -159,7 +159,7 @@ fn each_fault_gives_one_finding_with_a_next_command() {
 }
 
 #[test]
-fn a_damaged_member_needs_a_repair_only_without_a_ready_majority() {
+fn a_repair_is_suggested_only_for_a_store_with_one_member() {
     let next = |ready: &[bool]| {
         let mut collected = healthy();
         set(&mut collected, "Degraded", "True", "LogCorrupted", "any: text");
@@ -167,7 +167,8 @@ fn a_damaged_member_needs_a_repair_only_without_a_ready_majority() {
         collected.store["status"]["members"] = ready.iter().enumerate().map(member).collect();
         find(&collected).remove(0).next
     };
-    assert!(next(&[false, true, false]).contains("kubectl kvs repair"), "no other member may have the data");
+    assert!(next(&[false]).contains("kubectl kvs repair"));
+    assert_eq!(next(&[false, true, false]), id().plugin("status"), "`repair` refuses several members");
     assert_eq!(next(&[true, false, true]), id().plugin("status"));
 }
 
