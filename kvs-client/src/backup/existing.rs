@@ -91,7 +91,7 @@ pub(super) fn remove(new: &Path, name: &str) -> Result<(), Error> {
     let (checksums, removing) = (with_suffix(&old, CHECKSUMS_SUFFIX), with_suffix(&old, REMOVING_SUFFIX));
     if old.exists() {
         // A directory counts as a backup only if it has a file list or a checksum file.
-        if !old.join(LIST_NAME).is_file() && !checksums.is_file() {
+        if !old.is_dir() || !old.join(LIST_NAME).is_file() && !checksums.is_file() {
             let old = old.display();
             return Err(Error::Data(format!("--remove {name}: {old} is not a backup, and was not changed")));
         }
@@ -128,4 +128,18 @@ fn sequence_of(list: &Path) -> io::Result<u64> {
     let head = String::from_utf8_lossy(&read_at_most(list, LIST_HEAD_BYTES)?).into_owned();
     let sequence = head.split(' ').nth(2).and_then(|digits| u64::from_str_radix(digits, 16).ok());
     sequence.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "its first line is invalid"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_with_a_checksum_beside_it_is_not_removed() {
+        let here = tempfile::tempdir().unwrap();
+        let files = ["x.tar", "x.tar.sha256"].map(|name| here.path().join(name));
+        files.iter().for_each(|file| fs::write(file, "a user's").unwrap());
+        remove(&here.path().join("new"), "x.tar").unwrap_err();
+        assert!(files.iter().all(|file| file.exists()));
+    }
 }
