@@ -86,7 +86,7 @@ fn run(script: Option<Script>, text: &[u8], mut words: Words<'_>) -> DecodeResul
     }
     let Some(script) = script else { return unknown("eval", text) };
     if !(1..=MAX_BATCH_CHANGES).contains(&count) {
-        return Err(invalid("this script needs a key"));
+        return Err(invalid(format!("this script needs 1 to {MAX_BATCH_CHANGES} keys")));
     }
     let keys: Vec<&[u8]> = words.by_ref().take(count).collect();
     requests(script, &keys, words)
