@@ -6,7 +6,7 @@ use crate::support;
 use std::time::Duration;
 
 use serde_json::Value;
-use support::{Server, fake, run, server};
+use support::{Server, fake, run, server, until};
 
 fn bench(server: &Server, flags: &str) -> Value {
     let short = "bench --duration 1 --warmup 0 --keys 100 --json ";
@@ -19,12 +19,16 @@ fn bench(server: &Server, flags: &str) -> Value {
 fn a_closed_loop_counts_responses_and_removes_its_keys() {
     let (server, _data_dir) = server();
     server.run(["set", "mine", "1"]).assert_prints("");
-    let result = bench(&server, "--connections 4 --pipeline 4 --reads 50");
+    // A busy machine may complete too few requests within the benchmark's 1 s, so repeat such a run.
+    let result = until("a run has more than 10 gets and 10 sets", || {
+        let result = bench(&server, "--connections 4 --pipeline 4 --reads 50");
+        assert_eq!((&result["loop"], &result["errors"]), (&"closed".into(), &serde_json::json!({})));
+        let has_enough = |row: &str| result["latency_us"][row]["requests"].as_u64().is_some_and(|count| count > 10);
+        (has_enough("get") && has_enough("set")).then_some(result)
+    });
     let (reads, sets) = (&result["latency_us"]["get"], &result["latency_us"]["set"]);
     let requests = |row: &Value| row["requests"].as_u64().unwrap();
-    assert!(requests(reads) > 10 && requests(sets) > 10, "{result}");
     assert_eq!(requests(reads) + requests(sets), result["requests"].as_u64().unwrap());
-    assert_eq!((&result["loop"], &result["errors"]), (&"closed".into(), &serde_json::json!({})));
     assert!(sets["p50"].as_f64() <= sets["p99"].as_f64() && sets["p99"].as_f64() <= sets["max"].as_f64(), "{result}");
     server.run(["scan"]).assert_prints("mine\n");
 }

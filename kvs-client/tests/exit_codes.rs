@@ -3,7 +3,7 @@
 
 use crate::support;
 
-use std::io::{Read as _, Write as _};
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::process::{Child, Command, Stdio};
 use std::thread;
 
@@ -97,11 +97,13 @@ fn an_interruption_skips_the_remaining_input_lines() {
     let mut command = client(["repl", "--addr", &addr.to_string()]);
     let mut child = command.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     child.stdin.take().unwrap().write_all(b"rm first\nrm second\n").unwrap();
-    let mut stream = until("the first line is in progress", || accepted.try_recv().ok());
+    let mut stream = BufReader::new(until("the client has connected", || accepted.try_recv().ok()));
+    let mut sent = String::new();
+    stream.read_line(&mut sent).unwrap();
+    assert!(sent.contains("first"), "the first line is in progress: {sent}");
     interrupt(&child);
     let output = child.wait_with_output().unwrap();
     assert_eq!((output.status.code(), output.stderr.as_slice()), (Some(130), &b"kvs-client: interrupted\n"[..]));
-    let mut sent = String::new();
     stream.read_to_string(&mut sent).unwrap();
-    assert!(sent.contains("first") && accepted.try_recv().is_err(), "{sent}");
+    assert!(!sent.contains("second") && accepted.try_recv().is_err(), "{sent}");
 }

@@ -117,24 +117,30 @@ fn import_slowly(server: &Server, arguments: &[&str], write: impl FnOnce(&mut st
     Outcome { code, output: Vec::new(), errors }
 }
 
-/// The input pauses for longer than the server's idle timeout and the client's response timeout.
+/// Both pauses of the input are longer than the server's idle timeout. The first pause is also longer than the client's
+/// response timeout.
 #[test]
 fn pauses_of_the_input_do_not_time_out() {
     let directory = tempfile::tempdir().unwrap();
-    let server = Server::start_with(&directory.path().join("data"), &["--limits-idle-deadline-ms", "200"]);
-    let outcome = import_slowly(&server, &["import", "-", "--timeout", "1"], |input| {
-        for number in 0..3 {
-            if number > 0 {
-                thread::sleep(Duration::from_millis(1_500));
-            }
+    // Disable fsync, so that a busy disk can't delay a response beyond `--timeout`.
+    let flags = ["--limits-idle-deadline-ms", "1000", "--sync", "os"];
+    let server = Server::start_with(&directory.path().join("data"), &flags);
+    let outcome = import_slowly(&server, &["import", "-", "--timeout", "3"], |input| {
+        for (number, pause_ms) in [(0, 0), (1, 3_400), (2, 1_400)] {
+            thread::sleep(Duration::from_millis(pause_ms));
             writeln!(input, r#"{{"key":"{number}","value":"typed"}}"#).unwrap();
         }
     });
     assert_eq!(outcome.code, Some(0), "{}", outcome.errors);
     assert!(outcome.errors.starts_with("imported 3 keys"), "{}", outcome.errors);
-    assert!(
-        get_all(&server, ["0", "1", "2"].map(|key| key.as_bytes().to_vec()).into_iter()).iter().all(Option::is_some)
-    );
+    for key in ["0", "1", "2"] {
+        // On a busy machine, the idle timeout can close the connection before the request arrives.
+        let found = until("the server responds", || {
+            let outcome = server.run(["get", key]);
+            (outcome.code == Some(0)).then_some(outcome)
+        });
+        found.assert_prints("typed\n");
+    }
 }
 
 #[test]

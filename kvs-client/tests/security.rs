@@ -115,17 +115,18 @@ fn the_token_is_absent_from_arguments_environment_and_output() {
     let directory = tempfile::tempdir().unwrap();
     let token = directory.path().join("token");
     fs::write(&token, format!("{CANARY}\n")).unwrap();
-    // A server that accepts the token and never responds.
-    let (sender, streams) = std::sync::mpsc::channel();
-    let addr = fake::listen(move |stream| sender.send(stream).unwrap()).to_string();
     let flags = [&["--token-file".as_ref(), token.as_os_str()][..], &[]];
     for flags in flags {
-        let mut command = client(["get", "k", "--timeout", "2", "-o", "json", "--addr", &addr]);
+        // A server that accepts the token and never responds.
+        let (sender, streams) = std::sync::mpsc::channel();
+        let addr = fake::listen(move |stream| drop(sender.send(stream))).to_string();
+        let mut command = client(["get", "k", "-o", "json", "--addr", &addr]);
         command.args(flags).stdout(Stdio::piped()).stderr(Stdio::piped());
         if flags.is_empty() {
             command.env("KVS_TOKEN_FILE", &token);
         }
-        let child = command.spawn().unwrap();
+        // The long timeout keeps the process alive while the test reads /proc.
+        let mut child = command.env("KVS_TIMEOUT", "600").spawn().unwrap();
         let stream = until("the client connects", || streams.try_recv().ok());
         let mut sent = String::new();
         BufReader::new(&stream).read_line(&mut sent).unwrap();
@@ -136,7 +137,9 @@ fn the_token_is_absent_from_arguments_environment_and_output() {
             assert!(shown.contains(if name == "environ" { "PATH=" } else { "get" }), "{name}: {shown}");
             assert!(!shown.contains(CANARY), "{name}: {shown}");
         }
-        let output = child.wait_with_output().unwrap();
+        child.kill().unwrap();
+        child.wait().unwrap();
+        let output = command.env("KVS_TIMEOUT", "2").output().unwrap();
         assert_eq!(output.status.code(), Some(5));
         let printed = [output.stdout, output.stderr].concat();
         let printed = String::from_utf8_lossy(&printed);

@@ -307,11 +307,15 @@ fn an_export_survives_the_death_of_the_pod() {
     assert_eq!(setup.server.as_ref().unwrap().run(["import".as_ref(), file.as_os_str()]).code, Some(0));
     let all = setup.directory.path().join("all.jsonl");
     let partial = setup.directory.path().join("all.jsonl.partial");
+    // Until the pod dies, each request for the second page breaks its connection, so the export can't finish early.
+    setup.cluster.state().break_at = "\"cursor\"";
+    setup.cluster.state().break_forwards = u32::MAX;
     let mut child = setup.client(["export".as_ref(), all.as_os_str()]).stderr(Stdio::piped()).spawn().unwrap();
     until("the export is in progress", || std::fs::metadata(&partial).ok().filter(|found| found.len() > 0).map(|_| ()));
     setup.kill_pod();
     setup.cluster.cut();
     assert!(!all.exists(), "the export was not complete when its pod died");
+    setup.cluster.state().break_forwards = 0;
     setup.revive_pod();
     let status = until("the export ends", || child.try_wait().unwrap());
     let output = child.wait_with_output().unwrap();

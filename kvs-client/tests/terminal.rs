@@ -114,9 +114,8 @@ fn an_interruption_discards_input_typed_ahead() {
 /// remove the wrong key.
 #[test]
 fn completion_inserts_only_the_common_prefix_of_all_keys() {
-    // In the first case, the second key arrives on page 10 of the scan. In the second case, the scan never ends, so
-    // completion stops searching.
-    for (last_page, completed) in [(10, "user/"), (u32::MAX, "us")] {
+    // Returns the `rm` request for the completed key. The second key arrives on `last_page` of the scan.
+    let complete = |last_page: u32| {
         let mut page = 0;
         let (addr, lines) = fake::respond_to_lines(move |line| {
             if !line.contains("\"scan\"") {
@@ -133,9 +132,17 @@ fn completion_inserts_only_the_common_prefix_of_all_keys() {
         terminal.wait_for("> ", 1);
         terminal.press("rm us\t\rquit\r");
         assert_eq!(terminal.wait().code(), Some(0), "{}", terminal.seen());
-        let removal = lines.try_iter().find(|line| line.contains("\"rm\""));
-        assert_eq!(removal, Some(format!("{{\"rm\":{{\"key\":\"{completed}\"}}}}")));
-    }
+        lines.try_iter().find(|line| line.contains("\"rm\"")).expect("the line is run")
+    };
+    let unchanged = r#"{"rm":{"key":"us"}}"#;
+    // Completion stops searching after 500 ms and leaves the word unchanged, so a busy machine may need more attempts.
+    let completed = until("completion reads 10 pages in time", || {
+        let sent = complete(10);
+        (sent != unchanged).then_some(sent)
+    });
+    assert_eq!(completed, r#"{"rm":{"key":"user/"}}"#);
+    // This scan never ends.
+    assert_eq!(complete(u32::MAX), unchanged);
 }
 
 #[test]
@@ -307,11 +314,19 @@ fn the_prompt_exits_when_its_output_closes_despite_open_input() {
 
 #[test]
 fn an_import_shows_a_bar() {
-    let (server, directory) = server();
+    let mut is_first = true;
+    let (addr, _) = fake::respond_to_lines(move |line| {
+        if line.contains("\"set\"") && std::mem::take(&mut is_first) {
+            // Wait longer than the interval between updates of the bar.
+            std::thread::sleep(std::time::Duration::from_millis(250));
+        }
+        Some(r#"{"ok":null}"#)
+    });
+    let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("keys.jsonl");
     let line = |number: usize| format!("{{\"key\":\"{number}\",\"value\":\"{}\"}}\n", "x".repeat(4_000));
     fs::write(&file, (0..8_000).map(line).collect::<String>()).unwrap();
-    let mut terminal = Terminal::start(server.client(["import"]).arg(&file));
+    let mut terminal = Terminal::start(client(["import", "--addr", &addr.to_string()]).arg(&file));
     assert_eq!(terminal.wait().code(), Some(0), "{}", terminal.seen());
     terminal.wait_for("imported 8000 keys in ", 1);
     let seen = terminal.seen();
@@ -444,6 +459,7 @@ fn control_characters_in_values_are_escaped_on_a_terminal() {
     assert!(seen.contains("\\u{1b}]0;owned\\u{7}\\u{202e}") && !seen.contains('\u{1b}'), "{seen:?}");
     let mut terminal = Terminal::start(&mut server.client(["get", "key", "-o", "json"]));
     assert_eq!(terminal.wait().code(), Some(0));
+    terminal.wait_for("}\r\n", 1);
     assert!(!terminal.seen().contains(['\u{1b}', '\u{202e}']), "{:?}", terminal.seen());
     // Without a terminal, the bytes are unchanged.
     server.run(["get", "key"]).assert_prints("\u{1b}]0;owned\u{7}\u{202e}\n");

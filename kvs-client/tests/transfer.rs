@@ -5,6 +5,8 @@ mod support;
 
 use std::fmt::Write as _;
 use std::fs;
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
@@ -12,7 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use support::{Server, fake, is_full, run, server, until};
+use support::{Outcome, Server, fake, is_full, run, server, until};
 
 fn arguments<'a>(verb: &'a str, file: &'a Path, more: &'a [&'a str]) -> Vec<&'a std::ffi::OsStr> {
     [verb.as_ref(), file.as_os_str()].into_iter().chain(more.iter().map(AsRef::as_ref)).collect()
@@ -207,8 +209,9 @@ fn a_killed_import_resumes_at_its_checkpoint() {
     assert!(outcome.errors.contains(&format!("line {saved} ")), "{}", outcome.errors);
     let after: Vec<String> = sent.try_iter().collect();
     let first = format!("{{\"set\":{{\"key\":\"{saved}\",");
-    // `after` may begin with lines that the killed import had sent.
-    let start = after.iter().position(|line| line.starts_with(&first)).expect("the line after the checkpoint is sent");
+    // `after` may begin with lines that the killed import had sent. The resumed import begins with an `info` request.
+    let start = after.iter().position(|line| line.contains("\"info\"")).expect("the store's id is requested") + 1;
+    assert!(after[start].starts_with(&first), "the line after the checkpoint is sent first: {}", after[start]);
     assert_eq!(after.len() - start, LINES - saved, "every line after the checkpoint is sent once");
     assert!(!checkpoint.exists(), "a complete import removes its checkpoint");
 }
@@ -302,30 +305,59 @@ fn a_checkpoint_of_another_store_at_the_same_address_is_rejected() {
     assert!(line.contains("id another") && line.contains("keys.csv.resume"), "{line}");
 }
 
+/// Starts a proxy for `server`, and returns its address. On each of its first `stalls` connections, an export receives
+/// one page, writes a checkpoint, and then waits for a response that never arrives.
+fn stalling_proxy(server: &Server, stalls: u32) -> String {
+    let (upstream, mut connections) = (server.addr, 0);
+    let addr = fake::listen(move |mut client| {
+        connections += 1;
+        let mut server = BufReader::new(TcpStream::connect(upstream).unwrap());
+        let mut has_scanned = false;
+        for request in BufReader::new(client.try_clone().unwrap()).lines().map_while(Result::ok) {
+            if connections <= stalls && request.contains("\"scan\"") {
+                if has_scanned {
+                    continue;
+                }
+                has_scanned = true;
+                // A checkpoint is due after 1 s.
+                std::thread::sleep(std::time::Duration::from_secs(1));
+            }
+            server.get_mut().write_all(format!("{request}\n").as_bytes()).unwrap();
+            let mut response = String::new();
+            server.read_line(&mut response).unwrap();
+            client.write_all(response.as_bytes()).unwrap();
+        }
+    });
+    addr.to_string()
+}
+
 #[test]
 fn a_killed_export_resumes_without_losing_entries() {
+    const KILLS: u32 = 2;
     let (server, directory) = server();
     let input = directory.path().join("keys.jsonl");
     let line = |number: usize| format!("{{\"key\":\"{number}\",\"value\":\"{}\"}}\n", "x".repeat(1_000));
-    fs::write(&input, (0..30_000).map(line).collect::<String>()).unwrap();
+    // A page holds at most 1 MiB, so the export needs at least five pages.
+    fs::write(&input, (0..5_000).map(line).collect::<String>()).unwrap();
     assert_eq!(server.run(arguments("import", &input, &[])).code, Some(0));
     let file = directory.path().join("all.jsonl");
     let checkpoint = directory.path().join("all.jsonl.resume");
     let mut command = server.client(arguments("export", &file, &["--resume"]));
-    for _ in 0..3 {
+    command.env("KVS_ADDR", stalling_proxy(&server, KILLS));
+    let mut saved = Vec::new();
+    for _ in 0..KILLS {
         let mut child = command.stderr(Stdio::null()).spawn().unwrap();
-        until("a checkpoint or the whole file is written", || (checkpoint.exists() || file.exists()).then_some(()));
+        saved = until("a new checkpoint is written", || fs::read(&checkpoint).ok().filter(|found| *found != saved));
         child.kill().unwrap();
         child.wait().unwrap();
     }
-    if !file.exists() {
-        // The resumed export must discard any data after the checkpoint.
-        let partial = directory.path().join("all.jsonl.partial");
-        let written = fs::read_to_string(&partial).unwrap();
-        fs::write(&partial, written + "{\"key\":\"after the checkpoint\",\"value\":\"\"}\n").unwrap();
-        let outcome = run(command.stderr(Stdio::piped()));
-        assert_eq!(outcome.code, Some(0), "{}", outcome.errors);
-    }
+    // The resumed export must discard any data after the checkpoint.
+    let partial = directory.path().join("all.jsonl.partial");
+    let written = fs::read_to_string(&partial).unwrap();
+    fs::write(&partial, written + "{\"key\":\"after the checkpoint\",\"value\":\"\"}\n").unwrap();
+    let Outcome { code, errors, .. } = run(command.stderr(Stdio::piped()));
+    assert_eq!(code, Some(0), "{errors}");
+    assert!(errors.contains("continuing after ") && !errors.contains("starting again"), "{errors}");
     assert!(sorted(&file) == sorted(&input));
     assert!(!checkpoint.exists());
 }
