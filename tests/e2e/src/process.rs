@@ -224,6 +224,9 @@ impl Background {
 
 #[cfg(test)]
 mod tests {
+    use tokio::io::AsyncReadExt as _;
+    use tokio::net::unix::pipe::pipe;
+
     use super::*;
 
     fn shell(script: &str) -> Program {
@@ -241,8 +244,14 @@ mod tests {
 
     #[tokio::test]
     async fn program_is_killed_at_its_time_limit() {
-        let failure = shell("sleep 600").limit(Duration::from_millis(50)).run().await.unwrap_err().to_string();
+        // The program holds the only write end of this pipe, so the pipe closes when the program exits.
+        let (write_end, mut read_end) = pipe().unwrap();
+        let mut program = shell("exec sleep 600").limit(Duration::from_millis(50));
+        program.command.stdin(write_end.into_blocking_fd().unwrap());
+        let failure = program.run().await.unwrap_err().to_string();
         assert!(failure.contains("did not exit"), "{failure}");
+        let mut bytes = Vec::new();
+        timeout(LIMIT, read_end.read_to_end(&mut bytes)).await.expect("the program must be killed").unwrap();
     }
 
     #[tokio::test]

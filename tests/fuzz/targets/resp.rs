@@ -4,7 +4,7 @@
 #![no_main]
 
 use kvs_protocol::resp::{Decoder, ProtocolError, Replies, Reply, Step, What};
-use kvs_protocol::{Answer, WireError};
+use kvs_protocol::{Answer, BackupPart, Entry, ErrorCode, Info, Page, TimeLeft, WireError};
 use libfuzzer_sys::fuzz_target;
 
 /// The longest command, in bytes.
@@ -30,9 +30,22 @@ fn read(bytes: &[u8], piece_bytes: usize) -> (Vec<What>, Option<ProtocolError>) 
     (found, None)
 }
 
-/// Encodes a null, a byte string, a boolean and a number, each as the response to one request.
+/// Encodes every variant of `Answer`, each as the response to one request.
 fn encode_responses(reply: &Reply, replies: &mut Replies, out: &mut Vec<u8>) {
-    let answers = [Answer::Null, Answer::Bytes(b"v".to_vec()), Answer::Bool(true), Answer::Number(7)];
+    let entry = Entry { key: b"key".to_vec(), value: None, expires_at_ms: None };
+    let mut info = Info::default();
+    info.sections.entry("server".to_owned()).or_default().insert("uptimeSeconds".to_owned(), 7_u64.into());
+    let answers = [
+        Answer::Null,
+        Answer::Bytes(b"v".to_vec()),
+        Answer::Bool(true),
+        Answer::Number(7),
+        Answer::Expiry(Some(TimeLeft { at_ms: 9_000, left_ms: 1_500 })),
+        Answer::All(vec![Err(WireError::new(ErrorCode::KeyNotFound, "Key not found")), Ok(Answer::Number(7))]),
+        Answer::Page(Page { entries: vec![entry], cursor: Some("17".to_owned()) }),
+        Answer::Info(info),
+        Answer::Part(BackupPart::Data(b"v".to_vec())),
+    ];
     for answer in answers {
         replies.encode(reply.clone(), Ok(answer), out);
     }

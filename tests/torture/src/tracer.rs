@@ -6,7 +6,8 @@
 //!   watched directory count. So a test reaches every call by repeating the run with the next number.
 //! - A call has no effect if the tracer makes it fail, or kills the process at its entry.
 //! - If the program creates a shared writable mapping of a watched file, the run fails, because the tracer can't
-//!   observe writes to the mapping. The tracer can't observe writes through io_uring either.
+//!   observe writes to the mapping.
+//! - If the program calls `io_uring_setup`, the run fails.
 //!
 //! The tracer uses ptrace(2) and reads each system call from the registers, so it works only on x86-64.
 
@@ -231,6 +232,9 @@ impl Tracer<'_> {
             return Ok(());
         }
         self.inside.insert(thread, AtExit::Nothing);
+        if calls::is_io_uring_setup(&registers) {
+            return Err(io::Error::other("the program uses io_uring, whose writes the tracer can't observe"));
+        }
         let Some((name, paths)) = calls::changes_files(self.pid, &registers) else { return Ok(()) };
         let Some(path) = paths.iter().find(|path| path.starts_with(self.program.directory)) else { return Ok(()) };
         if name == calls::UNSEEN {

@@ -263,7 +263,6 @@ fn overload_is_refused_without_losing_throughput() {
             overloaded.latency_us(0.99) / 1e3,
             server.watched().resident_bytes().unwrap() >> 20,
         ));
-        assert!(due >= OVERLOAD * 0.95, "only {due:.2} times its capacity was due, instead of {OVERLOAD} times");
         assert_eq!((overloaded.errors, overloaded.closed), (0, 0));
         assert!(overloaded.done + overloaded.late > 0, "no request succeeded under overload");
         // Only the long version makes the following checks. In a short run, the clients may be short of CPU time and

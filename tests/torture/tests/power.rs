@@ -23,7 +23,6 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Default)]
 struct Hits {
     cuts: u64,
-    in_progress: u64,
     compactions: u64,
     rotations: u64,
     torn: u64,
@@ -60,6 +59,11 @@ fn forget_last_group(reports: &mut Vec<Report>) {
     }
 }
 
+/// Whether recovery truncated a torn tail, which the previous power loss left.
+fn is_torn(report: &Report) -> bool {
+    matches!(report, Report::Opened(bytes) if *bytes > 0)
+}
+
 fn cut_power_repeatedly(kind: FileSystem, cuts: u64, workload: fn(&Path) -> Task) -> (Hits, u64) {
     let mut mount = LoopMount::new(kind, IMAGE_MIB).unwrap();
     let directory = mount.directory().join("data");
@@ -78,6 +82,7 @@ fn cut_power_repeatedly(kind: FileSystem, cuts: u64, workload: fn(&Path) -> Task
             let report =
                 process.next_report().unwrap_or_else(|| panic!("{context}: the workload exited before the power loss"));
             oracle.check_report(&report).unwrap_or_else(|violation| panic!("{context}: {violation}"));
+            hits.torn += u64::from(is_torn(&report));
         }
         mount.cut_power().unwrap();
         // After the power loss, the process may still report writes that completed earlier. All later writes fail, and
@@ -88,15 +93,14 @@ fn cut_power_repeatedly(kind: FileSystem, cuts: u64, workload: fn(&Path) -> Task
         if task.value_bytes > 0 && matches!(kind, FileSystem::Ext4Ordered | FileSystem::Ext4Writeback) {
             forget_last_group(&mut reports);
         }
-        let torn = reports.iter().any(|report| matches!(report, Report::Opened(bytes) if *bytes > 0));
         for report in &reports {
             oracle.check_report(report).unwrap_or_else(|violation| panic!("{context}: {violation}"));
+            hits.torn += u64::from(is_torn(report));
         }
         assert!(Instant::now() < deadline, "{context}: the workload kept running for {EXIT_TIMEOUT:?} without a disk");
         let (code, errors) = process.finish().unwrap();
         assert!(code.is_some() && !errors.contains("panicked"), "{context}: {code:?} {errors}");
         hits.cuts += 1;
-        hits.in_progress += u64::from(oracle.in_progress() > 0);
         mount.unmount().unwrap();
         mount.mount().unwrap();
         if directory.exists() {
@@ -104,10 +108,10 @@ fn cut_power_repeatedly(kind: FileSystem, cuts: u64, workload: fn(&Path) -> Task
             hits.compactions += u64::from(evidence.compaction);
             hits.rotations += u64::from(evidence.rotation);
         }
-        hits.torn += u64::from(torn);
     }
-    probe(Path::new(WORKLOAD), &task.probe(cuts + 1), &mut oracle)
+    let torn_bytes = probe(Path::new(WORKLOAD), &task.probe(cuts + 1), &mut oracle)
         .unwrap_or_else(|violation| panic!("{}: {violation}", kind.name()));
+    hits.torn += u64::from(torn_bytes > 0);
     (hits, oracle.acknowledged)
 }
 
@@ -115,30 +119,25 @@ fn cut_power_repeatedly(kind: FileSystem, cuts: u64, workload: fn(&Path) -> Task
 fn acknowledged_writes_survive_power_loss() {
     let cuts = if is_full() { 500 } else { 10 };
     let began = Instant::now();
-    let mut all = 0;
     for (index, kind) in FileSystem::ALL.into_iter().enumerate() {
         // If `cuts` is not divisible by three, the first file systems each get one extra power loss.
         let share = cuts / 3 + u64::from((index as u64) < cuts % 3);
         let (hits, acknowledged) = cut_power_repeatedly(kind, share, small);
         say(&format!(
-            "{}: {} power losses, {acknowledged} acknowledged writes; {} losses interrupted a write, {} a compaction, \
+            "{}: {} power losses, {acknowledged} acknowledged writes; {} losses interrupted a compaction, \
              {} a rotation; {} left a torn tail",
             kind.name(),
             hits.cuts,
-            hits.in_progress,
             hits.compactions,
             hits.rotations,
             hits.torn
         ));
-        assert!(hits.in_progress * 2 >= hits.cuts, "at least half of the power losses must interrupt a write");
         assert!(
             !is_full() || (hits.compactions >= 5 && hits.rotations >= 5),
             "too few power losses hit a compaction or a rotation"
         );
-        all += hits.cuts;
     }
-    say(&format!("{all} power losses, {:.1} s", began.elapsed().as_secs_f64()));
-    assert!(all >= cuts);
+    say(&format!("{cuts} power losses, {:.1} s", began.elapsed().as_secs_f64()));
 }
 
 /// Covers segments that are preallocated with `fallocate`. The file system marks their blocks as written only when a

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use kvs_load::{Group, Wire};
 use kvs_monitoring::prometheus::Prometheus;
-use kvs_monitoring::rules::rule_file;
+use kvs_monitoring::rules::{ALERTS, rule_file, spelled};
 use rustix::process::Signal;
 use tempfile::tempdir;
 
@@ -20,12 +20,19 @@ fn failed_members_raise_the_replication_alerts() {
         Prometheus::start(directory.path(), &group.each_ref().map(Server::target), &rule_file(SCALE)).unwrap();
     let is_firing = |name: &str| prometheus.api.firing().unwrap().iter().any(|alert| alert.label("alertname") == name);
 
+    // An alert fires only after its `for` duration, so query the expressions too. A rate requires two samples.
+    let has_result = |expression: &str| !prometheus.api.query(&spelled(expression, SCALE)).unwrap().is_empty();
+    until("no replication alert matches the healthy group", || {
+        let is_scraped = has_result("count_over_time(kvs_replication_spare_members[@2m]) > 1");
+        let mut alerts = ALERTS.iter().filter(|alert| REPLICATION_ALERTS.contains(&alert.name));
+        (is_scraped && !alerts.any(|alert| has_result(alert.expression) || is_firing(alert.name))).then_some(())
+    });
+
     // Move the leader to the front of the group.
     let leader =
         until("a leader is elected", || group.iter().position(|one| one.metric("kvs_replication_leader ") == 1.0));
     group.swap(0, leader);
     let [leader, paused, killed] = &mut group;
-    assert!(!REPLICATION_ALERTS.into_iter().any(is_firing));
 
     let writes = Background::start(leader.addr, Wire::JsonLines, vec![Group::sets(4, 1, 1_000)]);
     paused.signal(Signal::STOP);

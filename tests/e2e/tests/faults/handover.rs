@@ -31,6 +31,8 @@ const LIMIT: Duration = Duration::from_secs(60);
 /// short version shares its machine with other tests.
 const AFTER_SIGTERM: Duration = Duration::from_secs(2);
 const AFTER_SIGKILL: Duration = Duration::from_secs(17);
+/// How long an operator stays the leader after its last successful renewal of the Lease.
+const RENEW_DEADLINE: Duration = Duration::from_secs(10);
 /// How often the test deletes a Service, so that the leader always has something to write.
 const DELETE_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -109,6 +111,7 @@ pub(super) async fn cut_off(namespace: Namespace) -> TestResult {
         true => Verdict::LoseRequest,
         false => Verdict::Pass,
     });
+    let started = Instant::now();
     let mut operator = fixture.operator()?;
     fixture.store.apply("{}").await?;
     until("the operator writes", LIMIT, async || {
@@ -129,9 +132,16 @@ pub(super) async fn cut_off(namespace: Namespace) -> TestResult {
         "the operator must exit with an error, so that it is restarted: {}",
         operator.log()
     );
+    // Every renewal follows `started`, so a stall can only increase this duration.
+    let lifetime = started.elapsed();
+    assert!(lifetime >= RENEW_DEADLINE, "the operator must keep running during a short fault: {lifetime:?}");
     let last = fixture.proxy.writes().last().map(|request| request.at.duration_since(renewed)).unwrap_or_default();
     eprintln!("    the operator wrote for {:.1} s after its last renewal of the Lease", last.as_secs_f32());
-    assert!(last > Duration::from_secs(4), "the operator must keep writing during a short fault: {last:?}");
+    // A stall can use up the time for writes, so only the long version checks this bound.
+    assert!(
+        last > Duration::from_secs(4) || !is_torture(),
+        "the operator must keep writing during a short fault: {last:?}"
+    );
     assert!(
         last < Duration::from_secs(14),
         "the operator wrote after another one could have become the leader: {last:?}"

@@ -16,6 +16,8 @@ use super::incidents::wait_until_degraded;
 
 /// How long to wait for a server to reload a changed Secret. The kubelet updates the mounted files about once a minute.
 const RELOAD_LIMIT: Duration = Duration::from_secs(180);
+/// The token of the store before the rotation.
+const FIRST_TOKEN: &str = "first-token-of-this-test";
 /// The spec of a store with a token and TLS.
 pub(super) const SECURED: &str = "{auth: {mode: Token, tokenSecretRef: {name: orders-token, key: token}}, tls: {mode: Server, secretName: orders-tls}}";
 const MUTUAL: &str = "{auth: {mode: Token, tokenSecretRef: {name: orders-token, key: token}}, tls: {mode: Mutual, secretName: orders-tls}}";
@@ -33,7 +35,7 @@ pub(super) async fn token_and_tls(namespace: Namespace) -> TestResult {
     let sets = namespace.kubectl(["get", "statefulsets", "--output", "name"]).succeed().await?;
     assert_eq!(sets, "", "no StatefulSet may be created while a Secret is missing");
 
-    secret(&namespace, "orders-token", &[("token", "first-token-of-this-test")]).await?;
+    secret(&namespace, "orders-token", &[("token", FIRST_TOKEN)]).await?;
     certificate(&namespace, "orders").await?;
     let ready = store.ready().await?;
     let expiry = ready.data["status"]["tls"]["notAfter"].clone();
@@ -80,7 +82,7 @@ pub(super) async fn token_and_tls(namespace: Namespace) -> TestResult {
     Ok(())
 }
 
-/// Checks that the server refuses a plaintext connection, and a TLS connection without a token.
+/// Checks that the server refuses a plaintext connection with a valid token, and a TLS connection without a token.
 async fn check_unauthenticated_access_fails(store: &Store) -> TestResult {
     // kubectl ends a port forward when the server closes a connection, so each attempt needs a new port forward.
     let refused = async |arguments: &[&str]| {
@@ -88,7 +90,10 @@ async fn check_unauthenticated_access_fails(store: &Store) -> TestResult {
         let client = store.namespace.cluster.kvs_client();
         client.args(["--timeout", "5", "--addr", &forward.address.to_string()]).args(arguments).fail().await
     };
-    refused(&["get", "order/1"]).await?;
+    let token = tempfile::NamedTempFile::new().map_err(Failure::io("creating a file"))?;
+    std::fs::write(token.path(), FIRST_TOKEN).map_err(Failure::io("writing the token"))?;
+    let token_path = token.path().display().to_string();
+    refused(&["--token-file", &token_path, "get", "order/1"]).await?;
     let ca = store.namespace.kubectl(["get", "secret", "orders-tls", "--output", "jsonpath={.data.ca\\.crt}"]);
     let file = tempfile::NamedTempFile::new().map_err(Failure::io("creating a file"))?;
     std::fs::write(file.path(), decode(&ca.succeed().await?)?).map_err(Failure::io("writing the CA certificate"))?;

@@ -1,7 +1,7 @@
 //! The x86-64 system calls that change or fsync files, and the registers that hold their arguments.
 //!
 //! Invariant: every call that can change a file in the watched directory is either listed in this module or reported as
-//! [`UNSEEN`]. The exception is io_uring, whose calls do not name the files that they change.
+//! [`UNSEEN`].
 
 use std::os::unix::ffi::OsStringExt as _;
 use std::os::unix::fs::FileExt as _;
@@ -18,7 +18,7 @@ pub(super) const UNSEEN: &str = "unseen";
 const MAX_PATH_BYTES: usize = 4096;
 
 /// Calls that take a file descriptor, each with the index of that argument.
-const BY_DESCRIPTOR: [(c_long, &str, usize); 17] = [
+const BY_DESCRIPTOR: [(c_long, &str, usize); 16] = [
     (libc::SYS_write, "write", 0),
     (libc::SYS_writev, "writev", 0),
     (libc::SYS_pwrite64, "pwrite64", 0),
@@ -35,7 +35,6 @@ const BY_DESCRIPTOR: [(c_long, &str, usize); 17] = [
     (libc::SYS_sendfile, "sendfile", 0),
     (libc::SYS_splice, "splice", 2),
     (libc::SYS_copy_file_range, "copy_file_range", 2),
-    (libc::SYS_io_uring_setup, UNSEEN, 0),
 ];
 
 /// Calls that take paths, each with the indexes of the path arguments.
@@ -73,6 +72,11 @@ const WRITABLE: u64 = libc::PROT_WRITE as u64;
 pub(super) fn is_entry(registers: &user_regs_struct) -> bool {
     // At the entry of a system call, the kernel sets `rax` to `-ENOSYS`.
     registers.rax == negative(Errno::ENOSYS)
+}
+
+/// Whether the current call creates an `io_uring` instance, which can change any file.
+pub(super) fn is_io_uring_setup(registers: &user_regs_struct) -> bool {
+    c_long::try_from(registers.orig_rax) == Ok(libc::SYS_io_uring_setup)
 }
 
 /// The name of the current call and the affected files, if the call can change or fsync a file.
