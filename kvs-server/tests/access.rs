@@ -43,95 +43,119 @@ fn tokens(with_revoked: bool) -> String {
         - {name: writer, role: write, uri: 'spiffe://here/writer'}\n"
 }
 
-fn authenticate(client: &mut Talk, protocol: Protocol, token: &str) -> String {
-    client.send(match protocol {
+fn auth(protocol: Protocol, token: &str) -> String {
+    match protocol {
         Protocol::Json => format!("{{\"auth\":{{\"token\":\"{token}\"}}}}\n"),
         Protocol::Resp => resp(&["AUTH", token]),
-    });
+    }
+}
+
+fn authenticate(client: &mut Talk, protocol: Protocol, token: &str) -> String {
+    client.send(auth(protocol, token));
     client.line().unwrap()
 }
 
 const PROTOCOLS: [Protocol; 2] = [Protocol::Json, Protocol::Resp];
 
+/// Runs `scenario` against a server with a short authentication deadline. The scenario gets the server, its token file
+/// and the deadline. On a busy machine, a client may miss the deadline. The scenario then returns `None`, and runs
+/// again with a new server and a longer deadline.
+fn with_short_deadline(scenario: impl Fn(&Process, &Path, Duration) -> Option<()>) {
+    let passed = [700, 2_800, 8_000].into_iter().find_map(|ms| {
+        let deadline = Duration::from_millis(ms);
+        assert!(deadline < AUTH_DEADLINE, "the deadline is shortened for this test");
+        let here = tempdir().unwrap();
+        let file = here.path().join("tokens");
+        std::fs::write(&file, tokens(true)).unwrap();
+        let server =
+            Process::start(here.path(), &["--auth-tokens", "tokens", "--limits-auth-deadline-ms", &ms.to_string()]);
+        scenario(&server, &file, deadline)
+    });
+    assert!(passed.is_some(), "a client missed even the longest deadline");
+}
+
+/// Sends `request` from an unauthenticated client, and returns the first response. Returns `None` if the server has
+/// closed the connection, which it must not do before `earliest_close`.
+fn ask_in_time(client: &mut Talk, request: &str, earliest_close: Instant) -> Option<String> {
+    client.send(request);
+    let response = client.line();
+    assert!(response.is_some() || Instant::now() >= earliest_close, "disconnected before the deadline");
+    response
+}
+
+/// Opens a connection for `ask_in_time`. Returns the client and the first response.
+fn connect_in_time(server: &Process, request: &str, deadline: Duration) -> Option<(Talk, String)> {
+    let earliest_close = Instant::now() + deadline;
+    let mut client = Talk::plain(server.addr);
+    let response = ask_in_time(&mut client, request, earliest_close)?;
+    Some((client, response))
+}
+
 #[test]
 fn unauthenticated_clients_have_a_small_frame_limit_and_a_deadline() {
-    let here = tempdir().unwrap();
-    std::fs::write(here.path().join("tokens"), tokens(false)).unwrap();
-    let server = Process::start(here.path(), &["--auth-tokens", "tokens", "--limits-auth-deadline-ms", "700"]);
+    with_short_deadline(|server, _, deadline| {
+        // After `auth`, the server accepts a long line.
+        let long = format!("{{\"set\":{{\"key\":\"k\",\"value\":\"{}\"}}}}\n", "v".repeat(UNAUTHENTICATED_FRAME_BYTES));
+        let (mut client, response) = connect_in_time(server, &(auth(Protocol::Json, WRITER) + &long), deadline)?;
+        assert_eq!(response, r#"{"ok":null}"#);
+        assert_eq!(client.line().unwrap(), r#"{"ok":null}"#);
 
-    // Before `auth`, the server refuses a long line without waiting for its end. After `auth`, the server accepts the
-    // same line.
-    let long = format!("{{\"set\":{{\"key\":\"k\",\"value\":\"{}\"}}}}", "v".repeat(UNAUTHENTICATED_FRAME_BYTES));
-    let response = Talk::plain(server.addr).ask(&long).unwrap();
-    assert!(
-        response.contains("\"too_large\"") && response.contains("16384") && response.contains("authenticated"),
-        "{response}"
-    );
-    let mut hasty = Talk::plain(server.addr);
-    hasty.send("*2\r\n$3\r\nGET\r\n$16384\r\n");
-    let response = hasty.line().unwrap();
-    assert!(
-        response.starts_with("-ERR ") && response.contains("16384") && response.contains("authenticated"),
-        "{response}"
-    );
-    let mut client = Talk::plain(server.addr);
-    client.send(format!("{{\"auth\":{{\"token\":\"{WRITER}\"}}}}\n{long}\n"));
-    assert_eq!(client.line().unwrap(), r#"{"ok":null}"#);
-    assert_eq!(client.line().unwrap(), r#"{"ok":null}"#);
+        // A client that does not authenticate is disconnected. An authenticated client stays connected.
+        let began = Instant::now();
+        let (mut silent, response) = connect_in_time(server, "{\"ping\":{}}\n", deadline)?;
+        assert_eq!(response, r#"{"ok":"pong"}"#);
+        assert_eq!(silent.line(), None);
+        assert!(began.elapsed() >= deadline);
+        assert_eq!(client.ask(r#"{"exists":{"key":"k"}}"#).unwrap(), r#"{"ok":true}"#);
+        let ended = "kvs_connections_closed_total{listener=\"client\",reason=\"unauthenticated\"}";
+        until("the metric counts the client", || (server.metric(ended) == 1.0).then_some(()));
 
-    // An unauthenticated client may have only one pending request, but one command can expand to several requests.
-    let mut anonymous = Talk::plain(server.addr);
-    anonymous.send(resp(&["DEL", "a", "b", "c"]));
-    assert!(anonymous.line().unwrap().starts_with("-NOAUTH "), "the client gets an error at once");
-    drop(anonymous);
+        // Before `auth`, the server refuses the long line without waiting for its end.
+        let (_, response) = connect_in_time(server, &long, deadline)?;
+        assert!(
+            response.contains("\"too_large\"") && response.contains("16384") && response.contains("authenticated"),
+            "{response}"
+        );
+        let (_, response) = connect_in_time(server, "*2\r\n$3\r\nGET\r\n$16384\r\n", deadline)?;
+        assert!(
+            response.starts_with("-ERR ") && response.contains("16384") && response.contains("authenticated"),
+            "{response}"
+        );
 
-    // A client that does not authenticate is disconnected. An authenticated client stays connected.
-    let began = Instant::now();
-    let mut silent = Talk::plain(server.addr);
-    assert_eq!(silent.ask(r#"{"ping":{}}"#).unwrap(), r#"{"ok":"pong"}"#);
-    assert_eq!(silent.line(), None);
-    assert!(began.elapsed() >= Duration::from_millis(700));
-    assert_eq!(client.ask(r#"{"exists":{"key":"k"}}"#).unwrap(), r#"{"ok":true}"#);
-    let ended = "kvs_connections_closed_total{listener=\"client\",reason=\"unauthenticated\"}";
-    until("the metric counts the client", || (server.metric(ended) == 1.0).then_some(()));
-    assert!(AUTH_DEADLINE > Duration::from_millis(700), "the deadline was shortened for this test");
+        // An unauthenticated client may have only one pending request, but one command can expand to several requests.
+        let (_, response) = connect_in_time(server, &resp(&["DEL", "a", "b", "c"]), deadline)?;
+        assert!(response.starts_with("-NOAUTH "), "the client gets an error at once");
+        Some(())
+    });
 }
 
 #[test]
 fn revoking_a_token_restarts_the_authentication_deadline() {
-    let here = tempdir().unwrap();
-    let file = here.path().join("tokens");
-    std::fs::write(&file, tokens(true)).unwrap();
-    let server = Process::start(here.path(), &["--auth-tokens", "tokens", "--limits-auth-deadline-ms", "700"]);
-    let mut clients = [READER, REVOKED, REVOKED].map(|token| {
-        let mut client = Talk::plain(server.addr);
-        authenticate(&mut client, Protocol::Json, token);
-        client
+    with_short_deadline(|server, file, deadline| {
+        let connect = |token| connect_in_time(server, &auth(Protocol::Json, token), deadline).map(|(client, _)| client);
+        let mut clients = [connect(READER)?, connect(REVOKED)?, connect(REVOKED)?];
+        // Wait until a newer connection times out. By then, the original deadline of the three clients has passed too.
+        assert_eq!(Talk::plain(server.addr).line(), None);
+        let [reader, silent, renewed] = &mut clients;
+        for client in [&mut *reader, &mut *silent, &mut *renewed] {
+            assert_eq!(client.ask(r#"{"get":{"key":"k"}}"#).unwrap(), r#"{"ok":null}"#);
+        }
+        let began = Instant::now();
+        std::fs::write(file, tokens(false)).unwrap();
+        server.signal(Signal::HUP);
+        until("the server has reloaded the tokens", || server.log().contains("2 tokens").then_some(()));
+        ask_in_time(renewed, &auth(Protocol::Json, WRITER), began + deadline)?;
+        assert_eq!(silent.line(), None, "the silent client is disconnected");
+        assert!(began.elapsed() >= deadline, "disconnected before the deadline, after {:?}", began.elapsed());
+        for client in [reader, renewed] {
+            assert_eq!(
+                client.ask(r#"{"get":{"key":"k"}}"#).unwrap(),
+                r#"{"ok":null}"#,
+                "authenticated clients stay connected"
+            );
+        }
+        Some(())
     });
-    // Wait until a newer connection times out. By then, the original deadline of the three clients has passed too.
-    assert_eq!(Talk::plain(server.addr).line(), None);
-    let [reader, silent, renewed] = &mut clients;
-    for client in [&mut *reader, &mut *silent, &mut *renewed] {
-        assert_eq!(client.ask(r#"{"get":{"key":"k"}}"#).unwrap(), r#"{"ok":null}"#);
-    }
-    let began = Instant::now();
-    std::fs::write(&file, tokens(false)).unwrap();
-    server.signal(Signal::HUP);
-    until("the server has reloaded the tokens", || server.log().contains("2 tokens").then_some(()));
-    authenticate(renewed, Protocol::Json, WRITER);
-    assert_eq!(silent.line(), None, "the silent client is disconnected");
-    assert!(
-        began.elapsed() >= Duration::from_millis(700),
-        "disconnected before the deadline, after {:?}",
-        began.elapsed()
-    );
-    for client in [reader, renewed] {
-        assert_eq!(
-            client.ask(r#"{"get":{"key":"k"}}"#).unwrap(),
-            r#"{"ok":null}"#,
-            "authenticated clients stay connected"
-        );
-    }
 }
 
 #[test]

@@ -355,24 +355,24 @@ fn judge_expelled(servers: &Servers) -> usize {
     clients.len()
 }
 
-/// Sends the requests of all cells to servers that are shutting down. Failed authentication attempts precede each
-/// request and delay it until the shutdown has begun.
+/// Sends the requests of `cells` to servers that are shutting down. Failed authentication attempts precede each request
+/// and delay it until the shutdown has begun.
 ///
-/// Returns the number of cells, or `None` if the shutdown began so late that a request may have run before it.
-fn judge_draining() -> Option<usize> {
+/// Returns the cells whose requests were sent so early that they may have run before the shutdown.
+fn judge_draining(cells: &[Cell]) -> Vec<Cell> {
     const ATTEMPTS: u32 = 2;
     let servers = Servers::start("1");
-    let cells = Cell::all(State::Draining);
-    let mut clients: Vec<(Cell, Talk)> = cells.into_iter().map(|cell| (cell, servers.connect(&cell))).collect();
+    let mut clients: Vec<(Cell, Talk)> = cells.iter().map(|cell| (*cell, servers.connect(cell))).collect();
     let received = || {
         let series = "kvs_network_received_bytes_total{listener=\"client\"}";
         servers.both().map(|server| server.metric(series)).iter().sum::<f64>()
     };
-    let (began, before, mut sent) = (Instant::now(), received(), 0);
+    let (before, mut sent, mut sent_at) = (received(), 0, Vec::new());
     for (cell, client) in &mut clients {
         let attempts = auth(cell.protocol, WRONG).repeat(ATTEMPTS as usize);
         let requests = attempts + &request(cell.verb, cell.protocol).unwrap();
         sent += requests.len();
+        sent_at.push((*cell, Instant::now()));
         client.send(requests);
     }
     // Requests that a server has not read when the shutdown begins get no response.
@@ -384,7 +384,7 @@ fn judge_draining() -> Option<usize> {
         // The log is available even after the server has exited.
         until("the shutdown begins", || server.log().contains("shutting down").then_some(()));
     }
-    let is_in_time = began.elapsed() < FAILED_AUTH_DELAY * ATTEMPTS;
+    sent_at.retain(|(_, at)| at.elapsed() >= FAILED_AUTH_DELAY * ATTEMPTS);
     for (cell, client) in &mut clients {
         for _ in 0..ATTEMPTS {
             let response = client.line().unwrap_or_else(|| panic!("{cell:?}: closed"));
@@ -392,7 +392,7 @@ fn judge_draining() -> Option<usize> {
         }
         judge(cell, &client.line().unwrap_or_else(|| panic!("{cell:?}: closed without a response")));
     }
-    is_in_time.then_some(clients.len())
+    sent_at.into_iter().map(|(cell, _)| cell).collect()
 }
 
 #[test]
@@ -433,7 +433,13 @@ fn permissions_hold_for_every_verb_role_transport_and_state() {
     judged += judge_all(&servers, others_permitted.into_iter().map(connect).collect());
 
     // Finally, servers that are shutting down: permissions are still checked, and permitted requests still run.
-    let draining = (0..5).find_map(|_| judge_draining()).expect("one of five shutdowns begins within a second");
+    // On a busy machine, one shutdown covers only some of the cells. The next shutdown repeats the remaining cells.
+    let mut remaining = Cell::all(State::Draining);
+    let draining = remaining.len();
+    until("each request is pending during a shutdown", || {
+        remaining = judge_draining(&remaining);
+        remaining.is_empty().then_some(())
+    });
     judged += draining;
     support::say(&format!("{judged} combinations were checked, {draining} of them during a shutdown"));
     assert!(judged >= 1_000, "{judged}");

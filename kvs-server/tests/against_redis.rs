@@ -8,6 +8,7 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use std::time::Instant;
 
 use support::resp::{Client, Reply};
 use support::{Process, say, until};
@@ -17,6 +18,8 @@ use tempfile::tempdir;
 const COMMANDS: &str = include_str!("support/redis_commands.txt");
 /// Debian's package redis-tools installs the `redis-server` binary under this name.
 const PROGRAM: &str = "/usr/bin/redis-check-rdb";
+/// The prefix of the commands that return a counter and a TTL in milliseconds.
+const RATE_LIMIT: &str = "EVAL @rate-limit-redis-";
 
 /// An empty Redis server process, which is killed when the test ends.
 struct Redis(Child);
@@ -48,16 +51,32 @@ fn words(line: &str) -> Vec<String> {
     line.split(' ').map(word).collect()
 }
 
-/// Whether two replies match. Our error message may have extra text at the end. Any number above 40 may differ by 20%,
-/// because it may be a TTL and the two commands run at different times.
-fn agree(redis: &Reply, ours: &Reply) -> bool {
+/// By how much the time in the reply to `line` may differ, in the unit of that time. Returns 0 for other replies.
+/// The two servers run each command at different moments, which are at most `elapsed_ms` apart.
+fn tolerance(line: &str, elapsed_ms: u64) -> u64 {
+    match line.split(' ').next().unwrap() {
+        // The commands set whole seconds, and the reply is rounded to the nearest second.
+        "TTL" => elapsed_ms / 500,
+        "EXPIRETIME" => elapsed_ms / 1000 + 1,
+        "PTTL" | "PEXPIRETIME" => elapsed_ms,
+        _ if line.starts_with(RATE_LIMIT) => elapsed_ms,
+        _ => 0,
+    }
+}
+
+/// Whether two replies to `line` match. Our error message may have extra text at the end, and a time may differ by its
+/// `tolerance`. `queued` has the commands of the last transaction.
+fn agree(line: &str, queued: &[&str], elapsed_ms: u64, redis: &Reply, ours: &Reply) -> bool {
     match (redis, ours) {
         (Reply::Error(redis), Reply::Error(ours)) => ours.starts_with(redis.trim_end_matches([' ', '.'])),
-        (Reply::Number(redis), Reply::Number(ours)) => {
-            redis == ours || *redis > 40 && (redis - ours).abs() <= redis / 5
-        }
-        (Reply::Array(redis), Reply::Array(ours)) => {
-            redis.len() == ours.len() && redis.iter().zip(ours).all(|(redis, ours)| agree(redis, ours))
+        // A negative number is a code, not a time.
+        (Reply::Number(redis @ 0..), Reply::Number(ours @ 0..)) => redis.abs_diff(*ours) <= tolerance(line, elapsed_ms),
+        (Reply::Array(redis), Reply::Array(ours)) if redis.len() == ours.len() => {
+            redis.iter().zip(ours).enumerate().all(|(place, (redis, ours))| match line {
+                "EXEC" => agree(queued[place], &[], elapsed_ms, redis, ours),
+                _ if line.starts_with(RATE_LIMIT) && place == 0 => redis == ours,
+                _ => agree(line, &[], elapsed_ms, redis, ours),
+            })
         }
         _ => redis == ours,
     }
@@ -73,10 +92,17 @@ fn replies_match_those_of_redis() {
     let server = Process::start(here.path(), &["--sync", "os"]);
     let (_redis, addr) = start_redis(theirs.path());
     let (mut redis, mut ours) = (Client::connect(addr), Client::connect(server.addr));
-    let mut wrong = Vec::new();
+    let (began, mut queued, mut wrong) = (Instant::now(), Vec::new(), Vec::new());
     for line in COMMANDS.lines().filter(|line| !line.is_empty()) {
         let (expected, found) = (redis.ask(&words(line)), ours.ask(&words(line)));
-        if !agree(&expected, &found) {
+        match &expected {
+            Reply::Word(_) if line == "MULTI" => queued.clear(),
+            Reply::Word(word) if word == "QUEUED" => queued.push(line),
+            _ => {}
+        }
+        // The extra 10 ms cover the resolution of the servers' clocks.
+        let elapsed_ms = u64::try_from(began.elapsed().as_millis()).unwrap() + 10;
+        if !agree(line, &queued, elapsed_ms, &expected, &found) {
             wrong.push(format!("{line}\n  Redis: {expected:?}\n  here:  {found:?}"));
         }
     }

@@ -138,16 +138,16 @@ fn sled_loses_nothing_acknowledged_on_sigterm_or_sigkill() {
 #[test]
 fn idle_clients_do_not_delay_the_shutdown() {
     let here = tempdir().unwrap();
-    let server = Process::start(here.path(), &[]);
+    // The drain deadline exceeds `PATIENCE`, so `wait` fails if the server waits for the idle clients.
+    let deadline_ms = (PATIENCE * 10).as_millis().to_string();
+    let server = Process::start(here.path(), &["--limits-drain-deadline-ms", &deadline_ms]);
     let idle: Vec<Wire> = (0..50).map(|_| Wire::connect(server.addr)).collect();
     let mut client = Wire::connect(server.addr);
     client.ask(r#"{"set":{"key":"k","value":"v"}}"#);
-    let began = std::time::Instant::now();
     server.signal(Signal::TERM);
     // The server closes the connection without a reset.
     assert_eq!(client.line(), None);
-    drop(idle);
     let (status, log) = server.wait();
+    drop(idle);
     assert!(status.success(), "{log}");
-    assert!(began.elapsed() < PATIENCE);
 }

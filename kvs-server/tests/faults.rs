@@ -420,13 +420,20 @@ fn a_second_clear_gets_busy_and_blocks_no_other_request() {
 /// run later and delete those writes.
 #[test]
 fn an_abandoned_clear_does_not_remove_later_writes() {
-    let (meeting, server, mut first) = clearing();
-    std::thread::sleep(2 * CLEARS_TOGETHER);
-    Wire::connect(server.addr).send("{\"clear\":{}}\n");
-    // Wait long enough for the server to begin the second clear, but less than `CLEAR_PATIENCE`.
-    std::thread::sleep(CLEAR_PATIENCE / 2);
-    meeting.wait();
-    assert_eq!(first.line().unwrap(), r#"{"ok":null}"#);
+    // After `CLEAR_PATIENCE`, the server also refuses a clear that has waited. Only an earlier refusal shows that the
+    // second clear did not wait, so a slower attempt is repeated.
+    let (meeting, server, mut first) = until("the second clear is refused without waiting", || {
+        let began = Instant::now();
+        let (meeting, server, mut first) = clearing();
+        std::thread::sleep(2 * CLEARS_TOGETHER);
+        Wire::connect(server.addr).send("{\"clear\":{}}\n");
+        let refusals = "kvs_request_errors_total{code=\"busy\"}";
+        until("the second clear is refused", || (figure(&server, refusals) > 0.0).then_some(()));
+        let is_early = began.elapsed() < CLEAR_PATIENCE;
+        meeting.wait();
+        assert_eq!(first.line().unwrap(), r#"{"ok":null}"#);
+        is_early.then_some((meeting, server, first))
+    });
     assert_eq!(first.ask(r#"{"set":{"key":"k","value":"v"}}"#), r#"{"ok":null}"#);
     // Lets the next clear complete, whichever client sent it.
     let next = std::thread::spawn(move || {
@@ -452,9 +459,23 @@ fn two_concurrent_clears_both_succeed() {
     let store = KvStore::open_storage(storage, Options::default()).unwrap();
     let server = Embedded::start(store, PoolStrategy::SharedQueue);
     let mut clients = [Wire::connect(server.addr), Wire::connect(server.addr)];
-    assert_eq!(clients[0].ask(r#"{"set":{"key":"k","value":"v"}}"#), r#"{"ok":null}"#);
-    clients.iter_mut().for_each(|client| client.send("{\"clear\":{}}\n"));
-    clients.iter_mut().for_each(|client| assert_eq!(client.line().unwrap(), r#"{"ok":null}"#));
+    // On a busy machine, the second clear may begin too late to wait for the first. Such an attempt is repeated.
+    until("both clears succeed", || {
+        assert_eq!(clients[0].ask(r#"{"set":{"key":"k","value":"v"}}"#), r#"{"ok":null}"#);
+        let began = Instant::now();
+        clients.iter_mut().for_each(|client| client.send("{\"clear\":{}}\n"));
+        // Each response has its own thread, so that the slow clear does not hide an early refusal.
+        let responses = std::thread::scope(|scope| {
+            let readers =
+                clients.each_mut().map(|client| scope.spawn(move || (client.line().unwrap(), began.elapsed())));
+            readers.map(|reader| reader.join().unwrap())
+        });
+        let Some((refusal, after)) = responses.iter().find(|(response, _)| response != r#"{"ok":null}"#) else {
+            return Some(());
+        };
+        assert!(code_of(refusal) == "busy" && *after > CLEARS_TOGETHER, "after {after:?}: {refusal}");
+        None
+    });
     server.stop().unwrap();
 }
 

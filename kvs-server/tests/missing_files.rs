@@ -48,12 +48,9 @@ fn is_noticed(server: &Process, path: &Path) {
     assert_eq!((server.metric(MISSING_FILES), server.metric("kvs_ready")), (1.0, 0.0));
     let status: Value = serde_json::from_str(&server.admin("/status").1).unwrap();
     assert_eq!(status["state"], "missing_files");
-    let event = server
-        .log()
-        .lines()
-        .find(|line| line.contains("kvs-client"))
-        .map(str::to_owned)
-        .expect("the log says what to do");
+    let event = until("the log says what to do", || {
+        server.log().lines().find(|line| line.contains("kvs-client")).map(str::to_owned)
+    });
     let event: Value = serde_json::from_str(&event).unwrap();
     assert_eq!((&event["level"], &event["file"]), (&"ERROR".into(), &path.to_str().unwrap().into()));
     assert!(event["message"].as_str().unwrap().contains(&format!("backup DIR --addr {}", server.addr)), "{event}");

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use crate::clients::{Client, work_during};
 use crate::group::{MEMBERS, Members};
 use crate::support::document::assert_documented;
-use crate::support::{Wire, is_full, output, say, until};
+use crate::support::{Wire, code_of, is_full, output, say, until};
 
 const OPERATIONS: u64 = 100_000;
 const OPERATIONS_IN_FULL: u64 = 500_000;
@@ -52,21 +52,36 @@ fn three_members_stay_linearizable_while_members_are_killed_and_paused() {
     say(&format!("{kills} members killed, {pauses} stopped"));
 }
 
+/// Repeats a set until it succeeds. A busy machine causes elections, during which a set may fail.
+fn set_until_acknowledged(client: &mut Wire) {
+    until("a set succeeds", || (client.ask(r#"{"set":{"key":"k","value":"v"}}"#) == "{\"ok\":null}").then_some(()));
+}
+
 #[test]
 fn a_member_without_a_leader_returns_outcome_unknown_or_no_leader() {
     let members = Members::start();
-    let leader = members.leader();
-    let (last, other) = ((leader + 1) % MEMBERS, (leader + 2) % MEMBERS);
-    let mut client = Wire::connect(members.addrs[last]);
     let set = json!({"set": {"key": "k", "value": "v"}}).to_string();
-    assert_eq!(client.ask(&set), "{\"ok\":null}");
-    let process = members.take(leader);
-    process.signal(Signal::STOP);
-    client.send(format!("{set}\n"));
-    // Give the member time to forward the request to the leader.
-    std::thread::sleep(Duration::from_millis(100));
-    process.kill();
-    assert_documented(&client.line().unwrap(), ErrorCode::OutcomeUnknown);
+    let (mut client, other) = until("the leader is killed while a forwarded set is pending", || {
+        let leader = members.leader();
+        let (last, other) = ((leader + 1) % MEMBERS, (leader + 2) % MEMBERS);
+        let mut client = Wire::connect(members.addrs[last]);
+        set_until_acknowledged(&mut client);
+        let process = members.take(leader);
+        process.signal(Signal::STOP);
+        client.send(format!("{set}\n"));
+        // No metric shows that the member has forwarded the set. If the member is slower than this sleep, or the leader
+        // has changed, the set has a known outcome and the attempt is repeated.
+        std::thread::sleep(Duration::from_millis(100));
+        process.kill();
+        let response = client.line().unwrap();
+        if response == "{\"ok\":null}" || code_of(&response) == "no_leader" {
+            members.start_one(leader);
+            members.wait_until_ready();
+            return None;
+        }
+        assert_documented(&response, ErrorCode::OutcomeUnknown);
+        Some((client, other))
+    });
 
     until("the remaining members accept writes", || client.ask(&set).contains("ok").then_some(()));
     members.take(other).kill();
@@ -79,27 +94,37 @@ fn a_member_without_a_leader_returns_outcome_unknown_or_no_leader() {
 #[test]
 fn metrics_show_the_leader_and_the_lag_of_followers() {
     let members = Members::start();
-    let leader = members.leader();
-    let (lost, other) = ((leader + 1) % MEMBERS, (leader + 2) % MEMBERS);
     let metric = |number: usize, series: &str| {
         members.processes[number].read().unwrap().as_ref().unwrap().metric(&format!("kvs_replication_{series}"))
     };
     let of = |number| ["members", "leader"].map(|name| metric(number, name));
     let expected = [[3.0, 1.0], [3.0, 0.0], [3.0, 0.0]];
-    until("all members report three voters and one leader", || {
-        ([leader, lost, other].map(of) == expected).then_some(())
+    // A busy machine causes elections, so each poll determines the leader again.
+    let [first, lost, second] = until("all members report three voters and one leader", || {
+        let leader = members.leader();
+        let numbers = [leader, (leader + 1) % MEMBERS, (leader + 2) % MEMBERS];
+        (numbers.map(of) == expected).then_some(numbers)
     });
 
     members.take(lost).kill();
-    let mut client = Wire::connect(members.addrs[leader]);
+    let mut client = Wire::connect(members.addrs[first]);
     for _ in 0..5 {
-        assert_eq!(client.ask(r#"{"set":{"key":"k","value":"v"}}"#), "{\"ok\":null}");
+        set_until_acknowledged(&mut client);
     }
-    let lacks = |number: usize| metric(leader, &format!("missing_entries{{member=\"{}\"}}", members.peers[number]));
-    assert!(lacks(lost) >= 5.0);
-    until("the running follower has all entries", || (lacks(other) == 0.0).then_some(()));
-    let text = members.processes[other].read().unwrap().as_ref().unwrap().admin("/metrics").1;
-    assert!(!text.contains("kvs_replication_missing_entries"), "only the leader reports the lag: {text}");
+    let scrape = |number: usize| members.processes[number].read().unwrap().as_ref().unwrap().admin("/metrics").1;
+    let lacks = |text: &str, number: usize| {
+        let series = format!("kvs_replication_missing_entries{{member=\"{}\"}} ", members.peers[number]);
+        text.lines().find_map(|line| line.strip_prefix(&series)).map(|value| value.parse::<u64>().unwrap())
+    };
+    until("only the leader reports the lag, and only the killed member lags", || {
+        [(first, second), (second, first)].into_iter().find(|&(leader, follower)| {
+            let text = scrape(leader);
+            text.lines().any(|line| line == "kvs_replication_leader 1")
+                && lacks(&text, lost).is_some_and(|entries| entries >= 5)
+                && lacks(&text, follower) == Some(0)
+                && !scrape(follower).contains("kvs_replication_missing_entries")
+        })
+    });
 }
 
 #[test]

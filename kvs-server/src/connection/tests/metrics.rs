@@ -1,14 +1,14 @@
 //! Tests how the metrics and the slow log record responses.
 
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use kvs_engine::KvsEngine as _;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::{CountingEngine, connection_of, server_of, server_with};
 use crate::connection::close_reason::CloseReason;
-use crate::limits::Limits;
+use crate::limits::{Limits, TURN_TIME};
 use crate::metrics::Figures;
 use crate::server::health::Health;
 
@@ -30,6 +30,7 @@ async fn fast_path_gets_are_served_and_counted() {
         ("*2\r\n$3\r\nGET\r\n$6\r\nnobody\r\n", "$-1\r\n"),
         ("*3\r\n$4\r\nMGET\r\n$4\r\ntext\r\n$6\r\nnobody\r\n", "*2\r\n$1\r\nw\r\n$-1\r\n"),
     ];
+    let began = Instant::now();
     for exchange in [&json[..], &resp] {
         let (requests, expected): (String, String) = exchange.iter().copied().unzip();
         let (mut client, stream) = tokio::io::duplex(64 * 1024);
@@ -41,7 +42,10 @@ async fn fast_path_gets_are_served_and_counted() {
         assert_eq!(responses, expected);
         assert_eq!(serving.await.unwrap(), CloseReason::Client);
     }
-    assert_eq!(engine.reads.load(Ordering::Relaxed), 3, "the get after the set, and those of the MGET");
+    // If the job of the set reaches `TURN_TIME`, the job ends, and the get after the set takes the fast path too.
+    let fewest = if began.elapsed() < TURN_TIME { 3 } else { 2 };
+    let reads = engine.reads.load(Ordering::Relaxed);
+    assert!((fewest..=3).contains(&reads), "{reads} reads; expected the get after the set, and those of the MGET");
     let text = server.0.metrics.text(&Figures::default(), &Health::default());
     for line in [
         "kvs_reads_total{result=\"hit\"} 5",
