@@ -17,7 +17,7 @@ use kvs_engine::backup::{restore, restore_storage};
 use kvs_engine::storage::{Fault, FaultKind, FaultyStorage, MemoryStorage, Storage};
 use kvs_engine::verify::{verify, verify_storage};
 use kvs_engine::{Error, KvStore, KvsEngine, Mutation, Options};
-use support::{figure, is_full};
+use support::{figure, is_full, wait_until};
 
 fn options() -> Options {
     Options { segment_bytes: 4 * 1024, compaction_threshold_bytes: 8 * 1024, ..Options::default() }
@@ -283,8 +283,7 @@ fn backup_is_consistent_during_concurrent_writes() {
         });
         // Stop the other threads even if this one panics.
         let _end = SetWhenDropped(&done);
-        let mut compactions = 0;
-        for round in 0..30 {
+        let check_backup = |round: u32| {
             let before = acknowledged.load(Ordering::SeqCst);
             let target = MemoryStorage::new();
             store.backup_storage(&target, &[]).unwrap_or_else(|error| panic!("round {round}: {error}"));
@@ -297,9 +296,15 @@ fn backup_is_consistent_during_concurrent_writes() {
             });
             assert!(values[0] >= before, "round {round}: {before} was acknowledged, but the backup has {}", values[0]);
             assert!(values.iter().all(|value| *value == values[0]), "round {round}: partial batch: {values:?}");
-            compactions = store.stats().compactions;
-        }
-        assert!(compactions > 0, "only {compactions} compactions");
+        };
+        (0..30).for_each(check_backup);
+        // On a busy machine, the first compaction may take longer than these rounds.
+        let mut round = 30;
+        wait_until("a compaction has run during the backups", || {
+            check_backup(round);
+            round += 1;
+            store.stats().compactions > 0
+        });
     });
 }
 

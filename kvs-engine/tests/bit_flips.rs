@@ -20,7 +20,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use kvs_engine::storage::{MemoryStorage, Storage as _};
 use kvs_engine::{Error, KvStore, KvsEngine, Mutation, Options};
-use support::{Model, Random, content_of, data_files, figure, is_full, open_with, tiny, wait_until};
+use support::{
+    Model, Random, content_of, copy_when_prepared, data_files, figure, is_full, open_with, tiny, wait_until,
+};
 
 /// Number of threads that flip bits. Each thread has its own copy of the store.
 const FLIPPERS: usize = 2;
@@ -223,10 +225,9 @@ fn flip_and_check(disk: &MemoryStorage, name: &str, bit: usize, line: &Range<usi
 
 #[test]
 fn recovery_after_kill_truncates_only_an_unterminated_line() {
-    let (live, store, model) = example(if is_full() { 16 * 1024 } else { BYTES });
-    // Wait for the files that the store prepares in the background, because the test copies the disk only once.
-    wait_until("the next segment is prepared", || store.stats().segments > 1);
-    let disk = live.after_kill();
+    let (live, _store, model) = example(if is_full() { 16 * 1024 } else { BYTES });
+    // The copy must not have an incomplete file, because recovery deletes such a file without reporting damage.
+    let disk = copy_when_prepared(&live);
     assert!(reported(&disk, &model, "nothing flipped").is_none());
     let (mut in_lines, mut behind) = (0, 0);
     // `every_flipped_bit_is_detected_after_clean_shutdown` covers damaged checkpoints.
@@ -239,8 +240,7 @@ fn recovery_after_kill_truncates_only_an_unterminated_line() {
                 in_lines += 1;
             }
         }
-        // A segment that is being prepared is still empty, and no manifest lists it.
-        let Some(end) = lines.last().map(|line| line.end) else { continue };
+        let end = lines.last().expect("no file is empty").end;
         let step = if is_full() { 1 } else { TAIL_STEP };
         for bit in (end * 8..content.len() * 8).step_by(step) {
             disk.flip_bit(&name, bit as u64);

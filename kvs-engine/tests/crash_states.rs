@@ -36,9 +36,10 @@ const SECOND_CRASHES: u64 = 8;
 const WRITERS: usize = 3;
 const STEPS: u64 = 30;
 
-/// Records a workload: several writers with disjoint keys, compactions, and one reopening of the store.
+/// Records a workload: several writers with disjoint keys, compactions, and one reopening of the store. The
+/// reopening follows a clean shutdown for even seeds, and a process crash for odd seeds.
 fn record_workload(seed: u64) -> Vec<Note> {
-    let recording = Recording::new(MemoryStorage::new());
+    let mut recording = Recording::new(MemoryStorage::new());
     let mut models = vec![Model::new(); WRITERS];
     let now = Arc::new(AtomicU64::new(0));
     for round in 0..2 {
@@ -63,9 +64,11 @@ fn record_workload(seed: u64) -> Vec<Note> {
             }
         });
         expire(&store, &recording, &mut models, &now);
-        // For odd seeds, dropping the last handle closes the store.
         if seed.is_multiple_of(2) {
             store.close().expect("the disk works");
+        } else {
+            // Dropping the store closes it cleanly, so continue on a copy from before the drop.
+            recording = recording.after_kill();
         }
     }
     recording.notes()

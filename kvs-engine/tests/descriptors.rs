@@ -53,6 +53,7 @@ fn writes_fail_at_the_open_file_limit_and_resume_afterwards() {
     for left in [1, 2, 3] {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let store = KvStore::open_with(directory.path(), options()).expect("a new store");
+        wait_until("the next segment is prepared", || store.stats().segments == 2);
         limit(Some(used_descriptors() + left));
         let mut written = 0;
         let error = loop {
@@ -103,6 +104,14 @@ fn reopening_needs_no_additional_descriptors() {
     let store = open(u64::MAX).expect("the store reopens");
     (0..KEYS).step_by(10).for_each(|number| store.set(key(number), "again").expect("there is space"));
     assert!(store.stats().segments > 40, "{:?}", store.stats());
+    // The count must include the prepared segment, which is the newest file and has no records.
+    wait_until("the next segment is open", || {
+        let files = std::fs::read_dir(directory.path()).expect("the directory exists");
+        let paths = files.map(|entry| entry.expect("the directory is readable").path());
+        let newest = paths.filter(|path| path.extension().is_some_and(|extension| extension == "log")).max();
+        let content = std::fs::read(newest.expect("the store has segments")).expect("the file is readable");
+        !String::from_utf8_lossy(&content).contains("key-")
+    });
     let used = used_descriptors();
     drop(store);
     limit(Some(used));

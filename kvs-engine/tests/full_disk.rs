@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use hooked::Hooked;
 use kvs_engine::storage::{MemoryStorage, Storage as _};
 use kvs_engine::{Error, KvStore, KvsEngine as _, Mutation, Options};
-use support::{content_of, open_with, used_bytes, wait_until};
+use support::{content_of, copy_when_prepared, open_with, used_bytes, wait_until};
 
 /// Whether the ballast file has its full size, which covers a compaction's output plus removal records.
 fn has_ballast(disk: &MemoryStorage, segment_bytes: u64) -> bool {
@@ -247,7 +247,7 @@ fn removals_succeed_in_a_compacted_store_on_a_full_disk() {
         }
     }
     store.compact().unwrap();
-    disk.set_capacity(Some(used_bytes(&disk)));
+    disk.set_capacity(Some(used_bytes(&copy_when_prepared(&disk))));
     assert!((0..).any(|number| store.set(format!("more-{number}"), "v").is_err()));
     (0..5_000).for_each(|number| remove_soon(&store, &format!("key-{number}")));
 }

@@ -12,15 +12,19 @@ use std::time::{Duration, Instant};
 use hooked::Hooked;
 use kvs_engine::storage::{MemoryStorage, Storage};
 use kvs_engine::{Error, KvStore, KvsEngine, Mutation, Options, Scan};
-use support::{Model, is_full, wait_until};
+use support::{Model, is_full, used_bytes, wait_until};
 
 const NAME: &str = "CHECKPOINT";
 
 fn open(storage: &MemoryStorage) -> KvStore {
+    open_on(Arc::new(storage.clone()))
+}
+
+fn open_on(storage: Arc<dyn Storage>) -> KvStore {
     let (segment_bytes, checkpoint_bytes) = (8 * 1024, 6 * 1024);
     let options =
         Options { segment_bytes, checkpoint_bytes, compaction_threshold_bytes: 4 * 1024, ..Options::default() };
-    KvStore::open_storage(Arc::new(storage.clone()), options).expect("the store opens")
+    KvStore::open_storage(storage, options).expect("the store opens")
 }
 
 /// A store with small segments that compacts only on request.
@@ -148,15 +152,17 @@ fn put(storage: &MemoryStorage, content: &[u8]) {
 fn checkpoints_lose_nothing_across_shutdown_kill_and_power_loss() {
     let mut disk = MemoryStorage::new();
     let mut model = Model::new();
-    let mut checkpoints = 0;
-    for round in 0..45 {
+    for round in 0..45_u64 {
         let store = open(&disk);
         check(&store, &model, &format!("round {round}"));
         work(&store, &mut model, round);
         if round % 4 == 3 {
             store.compact().unwrap();
         }
-        checkpoints += store.stats().checkpoints;
+        // In the other rounds, the restart may interrupt a checkpoint.
+        if round.is_multiple_of(2) {
+            wait_for_checkpoint(&store);
+        }
         disk = match round % 3 {
             0 => {
                 store.close().unwrap();
@@ -172,7 +178,6 @@ fn checkpoints_lose_nothing_across_shutdown_kill_and_power_loss() {
             }
         };
     }
-    assert!(checkpoints > 20, "only {checkpoints} checkpoints were written");
     check(&open(&disk), &model, "the end");
 }
 
@@ -370,11 +375,17 @@ fn full_disk_only_skips_the_checkpoint() {
     work(&store, &mut model, 1);
     store.close().unwrap();
     drop(store);
-    let store = open(&disk);
-    // Work on a snapshot of the directory, because the open store creates and deletes files.
-    let now = disk.after_kill();
-    let used: u64 = now.list().unwrap().iter().map(|name| now.open(name).unwrap().length().unwrap()).sum();
-    disk.set_capacity(Some(used + 40 * 1024));
+    // Compactions free space, so the capacity alone does not guarantee that a checkpoint fails.
+    let is_refused = Arc::new(AtomicBool::new(false));
+    let store = {
+        let is_refused = Arc::clone(&is_refused);
+        open_on(Hooked::new(&disk, move |call, name| {
+            let fails = call == "write" && name.starts_with(NAME);
+            is_refused.fetch_or(fails, Ordering::SeqCst);
+            if fails { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
+        }))
+    };
+    disk.set_capacity(Some(used_bytes(&disk) + 40 * 1024));
     for round in 2..40 {
         for step in 0..40 {
             let key = format!("key-{}", (round * 31 + step) % 200);
@@ -385,10 +396,15 @@ fn full_disk_only_skips_the_checkpoint() {
             }
         }
     }
+    wait_until("a checkpoint is refused", || is_refused.load(Ordering::SeqCst));
+    assert_eq!(store.stats().checkpoints, 0);
+    assert!(store.fatal().is_none(), "{:?}", store.fatal());
     check(&store, &model, "on a full disk");
     drop(store);
     disk.set_capacity(None);
-    check(&open(&disk), &model, "later");
+    let store = open(&disk);
+    assert!(store.stats().replayed_bytes > 0);
+    check(&store, &model, "later");
 }
 
 /// Writes continue while checkpoints are written. After a crash, all acknowledged writes must be there.

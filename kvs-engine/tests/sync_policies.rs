@@ -238,20 +238,29 @@ impl Complete for Returned {
     }
 }
 
+/// The idle commit thread writes all queued lines once a second. That write can split a group, or hide a missing commit
+/// of a long queue. So a run counts only if it ends within a second after the store was opened.
 #[test]
 fn enqueued_writes_share_an_fsync_and_a_long_queue_commits_without_a_kick() {
-    let (_disk, store) = acknowledged(SyncPolicy::Always, 0..1);
-    let returned = Arc::new(Returned::default());
-    let enqueue = |number: u64| {
-        let completion = Completion::new(Arc::clone(&returned) as Arc<dyn Complete>, number);
-        store.enqueue(Operation::Set { key: key(number).into(), value: b"v".to_vec() }, completion);
-    };
-    let before = store.stats().syncs;
-    (0..10).for_each(enqueue);
-    store.kick();
-    wait_until("all writes have completed", || returned.0.load(Ordering::SeqCst) == 10);
-    assert_eq!(store.stats().syncs - before, 1);
-    // The test does not request a commit with `kick`, so the log must start writing by itself.
-    (10..1_000).for_each(enqueue);
-    wait_until("nearly all writes have completed", || returned.0.load(Ordering::SeqCst) >= 900);
+    const IDLE_TICK: Duration = Duration::from_secs(1);
+    wait_until("a run ends before the first idle tick of the commit thread", || {
+        let began = Instant::now();
+        // Everything fits into one segment, because sealing a segment would also commit the queue.
+        let options = Options { segment_bytes: 256 * 1024, ..Options::default() };
+        let store = KvStore::open_storage(Arc::new(MemoryStorage::new()), options).unwrap();
+        let returned = Arc::new(Returned::default());
+        let enqueue = |number: u64| {
+            let completion = Completion::new(Arc::clone(&returned) as Arc<dyn Complete>, number);
+            store.enqueue(Operation::Set { key: key(number).into(), value: b"v".to_vec() }, completion);
+        };
+        (0..10).for_each(enqueue);
+        store.kick();
+        wait_until("all writes have completed", || returned.0.load(Ordering::SeqCst) == 10);
+        let syncs = store.stats().syncs;
+        assert!(syncs == 1 || began.elapsed() >= IDLE_TICK, "{syncs} fsyncs for 10 enqueued writes");
+        // The test does not request a commit with `kick`, so the log must start writing by itself.
+        (10..1_000).for_each(enqueue);
+        wait_until("nearly all writes have completed", || returned.0.load(Ordering::SeqCst) >= 900);
+        began.elapsed() < IDLE_TICK
+    });
 }

@@ -10,7 +10,7 @@ use kvs_engine::repair::plan_storage;
 use kvs_engine::storage::{MemoryStorage, Storage};
 use kvs_engine::verify::{FindingKind, Report, verify, verify_storage};
 use kvs_engine::{Error, KvStore, KvsEngine as _, Mutation, Options, SyncPolicy};
-use support::{content_of, replace};
+use support::{content_of, copy_when_prepared, replace};
 
 fn options() -> Options {
     Options { segment_bytes: 4 * 1024, compaction_threshold_bytes: u64::MAX, ..Options::default() }
@@ -90,7 +90,8 @@ fn verification_and_opening_agree_about_every_flipped_bit() {
         store.remove("key-3").unwrap();
         store.flush().unwrap();
         let disk = if killed {
-            disk.after_kill()
+            // An incomplete file would add a finding to every report, and so hide an unreported flip.
+            copy_when_prepared(&disk)
         } else {
             store.close().unwrap();
             disk
@@ -456,25 +457,19 @@ fn damage_is_found_while_the_store_serves() {
 fn verification_during_writes_and_compactions_reports_nothing() {
     let disk = MemoryStorage::new();
     let store = open(&disk).unwrap();
-    let done = std::sync::atomic::AtomicBool::new(false);
     std::thread::scope(|scope| {
-        let (writer, done) = (store.clone(), &done);
-        scope.spawn(move || {
-            for number in 0..u32::MAX {
-                writer.set(format!("key-{}", number % 50), format!("value {number}")).unwrap();
-                if number % 300 == 0 {
-                    writer.compact().unwrap();
-                }
-                if done.load(std::sync::atomic::Ordering::Relaxed) {
-                    return;
-                }
+        // The writer stops by itself, so the scope ends even if an assertion below fails.
+        let writer = scope.spawn(|| {
+            while store.stats().compactions < 20 {
+                (0..300)
+                    .for_each(|number| store.set(format!("key-{}", number % 50), format!("value {number}")).unwrap());
+                store.compact().unwrap();
             }
         });
-        while store.stats().compactions < 20 {
+        while !writer.is_finished() {
             let report = store.verify().unwrap();
             assert!(report.findings.is_empty(), "{report:?}");
         }
-        done.store(true, std::sync::atomic::Ordering::Relaxed);
     });
 }
 

@@ -11,7 +11,7 @@ use kvs_engine::{Error, SyncPolicy};
 
 use crate::framed_log::fixture::{contents, entries, fill, open, open_on, options, payload, segments};
 use crate::hooked::Hooked;
-use crate::support::{content_of, used_bytes, wait_until};
+use crate::support::{content_of, copy_when_prepared, used_bytes, wait_until};
 
 /// The directory as the next process finds it: after a clean shutdown, after kill -9, and after a power loss.
 fn reopenings(storage: &MemoryStorage) -> [(&'static str, MemoryStorage); 3] {
@@ -360,7 +360,7 @@ fn reads_truncation_and_purge_work_on_a_full_disk() {
     let storage = MemoryStorage::new();
     let log = open(&storage);
     fill(&log, 1, 20);
-    storage.set_capacity(Some(used_bytes(&storage)));
+    storage.set_capacity(Some(used_bytes(&copy_when_prepared(&storage))));
     let mut last = 20;
     let error = loop {
         match log.append(&payload(1, last + 1)) {

@@ -172,14 +172,27 @@ fn torn_tail_also_discards_the_next_segment() {
     let options = Options { checkpoint_bytes: u64::MAX, ..options() };
     let open = |disk: &MemoryStorage| KvStore::open_storage(Arc::new(disk.clone()), options.clone()).unwrap();
     let disk = MemoryStorage::new();
-    let store = open(&disk);
+    let is_blocked = Arc::new(AtomicBool::new(false));
+    let storage = {
+        let is_blocked = Arc::clone(&is_blocked);
+        Hooked::new(&disk, move |call, name| {
+            if (call, name) == ("sync", "00000001.log") {
+                wait_until("the fsync may continue", || !is_blocked.load(Ordering::SeqCst));
+            }
+            Ok(())
+        })
+    };
+    let store = KvStore::open_storage(storage, options.clone()).unwrap();
     wait_until("the next segment is prepared", || store.stats().segments == 2);
     let manifest = content_of(&disk.after_kill(), "MANIFEST");
     store.set("first", "value").unwrap();
+    // The commit thread may write `torn` at any time. Block its fsync, or `behind` could mark `torn` as durable.
+    is_blocked.store(true, Ordering::SeqCst);
     for key in ["torn", "behind"] {
         let operation = Operation::Set { key: key.into(), value: vec![b'x'; 5_000] };
         store.enqueue(operation, Completion::call(drop));
     }
+    is_blocked.store(false, Ordering::SeqCst);
     store.flush().unwrap();
     let killed = disk.after_kill();
     // Restore the manifest from before the first segment was sealed.

@@ -1,12 +1,14 @@
 //! Tests fsyncs and the results that wait for them.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use kvs_engine::storage::MemoryStorage;
 use kvs_engine::{KvStore, KvsEngine as _, Options};
 
+use crate::hooked::Hooked;
 use crate::kvs_recovery::{contents, open, options};
-use crate::support::Random;
+use crate::support::{Random, wait_until};
 
 /// With the policies `interval` and `os`, an acknowledged write survives a process crash. A power loss may lose a
 /// suffix of the writes, and the store still opens. `flush` and `close` make all writes durable.
@@ -39,23 +41,31 @@ fn weaker_sync_policies_lose_only_an_unflushed_suffix() {
     }
 }
 
+/// The first fsync blocks until all writers have appended their records. One more fsync must cover all those records.
 #[test]
 fn concurrent_writers_share_fsyncs() {
-    let directory = tempfile::tempdir().unwrap();
-    let store = KvStore::open(directory.path()).unwrap();
-    let before = store.stats().syncs;
+    let is_blocked = Arc::new(AtomicBool::new(false));
+    let storage = {
+        let is_blocked = Arc::clone(&is_blocked);
+        Hooked::new(&MemoryStorage::new(), move |call, name| {
+            if (call, name) == ("sync", "00000001.log") {
+                wait_until("the fsync may continue", || !is_blocked.load(Ordering::SeqCst));
+            }
+            Ok(())
+        })
+    };
+    let store = KvStore::open_storage(storage, options()).unwrap();
+    is_blocked.store(true, Ordering::SeqCst);
     std::thread::scope(|scope| {
         for writer in 0..16 {
-            let store = store.clone();
-            scope.spawn(move || {
-                for number in 0..100 {
-                    store.set(format!("{writer}/{number}"), "value").unwrap();
-                }
-            });
+            let store = &store;
+            scope.spawn(move || store.set(format!("key-{writer}"), "value").unwrap());
         }
+        wait_until("all writers have appended", || store.stats().keys == 16);
+        is_blocked.store(false, Ordering::SeqCst);
     });
-    let syncs = store.stats().syncs - before;
-    assert!(syncs < 1_200, "{syncs} syncs for 1600 writes");
+    let syncs = store.stats().syncs;
+    assert!((1..=2).contains(&syncs), "{syncs} fsyncs for 16 writes");
 }
 
 /// Callbacks must not panic. If one does, the other callbacks must still run.

@@ -132,6 +132,31 @@ pub(crate) fn data_files(disk: &MemoryStorage) -> Vec<String> {
     names
 }
 
+/// Waits until the log has sealed all full segments and prepared the next one, and no temporary file exists. Returns
+/// the directory that a process crash at that moment would leave. All appended records must already be written.
+pub(crate) fn copy_when_prepared(disk: &MemoryStorage) -> MemoryStorage {
+    let mut copy = MemoryStorage::new();
+    wait_until("the full segments are sealed and the next one is prepared", || {
+        copy = disk.after_kill();
+        is_prepared(&copy)
+    });
+    copy
+}
+
+fn is_prepared(disk: &MemoryStorage) -> bool {
+    let line = content_of(disk, "MANIFEST");
+    let payload: serde_json::Value = serde_json::from_slice(&line[40..]).expect("JSON after the prefix");
+    let listed = payload["manifest"]["segments"].as_array().expect("a list");
+    let unsealed = listed.iter().filter(|entry| entry.get("sealed").is_none());
+    let unsealed: Vec<u64> = unsealed.map(|entry| entry["id"].as_u64().expect("a number")).collect();
+    let [_active, next] = unsealed[..] else { return false };
+    let has_only_header =
+        String::from_utf8_lossy(&content_of(disk, &format!("{next:08}.log"))).matches('\n').count() == 1;
+    let mut files = data_files(disk);
+    files.retain(|name| name != "MANIFEST" && name != "CHECKPOINT");
+    has_only_header && files.len() == listed.len()
+}
+
 /// Copies the files of `disk` to `$CARGO_TARGET_TMPDIR/<label>` for inspection, and returns that path. Deletes any
 /// existing directory at that path first.
 pub(crate) fn save_for_debugging(disk: &MemoryStorage, label: &str) -> PathBuf {

@@ -34,7 +34,7 @@ pub(crate) enum Note {
     Returned(usize),
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Notes {
     notes: Vec<Note>,
     files: usize,
@@ -66,6 +66,13 @@ impl Recording {
     /// All notes recorded so far.
     pub(crate) fn notes(&self) -> Vec<Note> {
         self.lock().notes.clone()
+    }
+
+    /// Simulates a process crash. Returns a copy of the directory and its notes, for the next process. Later calls on
+    /// `self` do not affect the copy.
+    pub(crate) fn after_kill(&self) -> Self {
+        let notes = self.lock();
+        Self { inner: self.inner.after_kill(), notes: Arc::new(Mutex::new(Notes::clone(&notes))) }
     }
 
     /// Runs `call`, and records `note` if the call succeeds.
