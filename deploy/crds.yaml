@@ -156,7 +156,8 @@ spec:
                     default: Managed
                     description: |-
                       Managed: the operator creates a PodDisruptionBudget that keeps a quorum of the members. Disabled: no
-                      PodDisruptionBudget. A store with one member has none, because it would block the drain of its node.
+                      PodDisruptionBudget. A store with one member never gets a budget, because the budget would block the drain of
+                      the member's node.
                     enum:
                     - Managed
                     - Disabled
@@ -282,8 +283,8 @@ spec:
                   podMonitor:
                     default: Auto
                     description: |-
-                      Auto: create a PodMonitor if the cluster has this kind. Enabled: create a PodMonitor, and warn if the cluster
-                      does not have this kind. Disabled: no PodMonitor.
+                      Auto: create a PodMonitor if the PodMonitor CRD is installed. Enabled: create a PodMonitor, and warn if the CRD
+                      is missing. Disabled: no PodMonitor.
                     enum:
                     - Auto
                     - Enabled
@@ -446,7 +447,7 @@ spec:
                 x-kubernetes-validations:
                 - message: 'replicas must be 1, 3 or 5; to stop a store and keep its data, set desiredState: Hibernated'
                   rule: self >= 1
-                - message: replicas must be 1, 3 or 5; an even number survives no more failures
+                - message: replicas must be 1, 3 or 5; an even number is no safer than the odd number below it
                   rule: self < 1 || self in [1, 3, 5]
               resources:
                 description: Resource requests and limits of the server container.
@@ -794,7 +795,7 @@ spec:
                     type: string
                   strategy:
                     default: LeaderLast
-                    description: 'LeaderLast: replace the pods one after the other. OnDelete: replace a pod when you delete it.'
+                    description: 'LeaderLast: replace the pods one after the other, the leader last. OnDelete: replace a pod when you delete it.'
                     enum:
                     - LeaderLast
                     - OnDelete
@@ -1112,7 +1113,7 @@ spec:
             description: Observed state of the KvsBackup.
             properties:
               completedAt:
-                description: When the backup completed or failed. Also set when the Job completed without a report.
+                description: When the backup completed or failed. Also set if the Job completed but did not report the backup's result.
                 format: date-time
                 type: string
               conditions:

@@ -10,7 +10,7 @@ use tokio::net::TcpStream;
 /// The maximum length of a DNS host name, in bytes.
 const MAX_HOST_BYTES: usize = 253;
 /// The error for an invalid address.
-const INVALID: &str = "want IP:PORT or HOST:PORT, such as 127.0.0.1:4000, [::1]:4000 or store.example:4000";
+const INVALID: &str = "expected IP:PORT or HOST:PORT, such as 127.0.0.1:4000, [::1]:4000 or store.example:4000";
 
 /// A host name or IP address, and a port. A host name is resolved again for each connection.
 #[derive(Debug, Clone, PartialEq, Eq)]

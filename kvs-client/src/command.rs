@@ -108,7 +108,7 @@ async fn changes_of_words(words: Vec<OsString>, literal: bool, mut input: Input)
                 Change::Set { key, value: input::value(next("VALUE")?, literal, &mut input).await? }
             }
             "rm" => Change::Remove { key: next("KEY")?.into_vec() },
-            _ => return Err(Error::Usage(format!("batch: want `set KEY VALUE` or `rm KEY`, found '{verb}'"))),
+            _ => return Err(Error::Usage(format!("batch: expected `set KEY VALUE` or `rm KEY`, found '{verb}'"))),
         });
     }
     Ok(changes)

@@ -46,7 +46,7 @@ impl FromStr for StoreName {
             Some((namespace, name)) if is_name(namespace) && is_name(name) => {
                 Ok(Self { namespace: namespace.to_owned(), name: name.to_owned() })
             }
-            _ => Err("want NAMESPACE/NAME, such as default/quickstart"),
+            _ => Err("expected NAMESPACE/NAME, such as default/quickstart"),
         }
     }
 }
@@ -169,7 +169,7 @@ pub(crate) enum ClusterError {
     Forward { pod: String, cause: String },
 
     /// The operation is still in progress at the end of the wait.
-    #[error("not within {} s: {awaited}; {state}; the operation continues, and `{next}` shows its progress", limit.as_secs())]
+    #[error("timed out after {} s of waiting until {awaited}; {state}; the operation continues, and `{next}` shows its progress", limit.as_secs())]
     NotYet { awaited: String, state: String, limit: Duration, next: String },
 
     /// The object is in the wrong state for the command. The message says what to do first.

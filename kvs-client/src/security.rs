@@ -94,8 +94,8 @@ pub(crate) fn parse_token(bytes: &[u8]) -> Result<Token, &'static str> {
     match token.len() {
         0 => Err("holds no token"),
         1..=MAX_TOKEN_BYTES if !token.iter().any(|byte| byte.is_ascii_whitespace()) => Ok(Token::new(token)),
-        1..=MAX_TOKEN_BYTES => Err("holds more than one word; want a token and nothing else"),
-        _ => Err("holds more than a token"),
+        1..=MAX_TOKEN_BYTES => Err("holds more than one word; expected a token and nothing else"),
+        _ => Err("is too long for a token"),
     }
 }
 

@@ -123,7 +123,7 @@ pub enum Error {
 
     /// The members of a replicated store have no leader at present. Nothing was done, and the same call can succeed
     /// later.
-    #[error("the store has no leader: most of its members must be running and connected")]
+    #[error("the store has no leader: a majority of its members must be running and connected")]
     NoLeader,
 
     /// The connection to the leader of a replicated store broke. The operation may or may not take effect. The caller

@@ -57,7 +57,7 @@ pub struct BackupReconciler {
 impl Reconcile<KvsBackup> for BackupReconciler {
     async fn reconcile(&self, backup: &KvsBackup, failures: u32) -> Result<Action, Error> {
         let (name, namespace) = (backup.name_any(), backup.namespace().unwrap_or_default());
-        if let Some(patch) = names::lasting_patch(backup.labels()) {
+        if let Some(patch) = names::retained_label_patch(backup.labels()) {
             self.cluster.objects::<KvsBackup>(&namespace).merge(&name, &patch).await?;
         }
         if backup.is_final() {

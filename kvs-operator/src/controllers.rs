@@ -136,7 +136,7 @@ async fn relabel_claims(cluster: &Cluster, namespace: Option<&str>, stores: &Sto
         let (name, namespace) = (claim.name_any(), claim.namespace().unwrap_or_default());
         let store = claim.labels().get(names::INSTANCE).map(String::as_str).unwrap_or_default();
         let is_store_there = stores.get(&ObjectRef::new(store).within(&namespace)).is_some();
-        let Some(patch) = names::lasting_patch(claim.labels()).filter(|_| !is_store_there) else { continue };
+        let Some(patch) = names::retained_label_patch(claim.labels()).filter(|_| !is_store_there) else { continue };
         cluster.objects::<PersistentVolumeClaim>(&namespace).merge(&name, &patch).await?;
         tracing::info!(claim = %format!("{namespace}/{name}"), "relabelled the PVC of a deleted store, so that Argo CD does not prune it");
     }

@@ -147,7 +147,7 @@ pub struct KvsStoreSpec {
         "replicas must be 1, 3 or 5; to stop a store and keep its data, set desiredState: Hibernated"
     ))]
     #[x_kube(validation = Rule::new("self < 1 || self in [1, 3, 5]").message(
-        "replicas must be 1, 3 or 5; an even number survives no more failures"
+        "replicas must be 1, 3 or 5; an even number is no safer than the odd number below it"
     ))]
     pub replicas: i32,
 

@@ -121,7 +121,7 @@ pub fn claim_of_member(pod: &str) -> String {
 /// the object has both labels. In that case, a GitOps tool has restored `INSTANCE`, and would restore it again after
 /// each patch.
 #[must_use]
-pub fn lasting_patch(labels: &BTreeMap<String, String>) -> Option<Value> {
+pub fn retained_label_patch(labels: &BTreeMap<String, String>) -> Option<Value> {
     let store = labels.get(INSTANCE).filter(|_| !labels.contains_key(STORE))?;
     let is_ours = labels.get(MANAGED_BY).is_some_and(|by| by == OPERATOR);
     is_ours.then(|| json!({"metadata": {"labels": {INSTANCE: null, STORE: store}}}))
@@ -170,7 +170,7 @@ pub fn labels(store: &str) -> BTreeMap<String, String> {
 
 /// The labels of an object that must outlive its store.
 #[must_use]
-pub fn lasting_labels(store: &str) -> BTreeMap<String, String> {
+pub fn retained_labels(store: &str) -> BTreeMap<String, String> {
     let mut labels = labels(store);
     labels.remove(INSTANCE);
     labels.insert(STORE.to_owned(), store.to_owned());
@@ -192,13 +192,13 @@ mod tests {
     fn the_instance_label_is_replaced_only_once_and_only_on_managed_objects() {
         let old = labels("orders");
         let patch = json!({"metadata": {"labels": {INSTANCE: null, STORE: "orders"}}});
-        assert_eq!(lasting_patch(&old), Some(patch));
-        assert_eq!(lasting_patch(&lasting_labels("orders")), None);
-        let put_back: BTreeMap<_, _> = old.clone().into_iter().chain(lasting_labels("orders")).collect();
-        assert_eq!(lasting_patch(&put_back), None);
+        assert_eq!(retained_label_patch(&old), Some(patch));
+        assert_eq!(retained_label_patch(&retained_labels("orders")), None);
+        let put_back: BTreeMap<_, _> = old.clone().into_iter().chain(retained_labels("orders")).collect();
+        assert_eq!(retained_label_patch(&put_back), None);
         let mut of_another = old;
         of_another.insert(MANAGED_BY.to_owned(), "Helm".to_owned());
-        assert_eq!(lasting_patch(&of_another), None);
+        assert_eq!(retained_label_patch(&of_another), None);
     }
 
     #[test]

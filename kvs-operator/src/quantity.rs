@@ -10,7 +10,7 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 /// The number of billionths in one.
 const NANOS: u128 = 1_000_000_000;
 /// The maximum value, 2^63 - 1, in billionths.
-const MOST_NANOS: u128 = i64::MAX as u128 * NANOS;
+const MAX_NANOS: u128 = i64::MAX as u128 * NANOS;
 /// The decimal suffixes, starting with `n` (one billionth). Each suffix is 1,000 times the previous one.
 const DECIMAL_SUFFIXES: [&str; 10] = ["n", "u", "m", "", "k", "M", "G", "T", "P", "E"];
 /// The binary suffixes, starting with `Ki` (1,024). Each suffix is 1,024 times the previous one.
@@ -53,12 +53,12 @@ impl Amount {
         }
         let (factor, exponent) = unit_nanos(suffix)?;
         let fraction = fraction.trim_end_matches('0');
-        // Saturate intermediate results on overflow. The final result is capped at `MOST_NANOS` anyway.
+        // Saturate intermediate results on overflow. The final result is capped at `MAX_NANOS` anyway.
         let digits: u128 = format!("0{whole}{fraction}").parse().unwrap_or(u128::MAX);
         let exponent = exponent.saturating_sub(i32::try_from(fraction.len()).ok()?);
         let (value, scale) = (digits.saturating_mul(factor), 10_u128.saturating_pow(exponent.unsigned_abs()));
         let nanos = if exponent < 0 { value.div_ceil(scale) } else { value.saturating_mul(scale) };
-        Some(Self { nanos: nanos.min(MOST_NANOS) })
+        Some(Self { nanos: nanos.min(MAX_NANOS) })
     }
 }
 
@@ -72,7 +72,7 @@ fn unit_nanos(suffix: &str) -> Option<(u128, i32)> {
     }
     let exponent: i64 = suffix.strip_prefix(['e', 'E'])?.parse().ok()?;
     // Clamping the exponent does not change the result. Below -99, a nonzero value rounds up to one billionth. Above
-    // 99, the value is capped at `MOST_NANOS`.
+    // 99, the value is capped at `MAX_NANOS`.
     Some((1, i32::try_from(exponent.clamp(-99, 99)).ok()? + 9))
 }
 

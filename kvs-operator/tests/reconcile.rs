@@ -22,7 +22,7 @@ const SET: &str = "/apis/apps/v1/namespaces/shop/statefulsets/orders";
 const CLAIM: &str = "/api/v1/namespaces/shop/persistentvolumeclaims/data-orders-0";
 /// The maximum number of requests in a reconcile that changes nothing: four reads for the store's pods and data, and a
 /// read and a dry run for each object.
-const MOST_REQUESTS: usize = 16;
+const MAX_REQUESTS: usize = 16;
 
 fn reconciler(client: kube::Client) -> StoreReconciler {
     let cluster = Cluster { client, metrics: Arc::new(Metrics::new().unwrap()), pod_name: None };
@@ -69,7 +69,7 @@ async fn reconciling_an_unchanged_store_writes_nothing() {
     server.requests();
     assert_eq!(reconcile().await, [""; 0]);
     let requests = server.requests();
-    assert!(requests <= MOST_REQUESTS, "{requests} requests");
+    assert!(requests <= MAX_REQUESTS, "{requests} requests");
 
     let restarted_at = |set: &mut serde_json::Value| {
         set["spec"]["template"]["metadata"]["annotations"]["kubectl.kubernetes.io/restartedAt"].take()

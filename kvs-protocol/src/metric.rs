@@ -106,7 +106,7 @@ impl Metric {
             (question.ends_with('?') && question.len() > 10, "answers a question"),
         ];
         match rules.iter().find(|(holds, _)| !holds) {
-            Some((_, rule)) => Err(format!("{name} breaks a rule: it {rule}")),
+            Some((_, rule)) => Err(format!("{name} breaks the rule that a metric {rule}")),
             None => Ok(()),
         }
     }

@@ -12,8 +12,8 @@ use kvs_engine::{Error, KvsEngine as _};
 use openraft::BasicNode;
 
 use crate::group_id::GroupId;
-use crate::machine;
 use crate::node::Node;
+use crate::platform;
 use crate::store::GROUP_KEY;
 
 /// Founds the group if this member is the founder. On failure, returns a message that tells the user what to fix. If
@@ -57,6 +57,6 @@ async fn found_as_only_voter(node: &Node) -> Result<(), Box<dyn std::error::Erro
     store.set(GROUP_KEY, GroupId::new(metadata.former_group.as_ref()).0)?;
     // Fsync the store first. Otherwise a power failure could undo the removal of a previous group's log position from
     // the store.
-    machine::sync_store(&store)?;
+    platform::sync_store(&store)?;
     Ok(node.raft.initialize(BTreeMap::from([(metadata.node, BasicNode::new(&node.own.address))])).await?)
 }

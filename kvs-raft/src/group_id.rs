@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::machine::random;
+use crate::platform::random;
 
 /// The id of a group: a list of random numbers, separated by spaces. A new group has one number. After `recover`, the
 /// new group's id is the old group's id with one more number appended.

@@ -94,7 +94,7 @@ impl Leadership {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::machine::simulate;
+    use crate::platform::simulate;
 
     #[test]
     fn a_member_has_joined_only_when_it_has_caught_up() {

@@ -21,12 +21,12 @@ mod local_state;
 mod lock;
 mod log;
 mod log_compaction;
-#[cfg_attr(test, path = "simulation/machine.rs")]
-mod machine;
 mod member;
 mod membership;
 mod node;
 mod peers;
+#[cfg_attr(test, path = "simulation/platform.rs")]
+mod platform;
 mod queue;
 mod rebuild;
 mod recover;

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::group_id::GroupId;
 use crate::lock::Lock as _;
-use crate::machine::random;
+use crate::platform::random;
 use crate::types::{LogId, Vote};
 
 /// The subdirectory of the data directory that holds the Raft log, `member.json` and received snapshots.

@@ -19,7 +19,7 @@ use openraft::{EntryPayload, OptionalSend, RaftLogReader};
 use crate::entry;
 use crate::local_state::LocalState;
 use crate::lock::Lock as _;
-use crate::machine;
+use crate::platform;
 use crate::tasks::sleep;
 use crate::types::{Entry, LogId, Types, Vote};
 
@@ -221,7 +221,7 @@ impl RaftLogStorage<Types> for RaftLog {
         }
         let durable =
             move |result: kvs_engine::Result<u64>| callback.io_completed(result.map(drop).map_err(io::Error::other));
-        machine::sync_log(&self.log, durable).map_err(io::Error::other)
+        platform::sync_log(&self.log, durable).map_err(io::Error::other)
     }
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
@@ -266,6 +266,6 @@ mod tests {
 
     #[test]
     fn the_log_and_the_store_pass_the_storage_suite_of_openraft() {
-        machine::simulate(0, Suite::test_all(Stores)).unwrap();
+        platform::simulate(0, Suite::test_all(Stores)).unwrap();
     }
 }

@@ -40,7 +40,7 @@ pub(crate) async fn compact_log(node: Arc<Node>) {
             node.raft.trigger().snapshot().await
         };
         if let Err(error) = compacted.await {
-            tracing::warn!(%error, "can't shorten the log");
+            tracing::warn!(%error, "can't compact the Raft log");
         }
     }
 }

@@ -17,9 +17,9 @@ use kvs_engine::{Error, Options, Result, SyncPolicy};
 
 use crate::frontend::Frontend;
 use crate::local_state::{DIRECTORY, LocalState};
-use crate::machine::Listener;
-use crate::peers::connection::OwnConfig;
+use crate::peers::connection::LocalMember;
 use crate::peers::secure::Security;
+use crate::platform::Listener;
 use crate::queue::Queue;
 use crate::rebuild::discard_if_replaceable;
 use crate::recover::leave_if_requested;
@@ -44,7 +44,7 @@ pub struct Group {
 /// The open files and the listener of a member that has not yet joined its group.
 pub(crate) struct Member {
     pub(crate) frontend: Arc<Frontend>,
-    pub(crate) own: Arc<OwnConfig>,
+    pub(crate) own: Arc<LocalMember>,
     pub(crate) listener: Listener,
 }
 
@@ -62,7 +62,7 @@ impl Member {
         RealStorage::create(directory).and_then(|_| RealStorage::create(&raft)).map_err(failed("creating", &raft))?;
         let local = Arc::new(LocalState::open(raft.clone()).map_err(failed("opening", &raft))?);
         let security = Security::new(&secrets).map_err(failed("securing", &raft))?;
-        let own = Arc::new(OwnConfig { local: Arc::clone(&local), address, security, members, is_founded });
+        let own = Arc::new(LocalMember { local: Arc::clone(&local), address, security, members, is_founded });
         let mut opened = open_files(directory, options, &local).await;
         let needs_rebuild = match &opened {
             Ok(_) => local.metadata().needs_rebuild,

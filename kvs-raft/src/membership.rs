@@ -140,7 +140,7 @@ fn check_lists(list: &[String], members: &Membership, hellos: &Hellos) -> Result
     }
     let voters = voter_addresses(members);
     let agreeing = voters.iter().filter(|address| hellos.contains_key(*address)).count();
-    if agreeing > voters.len() / 2 { Ok(()) } else { Err("most members do not respond".to_owned()) }
+    if agreeing > voters.len() / 2 { Ok(()) } else { Err("no majority of the voters responds".to_owned()) }
 }
 
 /// Returns an error if the member at `address` has data of its own that joining this group would overwrite.

@@ -15,7 +15,7 @@ use crate::leadership::MAX_LAG_ENTRIES;
 use crate::log::RaftLog;
 use crate::peers::Hello;
 use crate::peers::client::Peers;
-use crate::peers::connection::OwnConfig;
+use crate::peers::connection::LocalMember;
 use crate::queue::{DirectRead, PendingBatch};
 use crate::state::State;
 use crate::tasks::{sleep, timeout};
@@ -30,15 +30,15 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) struct Node {
     pub(crate) raft: Raft<Types, State>,
     pub(crate) frontend: Arc<Frontend>,
-    pub(crate) own: Arc<OwnConfig>,
+    pub(crate) own: Arc<LocalMember>,
     /// Counts the forwarded requests that are in progress. Each such request holds a clone of this `Arc`.
     pub(crate) forwarded: Arc<()>,
 }
 
-/// The leader of the group: this member (`Here`), another member (`There`), or no usable leader.
+/// The leader of the group: this member (`Local`), another member (`Remote`), or no usable leader.
 pub(crate) enum Leader {
-    Here,
-    There { node: u64, address: String },
+    Local,
+    Remote { node: u64, address: String },
     Unknown,
 }
 
@@ -56,10 +56,10 @@ pub(crate) fn leader(metrics: &RaftMetrics<Types>) -> Leader {
         Some(node) if node == metrics.id => {
             let is_alone = metrics.membership_config.membership().voter_ids().count() == 1;
             let is_cut_off = metrics.last_quorum_acked.is_some_and(|last| last.into_inner().elapsed() > QUORUM_TIMEOUT);
-            if is_alone || !is_cut_off { Leader::Here } else { Leader::Unknown }
+            if is_alone || !is_cut_off { Leader::Local } else { Leader::Unknown }
         }
         Some(node) => match metrics.membership_config.membership().get_node(&node) {
-            Some(at) => Leader::There { node, address: at.addr.clone() },
+            Some(at) => Leader::Remote { node, address: at.addr.clone() },
             None => Leader::Unknown,
         },
     }
@@ -89,7 +89,7 @@ fn config() -> Config {
 impl Node {
     /// # Errors
     /// The reason why the member can't start.
-    pub(crate) async fn start(frontend: Arc<Frontend>, own: Arc<OwnConfig>) -> io::Result<Arc<Self>> {
+    pub(crate) async fn start(frontend: Arc<Frontend>, own: Arc<LocalMember>) -> io::Result<Arc<Self>> {
         let config = Arc::new(config().validate().map_err(io::Error::other)?);
         let state = State::open(Arc::clone(&frontend.store), Arc::clone(&frontend.leadership))?;
         let log = RaftLog::new(frontend.log.clone(), Arc::clone(&own.local));
@@ -112,7 +112,7 @@ impl Node {
         let (has_group, voters, learners) = {
             let metrics = self.raft.metrics();
             let metrics = metrics.borrow_watched();
-            let is_leader = matches!(leader(&metrics), Leader::Here) && self.frontend.accepts_operations();
+            let is_leader = matches!(leader(&metrics), Leader::Local) && self.frontend.accepts_operations();
             let members = metrics.membership_config.membership();
             let voters = members.voter_ids().filter(|_| is_leader).collect();
             (metrics.last_log_index.is_some() || metrics.current_term > 0, voters, members.learner_ids().collect())
@@ -129,7 +129,7 @@ impl Node {
         }
     }
 
-    /// Like [`OwnConfig::request_hello`], but also accepts the address of this member.
+    /// Like [`LocalMember::request_hello`], but also accepts the address of this member.
     pub(crate) async fn request_hello(&self, address: &str) -> Result<Hello, String> {
         if address == self.own.address { Ok(self.hello()) } else { self.own.request_hello(address).await }
     }
@@ -154,8 +154,10 @@ impl Node {
                     leader = metrics.current_leader;
                     let node = leader.and_then(|node| metrics.membership_config.membership().get_node(&node).cloned());
                     match node {
-                        Some(node) => tracing::info!(leader = node.addr, term = metrics.current_term, "a member leads"),
-                        None => tracing::warn!(term = metrics.current_term, "no member leads"),
+                        Some(node) => {
+                            tracing::info!(leader = node.addr, term = metrics.current_term, "a leader was elected")
+                        }
+                        None => tracing::warn!(term = metrics.current_term, "the group has no leader"),
                     }
                 }
                 if let Err(error) = &metrics.running_state {

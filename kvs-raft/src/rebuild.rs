@@ -11,7 +11,7 @@ use std::time::Duration;
 use futures::future::join_all;
 
 use crate::peers::Hello;
-use crate::peers::connection::OwnConfig;
+use crate::peers::connection::LocalMember;
 use crate::store::random_store_name;
 use crate::tasks::{sleep, timeout};
 
@@ -24,7 +24,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 ///
 /// # Errors
 /// I/O errors. After an error, the data is unchanged.
-pub(crate) async fn discard_if_replaceable(own: &OwnConfig) -> io::Result<bool> {
+pub(crate) async fn discard_if_replaceable(own: &LocalMember) -> io::Result<bool> {
     let is_replaceable = async {
         while !others_have_majority(own).await {
             sleep(CHECK_INTERVAL).await;
@@ -40,7 +40,7 @@ pub(crate) async fn discard_if_replaceable(own: &OwnConfig) -> io::Result<bool> 
 }
 
 /// Whether another member is the leader of this member's group, and a majority of the voters responds.
-async fn others_have_majority(own: &OwnConfig) -> bool {
+async fn others_have_majority(own: &LocalMember) -> bool {
     let others = own.members.iter().filter(|address| **address != own.address);
     let hellos: Vec<_> =
         join_all(others.map(|address| own.request_hello(address))).await.into_iter().flatten().collect();

@@ -18,7 +18,7 @@ use openraft::RaftLogReader as _;
 use crate::leadership::Leadership;
 use crate::local_state::{DIRECTORY, METADATA_FILE};
 use crate::log::RaftLog;
-use crate::machine;
+use crate::platform;
 use crate::state::State;
 use crate::store::CurrentStore;
 
@@ -51,7 +51,7 @@ pub(crate) async fn leave_if_requested(
     if metadata.vote().is_some() {
         let log = open_log()?;
         apply_rest(RaftLog::new(log.clone(), Arc::clone(&store.local)), Arc::clone(store)).await.map_err(failed)?;
-        machine::sync_store(&store.get())?;
+        platform::sync_store(&store.get())?;
         log.close()?;
         store.local.leave_group(metadata.store, store.group()).map_err(failed)?;
         tracing::warn!("this member has left its group, with its data");

@@ -15,9 +15,9 @@ use openraft::async_runtime::watch::WatchReceiver as _;
 use crate::frontend::Frontend;
 use crate::lock::Lock as _;
 use crate::log::last_entry;
-use crate::machine::Listener;
 use crate::member::{Group, Member};
 use crate::node::{Leader, Node, leader};
+use crate::platform::Listener;
 use crate::run::run;
 use crate::state::{POSITION_KEY, Position, RESERVED_PREFIX};
 use crate::status::{Metrics, Status};
@@ -73,8 +73,8 @@ impl ReplicatedStore {
     pub fn status(&self) -> Status {
         let Shared { frontend, metrics, .. } = &*self.shared;
         let has_leader = match leader(&metrics.borrow_watched()) {
-            Leader::Here => true,
-            Leader::There { .. } => frontend.leadership.has_recent_heartbeat(),
+            Leader::Local => true,
+            Leader::Remote { .. } => frontend.leadership.has_recent_heartbeat(),
             Leader::Unknown => false,
         };
         Status::new(metrics, has_leader, last_entry(&frontend.log))

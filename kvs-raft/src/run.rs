@@ -7,10 +7,10 @@ use std::time::Duration;
 use kvs_engine::Error;
 use openraft::Instant as _;
 
-use crate::machine::Listener;
 use crate::node::{Leader, Node};
 use crate::peers::forward::Forwarder;
 use crate::peers::server;
+use crate::platform::Listener;
 use crate::tasks::{Task, sleep};
 use crate::{hand_over, log_compaction, membership};
 
@@ -55,11 +55,11 @@ async fn pass_to_leader(node: &Node) {
             sleep(LEADER_CHECK).await;
         }
         let sent = match node.leader() {
-            Leader::Here => {
+            Leader::Local => {
                 node.propose(batch).await;
                 continue;
             }
-            Leader::There { node, address } => forwarder.send(node, &address, batch).await,
+            Leader::Remote { node, address } => forwarder.send(node, &address, batch).await,
             Leader::Unknown => Err(batch),
         };
         if let Err(batch) = sent {

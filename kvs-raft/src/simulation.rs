@@ -19,7 +19,7 @@ use std::time::Duration;
 use futures::future::{join, join_all};
 use kvs_engine::{Condition, Error, Expected, Operation, Outcome};
 
-use crate::machine::{self, random, simulate};
+use crate::platform::{self, random, simulate};
 use crate::tasks::sleep;
 use history::{Action, Event, is_explained};
 use servers::{MACHINES, Servers, address};
@@ -170,7 +170,7 @@ impl History {
                 self.inject(servers, FAULTS[random_below(FAULTS.len())]).await;
                 wait_up_to([10, 1_500][random_below(2)]).await;
             }
-            machine::cut(BTreeSet::new());
+            platform::cut(BTreeSet::new());
         }
         servers.wait_until_stable().await;
         self.is_over.set(true);
@@ -182,7 +182,7 @@ impl History {
             servers.leader().filter(|_| random_below(3) > 0).unwrap_or_else(|| random_below(servers.listed.get()));
         let cut = |is_cut: &dyn Fn(usize, usize) -> bool| {
             let routes = (0..MACHINES).flat_map(|from| (0..MACHINES).map(move |to| (from, to)));
-            machine::cut(
+            platform::cut(
                 routes.filter(|(from, to)| is_cut(*from, *to)).map(|(from, to)| (address(from), address(to))).collect(),
             );
         };

@@ -12,14 +12,14 @@ use kvs_engine::KvStore;
 use openraft::RaftSnapshotBuilder;
 use openraft::alias::{SnapshotMetaOf, SnapshotOf};
 
-use crate::machine;
+use crate::platform;
 use crate::store::{CurrentStore, IDENTITY, TemporaryDirectory};
 use crate::types::Types;
 
 /// The data of a snapshot.
 pub(crate) enum Snapshot {
     /// The live store of this member. It is copied when the snapshot is sent.
-    Here(Arc<CurrentStore>),
+    Local(Arc<CurrentStore>),
     /// A store that another member sent.
     Received(TemporaryDirectory),
 }
@@ -32,9 +32,9 @@ impl Snapshot {
     pub(crate) async fn into_directory(self) -> io::Result<TemporaryDirectory> {
         let store = match self {
             Self::Received(directory) => return Ok(directory),
-            Self::Here(store) => store,
+            Self::Local(store) => store,
         };
-        machine::blocking(move || {
+        platform::blocking(move || {
             let directory = store.new_directory()?;
             // `backup_linked` verifies the copy, so corruption never spreads to another member.
             let copied = KvStore::clone(&store.get()).backup_linked(directory.path(), &[IDENTITY]);
@@ -56,7 +56,7 @@ impl RaftSnapshotBuilder<Types> for Builder {
 
     async fn build_snapshot(&mut self) -> io::Result<SnapshotOf<Types, Snapshot>> {
         let store = Arc::clone(&self.store);
-        machine::blocking(move || machine::sync_store(&store.get()).map_err(io::Error::other)).await?;
-        Ok(SnapshotOf::<Types, _> { meta: self.meta.clone(), snapshot: Snapshot::Here(Arc::clone(&self.store)) })
+        platform::blocking(move || platform::sync_store(&store.get()).map_err(io::Error::other)).await?;
+        Ok(SnapshotOf::<Types, _> { meta: self.meta.clone(), snapshot: Snapshot::Local(Arc::clone(&self.store)) })
     }
 }

@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::entry::Members;
 use crate::leadership::Leadership;
-use crate::machine;
+use crate::platform;
 use crate::snapshot::{Builder, Snapshot};
 use crate::store::CurrentStore;
 use crate::tasks::sleep;
@@ -169,7 +169,7 @@ impl RaftStateMachine<Types> for State {
                 responder.send(results);
             }
         }
-        machine::write_store(&self.store.get());
+        platform::write_store(&self.store.get());
         Ok(())
     }
 
@@ -180,7 +180,7 @@ impl RaftStateMachine<Types> for State {
     async fn install_snapshot(&mut self, meta: &SnapshotMetaOf<Types>, snapshot: Snapshot) -> io::Result<()> {
         let received = snapshot.into_directory().await?;
         let store = Arc::clone(&self.store);
-        machine::blocking(move || store.replace(received).map_err(io::Error::other)).await?;
+        platform::blocking(move || store.replace(received).map_err(io::Error::other)).await?;
         self.meta = meta.clone();
         self.read_position()
     }

@@ -15,7 +15,7 @@ use kvs_engine::{Error, KvStore, KvsEngine as _, Options, Result};
 
 use crate::group_id::GroupId;
 use crate::local_state::LocalState;
-use crate::machine::{self, random};
+use crate::platform::{self, random};
 
 /// The prefix of the directory names of received stores.
 const STORE_PREFIX: &str = "store-";
@@ -139,7 +139,7 @@ impl Drop for TemporaryDirectory {
         if let Some(directory) = self.0.take() {
             // Deleting thousands of files on this thread would delay heartbeats. The next start removes any remaining
             // files.
-            machine::in_background(move || drop(fs::remove_dir_all(directory)));
+            platform::in_background(move || drop(fs::remove_dir_all(directory)));
         }
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::future::{AbortHandle, abortable};
 use openraft::AsyncRuntime;
 
-use crate::machine::Runtime;
+use crate::platform::Runtime;
 
 pub(crate) type Instant = <Runtime as AsyncRuntime>::Instant;
 

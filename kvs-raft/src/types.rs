@@ -10,7 +10,7 @@ use openraft::{BasicNode, EntryPayload, OptionalSend, RaftTypeConfig};
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 
-use crate::machine::Runtime;
+use crate::platform::Runtime;
 
 /// The type configuration of openraft.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]

@@ -160,7 +160,7 @@ impl Session {
     /// guessing. The client must be [authorized](Self::authorize) to send `auth`.
     pub(crate) fn authenticate(&self, token: &Token, respond: impl FnOnce(Result<(), WireError>) + Send + 'static) {
         if !self.access.is_required {
-            let message = "this server asks for no authentication; connect without a token";
+            let message = "authentication is not enabled on this server; connect without a token";
             return respond(Err(WireError::new(ErrorCode::InvalidRequest, message)));
         }
         let digest = digest(token.as_bytes());

@@ -120,7 +120,7 @@ fn respond(state: &AdminState, request: &Request<Incoming>) -> Response<Full<Byt
         "/metrics" => response(StatusCode::OK, TEXT_FORMAT, state.metrics.text(&state.figures(), &state.health)),
         "/status" => response(StatusCode::OK, JSON, format!("{}\n", state.status())),
         "/version" => response(StatusCode::OK, JSON, VERSION),
-        _ => response(StatusCode::NOT_FOUND, TEXT, "there are /livez, /readyz, /metrics, /status and /version\n"),
+        _ => response(StatusCode::NOT_FOUND, TEXT, "not found; use /livez, /readyz, /metrics, /status or /version\n"),
     }
 }
 

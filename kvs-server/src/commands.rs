@@ -129,7 +129,7 @@ impl Command {
         if let (Err(error), Some(path)) = (&result, termination_log) {
             error.write_termination_log(&path);
         }
-        let flushed = out.flush().map_err(result::print_error);
+        let flushed = out.flush().map_err(result::stdout_error);
         result.and_then(|verdict| flushed.map(|()| verdict))
     }
 }

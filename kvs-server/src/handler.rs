@@ -227,7 +227,7 @@ impl Handler {
     /// may then send the next `clear`.
     fn clear(&self, clear: impl FnOnce(&dyn Store) -> kvs_engine::Result<Answer>) -> Reply {
         let Some(_guard) = self.clear_lock.acquire() else {
-            let message = "another request is removing every key; try again later";
+            let message = "another clear request is in progress; try again later";
             return Reply::Refused(WireError::new(ErrorCode::Busy, message));
         };
         Reply::direct(clear(&*self.store))

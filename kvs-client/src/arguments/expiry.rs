@@ -14,7 +14,9 @@ pub(super) fn expiry(text: &str) -> Result<Expiry, String> {
     let duration = text.parse::<Span>().and_then(|span| span.to_duration(SpanRelativeTo::days_are_24_hours()));
     let milliseconds = duration.ok().and_then(|duration| u64::try_from(duration.as_millis()).ok());
     let milliseconds = milliseconds.filter(|milliseconds| *milliseconds > 0);
-    milliseconds.map(Expiry::After).ok_or_else(|| "want a time such as 500ms, 30s, 15m, 12h, 7d or never".to_owned())
+    milliseconds
+        .map(Expiry::After)
+        .ok_or_else(|| "expected a time such as 500ms, 30s, 15m, 12h, 7d or never".to_owned())
 }
 
 /// Formats a duration in its two largest units, rounded down.

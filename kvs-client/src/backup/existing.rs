@@ -64,7 +64,7 @@ pub(super) fn report(directory: &Path) -> Result<BackupReport, Error> {
         let (checksum, length) = checksum_of(&file).map_err(|error| cannot_read(&file, &error))?;
         if checksum != *wanted {
             let file = file.display();
-            return Err(Error::Data(format!("{file} is damaged: it has SHA-256 {checksum}, want {wanted}")));
+            return Err(Error::Data(format!("{file} is damaged: it has SHA-256 {checksum}, expected {wanted}")));
         }
         bytes += length;
         if name == LIST_NAME {
@@ -85,7 +85,7 @@ pub(super) fn report(directory: &Path) -> Result<BackupReport, Error> {
 /// an error.
 pub(super) fn remove(new: &Path, name: &str) -> Result<(), Error> {
     if !is_plain_name(name) || new.file_name() == Some(name.as_ref()) {
-        return Err(Error::Usage(format!("--remove {name}: want the name of another directory beside the backup")));
+        return Err(Error::Usage(format!("--remove {name}: expected the name of another directory beside the backup")));
     }
     let old = parent_of(new).join(name);
     let (checksums, removing) = (with_suffix(&old, CHECKSUMS_SUFFIX), with_suffix(&old, REMOVING_SUFFIX));

@@ -101,7 +101,7 @@ impl PartialBackup {
         let files = self.checksums.0.len() as u64;
         if (files, self.bytes, self.crc32c) != (end.files, end.bytes, end.crc32c) {
             return Err(Error::Data(format!(
-                "the backup arrived damaged: {files} files of {} bytes with checksum {:08x}, want {} of {} with \
+                "the backup arrived damaged: {files} files of {} bytes with checksum {:08x}, expected {} of {} with \
                  {:08x}; make the backup again",
                 self.bytes, self.crc32c, end.files, end.bytes, end.crc32c
             )));

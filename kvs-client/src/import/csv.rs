@@ -84,7 +84,7 @@ impl Records {
 fn entry(columns: Columns, mut fields: Vec<Vec<u8>>) -> Result<Entry, String> {
     let count = columns.iter().flatten().count();
     if fields.len() != count {
-        return Err(format!("{} fields; want {count} as in the first line", fields.len()));
+        return Err(format!("{} fields; expected {count} as in the first line", fields.len()));
     }
     let [key, value, encoding] = columns.map(|index| index.map(|index| take(&mut fields[index])).unwrap_or_default());
     let decode = |name: &str, field: Vec<u8>| match &encoding[..] {
@@ -92,7 +92,7 @@ fn entry(columns: Columns, mut fields: Vec<Vec<u8>>) -> Result<Entry, String> {
         // Refuse text in other encodings, because users could not type such a key to read its value.
         b"" | b"text" => Err("not UTF-8; convert the file (`iconv -f latin1 -t utf-8`) or use base64".into()),
         b"base64" => STANDARD.decode(field).map_err(|error| format!("the {name} is not base64: {error}")),
-        other => Err(format!("encoding '{}'; want base64, text or nothing", String::from_utf8_lossy(other))),
+        other => Err(format!("encoding '{}'; expected base64, text or nothing", String::from_utf8_lossy(other))),
     };
     Ok(Entry { key: decode("key", key)?, value: decode("value", value)?, expiry: Expiry::Never })
 }
@@ -104,7 +104,9 @@ fn columns(fields: &[Vec<u8>]) -> Result<Columns, String> {
     let is_complete = places[0].is_some() && places[1].is_some() && places.iter().flatten().count() == names.len();
     is_complete.then_some(places).ok_or_else(|| {
         let found = String::from_utf8_lossy(&names.join(&b',')).into_owned();
-        format!("the first line is '{found}'; want the columns key, value and optionally encoding, separated by commas")
+        format!(
+            "the first line is '{found}'; expected the columns key, value and optionally encoding, separated by commas"
+        )
     })
 }
 

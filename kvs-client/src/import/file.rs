@@ -84,7 +84,8 @@ fn parse_json(line: &[u8]) -> Result<Option<Entry>, String> {
         return Ok(None);
     }
     let entry = kvs_protocol::Entry::decode(line);
-    let entry = entry.map_err(|cause| format!("{cause}; want {{\"key\":\"..\",\"value\":\"..\"}}, or --format csv"))?;
+    let entry =
+        entry.map_err(|cause| format!("{cause}; expected {{\"key\":\"..\",\"value\":\"..\"}}, or --format csv"))?;
     let expiry = entry.expires_at_ms.map_or(Expiry::Never, Expiry::At);
     Ok(Some(Entry { key: entry.key, value: entry.value.unwrap_or_default(), expiry }))
 }

@@ -57,7 +57,7 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &RepairFlags, 
     if !flags.yes || is_sound {
         let advice = match is_sound {
             true => format!("nothing is damaged, so nothing was changed; `{resume}` starts the store"),
-            false => format!("nothing was changed; `{repair} --yes` saves it"),
+            false => format!("nothing was changed; `{repair} --yes` saves the intact keys"),
         };
         output.report(&format!("{}\n{advice}", text(&place, &plan)), &object(&place, &plan, None))?;
         // For damaged data, exit with the same code as `kvs-server verify`.

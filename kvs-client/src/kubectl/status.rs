@@ -37,7 +37,10 @@ pub(super) fn text(store: &Value, id: &StoreName) -> String {
         format!("{id}: {summary}"),
         format!("version  {} ({})", at("/status/version"), at("/status/image")),
         format!("clients  {}", at("/status/endpoints/client")),
-        format!("storage  {requested} asked for, {capacity} there, class {}", at("/status/storage/storageClassName")),
+        format!(
+            "storage  {requested} requested, {capacity} provisioned, class {}",
+            at("/status/storage/storageClassName")
+        ),
     ];
     for member in store["status"]["members"].as_array().into_iter().flatten() {
         let at = |field: &str| member[field].as_str().unwrap_or("-");
@@ -87,7 +90,7 @@ mod tests {
             "shop/orders: Ready, 1/1 members ready\n\
              version  0.1.0 (registry/kvs-server:0.1.0)\n\
              clients  orders.shop.svc:4000\n\
-             storage  64Mi asked for, 64Mi there, class fast\n\
+             storage  64Mi requested, 64Mi provisioned, class fast\n\
              member   orders-0 ready on node1, volume data-orders-0 (-)\n\
              Ready                True    AllMembersReady: 1/1 members ready\n\
              Degraded             False   AsExpected: all\\u{1b}[2J well (of an older spec)\n\

@@ -90,7 +90,7 @@ fn escaped(characters: &mut Chars<'_>, word: &mut Vec<u8>) -> Result<(), String>
         'x' => {
             let digits: String = characters.by_ref().take(2).collect();
             let byte = hexadecimal(&digits).filter(|_| digits.len() == 2).and_then(|byte| u8::try_from(byte).ok());
-            word.push(byte.ok_or_else(|| format!("\\x{digits} is not a byte; want two hexadecimal digits"))?);
+            word.push(byte.ok_or_else(|| format!("\\x{digits} is not a byte; expected two hexadecimal digits"))?);
         }
         'u' => {
             let rest = characters.as_str();
@@ -98,7 +98,7 @@ fn escaped(characters: &mut Chars<'_>, word: &mut Vec<u8>) -> Result<(), String>
             *characters = rest.chars();
             let number = digits.strip_prefix('{').and_then(|digits| digits.strip_suffix('}'));
             let character = number.and_then(hexadecimal).and_then(char::from_u32);
-            push(word, character.ok_or_else(|| format!("\\u{digits} is not a character; want \\u{{NUMBER}}"))?);
+            push(word, character.ok_or_else(|| format!("\\u{digits} is not a character; expected \\u{{NUMBER}}"))?);
         }
         other => push(word, other),
     }

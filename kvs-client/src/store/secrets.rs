@@ -62,7 +62,7 @@ async fn get(cluster: &Cluster, name: &str) -> Result<Secret, ClusterError> {
         Ok(Some(secret)) => Ok(secret),
         Ok(None) => Err(unusable(cluster, name, "does not exist".to_owned())),
         Err(error @ ClusterError::Forbidden { .. }) => {
-            Err(unusable(cluster, name, format!("may not be read: {}", error.short())))
+            Err(unusable(cluster, name, format!("cannot be read: {}", error.short())))
         }
         Err(error) => Err(error),
     }

@@ -135,7 +135,7 @@ impl Core {
         match self.reader.get(&key) {
             Ok(Some((value, sequence))) => respond_when_visible(log, sequence, Ok(Outcome::Value(value)), completion),
             Ok(None) => {
-                self.remover.read_expired(Operation::Get { key }, completion);
+                self.remover.read_and_remove_expired(Operation::Get { key }, completion);
                 log.commit.request_commit();
             }
             Err(error) => completion.complete(Err(error)),
@@ -150,7 +150,7 @@ impl Core {
         };
         match self.reader.get(key)? {
             Some((value, sequence)) => wait_until_visible(log, sequence).map(|()| Outcome::Value(value)),
-            None => wait(log, |completion| self.remover.read_expired(operation, completion)),
+            None => wait(log, |completion| self.remover.read_and_remove_expired(operation, completion)),
         }
     }
 

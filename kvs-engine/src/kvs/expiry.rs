@@ -129,14 +129,14 @@ impl ExpiryRemover {
         let mut keys = keys.into_iter();
         while keys.len() > 0 {
             let reads = keys.by_ref().take(KEYS_AT_ONCE).map(|key| Operation::Get { key });
-            self.read_expired(Operation::all(reads), Completion::call(drop));
+            self.read_and_remove_expired(Operation::all(reads), Completion::call(drop));
             self.reader.log.commit.request_commit();
         }
     }
 
     /// Runs a read operation, which also removes any expired key that it reads. A replicated store sends the operation
     /// through its Raft log.
-    pub(super) fn read_expired(&self, operation: Operation, completion: Completion) {
+    pub(super) fn read_and_remove_expired(&self, operation: Operation, completion: Completion) {
         match &self.replicate {
             Some(remove) => remove(operation, completion),
             None => self.updater.decide(operation, completion),

@@ -129,7 +129,7 @@ impl Writer {
     ) -> Result<()> {
         let _poison_on_panic = self.reader.log.commit.or_poison(APPEND_AND_INDEX);
         let response = || PendingResponse { completion: completion.take().expect(PENDING), result };
-        let placed = self.reader.log.commit.append_group(&batch.payloads, batch.purpose, response)?;
+        let placed = self.reader.log.commit.append_atomic(&batch.payloads, batch.purpose, response)?;
         for (line, placed) in batch.lines.iter().zip(&placed) {
             let alone = line.len() == 1;
             let sets = batch.writes[line.clone()].iter().filter(|write| write.value.is_some()).count();

@@ -107,7 +107,7 @@ impl<W: Waiter> GroupCommit<W> {
     ///
     /// # Errors
     /// As [`append`](Self::append).
-    pub(crate) fn append_group(
+    pub(crate) fn append_atomic(
         &self,
         payloads: &[Vec<u8>],
         purpose: Purpose,

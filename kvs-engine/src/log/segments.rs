@@ -250,7 +250,7 @@ impl SegmentManager {
 
     /// Deletes the inputs of a compaction, except one file that the next compaction may overwrite.
     /// [`delete_reusable`](Self::delete_reusable) deletes that file.
-    pub(crate) fn forget_inputs(&self, inputs: &[Arc<Segment>]) {
+    pub(crate) fn delete_inputs(&self, inputs: &[Arc<Segment>]) {
         let Some((kept, others)) = inputs.split_last() else { return };
         self.change_table(|table| inputs.iter().for_each(|segment| table.remove(segment)));
         let before = self.reusable.locked().replace(Arc::clone(kept));

@@ -170,7 +170,9 @@ fn check_checkpoint(storage: &dyn Storage, manifest: &Manifest, report: &mut Rep
     let found = |kind, reason| Finding::of(kind, storage.path(CHECKPOINT_NAME), reason);
     match checkpoint::read(storage, manifest) {
         // At the end of the checkpoint, a torn delta and a damaged delta are indistinguishable.
-        Ok(start) if start.torn_bytes > 0 => report.add(found(FindingKind::TornTail, "its last part is incomplete")),
+        Ok(start) if start.torn_bytes > 0 => {
+            report.add(found(FindingKind::TornTail, "the last delta of the checkpoint is incomplete"))
+        }
         Ok(_) => {}
         Err(Unusable::Missing) => return Ok(()),
         Err(Unusable::OtherLog) => report.add(found(FindingKind::DamagedCheckpoint, "it belongs to another log")),

@@ -125,7 +125,7 @@ impl Database {
         let mut shards = self.pending.lock_all(&hashes);
 
         let mut draft = Draft::new(self.options.limits, self.options.clock.now());
-        let reads = !only_sets(&operation);
+        let reads = !is_blind_write(&operation);
         for key in &keys {
             draft.add(key, if reads { self.held(key)? } else { None });
         }
@@ -212,7 +212,7 @@ impl Database {
 }
 
 /// Whether the operation only sets values unconditionally, and so does not depend on the current values.
-fn only_sets(operation: &Operation) -> bool {
+fn is_blind_write(operation: &Operation) -> bool {
     match operation {
         Operation::Set { .. } => true,
         Operation::Batch(mutations) => mutations.iter().all(|mutation| mutation.value().is_some()),

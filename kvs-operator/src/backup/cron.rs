@@ -22,7 +22,7 @@ use k8s_openapi::jiff::{Timestamp, ToSpan as _};
 use crate::crd::KvsBackupScheduleSpec;
 
 /// The maximum number of days that a search covers. Every date occurs within this period, including 29 February.
-const MOST_DAYS: usize = 8 * 366 + 366;
+const MAX_DAYS: usize = 8 * 366 + 366;
 
 const MONTHS: [&str; 12] = ["JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC"];
 const WEEKDAYS: [&str; 7] = ["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"];
@@ -49,7 +49,7 @@ impl Cron {
     pub fn parse(text: &str) -> Result<Self, String> {
         let fields: Vec<&str> = text.split_whitespace().collect();
         let [minute, hour, day, month, weekday] = fields[..] else {
-            return Err(format!("want five fields, minute hour day month weekday, found {}", fields.len()));
+            return Err(format!("expected five fields (minute hour day month weekday), found {}", fields.len()));
         };
         let weekdays = set("day of the week", weekday, 0..=7, &WEEKDAYS)?;
         let cron = Self {
@@ -66,11 +66,11 @@ impl Cron {
         Ok(cron)
     }
 
-    /// The first scheduled time after `after`. Returns `None` if the search reaches `MOST_DAYS` days or the end of the
+    /// The first scheduled time after `after`. Returns `None` if the search reaches `MAX_DAYS` days or the end of the
     /// calendar without a match.
     #[must_use]
     pub fn next(&self, after: Timestamp, zone: &TimeZone) -> Option<Timestamp> {
-        let dates = after.to_zoned(zone.clone()).date().series(1.day()).take(MOST_DAYS);
+        let dates = after.to_zoned(zone.clone()).date().series(1.day()).take(MAX_DAYS);
         dates.flat_map(|date| self.times(date, zone)).find(|time| *time > after)
     }
 
@@ -78,7 +78,7 @@ impl Cron {
     #[must_use]
     pub fn latest(&self, after: Timestamp, until: Timestamp, zone: &TimeZone) -> Option<Timestamp> {
         let first = after.to_zoned(zone.clone()).date();
-        let dates = until.to_zoned(zone.clone()).date().series(-1.day()).take(MOST_DAYS);
+        let dates = until.to_zoned(zone.clone()).date().series(-1.day()).take(MAX_DAYS);
         let last_of = |date| self.times(date, zone).filter(|time| *time <= until).max();
         dates.take_while(|date| *date >= first).find_map(last_of).filter(|time| *time > after)
     }
@@ -117,7 +117,7 @@ fn set(field: &str, text: &str, range: RangeInclusive<usize>, names: &[&str]) ->
     text.split(',').try_fold(0, |set, item| Some(set | list_item(item, &range, names)?)).ok_or_else(|| {
         let (least, most) = (range.start(), range.end());
         format!(
-            "{field} '{text}': want *, numbers from {least} to {most}, ranges a-b, steps /n, or a \
+            "{field} '{text}': expected *, numbers from {least} to {most}, ranges a-b, steps /n, or a \
              comma-separated list of these"
         )
     })

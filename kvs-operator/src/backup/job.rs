@@ -36,7 +36,7 @@ const TTL_SECONDS: i32 = 24 * 3600;
 /// How long Kubernetes keeps a finished Job from `build_search`, in seconds.
 const SEARCH_TTL_SECONDS: i32 = 300;
 /// How long the backup client waits for the server's next response, in seconds.
-const SILENCE_SECONDS: u32 = 60;
+const RESPONSE_TIMEOUT_SECONDS: u32 = 60;
 
 /// If this environment variable is set, `kvs-client backup` looks for a complete backup from an earlier KvsBackup of
 /// the same name. If one exists, the client reports it and makes no new backup. This option and the two below are
@@ -151,7 +151,7 @@ fn command(backup: &KvsBackup, store: &ValidStore) -> Vec<String> {
         "--reuse".to_owned(),
         format!("--termination-log={TERMINATION_LOG}"),
         format!("--addr={}:{}", store.host(), store.service_port()),
-        format!("--timeout={SILENCE_SECONDS}"),
+        format!("--timeout={RESPONSE_TIMEOUT_SECONDS}"),
         "--output=json".to_owned(),
     ];
     command.extend(store.token_secret.iter().map(|_| format!("--token-file={AUTH_MOUNT}/{AUTH_FILE}")));

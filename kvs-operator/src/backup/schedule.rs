@@ -26,7 +26,7 @@ use crate::runtime::reporter::Event;
 
 /// The maximum length of `spec.replaces`. If more old backups than this are due for removal, the Jobs of later backups
 /// remove the rest.
-const MOST_REPLACED: usize = 32;
+const MAX_REPLACED: usize = 32;
 
 /// The type of the condition that reports retained backups of a former store (see `former.rs`).
 const STORE_REPLACED: &str = "StoreReplaced";
@@ -70,10 +70,10 @@ pub fn plan(schedule: &KvsBackupSchedule, backups: &[KvsBackup], stores: &[Arc<K
     {
         // Two kinds of backups are exempt from `keep.last`: backups that a pending restore needs, and backups of a
         // former store.
-        let is_free = |backup: &&KvsBackup| {
+        let is_replaceable = |backup: &&KvsBackup| {
             !stores.iter().any(|store| store.awaits(backup)) && !former.iter().any(|kept| std::ptr::eq(*kept, *backup))
         };
-        let free: Vec<&KvsBackup> = complete.iter().copied().filter(is_free).collect();
+        let free: Vec<&KvsBackup> = complete.iter().copied().filter(is_replaceable).collect();
         let backup = backup(schedule, &free, due);
         let note = format!("created KvsBackup {} for {}", backup.name_any(), seconds(due));
         events.push(Event::normal("BackupCreated", note));
@@ -118,7 +118,7 @@ fn store_replaced(former: &[&KvsBackup]) -> ConditionValue {
     let (count, name) = (former.len(), newest.name_any());
     let message = format!(
         "{count} backups have a different storeId than the newest one, because the store was lost, replaced or restored. They \
-         are kept and do not count for keep.last. The last of them is {name}: restore it with spec.bootstrap of a new store, \
+         are kept and do not count for keep.last. The newest of them is {name}: restore it with spec.bootstrap of a new store, \
          or delete these KvsBackups if you do not need them"
     );
     ConditionValue::yes("OtherStoreId", &message).with_event(Trigger::Changed, Event::warning(STORE_REPLACED, message))
@@ -136,9 +136,9 @@ fn backup(schedule: &KvsBackupSchedule, complete: &[&KvsBackup], due: Timestamp)
             && backup.spec.folder() == new.folder()
     });
     let kept = usize::try_from(spec.keep.last).unwrap_or(1).max(1) - 1;
-    let replaces = reachable.skip(kept).filter_map(|backup| directory(backup)).take(MOST_REPLACED);
+    let replaces = reachable.skip(kept).filter_map(|backup| directory(backup)).take(MAX_REPLACED);
     let mut backup = KvsBackup::new("", KvsBackupSpec { replaces: replaces.map(str::to_owned).collect(), ..new });
-    let mut labels = names::lasting_labels(&spec.store_ref.name);
+    let mut labels = names::retained_labels(&spec.store_ref.name);
     labels.insert("app.kubernetes.io/component".to_owned(), "backup".to_owned());
     labels.insert(names::BACKUP_SCHEDULE.to_owned(), name.clone());
     backup.metadata = ObjectMeta {

@@ -166,7 +166,7 @@ impl Applier<'_> {
                 self.outcome.changes.extend(VolumeExpansion::find(self.store, claim).map(Change::Expansion));
                 continue;
             }
-            if let Some(patch) = names::lasting_patch(claim.labels()) {
+            if let Some(patch) = names::retained_label_patch(claim.labels()) {
                 *claim = objects.merge(&name, &patch).await?;
             }
             if let Some(patch) = volumes::owner_patch(self.store, stateful_set.as_ref(), pods, claim) {

@@ -137,7 +137,7 @@ fn check_spec(spec: &PodSpec, refuse: &mut impl FnMut(String, &str)) {
         }
         for port in container.ports.iter().flatten().filter(|port| is_own_port(port)) {
             let place = format!("spec.containers[{}].ports[{}]", container.name, port.container_port);
-            refuse(place, "has the number or the name of a port of the server; choose others");
+            refuse(place, "conflicts with a port of the server; choose another number and name");
         }
     }
     if let Some(server) = spec.containers.iter().find(|container| container.name == SERVER_CONTAINER) {

@@ -63,7 +63,7 @@ pub fn next_restart<'a>(store: &ValidStore, observed: &'a Observed) -> Option<&'
     let staying = store.group.unwrap_or(store.members);
     let leaves =
         |pod: &Pod| (staying..store.members).any(|ordinal| pod.name_any() == names::member(&store.name, ordinal));
-    let is_quiet = |pod: &Pod| match role(pod) {
+    let is_settled = |pod: &Pod| match role(pod) {
         Some(_) => has_started(pod) && (is_ready(pod) || leaves(pod)),
         // A scale-up may have added a pod that was never scheduled. That pod must not block scaling back down.
         None => has_started(pod) || leaves(pod),
@@ -77,5 +77,5 @@ pub fn next_restart<'a>(store: &ValidStore, observed: &'a Observed) -> Option<&'
     let next = outdated
         .into_iter()
         .min_by_key(|pod| (leaves(pod), role(pod) == Some(MemberRole::Leader), is_ready(pod), pod.name_any()));
-    next.filter(|_| may_stop && observed.pods.iter().all(is_quiet))
+    next.filter(|_| may_stop && observed.pods.iter().all(is_settled))
 }

@@ -124,7 +124,7 @@ fn conditions<'a>(
     let is_ready = accepted.is_true() && fault.is_none() && work.stage == Stage::Stable && !is_former_leaving;
     let expansion = is_expanding.then_some(resized.message.as_str());
     let progress = if is_former_leaving {
-        progress::former_leaving(store)
+        progress::awaiting_old_store_deletion(store)
     } else {
         progress::decide(work, accepted.is_true(), fault.as_ref(), expansion)
     };

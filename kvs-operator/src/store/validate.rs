@@ -42,7 +42,7 @@ pub fn validate(store: &KvsStore, settings: &Settings) -> Result<ValidStore, Vec
 
     // The errors are reported in the order of these checks.
     let members = u8::try_from(spec.replicas).ok().filter(|members| [1, 3, 5].contains(members)).unwrap_or_else(|| {
-        checks.add("spec.replicas", "must be 1, 3 or 5; an even number survives no more failures");
+        checks.add("spec.replicas", "must be 1, 3 or 5; an even number is no safer than the odd number below it");
         1
     });
     let token_secret = checks.token(spec.auth.as_ref());

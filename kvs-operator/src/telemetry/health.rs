@@ -20,13 +20,13 @@ use tokio::sync::Semaphore;
 use super::metrics::Metrics;
 
 /// The maximum number of connections: enough for the kubelet's probes, a few Prometheus servers and a user.
-const MOST_CONNECTIONS: usize = 32;
+const MAX_CONNECTIONS: usize = 32;
 /// The maximum lifetime of a connection. A client that reads slowly is also disconnected after this time.
-const CONNECTION_LIMIT: Duration = Duration::from_secs(10);
+const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Serves `listener` until the task is dropped. /readyz reports `is_ready`.
 pub async fn serve(listener: TcpListener, is_ready: Arc<AtomicBool>, metrics: Arc<Metrics>) {
-    let slots = Arc::new(Semaphore::new(MOST_CONNECTIONS));
+    let slots = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     loop {
         let Ok(slot) = Arc::clone(&slots).acquire_owned().await else { return };
         let stream = match listener.accept().await {
@@ -43,10 +43,10 @@ pub async fn serve(listener: TcpListener, is_ready: Arc<AtomicBool>, metrics: Ar
         tokio::spawn(async move {
             let service = service_fn(|request| ready(respond(&request, is_ready.load(Ordering::Relaxed), &metrics)));
             let mut builder = hyper::server::conn::http1::Builder::new();
-            builder.timer(TokioTimer::new()).header_read_timeout(CONNECTION_LIMIT).keep_alive(false);
+            builder.timer(TokioTimer::new()).header_read_timeout(CONNECTION_TIMEOUT).keep_alive(false);
             let connection = builder.serve_connection(TokioIo::new(stream), service);
             // Ignore errors of the connection, because they affect only this client.
-            let _ = tokio::time::timeout(CONNECTION_LIMIT, connection).await;
+            let _ = tokio::time::timeout(CONNECTION_TIMEOUT, connection).await;
             drop(slot);
         });
     }
@@ -65,7 +65,7 @@ fn respond(request: &Request<Incoming>, is_ready: bool, metrics: &Metrics) -> ht
             Ok(body) => (StatusCode::OK, prometheus::TEXT_FORMAT, body),
             Err(error) => text(StatusCode::INTERNAL_SERVER_ERROR, &format!("{error}\n")),
         },
-        _ => text(StatusCode::NOT_FOUND, "there are /livez, /readyz and /metrics\n"),
+        _ => text(StatusCode::NOT_FOUND, "not found; use /livez, /readyz or /metrics\n"),
     };
     Response::builder().status(status).header(header::CONTENT_TYPE, content_type).body(body.into())
 }

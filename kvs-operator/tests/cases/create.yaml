@@ -21,7 +21,7 @@
 - {title: three replicas, spec: {replicas: 3}, accept: true}
 - title: two replicas
   spec: {replicas: 2}
-  reject: replicas must be 1, 3 or 5; an even number survives no more failures
+  reject: replicas must be 1, 3 or 5; an even number is no safer than the odd number below it
 - title: three replicas of sled
   spec: {engine: sled, replicas: 3}
   reject: replicas may be above 1 only when engine is kvs; sled has no replication

@@ -22,7 +22,7 @@ use crate::limits::MAX_BATCH_CHANGES;
 use crate::response::{Response, WireError};
 
 /// The error for an invalid element of a batch.
-const NO_CHANGE: &str = "a change in a batch is `{\"set\":{..}}` or `{\"rm\":{..}}`";
+const INVALID_BATCH_ELEMENT: &str = "a change in a batch is `{\"set\":{..}}` or `{\"rm\":{..}}`";
 
 /// Decodes a line into the verb and the id of a request, or returns the error response.
 pub(super) fn parse(line: &[u8]) -> Result<(Verb, Option<RequestId>), Response> {
@@ -50,7 +50,8 @@ impl Change {
     /// # Errors
     /// A message that explains why the line is invalid.
     pub fn decode(line: &[u8]) -> Result<Self, String> {
-        let no_change = || "want {\"set\":{\"key\":\"..\",\"value\":\"..\"}} or {\"rm\":{\"key\":\"..\"}}".to_owned();
+        let no_change =
+            || "expected {\"set\":{\"key\":\"..\",\"value\":\"..\"}} or {\"rm\":{\"key\":\"..\"}}".to_owned();
         match parse(line) {
             Ok((verb, None)) => Self::of(verb).ok_or_else(no_change),
             // Replace the `UnknownVerb` message. It lists all verbs, and most of them are not allowed in a batch.
@@ -167,7 +168,7 @@ impl<'de> Visitor<'de> for EnvelopeVisitor {
                     envelope.unknown.get_or_insert(word);
                     continue;
                 }
-                OuterName::Verb(VerbName::Batch) if self.is_change => return Err(Error::custom(NO_CHANGE)),
+                OuterName::Verb(VerbName::Batch) if self.is_change => return Err(Error::custom(INVALID_BATCH_ELEMENT)),
                 OuterName::Verb(VerbName::Batch) => {
                     let (list, count) = map.next_value_seed(Seed(Changes))?;
                     envelope.changes = count;
@@ -205,7 +206,7 @@ impl<'de> Visitor<'de> for Changes {
             && let Some(envelope) = sequence.next_element_seed(Seed(EnvelopeVisitor { is_change: true }))?
         {
             let verb = envelope.verb.filter(|_| envelope.id.is_none() && envelope.unknown.is_none());
-            list.push(verb.and_then(Change::of).ok_or_else(|| Error::custom(NO_CHANGE))?);
+            list.push(verb.and_then(Change::of).ok_or_else(|| Error::custom(INVALID_BATCH_ELEMENT))?);
         }
         let mut count = list.len();
         while count >= MAX_BATCH_CHANGES && sequence.next_element::<IgnoredAny>()?.is_some() {

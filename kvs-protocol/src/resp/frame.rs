@@ -49,7 +49,7 @@ pub enum ProtocolError {
     #[error("Protocol error: invalid bulk length")]
     Length,
     /// A word is not followed by a line end.
-    #[error("Protocol error: a word of the announced length does not end there")]
+    #[error("Protocol error: expected CRLF after the bulk string")]
     Unended,
     /// The command is too long.
     #[error("Protocol error: invalid bulk length; a command is longer than the limit of {limit_bytes} bytes")]

@@ -22,7 +22,7 @@ use openraft::raft::{
 };
 use openraft::{BasicNode, OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 
-use super::connection::{Connection, OwnConfig, unexpected};
+use super::connection::{Connection, LocalMember, unexpected};
 use super::snapshot::send_snapshot;
 use super::{Hello, Request, Response};
 use crate::snapshot::Snapshot;
@@ -228,7 +228,7 @@ impl<S: Stream<Item = AppendEntriesRequest<Types>> + Unpin> Appends<'_, S> {
 /// The network factory that openraft calls to create a [`Peer`].
 #[derive(Clone)]
 pub(crate) struct Peers {
-    pub(crate) own: Arc<OwnConfig>,
+    pub(crate) own: Arc<LocalMember>,
     pub(crate) store: Arc<CurrentStore>,
 }
 

@@ -10,14 +10,14 @@ use tokio::io::{BufReader, ReadHalf, WriteHalf, split};
 use super::secure::{Link, Security};
 use super::{Hello, Request, Response, VERSION, read_message, write_line};
 use crate::local_state::LocalState;
-use crate::machine;
+use crate::platform;
 use crate::tasks::timeout;
 
 /// Timeout for connecting to another member and receiving its `Hello`.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The identity and the configuration of this member.
-pub(crate) struct OwnConfig {
+pub(crate) struct LocalMember {
     pub(crate) local: Arc<LocalState>,
     pub(crate) address: String,
     pub(crate) security: Security,
@@ -27,7 +27,7 @@ pub(crate) struct OwnConfig {
     pub(crate) is_founded: bool,
 }
 
-impl OwnConfig {
+impl LocalMember {
     /// Requests the [`Hello`] of another member. The error is a message for the user.
     pub(crate) async fn request_hello(&self, address: &str) -> Result<Hello, String> {
         let opened = Connection::open(address, self, None).await;
@@ -53,11 +53,11 @@ impl Connection {
     /// I/O errors, and `TimedOut`.
     pub(crate) async fn open(
         address: &str,
-        own: &OwnConfig,
+        own: &LocalMember,
         time_limit: Option<Duration>,
     ) -> io::Result<(Self, Hello)> {
         let opening = async {
-            let stream = machine::connect(address, time_limit).await?;
+            let stream = platform::connect(address, time_limit).await?;
             let mut connection = Self::new(own.security.connect(stream).await?);
             match connection.call(&Request::Hello { version: VERSION }).await? {
                 Response::Hello(hello) => Ok((connection, hello)),

@@ -15,7 +15,7 @@ use serde_json::value::RawValue;
 use tokio::io::AsyncWriteExt as _;
 
 use super::Response;
-use super::connection::{Connection, OwnConfig, Reader, Writer, receive};
+use super::connection::{Connection, LocalMember, Reader, Writer, receive};
 use crate::lock::Lock as _;
 use crate::queue::{PendingBatch, Queue, SentBatch};
 use crate::status::Metrics;
@@ -35,7 +35,7 @@ const NETWORK_TIMEOUT: Duration = Duration::from_millis(800);
 
 /// Sends batches to the current leader, and reconnects when the leader changes.
 pub(crate) struct Forwarder {
-    own: Arc<OwnConfig>,
+    own: Arc<LocalMember>,
     queue: Arc<Queue>,
     metrics: Metrics,
     connection: Option<LeaderConnection>,
@@ -84,7 +84,7 @@ impl InFlight {
 }
 
 impl Forwarder {
-    pub(crate) fn new(own: Arc<OwnConfig>, queue: Arc<Queue>, metrics: Metrics) -> Self {
+    pub(crate) fn new(own: Arc<LocalMember>, queue: Arc<Queue>, metrics: Metrics) -> Self {
         Self { own, queue, metrics, connection: None }
     }
 

@@ -113,7 +113,10 @@ impl Shared {
         if is_valid {
             Ok(())
         } else {
-            Err(io::Error::new(io::ErrorKind::PermissionDenied, "it has another secret, or closed the connection"))
+            Err(io::Error::new(
+                io::ErrorKind::PermissionDenied,
+                "the peer has another secret, or closed the connection",
+            ))
         }
     }
 }

@@ -17,7 +17,7 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::connection::{Connection, unexpected};
 use super::{Request, Response};
-use crate::machine::blocking;
+use crate::platform::blocking;
 use crate::snapshot::Snapshot;
 use crate::store::{CurrentStore, TemporaryDirectory};
 use crate::tasks::timeout;

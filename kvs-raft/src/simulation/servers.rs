@@ -15,9 +15,9 @@ use tokio::sync::{Notify, oneshot};
 
 use crate::local_state::DIRECTORY;
 use crate::log_compaction::purge_first_entries;
-use crate::machine::{self, Process, random};
 use crate::member::{Group, Member};
 use crate::node::{Leader, Node};
+use crate::platform::{self, Process, random};
 use crate::run::run;
 use crate::tasks::{sleep, spawn, timeout};
 
@@ -75,7 +75,7 @@ impl Servers {
         let options = Options { segment_bytes: 64 * 1024, compaction_threshold_bytes: u64::MAX, ..Options::default() };
         let started = process.run(async {
             let Member { frontend, own, listener } = Member::open(&self.data(machine), &options, group).await.unwrap();
-            machine::sync_store(&frontend.store.get()).unwrap();
+            platform::sync_store(&frontend.store.get()).unwrap();
             process.synced_sequence.store(frontend.log.last_sequence(), Ordering::Relaxed);
             let node = Node::start(frontend, own).await.unwrap();
             let (first_store, stopped) = (node.own.local.metadata().store, Arc::new(Notify::new()));
@@ -178,7 +178,7 @@ impl Servers {
     pub(super) fn leader(&self) -> Option<usize> {
         let leaders = (0..MACHINES).filter_map(|machine| {
             let node = self.server(machine)?.node;
-            Some((node.frontend.leadership.leader_term().filter(|_| matches!(node.leader(), Leader::Here))?, machine))
+            Some((node.frontend.leadership.leader_term().filter(|_| matches!(node.leader(), Leader::Local))?, machine))
         });
         leaders.max().map(|(_, machine)| machine)
     }

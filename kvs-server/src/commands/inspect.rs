@@ -7,7 +7,7 @@ use clap::Args;
 use kvs_engine::dump;
 
 use super::data_dir::{DataDirArguments, Mode, require_kvs};
-use super::result::{Verdict, print_error, succeed, to_json};
+use super::result::{Verdict, stdout_error, succeed, to_json};
 use crate::error::ServerError;
 
 /// See [`Command::Dump`](super::Command::Dump).
@@ -66,7 +66,7 @@ impl Scan {
         let store = self.data_dir.open(Mode::Read, Some(client_command))?;
         let scan = kvs_engine::Scan { prefix: self.prefix.into_bytes(), values: self.values, ..Default::default() };
         for entry in store.all_entries(scan).take(self.limit.unwrap_or(usize::MAX)) {
-            out.write_all(&dump::line_of(&entry?)).map_err(print_error)?;
+            out.write_all(&dump::line_of(&entry?)).map_err(stdout_error)?;
         }
         store.close()?;
         Ok(Verdict::Sound)

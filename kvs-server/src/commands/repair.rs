@@ -10,7 +10,7 @@ use kvs_engine::repair::{Loss, Plan, Repaired, Then};
 use kvs_protocol::termination::TERMINATION_MESSAGE_LIMIT_BYTES;
 
 use super::data_dir::{DataDirArguments, require_kvs};
-use super::result::{Verdict, print_error, to_json};
+use super::result::{Verdict, stdout_error, to_json};
 use crate::data_dir::replaced::replace;
 use crate::error::ServerError;
 
@@ -88,9 +88,9 @@ impl Repair {
         let repaired = repaired.as_ref();
         let report = Report { saved_keys, records, without_manifest, losses, repaired, losses_left_out };
         if self.json {
-            writeln!(out, "{}", to_json(&report)).map_err(print_error)?;
+            writeln!(out, "{}", to_json(&report)).map_err(stdout_error)?;
         } else {
-            print(out, &plan, to, repaired).map_err(print_error)?;
+            print(out, &plan, to, repaired).map_err(stdout_error)?;
         }
         if let Some(path) = &self.termination_log
             && let Err(error) = std::fs::write(path, report.within(TERMINATION_MESSAGE_LIMIT_BYTES))

@@ -14,13 +14,13 @@ pub enum Verdict {
 }
 
 /// Wraps an I/O error that occurred while writing to standard output.
-pub(super) fn print_error(source: std::io::Error) -> ServerError {
+pub(super) fn stdout_error(source: std::io::Error) -> ServerError {
     ServerError::io("cannot print the result", source)
 }
 
 /// Prints the last line of a command that found no problem.
 pub(super) fn succeed(out: &mut dyn Write, line: &str) -> Result<Verdict, ServerError> {
-    writeln!(out, "{line}").map_err(print_error)?;
+    writeln!(out, "{line}").map_err(stdout_error)?;
     Ok(Verdict::Sound)
 }
 

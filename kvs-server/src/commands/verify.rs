@@ -9,7 +9,7 @@ use kvs_engine::verify::Report;
 use kvs_protocol::names::EngineName;
 
 use super::data_dir::{DataDirArguments, Mode};
-use super::result::{Verdict, print_error, succeed, to_json};
+use super::result::{Verdict, stdout_error, succeed, to_json};
 use crate::error::ServerError;
 use crate::store::Store;
 
@@ -39,9 +39,9 @@ impl Verify {
                 report: &'a Report,
             }
             writeln!(out, "{}", to_json(&Verified { sound: report.is_sound(), report: &report }))
-                .map_err(print_error)?;
+                .map_err(stdout_error)?;
         } else {
-            print_report(out, &report).map_err(print_error)?;
+            print_report(out, &report).map_err(stdout_error)?;
         }
         Ok(if report.is_sound() { Verdict::Sound } else { Verdict::Damaged })
     }

@@ -25,7 +25,7 @@ pub(super) fn verify(backup: &Path, sha256: Option<&str>) -> Result<(), ServerEr
     };
     let found = to_hex(&digest(&text));
     if let Some(wanted) = sha256.filter(|wanted| *wanted != found) {
-        return Err(damaged(&path, &format!("the checksums of the backup have SHA-256 {found}, want {wanted}")));
+        return Err(damaged(&path, &format!("the checksums of the backup have SHA-256 {found}, expected {wanted}")));
     }
     let checksums = Checksums::parse(&String::from_utf8_lossy(&text));
     for (name, wanted) in checksums.map_err(|line| damaged(&path, &format!("line {line} is not a checksum")))?.0 {

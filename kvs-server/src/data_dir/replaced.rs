@@ -22,7 +22,7 @@ use kvs_engine::storage::{create_directory, write_file};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 
 use super::identity::IDENTITY_NAME;
-use super::restored::NOTE_NAME;
+use super::restored::MARKER_NAME;
 use super::small_file::{self, failed, if_exists, sync_directory, sync_parent, with_suffix};
 use crate::error::ServerError;
 
@@ -61,7 +61,7 @@ pub(crate) fn replace(directory: &Path, plan: &Plan) -> Result<Option<Repaired>,
     // Releases the ballast file, because the volume needs space for both the damaged and the repaired directory.
     plan.release_ballast();
     let repaired = plan.save_into(&scratch)?;
-    for note in [IDENTITY_NAME, NOTE_NAME] {
+    for note in [IDENTITY_NAME, MARKER_NAME] {
         if let Some(bytes) = small_file::read(&directory.join(note), u64::MAX).map_err(failed)? {
             write_file(&scratch.join(note), &bytes).and_then(|file| file.sync_all()).map_err(failed)?;
         }

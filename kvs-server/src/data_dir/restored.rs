@@ -40,7 +40,7 @@ use super::{BACKUP_LIST_NAME, checksums};
 use crate::error::ServerError;
 
 /// The *note*: a marker file that records from which backup a data directory was restored.
-pub(crate) const NOTE_NAME: &str = "restored.json";
+pub(crate) const MARKER_NAME: &str = "restored.json";
 /// The format version of `restored.json`. This program reads and writes only this version.
 const VERSION: u32 = 1;
 /// Maximum number of bytes that are read from `restored.json`.
@@ -52,7 +52,7 @@ const LOST_AND_FOUND_NAME: &str = "lost+found";
 /// The subdirectory for a restore into an existing data directory.
 const SCRATCH_NAME: &str = ".restoring";
 /// The files that are moved from the scratch directory into the data directory last, in this order.
-const LAST_NAMES: [&str; 2] = ["MANIFEST", NOTE_NAME];
+const LAST_NAMES: [&str; 2] = ["MANIFEST", MARKER_NAME];
 
 /// The backup from which a data directory was restored.
 #[derive(Debug, Serialize, Deserialize)]
@@ -145,7 +145,7 @@ impl RestoreRequest<'_> {
             Identity::establish(scratch, EngineName::Kvs, Some(store))?;
         }
         // Write `restored.json` last, because it marks the directory as complete. All other files are already durable.
-        small_file::write_json(scratch, NOTE_NAME, &Note { version: VERSION, backup: id }).map_err(failed)?;
+        small_file::write_json(scratch, MARKER_NAME, &Note { version: VERSION, backup: id }).map_err(failed)?;
         Ok(restored)
     }
 
@@ -214,7 +214,7 @@ fn lock_directory(directory: &Path) -> Result<Box<dyn Send + Sync>, ServerError>
 
 /// Reads `restored.json`; `None` if the directory was not restored from a backup.
 fn note(directory: &Path) -> Result<Option<Note>, ServerError> {
-    let path = directory.join(NOTE_NAME);
+    let path = directory.join(MARKER_NAME);
     let failed = failed("cannot read", &path);
     let Some(text) = small_file::read(&path, MAX_NOTE_BYTES).map_err(&failed)? else { return Ok(None) };
     let invalid = |cause: String| failed(io::Error::new(io::ErrorKind::InvalidData, cause));
@@ -231,6 +231,6 @@ fn clear(scratch: &Path) -> Result<(), ServerError> {
     let _lock = scratch.join(LOCK_NAME).exists().then(|| lock_directory(scratch)).transpose()?;
     // Remove `restored.json` first. If the cleanup is interrupted, the remaining files then do not look like a complete
     // restore.
-    if_exists(fs::remove_file(scratch.join(NOTE_NAME))).map_err(&failed)?;
+    if_exists(fs::remove_file(scratch.join(MARKER_NAME))).map_err(&failed)?;
     if_exists(fs::remove_dir_all(scratch)).map_err(&failed).map(drop)
 }

@@ -119,7 +119,7 @@ impl WatchedDataDir {
         // If the store can't list its missing files, for example after a failure, keep the previous list.
         if let Some(Ok(mut missing)) = self.store.upgrade().map(|store| store.missing_files()) {
             let has_all_data = missing.is_empty();
-            let is_missing = |identity: &Identity| !is_in_place(identity, &self.path, has_all_data);
+            let is_missing = |identity: &Identity| !check_or_restore_identity(identity, &self.path, has_all_data);
             if !self.was_moved && self.identity.as_ref().is_some_and(is_missing) {
                 missing.push(self.path.join(IDENTITY_NAME));
             }
@@ -150,7 +150,7 @@ impl WatchedDataDir {
 
 /// Whether the identity file still contains `identity`. If the identity file is the only missing file, recreates it, so
 /// that the next start does not give the existing data a new identity.
-fn is_in_place(identity: &Identity, directory: &Path, has_all_data: bool) -> bool {
+fn check_or_restore_identity(identity: &Identity, directory: &Path, has_all_data: bool) -> bool {
     match Identity::read(directory) {
         Ok(None) if has_all_data && identity.write(directory).is_ok() => {
             let file = directory.join(IDENTITY_NAME);

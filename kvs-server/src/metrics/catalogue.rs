@@ -92,10 +92,10 @@ catalogue! {
         "TLS handshakes, by result: ok or error. A client that does not use TLS counts as an error. A client that disconnects without sending anything is not counted.",
         "Do TLS handshakes succeed?");
     TLS_CERTIFICATE_EXPIRY = gauge("kvs_tls_certificate_expiry_timestamp_seconds", Timestamp, &[],
-        "Expiry of the first certificate in the server's chain, in seconds since 1970; 0 without TLS.",
+        "Expiry of the certificate that expires first in the server's chain, in seconds since 1970; 0 without TLS.",
         "When must the certificate be renewed?");
     TLS_CERTIFICATE_START = gauge("kvs_tls_certificate_start_timestamp_seconds", Timestamp, &[],
-        "Start of validity of the first certificate in the server's chain, in seconds since 1970; 0 without TLS.",
+        "Start of validity of the certificate that expires first in the server's chain, in seconds since 1970; 0 without TLS.",
         "How long is the certificate valid in total?");
     AUTH_FAILURES = counter("kvs_auth_failures_total", Count, &[],
         "Authentication attempts with an unknown token.", "Is a client guessing tokens?");

@@ -63,7 +63,7 @@ pub const FIELDS: &[Field] = &[
         "compactionDeadPercent",
         "N",
         "50",
-        "minimum reclaimable share of the log that a compaction needs as well, in percent, 1 to 60. A lower value saves disk space but causes more writes",
+        "share of the log that must also be reclaimable before a compaction starts, in percent, 1 to 60. A lower value saves disk space but causes more writes",
     ).within(1, 60),
     fixed(
         "sledCacheBytes",

@@ -65,12 +65,6 @@ impl Oracle {
         self.found.fill(None);
     }
 
-    /// The number of operations that began and were not acknowledged.
-    #[must_use]
-    pub fn in_progress(&self) -> usize {
-        self.in_progress.len()
-    }
-
     /// Processes one report.
     ///
     /// # Errors

@@ -24,7 +24,8 @@ impl RedisAddress {
     /// Parses `HOST:PORT` or `redis://[USER[:PASSWORD]@]HOST[:PORT][/DATABASE]`, or `rediss://` for TLS.
     pub(super) fn parse(text: &str) -> Result<Self, Error> {
         Self::read(text).ok_or_else(|| {
-            let want = "want HOST:PORT or redis://USER:PASSWORD@HOST:PORT/DATABASE, with %40 for an @ in the password";
+            let want =
+                "expected HOST:PORT or redis://USER:PASSWORD@HOST:PORT/DATABASE, with %40 for an @ in the password";
             Error::Usage(format!("the address of Redis is not valid: {want}"))
         })
     }

@@ -19,7 +19,7 @@ pub(super) const DAMAGE_RETRY: Duration = Duration::from_mins(1);
 /// segments in which a compaction recently found damage.
 pub(super) fn candidates(mut segments: Vec<Arc<Segment>>, min_percent: u64, room_bytes: u64) -> Vec<Arc<Segment>> {
     segments.retain(|segment| segment.sealed.get().is_some() && is_worth_compacting(segment, min_percent));
-    segments.retain(|segment| !is_recently_damaged(segment) && segment.retained_bytes() <= room_bytes);
+    segments.retain(|segment| !is_recently_damaged(segment) && segment.estimated_output_bytes() <= room_bytes);
     segments
 }
 
@@ -64,11 +64,11 @@ pub(super) fn damage_pins_removals(segments: &[Arc<Segment>]) -> bool {
 /// size of the kept removals is unknown in advance.
 pub(super) fn fitting(segments: &[Arc<Segment>], segment_bytes: u64) -> usize {
     let max_bytes = segment_bytes.saturating_mul(MAX_INPUT_SEGMENTS).min(MAX_FILE_BYTES - MAX_HEADER_BYTES as u64);
-    let (mut retained_bytes, mut read_bytes) = (0, 0);
+    let (mut estimated_output_bytes, mut read_bytes) = (0, 0);
     let count = segments.iter().take_while(|segment| {
-        retained_bytes += segment.retained_bytes();
+        estimated_output_bytes += segment.estimated_output_bytes();
         read_bytes += segment.record_bytes();
-        retained_bytes <= segment_bytes && read_bytes <= max_bytes
+        estimated_output_bytes <= segment_bytes && read_bytes <= max_bytes
     });
     count.count().max(1).min(segments.len())
 }

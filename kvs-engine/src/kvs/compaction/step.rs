@@ -116,7 +116,7 @@ impl Step<'_> {
         } else {
             self.log.segments.delete(&output.segment);
         }
-        self.log.segments.forget_inputs(&inputs);
+        self.log.segments.delete_inputs(&inputs);
         let reclaimed_bytes = u64::saturating_sub(read_bytes, written_bytes);
         self.usage
             .record_bytes

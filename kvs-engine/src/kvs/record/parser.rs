@@ -33,7 +33,7 @@ pub(crate) enum RecordError {
     Base64(#[from] base64::DecodeError),
     #[error("the record has more mutations than a batch can have")]
     Long,
-    #[error("the position has a different record")]
+    #[error("the index points to another record")]
     Misplaced,
 }
 

@@ -30,9 +30,9 @@ const ENOUGH_RECORDS: u64 = 16;
 const SHORTEST_COMMIT: Duration = Duration::from_micros(if cfg!(shuttle) { 0 } else { 100 });
 /// The longest commit delay, however slow the disk is.
 const LONGEST_WAIT: Duration = Duration::from_millis(2);
-/// Even if no records arrive during repeated delays, one group in 2^`MOST_MISSES` is still delayed. This probe detects
+/// Even if no records arrive during repeated delays, one group in 2^`MAX_MISSES` is still delayed. This probe detects
 /// when delays help again.
-const MOST_MISSES: u32 = 6;
+const MAX_MISSES: u32 = 6;
 
 /// The delay before a group is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -109,7 +109,7 @@ impl CommitPolicy {
         if arrived * 4 >= missing * 3 {
             self.misses = self.misses.saturating_sub(1);
         } else {
-            self.misses = (self.misses + 1).min(MOST_MISSES);
+            self.misses = (self.misses + 1).min(MAX_MISSES);
             self.skipped_waits = (1 << self.misses) - 1;
         }
     }

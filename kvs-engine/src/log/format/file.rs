@@ -28,7 +28,7 @@ pub(crate) fn json_line(sequence: u64, payload: &impl Serialize) -> Vec<u8> {
 ///
 /// # Errors
 /// [`Error::Corruption`] and I/O errors, which name `path`.
-pub(crate) fn read_only_line(file: &dyn StorageFile, path: &Path) -> Result<(u64, Vec<u8>)> {
+pub(crate) fn read_single_line(file: &dyn StorageFile, path: &Path) -> Result<(u64, Vec<u8>)> {
     let failed = |error| Error::io(format!("reading {}", path.display()), error);
     let length = file.length().map_err(failed)?;
     if length > MAX_LIST_BYTES {

@@ -11,7 +11,7 @@ use std::io;
 
 use serde::{Deserialize, Serialize};
 
-use super::file::{json_line, read_only_line};
+use super::file::{json_line, read_single_line};
 use super::{BACKUP_NAME, EXPIRY_VERSION, FORMAT_VERSION, MAX_FILE_BYTES, MAX_NUMBER, OLDEST_VERSION, id_of};
 use crate::error::{Error, Result};
 use crate::log::segments::ballast;
@@ -146,7 +146,7 @@ impl Manifest {
             Err(error) if is_not_regular_file(&error) => return Err(corrupt("MANIFEST is not a regular file")),
             Err(error) => return Err(Error::io(format!("reading {}", path.display()), error)),
         };
-        let (sequence, payload) = read_only_line(file.as_ref(), &path)?;
+        let (sequence, payload) = read_single_line(file.as_ref(), &path)?;
         let invalid = |error: serde_json::Error| corrupt(&error.to_string());
         let version = serde_json::from_slice::<Versioned>(&payload).map_err(invalid)?.manifest.version;
         if !(OLDEST_VERSION..=EXPIRY_VERSION).contains(&version) {

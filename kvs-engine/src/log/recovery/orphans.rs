@@ -54,7 +54,7 @@ pub(crate) fn classify(storage: &dyn Storage, manifest: &Manifest, id: u64, last
             return Ok(Orphan::Foreign);
         }
         let reason = format!(
-            "it lists no files, but {name} belongs to another log; \
+            "the manifest lists no files, but {name} belongs to another log; \
              one of these two files is from another store: move that file away"
         );
         return Ok(Orphan::Data(reason));
@@ -62,7 +62,7 @@ pub(crate) fn classify(storage: &dyn Storage, manifest: &Manifest, id: u64, last
     // This check applies only to a store. In a `FramedLog`, a truncation can leave orphans with records after the new
     // end.
     if manifest.holds == Holds::Records && first > last {
-        let reason = format!("it is an older manifest: it does not list {name}, which has later records");
+        let reason = format!("the manifest is outdated: it does not list {name}, which has later records");
         return Ok(Orphan::Data(reason));
     }
     Ok(Orphan::Deletable)

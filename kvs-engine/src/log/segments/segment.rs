@@ -280,13 +280,13 @@ impl Segment {
     }
 
     /// Estimated size of the output if this segment is compacted, in bytes.
-    pub(crate) fn retained_bytes(&self) -> u64 {
+    pub(crate) fn estimated_output_bytes(&self) -> u64 {
         self.live_bytes.load(Ordering::Relaxed) + self.kept_bytes()
     }
 
     /// Estimated space that a compaction of this segment would free, in bytes.
     pub(crate) fn reclaimable_bytes(&self) -> u64 {
-        self.record_bytes().saturating_sub(self.retained_bytes())
+        self.record_bytes().saturating_sub(self.estimated_output_bytes())
     }
 
     /// Records that a compaction found the segment damaged or unreadable.

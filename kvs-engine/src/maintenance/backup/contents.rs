@@ -9,7 +9,7 @@ use std::io;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, Result};
-use crate::log::format::file::{json_line, read_only_line};
+use crate::log::format::file::{json_line, read_single_line};
 use crate::log::format::{BACKUP_NAME, absence, frame};
 use crate::storage::{Storage, is_not_regular_file, read_exact_at, write_all_at};
 
@@ -110,7 +110,7 @@ impl Contents {
             Err(error) if error.kind() == io::ErrorKind::NotFound || is_not_regular_file(&error) => return Ok(None),
             Err(error) => return Err(failed(error)),
         };
-        let (sequence, payload) = read_only_line(file.as_ref(), &path)?;
+        let (sequence, payload) = read_single_line(file.as_ref(), &path)?;
         let Payload { backup } = serde_json::from_slice(&payload).map_err(|error| corrupt(&error.to_string()))?;
         if backup.version != VERSION {
             let reason = format!("is a backup of version {}, this program reads version {VERSION}", backup.version);

@@ -51,7 +51,7 @@ pub(crate) fn check_segments(storage: &dyn Storage, manifest: &Manifest, report:
                 let reason = match found {
                     Ok(bytes) if bytes.is_empty() => "the manifest lists this file, but it is empty",
                     Ok(_) => {
-                        "this file and the manifest belong to different logs: move away the file from another store"
+                        "this file and the manifest belong to different logs: move away the one that is from another store"
                     }
                     Err(absence) => absence,
                 };

@@ -17,7 +17,7 @@ pub(super) struct Content {
     edits: Vec<Edit>,
     /// Sectors whose fsync failed. They may be on the disk or not, and later fsyncs do not write them unless they are
     /// changed again.
-    doubtful: BTreeMap<usize, Vec<u8>>,
+    failed_sync_sectors: BTreeMap<usize, Vec<u8>>,
 }
 
 /// One change of a file.
@@ -78,7 +78,7 @@ impl Content {
                 Edit::Length(length) => self.durable.resize(length, 0),
                 Edit::Sector(sector, bytes) => {
                     put_sector(&mut self.durable, sector, &bytes);
-                    self.doubtful.remove(&sector);
+                    self.failed_sync_sectors.remove(&sector);
                 }
             }
         }
@@ -90,7 +90,7 @@ impl Content {
         for edit in std::mem::take(&mut self.edits) {
             match edit {
                 Edit::Length(length) => self.durable.resize(length, 0),
-                Edit::Sector(sector, bytes) => drop(self.doubtful.insert(sector, bytes)),
+                Edit::Sector(sector, bytes) => drop(self.failed_sync_sectors.insert(sector, bytes)),
             }
         }
     }
@@ -99,12 +99,12 @@ impl Content {
     /// the edit that wrote it.
     fn versions(&self) -> BTreeMap<usize, Vec<(usize, &[u8])>> {
         let mut versions: BTreeMap<usize, Vec<(usize, &[u8])>> = BTreeMap::new();
-        let doubtful = self.doubtful.iter().map(|(sector, bytes)| (0, *sector, bytes));
+        let failed_sync_sectors = self.failed_sync_sectors.iter().map(|(sector, bytes)| (0, *sector, bytes));
         let edits = self.edits.iter().enumerate().filter_map(|(number, edit)| match edit {
             Edit::Sector(sector, bytes) => Some((number, *sector, bytes)),
             Edit::Length(_) => None,
         });
-        for (number, sector, bytes) in doubtful.chain(edits) {
+        for (number, sector, bytes) in failed_sync_sectors.chain(edits) {
             versions.entry(sector).or_default().push((number, bytes));
         }
         versions

@@ -30,7 +30,7 @@ const TERMINATION_GRACE_SECONDS: i64 = 60;
 /// The environment variable with the name of the pod.
 const NAME_VARIABLE: &str = "MEMBER_NAME";
 /// How long a terminating pod keeps serving, in seconds, so that all nodes can stop routing new connections to it.
-const UNLISTED_SECONDS: i64 = 3;
+const PRE_STOP_SECONDS: i64 = 3;
 /// The maximum number of failed startup probes. At one probe per second, the server has an hour to replay a large log.
 const STARTUP_FAILURES: i32 = 3600;
 /// The mode of files from a ConfigMap, 0644, which is the API server's default.
@@ -118,7 +118,7 @@ fn founded(store: &ValidStore) -> EnvVar {
 
 /// A `preStop` hook that keeps the server running until every node routes new connections to the other members.
 fn delayed_stop() -> Lifecycle {
-    let sleep = SleepAction { seconds: UNLISTED_SECONDS };
+    let sleep = SleepAction { seconds: PRE_STOP_SECONDS };
     Lifecycle {
         pre_stop: Some(LifecycleHandler { sleep: Some(sleep), ..LifecycleHandler::default() }),
         ..Lifecycle::default()

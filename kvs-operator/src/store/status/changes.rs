@@ -22,7 +22,7 @@ pub fn change_events(observed: &Observed, outcome: &Outcome) -> Vec<Event> {
         let note = format!("PVC {} already existed; the store uses its data", claim.name_any());
         Event::normal("VolumeAdopted", note)
     });
-    let cause = "because the spec or the operator changed, or the pods restart";
+    let cause = "because of a spec change, an operator upgrade or a pod restart";
     let updated = changed(How::Updated).map(|names| Event::normal("Updated", format!("updated {names}, {cause}")));
     let restored = changed(How::Restored)
         .map(|names| Event::normal("Repaired", format!("restored {names}, which someone else had changed")));

@@ -52,7 +52,7 @@ impl Progress {
 }
 
 /// The progress to report while Kubernetes removes the objects of a deleted store with the same name.
-pub(super) fn former_leaving(store: &KvsStore) -> Progress {
+pub(super) fn awaiting_old_store_deletion(store: &KvsStore) -> Progress {
     let message = format!(
         "Kubernetes is deleting the objects of a deleted store with this name; if this takes long, a finalizer blocks one of them, \
          usually the Service of a load balancer: see kubectl describe service {}",
@@ -124,7 +124,7 @@ pub(super) fn of_members(
             false => Progress::new(Changing, "Creating", format!("The members are being created{hint}")),
         };
     }
-    if !rollout.is_seen {
+    if !rollout.is_generation_observed {
         let message = "The StatefulSet controller has not processed the last change yet";
         return Progress::new(Changing, "RollingUpdate", message);
     }

@@ -17,7 +17,7 @@ pub(super) struct Rollout {
     /// The number of pods with the current template.
     pub(super) updated: i32,
     /// Whether the StatefulSet controller has processed the last change.
-    pub(super) is_seen: bool,
+    pub(super) is_generation_observed: bool,
     /// Whether the spec requires running members.
     pub(super) is_running: bool,
 }
@@ -38,22 +38,22 @@ impl Rollout {
         let status = set.and_then(|set| set.status.as_ref()).filter(|status| status.observed_generation.is_some());
         if let Some(status) = status {
             let (ready, updated) = (status.ready_replicas.unwrap_or(0), status.updated_replicas.unwrap_or(0));
-            let is_seen = set.is_some_and(|set| set.metadata.generation <= status.observed_generation);
-            return Self { wanted, existing: status.replicas, ready, updated, is_seen, is_running };
+            let is_generation_observed = set.is_some_and(|set| set.metadata.generation <= status.observed_generation);
+            return Self { wanted, existing: status.replicas, ready, updated, is_generation_observed, is_running };
         }
         let number = |count: usize| i32::try_from(count).unwrap_or(i32::MAX);
         let existing = number(observed.pods.len());
         let ready = number(observed.pods.iter().filter(|pod| is_ready(pod)).count());
-        Self { wanted, existing, ready, updated: 0, is_seen: existing == 0, is_running }
+        Self { wanted, existing, ready, updated: 0, is_generation_observed: existing == 0, is_running }
     }
 
     /// Whether every member is ready and has the current template.
     pub(super) fn is_complete(self) -> bool {
-        self.is_seen && self.wanted > 0 && [self.ready, self.updated, self.existing] == [self.wanted; 3]
+        self.is_generation_observed && self.wanted > 0 && [self.ready, self.updated, self.existing] == [self.wanted; 3]
     }
 
     /// Whether the store is hibernated and no member is running.
     pub(super) fn is_hibernated(self) -> bool {
-        !self.is_running && self.is_seen && self.existing == 0
+        !self.is_running && self.is_generation_observed && self.existing == 0
     }
 }

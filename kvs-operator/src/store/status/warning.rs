@@ -65,7 +65,7 @@ fn of_secrets(store: &ValidStore, observed: &Observed) -> Vec<(&'static str, Str
     if let (Some(tls), Some(Ok(certificate))) = (&store.tls, &observed.secrets.certificate) {
         if !certificate.names_service {
             let text = format!(
-                "the certificate in Secret {} does not have the name {}, so kvs-client --store and clients that use it refuse the \
+                "the certificate in Secret {} does not have the name {}, so kvs-client --store and clients that connect by that name refuse the \
                  server; add it to the certificate's DNS names",
                 tls.secret,
                 store.host()

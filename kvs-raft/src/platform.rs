@@ -1,7 +1,7 @@
 //! Gives a member access to the machine that it runs on: the async runtime, TCP, random numbers and threads for
 //! blocking disk I/O. (The Raft state machine is in `state.rs`.)
 //!
-//! Unit tests replace this module with `simulation/machine.rs`, so that a seed determines the order of all events.
+//! Unit tests replace this module with `simulation/platform.rs`, so that a seed determines the order of all events.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::io;

@@ -1,4 +1,4 @@
-//! Replaces `machine.rs` in unit tests, with one thread, a virtual clock and seeded random numbers. A test can kill and
+//! Replaces `platform.rs` in unit tests, with one thread, a virtual clock and seeded random numbers. A test can kill and
 //! pause processes, and partition the network.
 //!
 //! The stores are real, and have their own threads. A member always blocks until its store has finished an operation,
