@@ -377,7 +377,7 @@ fn mismatched_manifest_loses_no_data() {
     let other = MemoryStorage::new();
     open(&other).unwrap().close().unwrap();
 
-    for (manifest, reason) in [(older, "older"), (content_of(&other, "MANIFEST"), "another")] {
+    for (manifest, reason) in [(older, "outdated"), (content_of(&other, "MANIFEST"), "another")] {
         let names = disk.list().unwrap();
         replace(&disk, "MANIFEST", &manifest);
         let error = open(&disk).unwrap_err();

@@ -484,7 +484,7 @@ fn a_batch_from_standard_input_is_atomic() {
 
     let removals = r#"{"rm":{"key":"key-04"}}"#.to_owned() + "\n";
     for (lines, code, cause) in [
-        (format!("{removals}{{\"get\":{{\"key\":\"k\"}}}}\n"), 2, "standard input:2: want {\"set\""),
+        (format!("{removals}{{\"get\":{{\"key\":\"k\"}}}}\n"), 2, "standard input:2: expected {\"set\""),
         (format!("{removals}{{\"rm\":"), 2, "standard input:2: "),
         (removals.repeat(10_001), 1, "10000"),
     ] {
