@@ -213,7 +213,7 @@ spec:
                         type: string
                     type: object
                     x-kubernetes-validations:
-                    - message: 'syncPolicy.intervalMilliseconds belongs to mode interval: give both or neither'
+                    - message: syncPolicy.intervalMilliseconds is required if mode is interval, and forbidden otherwise
                       rule: (self.mode == 'interval') == has(self.intervalMilliseconds)
                 type: object
               image:

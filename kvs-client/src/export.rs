@@ -60,7 +60,7 @@ pub(crate) async fn run(session: &mut Session, flags: ExportFlags, output: Outpu
     result?;
     if let (FileFormat::Csv, expiring @ 1..) = (format, export.expiring) {
         print_info(&format!(
-            "{expiring} of these keys expire, which CSV does not record; JSON lines do (--format jsonl)"
+            "{expiring} of these keys expire, but CSV does not store expiry times; use --format jsonl to keep them"
         ));
     }
     if file.is_some() { export.progress.report(output) } else { Ok(()) }

@@ -23,7 +23,7 @@ pub(crate) use lines::{Lines, MAX_LINE_BYTES, Position};
 /// Whether a command can read standard input.
 pub(crate) enum Input {
     Available,
-    /// An earlier value of the command has consumed the input.
+    /// The command has already read the input for an earlier `-` argument.
     Consumed,
     /// The prompt reads its commands from the input.
     Prompt,

@@ -200,7 +200,8 @@ fn retained_removals_do_not_create_an_oversized_segment() {
 }
 
 /// In a batch with one element, most bytes are framing. Framing is not reclaimable, so it must not trigger compactions.
-/// Framing must also count as live after a compaction has dropped most elements of larger batches, and after a restart.
+/// The test checks this after the writes, after compactions have shrunk batches of ten elements to one, and after a
+/// restart.
 #[test]
 fn framing_of_live_batches_is_not_counted_as_reclaimable() {
     let manual = Options { compaction_threshold_bytes: u64::MAX, ..options() };

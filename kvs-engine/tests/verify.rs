@@ -130,8 +130,8 @@ fn verification_and_opening_agree_about_every_flipped_bit() {
     }
 }
 
-/// A faulty disk or a file system repair may replace a record with a copy of another record, or the last records with
-/// zeros. Every remaining line then has a valid checksum.
+/// A faulty disk or a file system repair may overwrite a record with a copy of another record. It may also overwrite
+/// the last records with zeros. Every remaining line then has a valid checksum.
 #[test]
 fn missing_records_are_damage_even_if_all_lines_are_valid() {
     const NAME: &str = "00000001.log";

@@ -96,7 +96,7 @@ fn of_scheduling(pod: &Pod) -> Option<Problem> {
     if message_of(pod, "PodScheduled", "SchedulingGated").is_some() {
         let gates = pod.spec.iter().flat_map(|spec| spec.scheduling_gates.iter().flatten());
         let gates: Vec<&str> = gates.map(|gate| gate.name.as_str()).collect();
-        let message = format!("{name} is scheduled when its scheduling gates are removed: {}", gates.join(", "));
+        let message = format!("{name} is blocked until its scheduling gates are removed: {}", gates.join(", "));
         return Some(Problem::waits("SchedulingGated", message));
     }
     let message = message_of(pod, "PodScheduled", "Unschedulable")?;

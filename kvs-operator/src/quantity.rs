@@ -71,8 +71,8 @@ fn unit_nanos(suffix: &str) -> Option<(u128, i32)> {
         return Some((1024_u128.pow(power), 9));
     }
     let exponent: i64 = suffix.strip_prefix(['e', 'E'])?.parse().ok()?;
-    // Clamping the exponent does not change the result. Below -99, a nonzero value rounds up to one billionth. Above
-    // 99, the value is capped at `MAX_NANOS`.
+    // Clamping the exponent does not change the result. With an exponent below -99, a nonzero value rounds up to one
+    // billionth. With an exponent above 99, the value is capped at `MAX_NANOS`.
     Some((1, i32::try_from(exponent.clamp(-99, 99)).ok()? + 9))
 }
 

@@ -61,7 +61,7 @@ pub enum Answer {
     Part(BackupPart),
 }
 
-/// When a key expires, in milliseconds.
+/// The expiry of a key, both as a point in time and as the remaining duration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TimeLeft {
     /// The time of expiry, in milliseconds since 1970.

@@ -1,5 +1,12 @@
-//! Configures and starts the openraft node of this member, proposes writes to it, and confirms direct reads. The node
-//! runs on its own thread, so that client work never delays a heartbeat.
+//! Configures and starts the openraft node of this member, proposes writes to it, confirms direct reads, and transfers
+//! leadership. Also records election results in `Leadership`, sets the fatal error of the member if openraft fails, and
+//! exchanges `Hello` messages, in which members report their state to each other.
+//!
+//! A *direct read* is a read that the leader serves from its own store, bypassing the log. The client gets the result
+//! only after a majority has confirmed that this member is still the leader.
+//!
+//! The node runs on the Raft thread, which `ReplicatedStore::open` starts. Client work runs on other threads, so it
+//! never delays a heartbeat.
 
 use std::io;
 use std::sync::Arc;
@@ -207,12 +214,16 @@ impl Node {
                 if confirmed_term == Some(read_term) {
                     completion.complete(result);
                 } else if self.frontend.queue.busy.write_count(&key) == write_count {
+                    // `write_count` changes with each write of the key. It is unchanged, so no write was queued since
+                    // the read began, and a retry is safe. The `0` is `stored_bytes`: the size of the value does not
+                    // count toward the size limit of the batch.
                     self.frontend.queue.push(&Operation::Get { key }, 0, completion);
                 } else {
                     // Fail the read instead of retrying it, because a retry could return the value of a write that the
                     // client sent after this read.
                     completion.complete(Err(Error::NoLeader));
                 }
+                // Stop counting this read as unconfirmed. `transfer_leader` waits until that count is zero.
                 drop(unconfirmed);
             }
             self.frontend.queue.wake();

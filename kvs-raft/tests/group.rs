@@ -23,7 +23,8 @@ pub(crate) struct Members {
     pub(crate) directory: TempDir,
     /// The member list that a member gets when it is opened.
     pub(crate) addresses: Vec<String>,
-    /// The value of `Group::is_founded` that a member gets when it is opened: whether the group should have data.
+    /// Whether the group already exists, so that members without data must not create an empty store. `open` passes
+    /// this value to the member as `Group::is_founded`.
     pub(crate) is_founded: bool,
     /// The time of each member's machine, in milliseconds.
     pub(crate) times: Vec<Arc<AtomicU64>>,

@@ -11,8 +11,9 @@ use crate::group::{Members, retry, wait_for};
 
 const VALUE: &[u8] = b"the value that is damaged";
 
-/// Creates three members that store `VALUE` under `key`. The first member receives no snapshot, so its segment files
-/// are directly in its data directory, where `damage` finds them.
+/// Creates three members that store `VALUE` under `key`. The first member keeps its original store directly in its data
+/// directory, where `damage` finds the segment files. The other members receive snapshots, which are stored in
+/// `raft/store-*`.
 fn with_a_key() -> Members {
     let members = Members::with_existing_store(|store| store.set("key", VALUE).unwrap());
     members.wait_until_all_vote();

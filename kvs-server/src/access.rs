@@ -157,7 +157,7 @@ impl Session {
     }
 
     /// Checks a token and passes the result to `respond`. The result for an invalid token is delayed, to slow down
-    /// guessing. The client must be [authorized](Self::authorize) to send `auth`.
+    /// guessing. Call [`authorize`](Self::authorize) first, because it refuses a client that is locked out.
     pub(crate) fn authenticate(&self, token: &Token, respond: impl FnOnce(Result<(), WireError>) + Send + 'static) {
         if !self.access.is_required {
             let message = "authentication is not enabled on this server; connect without a token";

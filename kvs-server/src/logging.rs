@@ -53,9 +53,9 @@ fn filter(config: &LogConfig) -> Result<EnvFilter, ServerError> {
     // Module names have no spaces, so `info kvs_engine=debug` is a mistake. Only the module name is checked, because
     // span fields may contain spaces.
     let has_space = parts.iter().any(|part| part.split(['=', '[']).next().unwrap_or("").contains(char::is_whitespace));
-    // Reject an empty filter. If the filter contains a bare word such as `inof`, require a valid default level.
-    // Otherwise `EnvFilter` would treat a misspelled level as the name of a module, and all other modules would log
-    // nothing.
+    // Reject an empty filter. Also catch a misspelled level, such as `inof` for `info`: `EnvFilter` would treat it as a
+    // module name, and all other modules would log nothing. So if a directive has only letters, at least one directive
+    // must be a valid level.
     if has_space || !has_level && (has_word || parts.is_empty()) {
         let levels = "use one of: error, warn, info, debug, trace, or a filter such as kvs_engine=debug,info";
         return Err(ServerError::Configuration(format!("log level '{level}' is unknown; {levels}")));

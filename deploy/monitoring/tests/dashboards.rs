@@ -1,5 +1,5 @@
-//! Runs every query of the dashboards and every expression of the rules on a real Prometheus. That Prometheus scrapes
-//! an operator's metrics and real servers under load. A query without a result fails the test. The exceptions are the
+//! Runs every query of the dashboards and every expression of the rules on a real Prometheus. The metrics come from the
+//! operator's code and from real servers under load. A query without a result fails the test. The exceptions are the
 //! queries of panels with `may_be_empty`, and the complete expressions of alerts. The test also checks the metrics with
 //! promtool, counts the series and measures the duration of scrapes.
 //!

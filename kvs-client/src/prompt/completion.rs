@@ -34,8 +34,8 @@ const NONE_YET: &str = "no key found yet";
 const PAGE_KEYS: u64 = 1_000;
 /// The time limit for a completion, so that the user does not notice a delay.
 const TIMEOUT: Duration = Duration::from_millis(700);
-/// After this time, completion requests no more pages. The rest of `TIMEOUT` lets the last page arrive. A timeout in
-/// the middle of a request would drop the connection.
+/// After this time, the search for keys stops requesting pages. The rest of `TIMEOUT` lets the last page arrive. A
+/// timeout in the middle of a request would drop the connection.
 const PAGING_TIME: Duration = Duration::from_millis(500);
 
 /// The result of the search for keys.

@@ -86,9 +86,9 @@ impl ExpiryRemover {
 
     /// Removes the expired keys of a segment. Returns when to search it again; `u64::MAX` if no other key expires.
     fn remove_expired_of(&self, segment: &Arc<Segment>, now: u64) -> Result<u64> {
-        // Resetting `first_expiry` loses no expiry time, because a writer appends its record before it lowers
-        // `first_expiry`. So either the record's offset is below `appended` (this search or its retry reads the
-        // record), or its writer lowers `first_expiry` after the reset.
+        // It is safe to reset `first_expiry` during a concurrent write. A writer first appends its record, and then
+        // lowers `first_expiry`. If the writer lowers it after the reset, the new value stays. Otherwise, the record's
+        // offset is below `appended`, so this search or its retry reads the record.
         segment.first_expiry.swap(u64::MAX, Ordering::AcqRel);
         let appended = segment.appended.load(Ordering::Relaxed);
         let end = segment.written.load(Ordering::Acquire);

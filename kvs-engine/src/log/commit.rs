@@ -438,8 +438,9 @@ impl<W: Waiter> GroupCommit<W> {
         self.queue.wake_all();
         if !waiters.is_empty() {
             // Notify on a separate thread to avoid a deadlock. A callback may drop the store's last handle, which
-            // closes the store. The close waits for file changes in the directory, and this thread may be making one.
-            // If no thread can be started, the waiters are dropped, and each of them reports `Closed`.
+            // closes the store. Closing blocks until all file operations in the directory have finished, and this
+            // thread may be in the middle of such an operation. If no thread can be started, the waiters are dropped,
+            // and each of them reports `Closed`.
             let result = Err(error.clone());
             let thread = thread::Builder::new().name("log-notify".to_owned());
             if let Err(error) = thread.spawn(move || notify_all(waiters, &result)) {

@@ -140,8 +140,8 @@ fn state<'a>(backup: &KvsBackup, observed: &'a Observed, step: &Step, now: Times
     }
 }
 
-/// Builds the `Complete` condition of a successful backup. If the Job only found a backup from an earlier KvsBackup of
-/// the same name, the condition creates a warning event.
+/// Builds the `Complete` condition of a successful backup. If an earlier KvsBackup of the same name has left a backup,
+/// the Job keeps that backup and writes no new one. The operator then records a warning event.
 fn completed(backup: &KvsBackup, report: &Report) -> ConditionValue {
     let (claim, path) = (&backup.spec.target.persistent_volume_claim.claim_name, report.path(backup));
     let BackupReport { files, bytes, .. } = report.backup;

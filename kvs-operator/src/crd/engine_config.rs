@@ -25,16 +25,16 @@ pub struct EngineConfig {
     ).message("engineConfig.cacheCapacity must be a quantity of 1Mi to 1Ti, such as 256Mi"))]
     pub cache_capacity: Option<String>,
 
-    /// When acknowledged writes are durable.
+    /// Controls how soon writes become durable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sync_policy: Option<SyncPolicy>,
 }
 
-/// When acknowledged writes are durable.
+/// Controls how soon writes become durable.
 #[derive(KubeSchema, Deserialize, Serialize, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("(self.mode == 'interval') == has(self.intervalMilliseconds)").message(
-    "syncPolicy.intervalMilliseconds belongs to mode interval: give both or neither"
+    "syncPolicy.intervalMilliseconds is required if mode is interval, and forbidden otherwise"
 ))]
 pub struct SyncPolicy {
     /// `always`: fsync before each acknowledgement. `interval`: fsync every intervalMilliseconds. `os`: the operating

@@ -50,10 +50,10 @@
 - {title: fsyncs at an interval, spec: {engineConfig: {syncPolicy: {mode: interval, intervalMilliseconds: 50}}}, accept: true}
 - title: an interval that is missing
   spec: {engineConfig: {syncPolicy: {mode: interval}}}
-  reject: "syncPolicy.intervalMilliseconds belongs to mode interval: give both or neither"
+  reject: "syncPolicy.intervalMilliseconds is required if mode is interval, and forbidden otherwise"
 - title: an interval for another mode
   spec: {engineConfig: {syncPolicy: {mode: always, intervalMilliseconds: 50}}}
-  reject: "syncPolicy.intervalMilliseconds belongs to mode interval: give both or neither"
+  reject: "syncPolicy.intervalMilliseconds is required if mode is interval, and forbidden otherwise"
 - {title: a small volume, spec: {storage: {size: 64Mi}}, accept: true}
 - {title: a storage class, spec: {storage: {storageClassName: fast}}, accept: true}
 - {title: a PVC that is deleted with its store, spec: {storage: {retentionPolicy: {whenDeleted: Delete}}}, accept: true}

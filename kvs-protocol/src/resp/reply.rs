@@ -90,7 +90,8 @@ pub enum Reply {
     Name,
     /// `OK`, if the request succeeds. Afterwards, the connection has this name.
     Named(Vec<u8>),
-    /// `RESET`, if the request succeeds. Afterwards, the connection uses version 2 and has no name.
+    /// Replies with the text `RESET` if the request succeeds. Afterwards, the connection uses version 2 and has no
+    /// name.
     Reset,
 }
 

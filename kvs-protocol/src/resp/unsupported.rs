@@ -112,7 +112,7 @@ const SUBCOMMANDS: &[Row] = &[
     ("command getkeys,command getkeysandflags", "The arguments are those of Redis."),
     ("config set,config rewrite", "Change the server's configuration file; it reloads limits and the log level."),
     ("config resetstat", "Metrics on the admin port count from the server's start."),
-    ("memory doctor,memory malloc-stats,memory purge,memory stats", "Metrics on the admin port have the memory."),
+    ("memory doctor,memory malloc-stats,memory purge,memory stats", "Admin port metrics report memory usage."),
     ("object freq,object idletime,object refcount", "The server evicts no keys, so it does not count their use."),
     ("script debug,script kill", "The server runs only known scripts, which end at once."),
 ];

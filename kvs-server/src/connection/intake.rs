@@ -1,7 +1,12 @@
-//! Decides whether a connection reads more input, and moves decoded requests into the pipeline.
+//! Decides whether a connection reads more input, and moves decoded requests into the pipeline. Before the first
+//! request, it detects the protocol, registers a RESP client with the server, and refuses an unsupported protocol. It
+//! also requests commits, so that decoding does not delay the writes that this thread has already enqueued.
 //!
-//! Invariants: requests enter the pipeline in the order in which they were read; a request that can't be decoded gets
-//! an error response, and no later request is accepted.
+//! Invariants:
+//! * requests enter the pipeline in the order in which they were read;
+//! * an invalid or unsupported request gets an error response, and later requests are still accepted;
+//! * exception: after the error for `Received::Unreadable` input, no later request is accepted;
+//! * the refusal of a protocol bypasses the pipeline: it is written directly to the output, and the input stops.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -91,6 +96,10 @@ impl Intake {
 
     /// Decides what happens to the next input, and reserves the memory for a long request. `is_backing_off` means that
     /// the thread pool has refused the pending requests.
+    ///
+    /// While unsent responses block further requests, the connection *reads ahead*: it buffers input without decoding
+    /// it. Many clients send a whole pipeline before they read a response. Without read-ahead, such a client and the
+    /// server would deadlock, each waiting for the other to read.
     pub(super) fn plan_read(&mut self, buffers: &mut Buffers, is_backing_off: bool) -> Input {
         if self.close_reason == Some(CloseReason::Unread) && !buffers.reader.has_ended {
             // Keep reading, because the client may block on sending its remaining requests and never read the error
@@ -127,6 +136,12 @@ impl Intake {
 
     /// Decodes requests from the received input, as far as the limits allow. Returns `true` if decoding stopped at a
     /// limit while more input is waiting.
+    ///
+    /// The first bytes of the connection determine its protocol. A RESP client is registered in `resp_clients`. For an
+    /// unsupported protocol, this method writes the refusal directly to the output, and stops the input.
+    ///
+    /// Before decoding, requests a commit if this thread's enqueued writes have waited long enough, or if the undecoded
+    /// input exceeds `COMMIT_FIRST_BYTES`.
     pub(super) fn accept_requests(&mut self, buffers: &mut Buffers, socket: Option<&TcpStream>, now: Instant) -> bool {
         let decoder = || {
             let addresses = socket.and_then(|socket| socket.peer_addr().ok().zip(socket.local_addr().ok()));

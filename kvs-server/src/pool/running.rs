@@ -2,7 +2,7 @@
 //! lets a shutdown wait for all jobs.
 //!
 //! Invariants:
-//! * `accepted` includes a job from `admit` until the job ends or `revoke` cancels it;
+//! * `admit` adds a job to `accepted`, and the job stays counted until it ends or `revoke` cancels it;
 //! * when the last job of a closed pool ends, the threads that wait in `shutdown` are woken;
 //! * counting takes no lock, because the `inline` pool counts a job for every request.
 

@@ -7,7 +7,8 @@ use super::Recorded;
 /// resolves soon after the problem ends.
 const RANGES: &[&str] = &["5m", "30m", "1h", "6h", "3d"];
 
-/// The long ranges of the alerts. The number of requests is recorded only for these ranges.
+/// The time ranges that the alerts use as their long query window. The number of requests is recorded only for these
+/// ranges.
 const LONGER: &[&str] = &["1h", "6h", "3d"];
 
 /// Every recording rule.

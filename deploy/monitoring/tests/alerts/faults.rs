@@ -157,7 +157,8 @@ const SERVERS: &[Fault] = &[
                     .collect();
                 server.ask(&lines).unwrap();
             }
-            // A clean shutdown writes a checkpoint, so the next start does not replay the record that is damaged below.
+            // Stop the server cleanly before damaging a record. The shutdown writes a checkpoint, so the next start
+            // does not replay that record.
             server.signal(Signal::TERM);
             server.wait();
             flip_a_bit(&server.directory().join("data"), b"<7>vvvv");

@@ -48,9 +48,9 @@ pub(super) fn is_recently_damaged(segment: &Segment) -> bool {
     segment.damaged_since().is_some_and(|time| time < DAMAGE_RETRY)
 }
 
-/// Whether a damaged segment prevents compactions from dropping removals. A damaged segment can't be rewritten, so all
-/// removals that are newer than its first record must be kept. Without this check, the compactor would keep repeating a
-/// compaction that frees nothing.
+/// Whether a damaged segment prevents compactions from dropping removals. A damaged segment can't be rewritten, so its
+/// obsolete values stay on disk. Compactions must keep every removal that may apply to those values, or the values
+/// would reappear. Without this check, the compactor would keep repeating a compaction that frees nothing.
 pub(super) fn damage_pins_removals(segments: &[Arc<Segment>]) -> bool {
     let sealed_of = |segment: &Arc<Segment>| segment.sealed.get().copied();
     let kept = segments.iter().filter(|segment| segment.kept_bytes() > 0).filter_map(sealed_of);

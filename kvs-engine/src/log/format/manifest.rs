@@ -267,8 +267,9 @@ impl Manifest {
         file.sync_data()
     }
 
-    /// Whether the directory's `MANIFEST` file contains this manifest. Compares the contents instead of the file's
-    /// identity, because every change creates a new file. Also returns `true` if the file exists but can't be read.
+    /// Whether the directory's `MANIFEST` file contains this manifest. Compares the contents, because the file has no
+    /// fixed inode to check: every manifest update replaces the file. Also returns `true` if the file exists but can't
+    /// be read.
     pub(crate) fn is_current(&self, storage: &dyn Storage) -> bool {
         let line = self.to_line();
         let found = storage.open_to_read(MANIFEST_NAME).and_then(|file| {
@@ -294,7 +295,7 @@ impl Manifest {
     /// room.
     ///
     /// # Errors
-    /// I/O errors; the directory has the old manifest or this one.
+    /// I/O errors. After an error, the directory may have the old or the new manifest.
     pub(crate) fn write(&self, storage: &dyn Storage) -> Result<()> {
         ballast::release_if_full(storage, || self.stage(storage))
             .and_then(|()| Self::commit(storage))

@@ -29,7 +29,7 @@ pub(super) fn by_digest(digest: &[u8]) -> Option<Script> {
     LOADED.read().unwrap_or_else(PoisonError::into_inner).get(&lower(digest)).copied()
 }
 
-/// Recognizes a text and caches its SHA-1. Returns the SHA-1 and the script.
+/// Finds the known script that matches `text`, and caches the SHA-1 of `text`. Returns the SHA-1 and the script.
 pub(super) fn load(text: &[u8]) -> Option<(String, Script)> {
     if text.len() > MAX_SCRIPT_BYTES {
         return None;
@@ -41,8 +41,8 @@ pub(super) fn load(text: &[u8]) -> Option<(String, Script)> {
     let (_, script) = KNOWN.iter().find(|(known, _)| normalized(known.as_bytes()).eq(normalized(text)))?;
     let mut loaded = LOADED.write().unwrap_or_else(PoisonError::into_inner);
     if loaded.len() >= MAX_LOADED {
-        // Reset the full cache to the built-in scripts. A client whose script is evicted gets `NOSCRIPT`, and resends
-        // it.
+        // The cache is full, so reset it to the built-in scripts. A client whose script is evicted gets `NOSCRIPT`, and
+        // resends the script.
         *loaded = of_libraries();
     }
     loaded.insert(digest.clone(), *script);

@@ -13,7 +13,7 @@ use crate::peer::{BATCH, CACHE_BYTES, Peer, Reader};
 
 struct Sled {
     database: Db,
-    /// sled's main file. It holds all data except large values, which no figure uses.
+    /// sled's main file. It holds all data except large values, which the benchmarks do not write.
     file: File,
 }
 
