@@ -112,7 +112,7 @@ pub const FRAME_DEADLINE: Duration = Duration::from_secs(10);
 pub const WRITE_DEADLINE: Duration = Duration::from_secs(300);
 /// The shorter write deadline under memory pressure. It applies in two cases:
 /// * the client's unread responses have reached the size that [`UNREAD_SHARE`] defines;
-/// * the memory pool is nearly full, and the client uses memory from the pool.
+/// * the memory pool is nearly full, and the client uses memory from the pool. The server then adds up to 2 s.
 pub const UNTAKEN_DEADLINE: Duration = Duration::from_secs(10);
 /// How often a connection with unread responses checks how full the memory pool is.
 pub const UNTAKEN_RETRY: Duration = Duration::from_secs(1);

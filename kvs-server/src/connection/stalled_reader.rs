@@ -9,11 +9,16 @@ use super::buffers::Buffers;
 use super::client::Client;
 use crate::limits::UNTAKEN_DEADLINE;
 
-/// How long the client may take to read responses. The deadline is at most `UNTAKEN_DEADLINE` while the memory pool is
-/// nearly full and this client uses memory from the pool.
+/// The shortened deadlines of different connections differ by up to this time. Otherwise, clients that stalled together
+/// would be closed together, and other stalled clients would refill the whole memory pool in one burst of CPU time.
+const STAGGER: Duration = Duration::from_secs(2);
+
+/// How long the client may take to read responses. The deadline is shortened to about `UNTAKEN_DEADLINE` while the
+/// memory pool is nearly full and this client uses memory from the pool.
 pub(super) fn write_deadline(client: &Client, buffers: &Buffers) -> Duration {
     let blocks_others = buffers.memory.is_beyond_allowance() && buffers.is_memory_short();
-    if blocks_others { client.limits.write_deadline.min(UNTAKEN_DEADLINE) } else { client.limits.write_deadline }
+    let shortened = UNTAKEN_DEADLINE + STAGGER / 64 * (client.number % 64) as u32;
+    if blocks_others { client.limits.write_deadline.min(shortened) } else { client.limits.write_deadline }
 }
 
 /// Whether the client has filled its input and output buffers, and has read nothing for [`UNTAKEN_DEADLINE`]. A client
