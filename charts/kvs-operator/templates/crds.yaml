@@ -196,7 +196,7 @@ spec:
                     - message: engineConfig.compactionThreshold must be a positive quantity of bytes, such as 1Mi
                       rule: isQuantity(self) && quantity(self).isGreaterThan(quantity('0'))
                   syncPolicy:
-                    description: When acknowledged writes are durable.
+                    description: Controls how soon writes become durable.
                     properties:
                       intervalMilliseconds:
                         description: |-
