@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 
 use super::collect::Collected;
 use super::finding::Finding;
-use crate::cluster::{Cluster, Condition, member_count};
+use crate::cluster::{Cluster, Condition};
 use crate::error::Error;
 use crate::escape;
 use crate::kubernetes::StoreName;
@@ -122,13 +122,16 @@ fn degraded(store: &Value, id: &StoreName) -> Option<Finding> {
     Some(Finding::new(cause, &degraded.message, format!("condition Degraded: {}", degraded.summary()), next))
 }
 
-/// The next command for a damaged log. A single member needs a repair. With several members, the user only has to
-/// watch: the damaged member copies the data from the others when it restarts.
+/// The next command for a damaged log. A single member needs a repair. If a majority of several members is serving, the
+/// user only has to watch: the damaged member copies the data from the others when it restarts. Without a majority, the
+/// user must first find out why the other members are down.
 fn recover(store: &Value, id: &StoreName) -> String {
-    if member_count(store) > 1 {
-        id.plugin("status")
-    } else {
-        format!("{} && {}", id.plugin("hibernate"), id.plugin("repair"))
+    let members = store["status"]["members"].as_array().map(Vec::as_slice).unwrap_or_default();
+    let serving = members.iter().filter(|member| member["ready"] == true && member["role"].is_string()).count();
+    match members.len() {
+        0 | 1 => format!("{} && {}", id.plugin("hibernate"), id.plugin("repair")),
+        count if serving * 2 > count => id.plugin("status"),
+        _ => id.plugin("logs"),
     }
 }
 

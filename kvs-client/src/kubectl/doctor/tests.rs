@@ -159,6 +159,16 @@ fn each_fault_gives_one_finding_with_a_next_command() {
 }
 
 #[test]
+fn a_missing_class_is_no_reason_to_delete_a_store_with_data() {
+    let mut collected = healthy();
+    let pvc = json!({"metadata": {"name": "data-orders-1"}, "spec": {"storageClassName": "deleted"}});
+    collected.pvcs.as_mut().unwrap().push(pvc);
+    assert_eq!(causes(&collected), ["StorageClassMissing"]);
+    let found = format!("{:?}", find(&collected));
+    assert!(!found.contains("delete the store"), "{found}");
+}
+
+#[test]
 fn a_repair_is_suggested_only_for_a_store_with_one_member() {
     let next = |ready: &[bool]| {
         let mut collected = healthy();
@@ -168,7 +178,7 @@ fn a_repair_is_suggested_only_for_a_store_with_one_member() {
         find(&collected).remove(0).next
     };
     assert!(next(&[false]).contains("kubectl kvs repair"));
-    assert_eq!(next(&[false, true, false]), id().plugin("status"), "`repair` refuses several members");
+    assert_eq!(next(&[false, true, false]), id().plugin("logs"), "`repair` refuses several members");
     assert_eq!(next(&[true, false, true]), id().plugin("status"));
 }
 

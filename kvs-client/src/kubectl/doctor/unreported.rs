@@ -23,8 +23,13 @@ fn missing_class(collected: &Collected) -> Option<Finding> {
     let classes = collected.classes.as_ref().ok()?;
     let pvc = collected.pvcs.iter().flatten().find(|pvc| pvc["spec"]["volumeName"].is_null())?;
     let class = pvc["spec"]["storageClassName"].as_str().filter(|class| !class.is_empty())?;
-    let description = "the storage class does not exist, so there is no volume; delete the store and its PVC, and create the store \
-                again with another class";
+    let has_data = collected.pvcs.iter().flatten().any(|pvc| pvc["spec"]["volumeName"].is_string());
+    let description = if has_data {
+        "the storage class does not exist, so a new member has no volume; create the class"
+    } else {
+        "the storage class does not exist, so there is no volume; delete the store and its PVCs, and create the store \
+         again with another class"
+    };
     let evidence = format!("{} asks for storage class {class}, which does not exist", pvc["metadata"]["name"]);
     (!classes.iter().any(|found| found["metadata"]["name"] == class))
         .then(|| Finding::new("StorageClassMissing", description, evidence, "kubectl get storageclasses".to_owned()))
