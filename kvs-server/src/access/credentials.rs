@@ -182,10 +182,8 @@ impl Credentials {
 
     /// Returns the highest role that is granted to any of the names in a verified certificate.
     pub(crate) fn of_certificate(&self, names: &[String]) -> Option<Role> {
-        // Only DNS names ignore case. A URI always contains a colon, and a DNS name never does.
-        let matches = |known: &str| {
-            names.iter().any(|name| if known.contains(':') { name == known } else { name.eq_ignore_ascii_case(known) })
-        };
+        let matches =
+            |known: &str| names.iter().any(|name| name.eq_ignore_ascii_case(known) && path_of(name) == path_of(known));
         let roles = self.certificates.iter().filter(|(known, _)| matches(known)).map(|(_, role)| *role);
         self.any_certificate.or_else(|| roles.max_by_key(|role| rank(Some(*role))))
     }
@@ -194,6 +192,12 @@ impl Credentials {
     pub(crate) fn counts(&self) -> (usize, usize) {
         (self.tokens.len(), self.certificates.len())
     }
+}
+
+/// The case-sensitive part of a certificate's name: everything after the scheme and the host. It is empty for a DNS name.
+fn path_of(name: &str) -> &str {
+    let rest = name.split_once(':').map_or("", |(_, rest)| rest);
+    rest.strip_prefix("//").map_or(rest, |rest| rest.split_once('/').map_or("", |(_, path)| path))
 }
 
 /// A role as a number, for atomic variables and constant-time selection. A higher rank has more permissions.
@@ -315,14 +319,14 @@ mod tests {
 
     #[test]
     fn certificate_gets_the_highest_role_of_its_exactly_matching_names() {
-        let text = "certificates:\n- {name: a, role: read, dns: A.example}\n- {name: b, role: write, uri: 'x:/b'}\n";
+        let text = "certificates:\n- {name: a, role: read, dns: A.example}\n- {name: b, role: write, uri: 'x://h/b'}\n";
         let credentials = Credentials::parse(text).unwrap();
         let of =
             |names: &[&str]| credentials.of_certificate(&names.iter().map(ToString::to_string).collect::<Vec<_>>());
         assert_eq!(of(&["a.example"]), Some(Role::Read));
-        assert_eq!(of(&["a.example", "x:/b"]), Some(Role::Write));
+        assert_eq!(of(&["a.example", "X://H/b"]), Some(Role::Write));
         assert_eq!((of(&[]), of(&["b.a.example"]), of(&["*.example"])), (None, None, None));
-        assert_eq!(of(&["x:/B"]), None, "a URI is case-sensitive");
+        assert_eq!(of(&["x://h/B"]), None, "the path of a URI is case-sensitive");
         assert_eq!(Credentials::of_any_certificate().of_certificate(&[]), Some(Role::Write));
     }
 
