@@ -4,6 +4,7 @@
 use crate::support;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use kvs_engine::repair::plan_storage;
@@ -457,18 +458,20 @@ fn damage_is_found_while_the_store_serves() {
 fn verification_during_writes_and_compactions_reports_nothing() {
     let disk = MemoryStorage::new();
     let store = open(&disk).unwrap();
+    let has_verified = AtomicBool::new(false);
     std::thread::scope(|scope| {
         // The writer stops by itself, so the scope ends even if an assertion below fails.
         let writer = scope.spawn(|| {
-            while store.stats().compactions < 20 {
+            while store.stats().compactions < 20 || !has_verified.load(Ordering::Relaxed) {
                 (0..300)
                     .for_each(|number| store.set(format!("key-{}", number % 50), format!("value {number}")).unwrap());
                 store.compact().unwrap();
             }
         });
         while !writer.is_finished() {
-            let report = store.verify().unwrap();
-            assert!(report.findings.is_empty(), "{report:?}");
+            let report = store.verify();
+            has_verified.store(true, Ordering::Relaxed);
+            assert!(report.as_ref().is_ok_and(|report| report.findings.is_empty()), "{report:?}");
         }
     });
 }

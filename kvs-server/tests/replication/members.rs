@@ -61,14 +61,17 @@ fn set_until_acknowledged(client: &mut Wire) {
 fn a_member_without_a_leader_returns_outcome_unknown_or_no_leader() {
     let members = Members::start();
     let set = json!({"set": {"key": "k", "value": "v"}}).to_string();
+    let mut attempts = 0;
     let (mut client, other) = until("the leader is killed while a forwarded set is pending", || {
+        attempts += 1;
+        let key = format!("forwarded-{attempts}");
         let leader = members.leader();
         let (last, other) = ((leader + 1) % MEMBERS, (leader + 2) % MEMBERS);
         let mut client = Wire::connect(members.addrs[last]);
         set_until_acknowledged(&mut client);
         let process = members.take(leader);
         process.signal(Signal::STOP);
-        client.send(format!("{set}\n"));
+        client.send(format!("{}\n", json!({"set": {"key": key, "value": "v"}})));
         // No metric shows that the member has forwarded the set. If the member is slower than this sleep, or the leader
         // has changed, the set has a known outcome and the attempt is repeated.
         std::thread::sleep(Duration::from_millis(100));
@@ -77,6 +80,9 @@ fn a_member_without_a_leader_returns_outcome_unknown_or_no_leader() {
         if response == "{\"ok\":null}" || code_of(&response) == "no_leader" {
             members.start_one(leader);
             members.wait_until_ready();
+            let get = json!({"get": {"key": key}}).to_string();
+            let value = until("a get succeeds", || Some(client.ask(&get)).filter(|found| found.starts_with("{\"ok\"")));
+            assert_eq!(value == r#"{"ok":"v"}"#, response == r#"{"ok":null}"#, "{value} after {response}");
             return None;
         }
         assert_documented(&response, ErrorCode::OutcomeUnknown);
