@@ -1,58 +1,117 @@
 //! `Clock` provides the current time, which the engines compare with the expiry times of keys.
 //!
 //! Invariant: the time never goes backwards and never stops. If the system clock is set back, an expired key must not
-//! reappear, and a key that is set to expire in a minute must live for a minute.
+//! reappear, and a key that is set to expire in a minute must live for a minute. The one exception is a follower in a
+//! replicated store: it takes its time from the leader, and does not decide when keys expire.
 
+use std::ops::RangeInclusive;
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use crate::sync::StdArc;
 
+/// A smaller lead over the machine's clock is ignored, because time also passes between reading the two clocks.
+const MIN_LEAD_MS: u64 = 1_000;
+/// The value of `State::followed_lead_ms` while the clock follows no other clock.
+const NOT_FOLLOWING: u64 = u64::MAX;
+
 /// The clock that decides whether a key has expired. It counts milliseconds since 1970.
 #[derive(Clone, Default)]
 pub struct Clock {
-    /// A time source for tests; `None` for the system clock, which all stores of a process share.
-    source: Option<StdArc<Source>>,
+    /// The state of a clock for tests; `None` for the system clock, which all stores of a process share.
+    state: Option<StdArc<State>>,
 }
 
-struct Source {
-    read: Box<dyn Fn() -> u64 + Send + Sync>,
-    highest: AtomicU64,
+/// The current time is `passed_ms() + offset_ms`.
+struct State {
+    machine_time: Box<dyn Fn() -> u64 + Send + Sync>,
+    /// The start of the monotonic time; `None` in a clock for tests, where time does not pass by itself.
+    began: Option<Instant>,
+    /// Grows when the machine's clock jumps forward, unless this clock follows another one.
+    offset_ms: AtomicU64,
+    /// The lead of the followed clock over the clock of its machine.
+    followed_lead_ms: AtomicU64,
 }
 
-/// The state of the system clock: a monotonic start instant, and an offset in milliseconds. The current time is
-/// `start.elapsed() + offset`. The offset grows when the wall clock jumps forward, and never shrinks.
-static SYSTEM: LazyLock<(Instant, AtomicU64)> = LazyLock::new(|| (Instant::now(), AtomicU64::new(0)));
+static SYSTEM: LazyLock<State> = LazyLock::new(|| {
+    let machine_time = || milliseconds(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default());
+    State::new(Box::new(machine_time), Some(Instant::now()))
+});
+
+impl State {
+    fn new(machine_time: Box<dyn Fn() -> u64 + Send + Sync>, began: Option<Instant>) -> Self {
+        Self { machine_time, began, offset_ms: AtomicU64::new(0), followed_lead_ms: AtomicU64::new(NOT_FOLLOWING) }
+    }
+
+    fn passed_ms(&self) -> u64 {
+        self.began.map_or(0, |began| milliseconds(began.elapsed()))
+    }
+
+    fn followed_lead_ms(&self) -> Option<u64> {
+        Some(self.followed_lead_ms.load(Ordering::Relaxed)).filter(|lead_ms| *lead_ms != NOT_FOLLOWING)
+    }
+}
 
 impl Clock {
     /// Creates a clock for tests that gets the time from `read`. If `read` goes backwards, the clock keeps returning
     /// the highest time so far.
     pub fn new(read: impl Fn() -> u64 + Send + Sync + 'static) -> Self {
-        Self { source: Some(StdArc::new(Source { read: Box::new(read), highest: AtomicU64::new(0) })) }
+        Self { state: Some(StdArc::new(State::new(Box::new(read), None))) }
+    }
+
+    fn state(&self) -> &State {
+        self.state.as_deref().unwrap_or_else(|| &SYSTEM)
     }
 
     /// The current time, in milliseconds since 1970.
     #[must_use]
     pub fn now(&self) -> u64 {
-        if let Some(source) = &self.source {
-            let now = (source.read)();
-            return source.highest.fetch_max(now, Ordering::Relaxed).max(now);
-        }
-        let wall_ms = milliseconds(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default());
-        let (began, highest_lead_ms) = &*SYSTEM;
-        let passed_ms = milliseconds(began.elapsed());
-        let lead_ms = wall_ms.saturating_sub(passed_ms);
-        passed_ms + highest_lead_ms.fetch_max(lead_ms, Ordering::Relaxed).max(lead_ms)
+        let state = self.state();
+        let at_least = if state.followed_lead_ms().is_some() { 0 } else { self.machine_time() };
+        let passed_ms = state.passed_ms();
+        let offset_ms = at_least.saturating_sub(passed_ms);
+        passed_ms + state.offset_ms.fetch_max(offset_ms, Ordering::Relaxed).max(offset_ms)
     }
 
     /// Moves the clock forward to `time` if the clock is behind. The members of a replicated store use this method to
     /// follow their leader's clock. Advancing the default clock affects all stores of the process.
     pub fn advance_to(&self, time: u64) {
-        match &self.source {
-            Some(source) => source.highest.fetch_max(time, Ordering::Relaxed),
-            None => SYSTEM.1.fetch_max(time.saturating_sub(milliseconds(SYSTEM.0.elapsed())), Ordering::Relaxed),
-        };
+        let state = self.state();
+        state.offset_ms.fetch_max(time.saturating_sub(state.passed_ms()), Ordering::Relaxed);
+    }
+
+    /// The time of the machine's clock, which can jump in both directions.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn machine_time(&self) -> u64 {
+        (self.state().machine_time)()
+    }
+
+    /// How far this clock is ahead of the machine's clock, in milliseconds. The two differ after the machine's clock
+    /// was set back. A clock that follows another one reports the lead of that clock.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn lead_ms(&self) -> u64 {
+        let own_lead_ms = || Some(self.now().saturating_sub(self.machine_time())).filter(|lead| *lead >= MIN_LEAD_MS);
+        self.state().followed_lead_ms().or_else(own_lead_ms).unwrap_or(0)
+    }
+
+    /// Follows another clock, whose time is now within `time`, and ignores the machine's clock until
+    /// [`stop_following`](Self::stop_following). `lead_ms` is the [`lead_ms`](Self::lead_ms) of the other clock.
+    #[doc(hidden)]
+    pub fn follow(&self, time: RangeInclusive<u64>, lead_ms: u64) {
+        let state = self.state();
+        state.followed_lead_ms.store(lead_ms, Ordering::Relaxed);
+        let [earliest, latest] = [time.start(), time.end()].map(|time| time.saturating_sub(state.passed_ms()));
+        state.offset_ms.fetch_min(latest, Ordering::Relaxed);
+        state.offset_ms.fetch_max(earliest, Ordering::Relaxed);
+    }
+
+    /// Continues from the current time, and moves forward with the machine's clock again.
+    #[doc(hidden)]
+    pub fn stop_following(&self) {
+        self.state().followed_lead_ms.store(NOT_FOLLOWING, Ordering::Relaxed);
     }
 }
 
@@ -63,5 +122,26 @@ fn milliseconds(time: Duration) -> u64 {
 impl std::fmt::Debug for Clock {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         formatter.debug_tuple("Clock").field(&self.now()).finish()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_following_clock_forgets_and_ignores_jumps_of_its_machine() {
+        let machine = StdArc::new(AtomicU64::new(900_000));
+        let read = StdArc::clone(&machine);
+        let clock = Clock::new(move || read.load(Ordering::SeqCst));
+        assert_eq!((clock.now(), clock.lead_ms()), (900_000, 0));
+        clock.follow(5_000..=5_010, 2_000);
+        assert_eq!((clock.now(), clock.lead_ms()), (5_010, 2_000));
+
+        machine.store(1_000, Ordering::SeqCst);
+        clock.stop_following();
+        assert_eq!((clock.now(), clock.lead_ms()), (5_010, 4_010));
+        machine.store(6_000, Ordering::SeqCst);
+        assert_eq!((clock.now(), clock.lead_ms()), (6_000, 0));
     }
 }

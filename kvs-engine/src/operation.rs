@@ -1,4 +1,7 @@
 //! Defines `Operation`, a request to an engine, and `Outcome`, the result of a request.
+//!
+//! The JSON form of an operation has no optional parts. An unknown field is an error, because a replica that ignored it
+//! would compute another result than the replica that wrote it.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,7 +10,7 @@ use crate::text;
 
 /// One request to an engine. Keys and values are bytes; see [`text`] for their JSON form.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase", deny_unknown_fields)]
 pub enum Operation {
     /// Reads the value of a key.
     Get {
@@ -97,7 +100,7 @@ pub enum Expected {
 
 /// What [`Operation::Update`] does with a key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase", deny_unknown_fields)]
 pub enum Action {
     /// Stores a value; the result is [`Outcome::Stored`].
     Set {
@@ -277,7 +280,7 @@ impl Condition {
 
 /// One change in a batch. In a batch, removing a missing key is not an error.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub enum Mutation {
     /// Stores a value.
     Set {

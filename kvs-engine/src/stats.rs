@@ -95,6 +95,10 @@ pub trait Observer: Send + Sync + 'static {
 
     /// A compaction has ended, after reading and writing this many bytes.
     fn compacted(&self, _took: Duration, _read_bytes: u64, _written_bytes: u64) {}
+
+    /// The leader of a replicated store has committed and applied a log entry, `took` after it proposed the entry.
+    #[doc(hidden)]
+    fn replicated(&self, _took: Duration) {}
 }
 
 impl std::fmt::Debug for dyn Observer {

@@ -270,6 +270,13 @@ impl KvStore {
         })
     }
 
+    /// How many of the [`GROUP_KEYS`] the store has. This reads only the index.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn group_keys(&self) -> u64 {
+        GROUP_KEYS.into_iter().map(|key| u64::from(self.value_bytes_at_most(key) > 0)).sum()
+    }
+
     fn back_up(&self, target: &dyn Storage, also: &[&str], links: bool) -> Result<Backup> {
         let _lock = self.core().hold_directory_lock()?;
         create::back_up(&self.core().reader.log, target, also, links)
