@@ -10,7 +10,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::{Entry, LogId, Membership, Proposal};
 
+/// An unknown field is an error, because an unknown kind of entry would otherwise look like a no-op.
 #[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 struct Line {
     term: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]

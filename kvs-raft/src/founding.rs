@@ -45,14 +45,14 @@ pub(crate) async fn found(node: &Node) -> Result<(), String> {
     if with_data.is_empty() && node.own.is_founded {
         let advice =
             "restore a backup; for an empty store, recreate the KvsStore, or remove the setting replication.founded";
-        node.own.local.fail(Error::io("all members have lost their data", io::Error::other(advice)));
+        node.local().fail(Error::io("all members have lost their data", io::Error::other(advice)));
         return Ok(());
     }
     found_as_only_voter(node).await.map_err(|error| format!("can't found the group: {error}"))
 }
 
 async fn found_as_only_voter(node: &Node) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
-    let metadata = node.own.local.metadata();
+    let metadata = node.local().metadata();
     let store = node.frontend.store.get();
     store.set(GROUP_KEY, GroupId::new(metadata.former_group.as_ref()).0)?;
     // Fsync the store first. Otherwise a power failure could undo the removal of a previous group's log position from

@@ -5,15 +5,12 @@ use std::sync::Arc;
 
 use kvs_engine::log::FramedLog;
 use kvs_engine::{Completion, Error, KvStore, KvsEngine as _, Mutation, Operation};
-use openraft::RaftMetrics;
 use tokio::sync::Notify;
 
 use crate::leadership::Leadership;
-use crate::queue::{DirectRead, Queue};
+use crate::queue::{DirectRead, Origin, Queue};
 use crate::state::POSITION_KEY;
-use crate::status::is_voter;
 use crate::store::CurrentStore;
-use crate::types::Types;
 
 /// The state that client threads share with the Raft thread.
 pub(crate) struct Frontend {
@@ -36,15 +33,17 @@ impl Frontend {
     /// Submits an operation. The leader reads a key directly from its store if no write of the key is in progress. All
     /// other operations are queued. A read of `POSITION_KEY` is always queued, because every write changes that key. If
     /// the leader's disk is full, the leader refuses operations that need more space.
-    pub(crate) fn enqueue(self: &Arc<Self>, operation: Operation, completion: Completion) {
+    pub(crate) fn enqueue(self: &Arc<Self>, operation: Operation, origin: Origin, completion: Completion) {
         if self.store.local.failure().is_some() {
             return completion.complete(Err(Error::NoLeader));
         }
         let store = self.store.get();
-        let Some(term) = self.leadership.leader_term() else { return self.queue.push(&operation, 0, completion) };
+        let Some(term) = self.leadership.leader_term() else {
+            return self.queue.push(&operation, 0, origin, completion);
+        };
         if let Operation::Get { key } = &operation
             && key != POSITION_KEY
-            && self.leadership.allows_direct_reads(term)
+            && !self.leadership.has_handed_over(term)
             && self.queue.busy.is_idle(key)
         {
             let write_count = self.queue.busy.write_count(key);
@@ -55,7 +54,7 @@ impl Frontend {
         if !is_allowed_on_full_disk(&operation) && !self.has_space() {
             return completion.complete(Err(Error::NoSpace));
         }
-        self.queue.push(&operation, stored_bytes(&store, &operation), completion);
+        self.queue.push(&operation, stored_bytes(&store, &operation), origin, completion);
     }
 
     /// Queues the result of a direct read until a majority has confirmed the leader.
@@ -77,15 +76,9 @@ impl Frontend {
         !self.store.get().is_read_only() && !self.log.is_read_only()
     }
 
-    /// Whether this member has caught up, is a voter and has not failed.
-    pub(crate) fn is_ready(&self, metrics: &RaftMetrics<Types>) -> bool {
-        let members = metrics.membership_config.membership();
-        is_voter(members, metrics.id) && self.leadership.has_joined() && self.store.local.failure().is_none()
-    }
-
-    /// Whether this member is the leader and accepts operations.
-    pub(crate) fn accepts_operations(&self) -> bool {
-        self.leadership.leader_term().is_some() && !self.queue.is_closed() && self.store.local.failure().is_none()
+    /// Whether this member accepts operations.
+    pub(crate) fn is_open(&self) -> bool {
+        !self.queue.is_closed() && self.store.local.failure().is_none()
     }
 }
 

@@ -12,12 +12,10 @@ use crate::tasks::{sleep, timeout};
 
 /// How often a leader checks whether its disk is full.
 const SPACE_CHECK: Duration = Duration::from_millis(200);
-/// How long a stopping leader waits for its successor and for the operations in progress.
-const TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a former leader keeps its connections open, so that it can refuse forwarded operations. The sender can
 /// safely resend a refused operation to the new leader. If the connection closed instead, the outcome of the operation
-/// would be unknown.
-const LINGER: Duration = Duration::from_millis(100);
+/// would be unknown. Two round trips are added to this time.
+const LINGER: Duration = Duration::from_millis(50);
 
 /// Transfers leadership whenever this member is the leader and its disk is full. Runs until the member stops.
 pub(crate) async fn when_full(node: Arc<Node>) {
@@ -42,13 +40,13 @@ pub(crate) async fn before_stop(node: &Node) {
         let own_id = *node.raft.node_id();
         let mut metrics = node.raft.metrics();
         metrics.wait_until(|metrics| metrics.current_leader.is_some_and(|leader| leader != own_id)).await.ok()?;
-        sleep(LINGER).await;
+        sleep(LINGER + 2 * node.own.timing.round_trip).await;
         while node.has_forwarded_operations() {
             sleep(LINGER).await;
         }
         Some(())
     };
-    if timeout(TIMEOUT, handed_over).await.is_err() {
+    if timeout(node.own.timing.patience(), handed_over).await.is_err() {
         tracing::warn!("no other member took over in time");
     }
 }
@@ -62,7 +60,7 @@ async fn successor(node: &Node) -> Option<u64> {
     let candidates = voters.map(|voter| async move {
         let address = &members.get_node(&voter)?.addr;
         let hello =
-            node.own.request_hello(address).await.ok().filter(|hello| hello.node == voter && hello.has_space)?;
+            node.network.request_hello(address).await.ok().filter(|hello| hello.node == voter && hello.has_space)?;
         let stays_in_group = hello.members.contains(address);
         Some((stays_in_group, voter))
     });

@@ -1,4 +1,5 @@
-//! Tracks whether this member is the leader, because only the leader may serve reads from its own store.
+//! Tracks whether this member is the leader, because only the leader may serve reads from its own store. Also tracks
+//! how much of the log this member has, and has applied.
 //!
 //! Once a leader has applied the first entry of its own term, its store has every acknowledged write. A *direct read*
 //! bypasses the log: it fetches the value from the store first, and then confirms that the member is still the leader
@@ -6,21 +7,14 @@
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
-
-use openraft::Instant as _;
 
 use crate::lock::Lock as _;
-use crate::tasks::Instant;
+use crate::types::EntryId;
 
 /// A member counts as caught up if it is at most this many log entries behind.
 pub(crate) const MAX_LAG_ENTRIES: u64 = 100;
-/// A follower treats the leader as unreachable after this long without a message. A leader sends a heartbeat every 60
-/// ms.
-const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Whether this member is the leader, and how much of the log it has applied. Operations read this state without a
-/// lock.
+/// Whether this member is the leader, and its progress in the log. Operations read this state without a lock.
 #[derive(Debug, Default)]
 pub(crate) struct Leadership {
     /// The term in which this member was elected; 0 if it is not the leader.
@@ -30,8 +24,10 @@ pub(crate) struct Leadership {
     /// The term and the index of the last applied entry.
     applied_term: AtomicU64,
     applied_index: AtomicU64,
-    /// When the last message of the leader arrived; `None` if none has arrived.
-    last_heartbeat: Mutex<Option<Instant>>,
+    /// The last entry in the log, or else the last purged one.
+    logged: Mutex<Option<EntryId>>,
+    /// The leader's commit index, as of its last message.
+    committed_index: AtomicU64,
     has_joined: AtomicBool,
 }
 
@@ -47,10 +43,26 @@ impl Leadership {
         self.applied_index.load(Ordering::Acquire)
     }
 
-    /// Records a message from the leader, with the leader's commit index.
-    pub(crate) fn record_heartbeat(&self, committed: u64) {
-        *self.last_heartbeat.locked() = Some(Instant::now());
-        self.has_joined.fetch_or(self.applied_index() + MAX_LAG_ENTRIES >= committed, Ordering::Relaxed);
+    /// Records the end of the log.
+    pub(crate) fn record_logged(&self, last: Option<EntryId>) {
+        *self.logged.locked() = last;
+    }
+
+    /// The last entry that this member has, in its log or in its store.
+    pub(crate) fn last_entry(&self) -> Option<EntryId> {
+        let applied = (self.applied_term.load(Ordering::Acquire), self.applied_index());
+        (*self.logged.locked()).max((applied.0 > 0).then_some(applied))
+    }
+
+    /// Records the commit index of the leader, whose log matches the log of this member.
+    pub(crate) fn record_committed(&self, index: u64) {
+        self.committed_index.store(index, Ordering::Relaxed);
+        self.has_joined.fetch_or(self.lag() <= MAX_LAG_ENTRIES, Ordering::Relaxed);
+    }
+
+    /// How many committed entries this follower has not applied yet.
+    pub(crate) fn lag(&self) -> u64 {
+        self.committed_index.load(Ordering::Relaxed).saturating_sub(self.applied_index())
     }
 
     /// Whether the member has caught up with its group at least once since it started.
@@ -58,16 +70,11 @@ impl Leadership {
         self.has_joined.load(Ordering::Relaxed)
     }
 
-    /// Whether a message from the leader arrived within `HEARTBEAT_TIMEOUT`.
-    pub(crate) fn has_recent_heartbeat(&self) -> bool {
-        self.last_heartbeat.locked().is_some_and(|arrived| arrived.elapsed() < HEARTBEAT_TIMEOUT)
-    }
-
     /// Records the term in which this member is the leader; `None` if it is not the leader.
     pub(crate) fn record_election(&self, term: Option<u64>) {
         if term.is_some() {
             // A leader has all committed entries, so it counts as caught up.
-            self.record_heartbeat(0);
+            self.record_committed(0);
         }
         self.elected_term.store(term.unwrap_or(0), Ordering::Release);
     }
@@ -79,31 +86,30 @@ impl Leadership {
         (elected != 0 && self.applied_term.load(Ordering::Acquire) == elected).then_some(elected)
     }
 
-    /// Sends all further reads of this term through the log, because direct reads can't be confirmed after a leadership
-    /// transfer.
-    pub(crate) fn disable_direct_reads(&self) {
+    /// Records that this leader begins to transfer leadership. All further reads of this term go through the log,
+    /// because direct reads can't be confirmed after the transfer.
+    pub(crate) fn record_hand_over(&self) {
         self.handed_over_term.store(self.elected_term.load(Ordering::Acquire), Ordering::Release);
     }
 
-    /// Whether reads in this term may access the store directly.
-    pub(crate) fn allows_direct_reads(&self, term: u64) -> bool {
-        self.handed_over_term.load(Ordering::Acquire) != term
+    /// Whether this member began to transfer leadership in this term.
+    pub(crate) fn has_handed_over(&self, term: u64) -> bool {
+        self.handed_over_term.load(Ordering::Acquire) == term
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::platform::simulate;
 
     #[test]
     fn a_member_has_joined_only_when_it_has_caught_up() {
-        let leadership = |applied: u64| {
+        let has_joined = |applied: u64| {
             let leadership = Leadership::default();
             leadership.record_applied(1, applied);
-            leadership.record_heartbeat(5_000);
-            (leadership.has_recent_heartbeat(), leadership.has_joined())
+            leadership.record_committed(5_000);
+            leadership.has_joined()
         };
-        assert_eq!(simulate(0, async { [10, 4_990].map(leadership) }), [(true, false), (true, true)]);
+        assert_eq!([10, 4_990].map(has_joined), [false, true]);
     }
 }

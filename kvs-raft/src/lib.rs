@@ -11,12 +11,16 @@
 //! The openraft crate implements the Raft protocol. No other crate of this project uses openraft's types.
 
 mod busy;
+mod dispatch;
+mod election;
 mod entry;
 mod founding;
 mod frontend;
 mod group_id;
 mod hand_over;
+mod health;
 mod leadership;
+mod liveness;
 mod local_state;
 mod lock;
 mod log;
@@ -24,6 +28,7 @@ mod log_compaction;
 mod member;
 mod membership;
 mod node;
+mod panics;
 mod peers;
 #[cfg_attr(test, path = "simulation/platform.rs")]
 mod platform;
@@ -39,9 +44,12 @@ mod state;
 mod status;
 mod store;
 mod tasks;
+mod timing;
 mod types;
 mod wire_result;
 
+#[doc(hidden)]
+pub use health::Health;
 pub use member::Group;
 pub use recover::leave_at_next_start;
 pub use replicated::ReplicatedStore;

@@ -14,14 +14,15 @@ use futures::{Stream, TryStreamExt as _, stream};
 use kvs_engine::Error;
 use kvs_engine::log::{FramedLog, ReadLimits};
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
-use openraft::{EntryPayload, OptionalSend, RaftLogReader};
+use openraft::{OptionalSend, RaftLogReader};
 
 use crate::entry;
+use crate::leadership::Leadership;
 use crate::local_state::LocalState;
 use crate::lock::Lock as _;
 use crate::platform;
 use crate::tasks::sleep;
-use crate::types::{Entry, LogId, Types, Vote};
+use crate::types::{Entry, LogId, Types, Vote, entry_id, proposed_bytes};
 
 /// Size of the cache of the newest entries, in bytes. Followers that keep up are served from this cache alone.
 const CACHE_BYTES: usize = 4 * 1024 * 1024;
@@ -35,6 +36,7 @@ const DISK_FULL_RETRY: Duration = Duration::from_millis(200);
 pub(crate) struct RaftLog {
     log: FramedLog,
     local: Arc<LocalState>,
+    leadership: Arc<Leadership>,
     cache: Arc<Mutex<EntryCache>>,
 }
 
@@ -75,12 +77,12 @@ impl EntryCache {
 }
 
 fn bytes_of(entry: &Entry) -> usize {
-    size_of::<Entry>() + if let EntryPayload::Normal(proposal) = &entry.payload { proposal.bytes() } else { 0 }
+    size_of::<Entry>() + proposed_bytes(entry)
 }
 
 impl RaftLog {
-    pub(crate) fn new(log: FramedLog, local: Arc<LocalState>) -> Self {
-        Self { log, local, cache: Arc::default() }
+    pub(crate) fn new(log: FramedLog, local: Arc<LocalState>, leadership: Arc<Leadership>) -> Self {
+        Self { log, local, leadership, cache: Arc::default() }
     }
 
     /// Reads the first entries in `start..end`, up to about `CHUNK_BYTES`. Returns at least one entry unless the range
@@ -141,14 +143,6 @@ impl RaftLog {
     }
 }
 
-/// The id of the last entry in `log`; `None` if the log is empty or can't be read.
-pub(crate) fn last_entry(log: &FramedLog) -> Option<LogId> {
-    let sequence = log.last_sequence();
-    let lines = log.read_appended(sequence, ReadLimits { records: 1, bytes: CHUNK_BYTES }).ok()?;
-    let line = lines.into_iter().find(|line| line.sequence == sequence)?;
-    Some(entry::decode(sequence - 1, &line.payload).ok()?.log_id)
-}
-
 impl RaftLogReader<Types> for RaftLog {
     async fn try_get_log_entries<R: RangeBounds<u64> + Clone + std::fmt::Debug + OptionalSend>(
         &mut self,
@@ -198,6 +192,7 @@ impl RaftLogStorage<Types> for RaftLog {
             _ => None,
         };
         let last_log_id = last.map(|entry| entry.log_id).max(last_purged_log_id);
+        self.leadership.record_logged(last_log_id.map(entry_id));
         Ok(LogState { last_purged_log_id, last_log_id })
     }
 
@@ -206,7 +201,8 @@ impl RaftLogStorage<Types> for RaftLog {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
-        self.local.change(|metadata| metadata.set_vote(vote))
+        let (local, vote) = (Arc::clone(&self.local), *vote);
+        platform::blocking(move || local.save_vote(&vote)).await
     }
 
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<Types>) -> io::Result<()>
@@ -217,6 +213,7 @@ impl RaftLogStorage<Types> for RaftLog {
         for entry in entries {
             self.begin_at(entry.log_id.index())?;
             self.append_line(&entry::encode(&entry)).await?;
+            self.leadership.record_logged(Some(entry_id(entry.log_id)));
             self.cache.locked().push(entry);
         }
         let durable =
@@ -226,6 +223,7 @@ impl RaftLogStorage<Types> for RaftLog {
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
         *self.cache.locked() = EntryCache::default();
+        self.leadership.record_logged(last.map(entry_id));
         self.log.truncate_after(last.map_or(0, |last| last.index() + 1)).map_err(io::Error::other)
     }
 
@@ -246,7 +244,6 @@ mod tests {
     use tempfile::TempDir;
 
     use super::*;
-    use crate::leadership::Leadership;
     use crate::state::State;
     use crate::store::CurrentStore;
 
@@ -255,12 +252,12 @@ mod tests {
     impl StoreBuilder<Types, RaftLog, State, TempDir> for Stores {
         async fn build(&self) -> Result<(TempDir, RaftLog, State), StorageError<Types>> {
             let directory = tempfile::tempdir().unwrap();
-            let local = Arc::new(LocalState::open(directory.path().to_owned()).unwrap());
+            let local = Arc::new(LocalState::new(directory.path().to_owned(), None));
             let log = FramedLog::open(directory.path().join("log"), LogOptions::default()).unwrap();
             let data = directory.path().join("data");
             let store = CurrentStore::open(&data, directory.path(), Options::default(), Arc::clone(&local)).unwrap();
-            let state = State::open(Arc::new(store), Arc::new(Leadership::default())).unwrap();
-            Ok((directory, RaftLog::new(log, local), state))
+            let state = State::open(Arc::new(store), Arc::default()).unwrap();
+            Ok((directory, RaftLog::new(log, local, Arc::default()), state))
         }
     }
 

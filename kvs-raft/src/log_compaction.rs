@@ -11,12 +11,12 @@ use openraft::async_runtime::watch::WatchReceiver as _;
 use crate::node::Node;
 use crate::tasks::sleep;
 
-/// Number of bytes that are appended between two compactions. The log grows to at most twice this size.
-const LOG_BYTES: u64 = 128 * 1024 * 1024;
-/// Replaces `LOG_BYTES` as the number of bytes between two compactions while any member needs a snapshot.
+/// Number of bytes that are appended between two compactions. The entries take at most twice this size.
+const LOG_BYTES: u64 = 120 * 1024 * 1024;
+/// Replaces `LOG_BYTES` as the number of bytes between two compactions while a member receives a snapshot.
 const MAX_LOG_BYTES: u64 = 16 * LOG_BYTES;
-/// How often the size of the log is checked.
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// How often the size of the log is checked. The log can grow by several MiB in this time.
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Compacts the log periodically. Runs until the member stops.
 pub(crate) async fn compact_log(node: Arc<Node>) {
@@ -26,8 +26,8 @@ pub(crate) async fn compact_log(node: Arc<Node>) {
         let appended = initial_bytes + node.frontend.log.stats().appended_bytes;
         // Keep more entries while a member receives a snapshot, because that member needs all entries after the
         // snapshot. Cap the limit at `free space / 4` bytes, so that the store has space to grow.
-        let limit = if member_needs_snapshot(&node) { MAX_LOG_BYTES } else { LOG_BYTES };
-        let limit = limit.min(node.own.local.free_bytes() / 4).max(1);
+        let limit = if is_sending_snapshot(&node) { MAX_LOG_BYTES } else { LOG_BYTES };
+        let limit = limit.min(node.local().free_bytes() / 4).max(1);
         if appended - appended_at_last_compaction < limit {
             continue;
         }
@@ -56,9 +56,11 @@ pub(crate) async fn purge_first_entries(node: &Node) -> Result<(), String> {
     done.map_err(|error| error.to_string())
 }
 
-/// Whether any member needs a snapshot. This is the case if the leader has purged entries that the member lacks.
-fn member_needs_snapshot(node: &Node) -> bool {
-    let metrics = node.raft.metrics();
+/// Whether a member that responds lacks entries that the leader has purged. A member that is down does not count,
+/// because it will get a newer snapshot when it returns.
+fn is_sending_snapshot(node: &Node) -> bool {
+    let (contacts, metrics) = (node.network.contacts(), node.raft.metrics());
     let metrics = metrics.borrow_watched();
-    metrics.replication.iter().flatten().any(|(_, last)| last.as_ref() < metrics.purged.as_ref())
+    let lacks_entries = |member| metrics.replication.as_ref()?.get(member).map(|last| *last < metrics.purged);
+    contacts.values().any(|contact| lacks_entries(&contact.hello.node) == Some(true))
 }

@@ -1,6 +1,6 @@
 //! Opens the store, the log and the listener of a member, before the member joins its group. Opening creates missing
-//! directories, and carries out a pending `recover`. If the member needs a rebuild, opening contacts the other members
-//! and may delete the store and the log (see `rebuild.rs`).
+//! directories, and carries out a pending `recover`. It contacts the other members, and may delete the store and the log
+//! if they can't be trusted (see `rebuild.rs`).
 //!
 //! Invariant: a member without a stored Raft vote belongs to no group, and deletes its log at startup. Leaving a group
 //! therefore takes only one atomic write, which removes the vote from `member.json`.
@@ -8,22 +8,26 @@
 use std::fs;
 use std::io;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use kvs_engine::limits::HIGHEST_MAX_PAYLOAD_BYTES;
 use kvs_engine::log::{FramedLog, LogOptions};
 use kvs_engine::storage::RealStorage;
-use kvs_engine::{Error, Options, Result, SyncPolicy};
+use kvs_engine::{Error, Observer, Options, Result, SyncPolicy};
 
 use crate::frontend::Frontend;
-use crate::local_state::{DIRECTORY, LocalState};
-use crate::peers::connection::LocalMember;
+use crate::liveness::Liveness;
+use crate::local_state::{DIRECTORY, LOG_DIRECTORY, LocalState, Metadata};
+use crate::peers::local_member::LocalMember;
+use crate::peers::network::Network;
 use crate::peers::secure::Security;
 use crate::platform::Listener;
-use crate::queue::Queue;
-use crate::rebuild::discard_if_replaceable;
-use crate::recover::leave_if_requested;
+use crate::queue::{Origin, Queue};
+use crate::rebuild::{self, Inspection};
+use crate::recover::{self, leave_if_requested};
 use crate::store::CurrentStore;
+use crate::timing::Timing;
 
 /// The replication settings: the members of the group, and how they authenticate each other.
 #[derive(Clone, PartialEq, Eq)]
@@ -45,34 +49,55 @@ pub struct Group {
 pub(crate) struct Member {
     pub(crate) frontend: Arc<Frontend>,
     pub(crate) own: Arc<LocalMember>,
+    pub(crate) network: Arc<Network>,
     pub(crate) listener: Listener,
 }
 
 impl Member {
-    /// Opens the member's files. Deletes damaged data if the other members can replace it.
+    /// Opens the member's files. Deletes data that can't be trusted, if the other members can replace it.
     ///
     /// # Errors
-    /// As [`KvStore::open_with`](kvs_engine::KvStore::open_with), and I/O errors if the address can't be used.
-    pub(crate) async fn open(directory: &Path, options: &Options, group: Group) -> Result<Self> {
+    /// As [`KvStore::open_with`](kvs_engine::KvStore::open_with), and I/O errors if the address can't be used or the
+    /// data can't be trusted.
+    pub(crate) async fn open(directory: &Path, options: &Options, group: Group, timing: Timing) -> Result<Self> {
         let Group { members, own: address, secrets, is_founded } = group;
-        let listener = Listener::bind(&address).await;
-        let listener =
-            listener.map_err(|error| Error::io(format!("listening on {address} for the other members"), error))?;
         let raft = directory.join(DIRECTORY);
-        RealStorage::create(directory).and_then(|_| RealStorage::create(&raft)).map_err(failed("creating", &raft))?;
-        let local = Arc::new(LocalState::open(raft.clone()).map_err(failed("opening", &raft))?);
         let security = Security::new(&secrets).map_err(failed("securing", &raft))?;
-        let own = Arc::new(LocalMember { local: Arc::clone(&local), address, security, members, is_founded });
-        let mut opened = open_files(directory, options, &local).await;
-        let needs_rebuild = match &opened {
-            Ok(_) => local.metadata().needs_rebuild,
-            Err(error) => matches!(error, Error::Corruption { .. }),
+        let (clock, liveness, metrics) = (options.clock.clone(), Liveness::new(timing), OnceLock::new());
+        let own = Arc::new(LocalMember { address, security, members, is_founded, timing, clock, liveness, metrics });
+        let network = Network::open(&own);
+        // Ask before listening. Otherwise members that start together would wait for each other's responses.
+        let lead = if raft.exists() { rebuild::ask_leader(&network).await } else { None };
+        let listener = Listener::bind(&own.address).await;
+        let listener = listener
+            .map_err(|error| Error::io(format!("listening on {} for the other members", own.address), error))?;
+        RealStorage::create(directory).and_then(|_| RealStorage::create(&raft)).map_err(failed("creating", &raft))?;
+
+        let (local, damage) = read_metadata(directory).map_err(failed("opening", &raft))?;
+        let inspection = Inspection { data: directory, own: &own, network: &network, local: &local };
+        let kept = match damage {
+            Some(damage) => inspection.discard_without_metadata(&damage, options).await.map(|()| None)?,
+            None => inspection.keep_or_discard(open_files(directory, options, &local).await, lead).await?,
         };
-        if needs_rebuild && discard_if_replaceable(&own).await.map_err(failed("replacing the data of", &raft))? {
-            drop(opened);
-            opened = open_files(directory, options, &local).await;
+        let frontend = match kept {
+            Some(frontend) => frontend,
+            None => open_files(directory, options, &local).await?,
+        };
+        Ok(Self { frontend: Arc::new(frontend), own, network, listener })
+    }
+}
+
+/// Reads `member.json`. If it is damaged, returns the state of a new member, and the damage.
+fn read_metadata(data: &Path) -> io::Result<(Arc<LocalState>, Option<io::Error>)> {
+    let state = |metadata| Arc::new(LocalState::new(data.join(DIRECTORY), metadata));
+    match Metadata::read(&data.join(DIRECTORY)) {
+        Ok(metadata) => Ok((state(metadata), None)),
+        Err(error) if error.kind() != io::ErrorKind::InvalidData => Err(error),
+        Err(_) if recover::is_requested(data) => {
+            let local = state(None);
+            recover::replace_metadata(data, &local).map(|()| (local, None))
         }
-        Ok(Self { frontend: Arc::new(opened?), own, listener })
+        Err(damage) => Ok((state(None), Some(damage))),
     }
 }
 
@@ -81,7 +106,9 @@ async fn open_files(directory: &Path, options: &Options, local: &Arc<LocalState>
     let raft = directory.join(DIRECTORY);
     let queue = Arc::new(Queue::default());
     let store = Arc::new(CurrentStore::open(directory, &raft, store_options(options, &queue), Arc::clone(local))?);
-    let log_directory = raft.join("log");
+    // The open store holds the lock of the directory, so no other server uses the file.
+    local.change(|_| ()).map_err(failed("opening", &raft))?;
+    let log_directory = raft.join(LOG_DIRECTORY);
     let open_log = || FramedLog::open(&log_directory, log_options(options));
     leave_if_requested(&raft, open_log, &store).await?;
     if local.metadata().vote().is_none() {
@@ -107,7 +134,7 @@ fn store_options(options: &Options, queue: &Arc<Queue>) -> Options {
         // crash.
         sync: SyncPolicy::Os,
         remove_expired: Some(Arc::new(move |operation, completion| {
-            queue.push(&operation, 0, completion);
+            queue.push(&operation, 0, Origin::Local, completion);
             queue.wake();
         })),
         ..options.clone()
@@ -123,7 +150,21 @@ fn log_options(options: &Options) -> LogOptions {
         // Let the log use the reserved disk space, so that clients can still remove keys when the disk is full. While
         // its disk is full, the leader refuses writes that need more space.
         uses_reserve: true,
+        observer: Arc::new(DiskEvents(Arc::clone(&options.observer))),
         ..LogOptions::default()
+    }
+}
+
+/// Reports the writes and fsyncs of the Raft log. Its other events do not concern the requests of clients.
+struct DiskEvents(Arc<dyn Observer>);
+
+impl Observer for DiskEvents {
+    fn written(&self, took: Duration, bytes: u64) {
+        self.0.written(took, bytes);
+    }
+
+    fn synced(&self, took: Duration, records: u64, bytes: u64) {
+        self.0.synced(took, records, bytes);
     }
 }
 

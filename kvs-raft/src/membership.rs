@@ -6,7 +6,9 @@
 //! * the leader adds or removes addresses only if a majority of the voters responds, and every responding member has
 //!   the leader's member list. An outdated list on one member therefore changes nothing;
 //! * new members become voters together, when all of them have caught up. A group that grows from one voter to three
-//!   therefore never has exactly two voters.
+//!   therefore never has exactly two voters;
+//! * while a member does not respond, the voters keep their addresses. A member with a new disk still replaces the
+//!   voter at its address.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,9 +19,10 @@ use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::{BasicNode, ChangeMembers};
 
 use crate::founding::found;
+use crate::lock::Lock as _;
 use crate::log_compaction::purge_first_entries;
 use crate::node::{Node, has_caught_up};
-use crate::peers::Hello;
+use crate::peers::hello::Hello;
 use crate::tasks::sleep;
 use crate::types::Membership;
 
@@ -71,8 +74,10 @@ pub(crate) async fn converge(node: Arc<Node>) {
             "this server is not one of replication.members, and leaves the group"
         );
     }
-    let mut last_problem = None;
     loop {
+        let metrics = node.raft.metrics().borrow_watched().clone();
+        node.network.set_addresses(&all_addresses(&node, metrics.membership_config.membership()));
+        node.fail_if_replaced();
         let problem = if node.frontend.leadership.leader_term().is_some() {
             take_next_step(&node).await.err()
         } else if node.hello().has_group {
@@ -80,11 +85,9 @@ pub(crate) async fn converge(node: Arc<Node>) {
         } else {
             found(&node).await.err()
         };
-        if problem != last_problem {
-            if let Some(problem) = &problem {
-                tracing::warn!("{problem}");
-            }
-            last_problem = problem;
+        let before = std::mem::replace(&mut *node.problem.locked(), problem.clone());
+        if let Some(problem) = problem.filter(|problem| Some(problem) != before.as_ref()) {
+            tracing::warn!("{problem}");
         }
         sleep(CHECK_INTERVAL).await;
     }
@@ -100,32 +103,41 @@ async fn take_next_step(node: &Node) -> Result<(), String> {
     // If the members disagree on the member list, keep the addresses of the current voters. The leader can then still
     // replace a member that lost its disk, because the replacement has the same address.
     let addresses = if agreed.is_ok() { node.own.members.clone() } else { voter_addresses(members) };
-    let mut wanted = BTreeMap::new();
+    let (mut wanted, mut unresponsive) = (BTreeMap::new(), None);
     for address in &addresses {
-        if let Some(hello) = hellos.get(address) {
-            check_data(node, address, hello)?;
-            wanted.insert(hello.node, address.clone());
-        }
+        let member = match hellos.get(address) {
+            Some(hello) => Some(check_data(node, members, address, hello).map(|()| hello.node)?),
+            None => {
+                unresponsive = Some(address);
+                members.voter_ids().find(|voter| members.get_node(voter).is_some_and(|at| at.addr == *address))
+            }
+        };
+        wanted.extend(member.map(|member| (member, address.clone())));
     }
-    // Until every member responds, the voters stay as they are.
-    let unresponsive = addresses.iter().find(|address| !hellos.contains_key(*address));
-    let has_caught_up =
-        |member: u64| unresponsive.is_none() && (member == metrics.id || has_caught_up(&metrics, member));
+    let may_change =
+        unresponsive.is_none() || BTreeSet::from_iter(&addresses) == voter_addresses(members).iter().collect();
+    let has_caught_up = |member: u64| {
+        may_change
+            && (member == metrics.id || !hellos.contains_key(&wanted[&member]) || has_caught_up(&metrics, member))
+    };
     if let Some(step) = next_step(members, &wanted, has_caught_up) {
         apply_step(node, step, members).await.map_err(|error| format!("can't change the members yet: {error}"))?;
     }
     match unresponsive {
-        // Connect to the unresponsive member again, to get the cause for the error message.
+        // Ask the unresponsive member again, to get the cause for the error message.
         Some(address) => node.request_hello(address).await.map(drop),
         None => agreed,
     }
 }
 
-/// Requests the [`Hello`] of all configured and all current members.
+/// The addresses of all configured and all current members.
+fn all_addresses<'a>(node: &'a Node, members: &'a Membership) -> BTreeSet<&'a String> {
+    members.nodes().map(|(_, at)| &at.addr).chain(&node.own.members).collect()
+}
+
 async fn request_all_hellos(node: &Node, members: &Membership) -> Hellos {
-    let addresses: BTreeSet<&String> = members.nodes().map(|(_, at)| &at.addr).chain(&node.own.members).collect();
-    let requests =
-        addresses.into_iter().map(async |address| Some((address.clone(), node.request_hello(address).await.ok()?)));
+    let addresses = all_addresses(node, members).into_iter();
+    let requests = addresses.map(async |address| Some((address.clone(), node.request_hello(address).await.ok()?)));
     join_all(requests).await.into_iter().flatten().collect()
 }
 
@@ -144,7 +156,10 @@ fn check_lists(list: &[String], members: &Membership, hellos: &Hellos) -> Result
 }
 
 /// Returns an error if the member at `address` has data of its own that joining this group would overwrite.
-fn check_data(node: &Node, address: &str, hello: &Hello) -> Result<(), String> {
+fn check_data(node: &Node, members: &Membership, address: &str, hello: &Hello) -> Result<(), String> {
+    if let Some(other) = members.get_node(&hello.node).filter(|at| at.addr != address && address != node.own.address) {
+        return Err(format!("{address} has the data of the member {}; empty its data directory", other.addr));
+    }
     if hello.group.is_some() && hello.group != node.frontend.store.group() {
         return Err(format!("{address} has the data of another group; empty its data directory"));
     }
@@ -155,7 +170,7 @@ fn check_data(node: &Node, address: &str, hello: &Hello) -> Result<(), String> {
 }
 
 async fn apply_step(node: &Node, step: Step, members: &Membership) -> Result<(), String> {
-    let has_purged = node.own.local.metadata().purged().is_some();
+    let has_purged = node.local().metadata().purged().is_some();
     match step {
         // The log does not contain data that was written before the group was founded. Purge the log first, which
         // forces the leader to send a full snapshot to each new member.

@@ -2,8 +2,14 @@
 //! response, and the responses are sent in the order of the requests.
 
 pub(crate) mod client;
-pub(crate) mod connection;
+mod connection;
+pub(crate) mod dial;
 pub(crate) mod forward;
+pub(crate) mod hello;
+pub(crate) mod local_member;
+pub(crate) mod network;
+mod probe;
+mod route;
 pub(crate) mod secure;
 pub(crate) mod server;
 mod snapshot;
@@ -19,41 +25,24 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
-use crate::group_id::GroupId;
 use crate::types::{Types, Vote};
 use crate::wire_result::WireResult;
+use hello::{Hello, Lead};
 
-/// The version of the protocol between members. A member refuses a version that it does not support.
+/// The version of the protocol between members. A member refuses a version that it does not support. Compatible changes
+/// raise the [level](hello::LEVEL) instead.
 pub(crate) const VERSION: u32 = 1;
-
-/// The state that a member reports at the start of each connection.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct Hello {
-    pub(crate) node: u64,
-    /// Whether the member belongs to a group.
-    pub(crate) has_group: bool,
-    /// The id of the member's group; `None` until the member has the data of the group.
-    pub(crate) group: Option<GroupId>,
-    /// Whether the member's store has keys, or the member has left a group with `recover`.
-    pub(crate) has_data: bool,
-    /// Whether the member's disk has space for writes.
-    pub(crate) has_space: bool,
-    /// The list of members in the member's configuration.
-    pub(crate) members: Vec<String>,
-    /// The node ids of the voters if the member is the leader; otherwise empty.
-    #[serde(rename = "leads")]
-    pub(crate) voters: Vec<u64>,
-    /// The node ids of the learners.
-    pub(crate) learners: Vec<u64>,
-}
+/// A connection keeps at most this many bytes of its buffer between two messages.
+const BUFFER_BYTES: usize = 2 * 1024 * 1024;
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", bound = "")]
 pub(crate) enum Request {
-    /// The first request on each connection.
+    /// The first request on each connection, and the request of a probe.
     Hello {
         version: u32,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        lead: Option<Lead>,
     },
     Append(AppendEntriesRequest<Types>),
     Vote(VoteRequest<Types>),
@@ -72,7 +61,7 @@ pub(crate) enum Request {
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", bound = "")]
 pub(crate) enum Response {
-    Hello(Hello),
+    Hello(Box<Hello>),
     Append(AppendEntriesResponse<Types>),
     Vote(VoteResponse<Types>),
     Snapshot(SnapshotResponse<Types>),
@@ -101,5 +90,6 @@ pub(crate) async fn read_message<T: DeserializeOwned>(
     }
     let message = serde_json::from_slice(line)?;
     line.clear();
+    line.shrink_to(BUFFER_BYTES);
     Ok(Some(message))
 }

@@ -10,10 +10,18 @@ use std::time::Duration;
 
 use kvs_engine::log::FramedLog;
 use kvs_engine::{KvStore, KvsEngine as _, Result};
+use socket2::{SockRef, TcpKeepalive};
 use tokio::net::{TcpListener, TcpStream};
 
 pub(crate) type Runtime = openraft::impls::TokioRuntime;
 pub(crate) type Stream = TcpStream;
+/// The IP addresses of a member.
+pub(crate) type Endpoint = Vec<SocketAddr>;
+
+/// The time between two TCP keepalive packets on an idle connection.
+const KEEPALIVE: Duration = Duration::from_secs(10);
+/// A connection breaks if the other machine does not acknowledge a packet for this long.
+const TCP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A random number from 1 to 2^53 - 1. Every JSON parser represents numbers in this range exactly.
 pub(crate) fn random() -> u64 {
@@ -32,6 +40,14 @@ pub(crate) fn in_background(work: impl FnOnce() + Send + 'static) {
     let _ = std::thread::Builder::new().name("kvs-raft-remove".to_owned()).spawn(work);
 }
 
+/// Runs a task on a new thread, with a runtime of its own.
+pub(crate) fn spawn_apart(work: impl Future<Output = ()> + Send + 'static) {
+    let started = tokio::runtime::Builder::new_current_thread().enable_all().build().and_then(|runtime| {
+        std::thread::Builder::new().name("kvs-raft-probe".to_owned()).spawn(move || runtime.block_on(work))
+    });
+    started.expect("a member can't work without its threads");
+}
+
 /// Calls `durable` when all entries of the log are on the disk.
 pub(crate) fn sync_log(log: &FramedLog, durable: impl FnOnce(Result<u64>) + Send + 'static) -> Result<()> {
     log.when_durable(log.last_sequence(), durable)
@@ -47,11 +63,24 @@ pub(crate) fn sync_store(store: &KvStore) -> Result<()> {
     store.flush()
 }
 
-/// Connects to another member. The connection breaks if a packet is not acknowledged within `time_limit`.
-pub(crate) async fn connect(address: &str, time_limit: Option<Duration>) -> io::Result<Stream> {
-    let stream = TcpStream::connect(address).await?;
+/// Looks up the IP addresses of a host and a port.
+pub(crate) async fn resolve(address: String) -> io::Result<Endpoint> {
+    Ok(tokio::net::lookup_host(address).await?.collect())
+}
+
+/// Connects to another member.
+pub(crate) async fn connect(endpoint: &Endpoint) -> io::Result<Stream> {
+    let stream = configured(TcpStream::connect(&endpoint[..]).await?)?;
+    // Discard unsent requests when the connection is dropped. They must not arrive after those of a later connection.
+    SockRef::from(&stream).set_linger(Some(Duration::ZERO))?;
+    Ok(stream)
+}
+
+fn configured(stream: TcpStream) -> io::Result<Stream> {
     stream.set_nodelay(true)?;
-    socket2::SockRef::from(&stream).set_tcp_user_timeout(time_limit)?;
+    let socket = SockRef::from(&stream);
+    socket.set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE))?;
+    socket.set_tcp_user_timeout(Some(TCP_TIMEOUT))?;
     Ok(stream)
 }
 
@@ -68,8 +97,6 @@ impl Listener {
     }
 
     pub(crate) async fn accept(&mut self) -> io::Result<Stream> {
-        let (stream, _) = self.0.accept().await?;
-        stream.set_nodelay(true)?;
-        Ok(stream)
+        configured(self.0.accept().await?.0)
     }
 }

@@ -7,6 +7,8 @@
 //! Invariant: operations leave the queue in the order of their arrival.
 
 use std::collections::VecDeque;
+use std::mem::take;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -18,6 +20,7 @@ use tokio::sync::Notify;
 use crate::busy::{BusyGuard, BusyKeys};
 use crate::lock::Lock as _;
 use crate::tasks::Instant;
+use crate::timing::allowance;
 
 /// Maximum number of operations and of bytes in one log entry.
 const MAX_OPERATIONS: usize = 1024;
@@ -27,22 +30,49 @@ const MAX_BYTES: usize = 256 * 1024;
 #[derive(Debug)]
 pub(crate) struct PendingBatch {
     pub(crate) operations: Vec<Box<RawValue>>,
-    completions: Vec<(Completion, BusyGuard)>,
-    bytes: usize,
+    waiters: Vec<Waiter>,
+    /// The size of the operations, and of the stored values that they may read or rewrite.
+    pub(crate) bytes: usize,
     /// Whether the batch is read-only, and so can be retried safely.
     pub(crate) is_read_only: bool,
     pub(crate) created_at: Instant,
-    /// Whether the batch was requeued, because an attempt to send it found no leader.
-    pub(crate) is_requeued: bool,
+    /// Whether the batch was requeued. It then takes no more operations, because later batches may be on their way.
+    is_requeued: bool,
     /// The position of the batch in the order of arrival.
     number: u64,
+}
+
+/// The receiver of an operation's result.
+#[derive(Debug)]
+struct Waiter {
+    completion: Completion,
+    busy: BusyGuard,
+    origin: Origin,
+}
+
+/// Where an operation comes from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Origin {
+    /// A client of this member, or the member itself.
+    Local,
+    /// Another member has forwarded the operation to this member, as the leader of this term.
+    Forwarded { term: u64 },
+}
+
+impl Waiter {
+    fn complete(self, result: Result<Outcome>) {
+        // Mark the key as idle before completing the operation, because the client may send its next request
+        // immediately.
+        drop(self.busy);
+        self.completion.complete(result);
+    }
 }
 
 impl PendingBatch {
     fn new(number: u64) -> Self {
         Self {
             operations: Vec::new(),
-            completions: Vec::new(),
+            waiters: Vec::new(),
             bytes: 0,
             is_read_only: true,
             created_at: Instant::now(),
@@ -53,18 +83,28 @@ impl PendingBatch {
 
     /// Completes each operation with its result.
     pub(crate) fn complete(self, results: Vec<Result<Outcome>>) {
-        for ((completion, guard), result) in self.completions.into_iter().zip(results) {
-            // Mark the key as idle before completing the operation, because the client may send its next request
-            // immediately.
-            drop(guard);
-            completion.complete(result);
-        }
+        self.waiters.into_iter().zip(results).for_each(|(waiter, result)| waiter.complete(result));
     }
 
     /// Completes all operations with the same error.
-    pub(crate) fn fail(self, error: &Error) {
-        let results = self.completions.iter().map(|_| Err(error.clone())).collect();
-        self.complete(results);
+    fn fail(self, error: &Error) {
+        self.waiters.into_iter().for_each(|waiter| waiter.complete(Err(error.clone())));
+    }
+
+    /// Refuses the forwarded operations whose term is over.
+    pub(crate) fn refuse_forwarded(&mut self, is_over: impl Fn(u64) -> bool) {
+        let is_refused = |waiter: &Waiter| matches!(waiter.origin, Origin::Forwarded { term } if is_over(term));
+        if !self.waiters.iter().any(is_refused) {
+            return;
+        }
+        for (operation, waiter) in take(&mut self.operations).into_iter().zip(take(&mut self.waiters)) {
+            if is_refused(&waiter) {
+                waiter.complete(Err(Error::NoLeader));
+            } else {
+                self.operations.push(operation);
+                self.waiters.push(waiter);
+            }
+        }
     }
 }
 
@@ -97,7 +137,7 @@ pub(crate) struct DirectRead {
 struct State {
     batches: VecDeque<PendingBatch>,
     reads: Vec<DirectRead>,
-    /// The batches that were proposed or forwarded, oldest first.
+    /// The batches that were proposed or forwarded, oldest first, each with the start of its timeout.
     sent: VecDeque<(Instant, SentBatch)>,
     next_number: u64,
     is_closed: bool,
@@ -109,21 +149,25 @@ pub(crate) struct Queue {
     pub(crate) busy: BusyKeys,
     batch_arrived: Notify,
     read_arrived: Notify,
+    /// The number of batches that were refused or given up.
+    failures: AtomicU64,
 }
 
 impl Queue {
     /// Adds an operation. `stored_bytes` is the size of the stored values that the operation may read or rewrite. Call
     /// [`wake`](Self::wake) afterwards.
-    pub(crate) fn push(&self, operation: &Operation, stored_bytes: usize, completion: Completion) {
+    pub(crate) fn push(&self, operation: &Operation, stored_bytes: usize, origin: Origin, completion: Completion) {
         // Serialize outside the lock, because serializing is the slowest step.
         let text = to_raw_value(operation).expect("keys, values and numbers can be written as JSON");
-        let guard = self.busy.begin(operation);
+        let busy = self.busy.begin(operation);
         let mut state = self.state.locked();
         if state.is_closed {
             drop(state);
             return completion.complete(Err(Error::Closed));
         }
-        let is_full = |batch: &PendingBatch| batch.operations.len() >= MAX_OPERATIONS || batch.bytes >= MAX_BYTES;
+        let is_full = |batch: &PendingBatch| {
+            batch.is_requeued || batch.operations.len() >= MAX_OPERATIONS || batch.bytes >= MAX_BYTES
+        };
         if state.batches.back().is_none_or(is_full) {
             state.next_number += 1;
             let batch = PendingBatch::new(state.next_number);
@@ -133,7 +177,7 @@ impl Queue {
         batch.bytes += text.get().len() + stored_bytes;
         batch.is_read_only &= matches!(operation, Operation::Get { .. });
         batch.operations.push(text);
-        batch.completions.push((completion, guard));
+        batch.waiters.push(Waiter { completion, busy, origin });
     }
 
     /// Puts a batch back at its original position, after a change of the leader.
@@ -150,6 +194,24 @@ impl Queue {
         self.wake();
     }
 
+    /// Fails a batch that has had no effect.
+    pub(crate) fn refuse(&self, batch: PendingBatch) {
+        self.failures.fetch_add(1, Ordering::Relaxed);
+        batch.fail(&Error::NoLeader);
+    }
+
+    /// Fails a sent batch whose results will not arrive.
+    pub(crate) fn give_up(&self, batch: PendingBatch) {
+        self.failures.fetch_add(1, Ordering::Relaxed);
+        let error = if batch.is_read_only { Error::NoLeader } else { Error::OutcomeUnknown };
+        batch.fail(&error);
+    }
+
+    /// The number of batches that were refused or given up.
+    pub(crate) fn failures(&self) -> u64 {
+        self.failures.load(Ordering::Relaxed)
+    }
+
     /// Wakes the Raft thread, which then takes the queued batches.
     pub(crate) fn wake(&self) {
         self.batch_arrived.notify_one();
@@ -160,13 +222,13 @@ impl Queue {
         self.wait_for(&self.batch_arrived, |state| state.batches.pop_front()).await
     }
 
-    /// Waits until `take` returns a value, and retries after each `arrived` notification. Returns `None` once the queue
+    /// Waits until `next` returns a value, and retries after each `arrived` notification. Returns `None` once the queue
     /// is closed.
-    async fn wait_for<T>(&self, arrived: &Notify, take: fn(&mut State) -> Option<T>) -> Option<T> {
+    async fn wait_for<T>(&self, arrived: &Notify, next: fn(&mut State) -> Option<T>) -> Option<T> {
         loop {
             {
                 let mut state = self.state.locked();
-                let work = take(&mut state);
+                let work = next(&mut state);
                 if work.is_some() || state.is_closed {
                     return work;
                 }
@@ -177,25 +239,24 @@ impl Queue {
 
     /// Starts the timeout of a batch that the caller is about to propose or forward.
     pub(crate) fn mark_sent(&self, batch: PendingBatch) -> SentBatch {
+        let timed_from = Instant::now() + allowance(batch.bytes);
         let sent = SentBatch(Arc::new(Mutex::new(Some(batch))));
-        self.state.locked().sent.push_back((Instant::now(), sent.clone()));
+        self.state.locked().sent.push_back((timed_from, sent.clone()));
         sent
     }
 
     /// Fails the batches that were sent more than `time_limit` ago. This happens if the majority is lost or the leader
-    /// hangs.
+    /// hangs. A large batch gets more time, and so do the batches behind it.
     pub(crate) fn fail_timed_out(&self, time_limit: Duration) {
         let mut expired = Vec::new();
         {
-            let mut state = self.state.locked();
-            while state.sent.front().is_some_and(|(sent_at, _)| sent_at.elapsed() > time_limit) {
+            let (mut state, now) = (self.state.locked(), Instant::now());
+            let has_ended = |(from, sent): &(Instant, SentBatch)| *from + time_limit < now || sent.0.locked().is_none();
+            while state.sent.front().is_some_and(has_ended) {
                 expired.extend(state.sent.pop_front().and_then(|(_, sent)| sent.take()));
             }
         }
-        for batch in expired {
-            let error = if batch.is_read_only { Error::NoLeader } else { Error::OutcomeUnknown };
-            batch.fail(&error);
-        }
+        expired.into_iter().for_each(|batch| self.give_up(batch));
     }
 
     /// Holds a direct read until [`next_reads`](Self::next_reads) takes it for confirmation.
@@ -212,8 +273,8 @@ impl Queue {
 
     /// Waits for reads and takes all of them; `None` once the queue is closed.
     pub(crate) async fn next_reads(&self) -> Option<Vec<DirectRead>> {
-        let take = |state: &mut State| (!state.reads.is_empty()).then(|| std::mem::take(&mut state.reads));
-        self.wait_for(&self.read_arrived, take).await
+        let all = |state: &mut State| (!state.reads.is_empty()).then(|| take(&mut state.reads));
+        self.wait_for(&self.read_arrived, all).await
     }
 
     pub(crate) fn is_closed(&self) -> bool {
@@ -222,7 +283,7 @@ impl Queue {
 
     /// Fails all sent batches with `OutcomeUnknown`. Call this after the member has stopped.
     pub(crate) fn fail_sent(&self) {
-        let batches = std::mem::take(&mut self.state.locked().sent);
+        let batches = take(&mut self.state.locked().sent);
         batches.into_iter().filter_map(|(_, sent)| sent.take()).for_each(|batch| batch.fail(&Error::OutcomeUnknown));
     }
 
@@ -231,7 +292,7 @@ impl Queue {
         let (batches, reads) = {
             let mut state = self.state.locked();
             state.is_closed = true;
-            (std::mem::take(&mut state.batches), std::mem::take(&mut state.reads))
+            (take(&mut state.batches), take(&mut state.reads))
         };
         batches.into_iter().for_each(|batch| batch.fail(&Error::Closed));
         reads.into_iter().for_each(|read| read.completion.complete(Err(Error::Closed)));

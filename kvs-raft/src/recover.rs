@@ -15,12 +15,12 @@ use kvs_engine::log::FramedLog;
 use kvs_engine::{Error, Result};
 use openraft::RaftLogReader as _;
 
-use crate::leadership::Leadership;
-use crate::local_state::{DIRECTORY, METADATA_FILE};
+use crate::local_state::{DIRECTORY, LocalState, Metadata};
 use crate::log::RaftLog;
 use crate::platform;
 use crate::state::State;
-use crate::store::CurrentStore;
+use crate::store::{CurrentStore, stores_on_disk};
+use crate::types::Vote;
 
 /// The name of the marker file.
 const LEAVE_MARKER: &str = "LEAVE";
@@ -28,12 +28,42 @@ const LEAVE_MARKER: &str = "LEAVE";
 /// Makes a member leave its group at its next start. The member keeps its data, and can found a new group.
 ///
 /// # Errors
-/// I/O errors, and `NotFound` if the directory does not belong to a member.
+/// I/O errors, and `NotFound` if the directory does not have the data of a group.
 pub fn leave_at_next_start(data: &Path) -> io::Result<()> {
     let directory = data.join(DIRECTORY);
-    File::open(directory.join(METADATA_FILE))?;
+    match Metadata::read(&directory) {
+        Ok(metadata) if metadata.as_ref().is_some_and(Metadata::has_group_data) => {}
+        Ok(_) => return Err(io::ErrorKind::NotFound.into()),
+        Err(error) if error.kind() == io::ErrorKind::InvalidData => drop(only_store(data)?),
+        Err(error) => return Err(error),
+    }
     kvs_engine::storage::write_file(&directory.join(LEAVE_MARKER), b"")?.sync_all()?;
     File::open(directory)?.sync_all()
+}
+
+/// The store of a member whose `member.json` is damaged.
+fn only_store(data: &Path) -> io::Result<Option<String>> {
+    match &stores_on_disk(data, &data.join(DIRECTORY))[..] {
+        [] => Err(io::ErrorKind::NotFound.into()),
+        [store] => Ok(store.clone()),
+        _ => Err(io::Error::other("member.json is damaged, and there are several stores; move all but one away")),
+    }
+}
+
+/// Whether the marker file exists in a data directory.
+pub(crate) fn is_requested(data: &Path) -> bool {
+    data.join(DIRECTORY).join(LEAVE_MARKER).exists()
+}
+
+/// Replaces a damaged `member.json` by one with which the member can leave its group.
+pub(crate) fn replace_metadata(data: &Path, local: &LocalState) -> io::Result<()> {
+    let store = only_store(data)?;
+    // The vote keeps the log until it is applied. The member is outdated until it has left, because it has forgotten
+    // its real vote.
+    local.change(|metadata| {
+        (metadata.store, metadata.is_outdated) = (store, true);
+        metadata.set_vote(&Vote::new(1, metadata.node));
+    })
 }
 
 /// If the marker file exists, applies the rest of the log to the store, leaves the group, and deletes the marker.
@@ -50,7 +80,8 @@ pub(crate) async fn leave_if_requested(
     let metadata = store.local.metadata();
     if metadata.vote().is_some() {
         let log = open_log()?;
-        apply_rest(RaftLog::new(log.clone(), Arc::clone(&store.local)), Arc::clone(store)).await.map_err(failed)?;
+        let entries = RaftLog::new(log.clone(), Arc::clone(&store.local), Arc::default());
+        apply_rest(entries, Arc::clone(store)).await.map_err(failed)?;
         platform::sync_store(&store.get())?;
         log.close()?;
         store.local.leave_group(metadata.store, store.group()).map_err(failed)?;
@@ -62,7 +93,7 @@ pub(crate) async fn leave_if_requested(
 /// Applies all log entries that the store does not contain yet. This includes entries that are not marked as committed,
 /// because the old leader may have acknowledged them to a client.
 async fn apply_rest(mut log: RaftLog, store: Arc<CurrentStore>) -> io::Result<()> {
-    let mut state = State::open(store, Arc::new(Leadership::default()))?;
+    let mut state = State::open(store, Arc::default())?;
     let start = state.applied().map_or(Bound::Unbounded, |last| Bound::Excluded(last.index()));
     let mut entries = pin!(log.entries_stream((start, Bound::Unbounded)).await);
     while let Some(entry) = entries.next().await {

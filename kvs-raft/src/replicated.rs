@@ -10,20 +10,21 @@ use std::time::{Duration, Instant};
 use kvs_engine::backup::Backup;
 use kvs_engine::storage::Storage;
 use kvs_engine::{Completion, Error, KvStore, KvsEngine, Operation, Options, Outcome, Page, Result, Scan, Stats};
-use openraft::async_runtime::watch::WatchReceiver as _;
 
 use crate::frontend::Frontend;
+use crate::health::{Health, not_ready};
 use crate::lock::Lock as _;
-use crate::log::last_entry;
 use crate::member::{Group, Member};
-use crate::node::{Leader, Node, leader};
+use crate::node::Node;
+use crate::panics::fail_on_panic;
 use crate::platform::Listener;
+use crate::queue::Origin;
 use crate::run::run;
 use crate::state::{POSITION_KEY, Position, RESERVED_PREFIX};
-use crate::status::{Metrics, Status};
+use crate::status::Status;
+use crate::timing::{DEFAULT_ROUND_TRIP, Timing};
 
-/// How long a scan waits for this member to apply the newest entries, and the polling interval.
-const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
+/// How often a scan checks whether this member has applied the newest entries.
 const CATCH_UP_CHECK: Duration = Duration::from_micros(200);
 
 /// A handle to this member of a replicated store. It is cheap to clone.
@@ -34,28 +35,38 @@ pub struct ReplicatedStore {
 
 struct Shared {
     frontend: Arc<Frontend>,
-    metrics: Metrics,
-    /// Whether this member is being removed from the group, which is the case if its own member list omits it.
-    is_leaving: bool,
+    node: Arc<Node>,
     /// The Raft thread. The lock is held while the store is being closed.
     thread: Mutex<Option<JoinHandle<()>>>,
     closed: OnceLock<Result<()>>,
 }
 
 impl ReplicatedStore {
-    /// Opens this member's data, and joins the other members. Damaged data is deleted if the other members can replace
-    /// it.
+    /// Opens this member's data, and joins the other members. Damaged or outdated data is deleted if the other members
+    /// can replace it. From now on, a panic on the Raft thread is a [fatal](KvsEngine::fatal) error.
     ///
     /// # Errors
     /// As [`KvStore::open_with`], and I/O errors if the address can't be used.
     pub fn open(directory: &Path, options: Options, group: Group) -> Result<Self> {
-        let is_leaving = !group.members.contains(&group.own);
+        Self::open_with_round_trip(directory, options, group, DEFAULT_ROUND_TRIP)
+    }
+
+    /// Like [`open`](Self::open), with timeouts for another round trip between members than 50 ms.
+    ///
+    /// # Errors
+    /// As [`open`](Self::open).
+    pub fn open_with_round_trip(
+        directory: &Path,
+        options: Options,
+        group: Group,
+        round_trip: Duration,
+    ) -> Result<Self> {
         let (sender, started) = mpsc::channel();
         let directory = directory.to_owned();
         let serve = async move {
-            match start(&directory, &options, group).await {
+            match start(&directory, &options, group, Timing { round_trip }).await {
                 Ok((node, listener)) => {
-                    let _ = sender.send(Ok((Arc::clone(&node.frontend), node.raft.metrics())));
+                    let _ = sender.send(Ok(Arc::clone(&node)));
                     run(node, listener).await;
                 }
                 Err(error) => drop(sender.send(Err(error))),
@@ -64,20 +75,22 @@ impl ReplicatedStore {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(not_started)?;
         let thread = thread::Builder::new().name("kvs-raft".to_owned()).spawn(move || runtime.block_on(serve));
         let thread = Mutex::new(Some(thread.map_err(not_started)?));
-        let (frontend, metrics) = started.recv().map_err(|_| not_started(io::Error::other("its thread ended")))??;
-        Ok(Self { shared: Arc::new(Shared { frontend, metrics, is_leaving, thread, closed: OnceLock::new() }) })
+        let node = started.recv().map_err(|_| not_started(io::Error::other("its thread ended")))??;
+        let frontend = Arc::clone(&node.frontend);
+        Ok(Self { shared: Arc::new(Shared { frontend, node, thread, closed: OnceLock::new() }) })
     }
 
     /// This member's view of the group.
     #[must_use]
     pub fn status(&self) -> Status {
-        let Shared { frontend, metrics, .. } = &*self.shared;
-        let has_leader = match leader(&metrics.borrow_watched()) {
-            Leader::Local => true,
-            Leader::Remote { .. } => frontend.leadership.has_recent_heartbeat(),
-            Leader::Unknown => false,
-        };
-        Status::new(metrics, has_leader, last_entry(&frontend.log))
+        Status::of(&self.shared.node)
+    }
+
+    /// Whether this member can serve, and what it measures of the other members.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn health(&self) -> Health {
+        Health::of(&self.shared.node)
     }
 
     /// The content of the founding member's `identity.json`, which arrives with a snapshot. `None` if this member has
@@ -87,11 +100,11 @@ impl ReplicatedStore {
         self.shared.frontend.store.received_identity.load_full()
     }
 
-    /// Whether clients should use this member: it is a voter, has caught up, has not failed and is not being removed.
+    /// Whether clients should use this member: it is a voter, has caught up, has not failed and is not being removed,
+    /// and it has had a leader in the last 5 s.
     #[must_use]
     pub fn is_ready(&self) -> bool {
-        let Shared { frontend, metrics, is_leaving, .. } = &*self.shared;
-        !is_leaving && frontend.is_ready(&metrics.borrow_watched())
+        not_ready(&self.shared.node).is_none()
     }
 
     /// Waits until this member has applied all earlier writes. A write is earlier if, before this call, any member
@@ -99,7 +112,7 @@ impl ReplicatedStore {
     fn catch_up(&self) -> Result<()> {
         let (sender, receiver) = mpsc::channel();
         let read = Operation::Get { key: POSITION_KEY.to_vec() };
-        self.shared.frontend.enqueue(read, Completion::call(move |result| drop(sender.send(result))));
+        self.shared.frontend.enqueue(read, Origin::Local, Completion::call(move |result| drop(sender.send(result))));
         self.kick();
         let Outcome::Value(Some(position)) = receiver.recv().map_err(|_| Error::Closed)?? else { return Ok(()) };
         let position: Position = serde_json::from_slice(&position)
@@ -108,7 +121,7 @@ impl ReplicatedStore {
         // Wait for the entry after `position` too. That entry contains the read of `POSITION_KEY` above, and may also
         // contain writes that were submitted before the read.
         while self.shared.frontend.leadership.applied_index() <= position.index {
-            if begin.elapsed() > CATCH_UP_TIMEOUT {
+            if begin.elapsed() > self.shared.node.own.timing.outage() {
                 return Err(Error::NoLeader);
             }
             thread::sleep(CATCH_UP_CHECK);
@@ -136,9 +149,10 @@ impl ReplicatedStore {
     }
 }
 
-async fn start(directory: &Path, options: &Options, group: Group) -> Result<(Arc<Node>, Listener)> {
-    let Member { frontend, own, listener } = Member::open(directory, options, group).await?;
-    Ok((Node::start(frontend, own).await.map_err(not_started)?, listener))
+async fn start(directory: &Path, options: &Options, group: Group, timing: Timing) -> Result<(Arc<Node>, Listener)> {
+    let Member { frontend, own, network, listener } = Member::open(directory, options, group, timing).await?;
+    fail_on_panic(&frontend.store.local);
+    Ok((Node::start(frontend, own, network).await.map_err(not_started)?, listener))
 }
 
 fn not_started(error: io::Error) -> Error {
@@ -157,7 +171,7 @@ impl KvsEngine for ReplicatedStore {
         if let Err(error) = self.check(&operation) {
             return completion.complete(Err(error));
         }
-        self.shared.frontend.enqueue(operation, completion);
+        self.shared.frontend.enqueue(operation, Origin::Local, completion);
     }
 
     fn kick(&self) {
@@ -185,6 +199,11 @@ impl KvsEngine for ReplicatedStore {
         Ok(page)
     }
 
+    fn count(&self) -> Result<u64> {
+        self.catch_up()?;
+        self.read(|store| Ok(store.count()?.saturating_sub(store.group_keys())))
+    }
+
     /// The backup has every write that was acknowledged before the call.
     fn backup_into(&self, target: &dyn Storage, also: &[&str]) -> Result<Backup> {
         self.catch_up()?;
@@ -192,9 +211,10 @@ impl KvsEngine for ReplicatedStore {
     }
 
     fn stats(&self) -> Stats {
-        let stats = self.shared.frontend.store.get().stats();
-        let log = self.shared.frontend.log.stats();
+        let store = self.shared.frontend.store.get();
+        let (stats, log) = (store.stats(), self.shared.frontend.log.stats());
         Stats {
+            keys: stats.keys.saturating_sub(store.group_keys()),
             disk_bytes: stats.disk_bytes + log.disk_bytes,
             syncs: log.syncs,
             read_only: stats.read_only || log.read_only,

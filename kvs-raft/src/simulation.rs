@@ -1,5 +1,5 @@
 //! Runs real members on a simulated machine, with random faults, and checks that their clients get linearizable
-//! results.
+//! results, and that pipelined writes keep their order.
 //!
 //! Invariant: the same seed always produces the same history. `KVS_SEED=7 cargo test -p kvs-raft --lib simulation`
 //! repeats a failure, and `KVS_TORTURE=full` runs many more seeds.
@@ -7,6 +7,8 @@
 #[path = "../../kvs-engine/tests/contract/history.rs"]
 #[allow(dead_code, reason = "the engine's tests use the rest")]
 mod history;
+mod pipeline;
+mod scenarios;
 mod servers;
 
 use std::cell::{Cell, RefCell};
@@ -16,22 +18,26 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use futures::future::{join, join_all};
+use futures::future::{join, join_all, join3};
 use kvs_engine::{Condition, Error, Expected, Operation, Outcome};
 
-use crate::platform::{self, random, simulate};
+use crate::health::not_ready;
+use crate::platform::{self, Conditions, random, simulate};
 use crate::tasks::sleep;
 use history::{Action, Event, is_explained};
+use pipeline::Pipelines;
 use servers::{MACHINES, Servers, address};
 
 const SEEDS: u64 = 10;
 const SEEDS_IN_FULL: u64 = 500;
 const CLIENTS: usize = 4;
+const PIPELINING_CLIENTS: usize = 2;
 /// The number of fault injection rounds in one simulation run.
 const ROUNDS: usize = 6;
 /// The clients switch to another key after this many operations. Short per-key histories keep the linearizability check
 /// fast.
 const OPERATIONS_PER_KEY: u64 = 40;
+const HOUR_MS: u64 = 3_600_000;
 const ADD_ONE: kvs_engine::Action = kvs_engine::Action::Add { by: 1 };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -39,6 +45,7 @@ enum Fault {
     Kill,
     Stop,
     Pause,
+    BlockedThread,
     PowerLoss,
     PowerLossOfAll,
     Isolation,
@@ -46,13 +53,22 @@ enum Fault {
     LogCompaction,
     LostDisk,
     Damage,
+    OldDisk,
+    ClockJump,
+    Slowness,
     MemberListChange,
 }
 
 /// The faults that can be injected at any time.
-const FAULTS: [Fault; 8] = {
+const FAULTS: [Fault; 10] = {
     use Fault::*;
-    [Kill, Stop, Pause, PowerLoss, PowerLossOfAll, Isolation, RandomCuts, LogCompaction]
+    [Kill, Stop, Pause, BlockedThread, Slowness, PowerLoss, PowerLossOfAll, Isolation, RandomCuts, LogCompaction]
+};
+
+/// The faults that need a whole group, because together with another one of them, they could destroy a majority.
+const SINGLE_FAULTS: [Fault; 5] = {
+    use Fault::*;
+    [MemberListChange, LostDisk, Damage, OldDisk, ClockJump]
 };
 
 /// The operations and faults of the run with one seed.
@@ -80,7 +96,11 @@ impl History {
         simulate(seed, async {
             let servers = Servers::new([1, 3, 3, 5][random_below(4)]);
             let clients = join_all((0..CLIENTS).map(|_| history.run_client(&servers)));
-            join(clients, history.inject_faults(&servers)).await;
+            let pipelines = Pipelines::default();
+            let pipelining =
+                join_all((0..PIPELINING_CLIENTS).map(|_| pipelines.run_client(&servers, &history.is_over)));
+            join3(clients, pipelining, history.inject_faults(&servers)).await;
+            pipelines.check(&servers).await;
             let keys: Vec<u64> = history.events.borrow().keys().copied().collect();
             for key in keys {
                 while !history.run_operation(&servers, 0, key, Operation::Get { key: key.to_string().into() }).await {
@@ -159,18 +179,20 @@ impl History {
                 servers.start(machine).await;
             }
             if random_below(2) == 0 {
-                // Inject at most one of the three faults below per round, because two together could destroy a
-                // majority. The faults in `FAULTS` are then injected while the group is still recovering.
+                // The faults in `FAULTS` are then injected while the group is still recovering.
                 servers.wait_until_stable().await;
-                let faults = [Fault::MemberListChange, Fault::LostDisk, Fault::Damage];
-                self.inject(servers, faults[random_below(if servers.listed.get() > 1 { 3 } else { 1 })]).await;
+                let choices = if servers.listed.get() > 1 { SINGLE_FAULTS.len() } else { 1 };
+                self.inject(servers, SINGLE_FAULTS[random_below(choices)]).await;
             }
             wait_up_to(1_500).await;
             for _ in 0..=random_below(3) {
                 self.inject(servers, FAULTS[random_below(FAULTS.len())]).await;
-                wait_up_to([10, 1_500][random_below(2)]).await;
+                wait_up_to([10, 3_000][random_below(2)]).await;
             }
             platform::cut(BTreeSet::new());
+            if random_below(3) == 0 {
+                platform::set_conditions(Conditions::default());
+            }
         }
         servers.wait_until_stable().await;
         self.is_over.set(true);
@@ -190,6 +212,12 @@ impl History {
             Fault::Kill => servers.kill(victim).await,
             Fault::Stop => servers.stop(victim).await,
             Fault::Pause => servers.pause(victim),
+            Fault::BlockedThread => servers.block_raft_thread(victim),
+            Fault::Slowness => {
+                let up_to = |milliseconds: u64| Duration::from_millis(random() % 2 * (random() % milliseconds));
+                let (round_trip, fsync, connect, lookup) = (up_to(50), up_to(250), up_to(500), up_to(3_000));
+                platform::set_conditions(Conditions { round_trip, fsync, connect, lookup, is_dns_down: false });
+            }
             Fault::PowerLoss => {
                 servers.cut_power(victim).await;
                 servers.start(victim).await;
@@ -205,6 +233,30 @@ impl History {
             Fault::Damage => {
                 servers.damage(victim).await;
                 servers.start(victim).await;
+            }
+            Fault::OldDisk => {
+                // The copy is of the victim's own disk, or of another member's.
+                let source = [victim, random_below(servers.listed.get())][random_below(2)];
+                let copy = servers.copy_disk(source).await;
+                servers.wait_until_stable().await;
+                wait_up_to(1_500).await;
+                servers.replace_disk(victim, &copy).await;
+                // Restart the server as a supervisor would, until it has caught up.
+                while servers.node(victim).is_none_or(|node| not_ready(&node).is_some()) {
+                    let _ = servers.try_start(victim).await;
+                    sleep(Duration::from_millis(50)).await;
+                    servers.exit_if_failed(victim).await;
+                }
+            }
+            Fault::ClockJump => {
+                let Some(leader) = servers.leader() else { return };
+                let follower = (leader + 1 + random_below(servers.listed.get() - 1)) % servers.listed.get();
+                sleep(Duration::from_secs(2)).await;
+                servers.times[follower].store(HOUR_MS, Ordering::Relaxed);
+                wait_up_to(1_500).await;
+                servers.times[follower].store(0, Ordering::Relaxed);
+                let times = (0..MACHINES).filter_map(|machine| Some(servers.node(machine)?.own.clock.now()));
+                assert!(times.take(servers.listed.get()).all(|time| time < HOUR_MS), "a follower's clock has counted");
             }
             Fault::MemberListChange => {
                 let others: Vec<usize> = [1, 3, 5].into_iter().filter(|size| *size != servers.listed.get()).collect();
@@ -252,7 +304,7 @@ fn results_are_linearizable_under_random_faults() {
     thread::scope(|scope| (0..cores).for_each(|_| drop(scope.spawn(run_seeds))));
     let (results, faults) = totals.into_inner().unwrap();
     eprintln!("{seeds} histories, {results} results, {faults:?}");
-    assert_eq!(faults.len(), FAULTS.len() + 3, "each fault happened");
+    assert_eq!(faults.len(), FAULTS.len() + SINGLE_FAULTS.len(), "each fault happened");
     assert!(results > 200 * seeds, "the members served between the faults");
 }
 

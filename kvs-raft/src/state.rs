@@ -25,7 +25,7 @@ use crate::platform;
 use crate::snapshot::{Builder, Snapshot};
 use crate::store::CurrentStore;
 use crate::tasks::sleep;
-use crate::types::{Batch, Entry, LogId, Results, StoredMembership, Types};
+use crate::types::{Batch, Entry, LogId, Membership, Results, StoredMembership, Types};
 
 /// The prefix of the keys that are reserved for the replication. Clients can't read or change these keys.
 pub(crate) const RESERVED_PREFIX: &[u8] = b"\0raft/";
@@ -102,6 +102,11 @@ impl State {
 
     pub(crate) fn applied(&self) -> Option<LogId> {
         self.position.map(|Position { term, index, .. }| LogId::new_term_index(term, index))
+    }
+
+    /// The membership as of the last applied entry.
+    pub(crate) fn membership(&self) -> &Membership {
+        self.meta.last_membership.membership()
     }
 
     /// Applies one entry, unless the store already contains it. Retries while the disk is full.

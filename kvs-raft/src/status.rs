@@ -1,18 +1,11 @@
-//! Builds `Status`, which describes the group as one member sees it. This module only reads the metrics of openraft.
-
-use std::time::Duration;
+//! Builds `Status`, which describes the group as one member sees it. This module only reads the state of the node.
 
 use openraft::async_runtime::watch::WatchReceiver as _;
-use openraft::type_config::alias::WatchReceiverOf;
 use openraft::{Instant as _, ServerState};
 use serde::Serialize;
 
-use crate::types::{LogId, Membership, Types};
-
-/// A member is reported as unreachable after this long without a response to a heartbeat.
-const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(2);
-
-pub(crate) type Metrics = WatchReceiverOf<Types, openraft::RaftMetrics<Types>>;
+use crate::node::{Leader, Node, has_caught_up};
+use crate::types::Membership;
 
 /// The role of a member in its group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -64,10 +57,9 @@ pub(crate) fn is_voter(members: &Membership, node: u64) -> bool {
 }
 
 impl Status {
-    /// Builds the status. The leader's address is reported only if `has_leader` is set. `last_entry` is this member's
-    /// last log entry.
-    pub(crate) fn new(metrics: &Metrics, has_leader: bool, last_entry: Option<LogId>) -> Self {
-        let metrics = metrics.borrow_watched();
+    pub(crate) fn of(node: &Node) -> Self {
+        let has_leader = !matches!(node.leader(), Leader::Unknown);
+        let metrics = node.raft.metrics().borrow_watched().clone();
         let members = metrics.membership_config.membership();
         let end = metrics.last_log_index.map_or(0, |index| index + 1);
         let missing = |node: &u64| {
@@ -76,9 +68,11 @@ impl Status {
         };
         let spare_members = metrics.heartbeat.as_ref().map(|responses| {
             let last_response = |voter: &u64| responses.get(voter).copied().flatten();
-            let responds =
-                |voter: &u64| last_response(voter).is_some_and(|at| at.into_inner().elapsed() < HEARTBEAT_TIMEOUT);
-            let responding = members.voter_ids().filter(|voter| *voter == metrics.id || responds(voter)).count();
+            let responds = |voter: &u64| {
+                last_response(voter).is_some_and(|at| at.into_inner().elapsed() < 2 * node.own.timing.silence())
+            };
+            let counts = |voter: &u64| *voter == metrics.id || (responds(voter) && has_caught_up(&metrics, *voter));
+            let responding = members.voter_ids().filter(counts).count();
             responding.saturating_sub(members.voter_ids().count() / 2 + 1)
         });
         let role = match metrics.state {
@@ -93,7 +87,7 @@ impl Status {
                 .filter(|_| has_leader)
                 .and_then(|node| Some(members.get_node(&node)?.addr.clone())),
             term: metrics.current_term,
-            last_entry: last_entry.map(|last| (**last.committed_leader_id(), last.index())),
+            last_entry: node.frontend.leadership.last_entry(),
             spare_members,
             members: members
                 .nodes()

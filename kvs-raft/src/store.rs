@@ -29,6 +29,19 @@ pub(crate) fn random_store_name() -> String {
     format!("{STORE_PREFIX}{:013x}", random())
 }
 
+/// The stores on the disk of a member, each as the value of `store` in `member.json` that names it.
+pub(crate) fn stores_on_disk(data: &Path, raft: &Path) -> Vec<Option<String>> {
+    let names =
+        fs::read_dir(raft).into_iter().flatten().flatten().filter_map(|entry| entry.file_name().into_string().ok());
+    let received = names.filter(|name| name.starts_with(STORE_PREFIX) && KvStore::is_in(&raft.join(name)));
+    received.map(Some).chain(KvStore::is_in(data).then_some(None)).collect()
+}
+
+/// The id of the group to which a store belongs.
+pub(crate) fn group_of(store: &KvStore) -> Result<Option<GroupId>> {
+    Ok(store.get(GROUP_KEY)?.map(|id| GroupId(String::from_utf8_lossy(&id).into_owned())))
+}
+
 /// The open store, with the paths and options that are needed to open a received snapshot in its place.
 pub(crate) struct CurrentStore {
     current: ArcSwap<KvStore>,
@@ -72,8 +85,7 @@ impl CurrentStore {
 
     /// Reads the group id from the store; `None` if the id is missing or can't be read.
     pub(crate) fn group(&self) -> Option<GroupId> {
-        let id = self.local.fail_on_corruption(self.get().get(GROUP_KEY)).ok()??;
-        Some(GroupId(String::from_utf8_lossy(&id).into_owned()))
+        self.local.fail_on_corruption(group_of(&self.get())).ok()?
     }
 
     /// Creates an empty directory for an incoming or outgoing snapshot.
@@ -147,16 +159,16 @@ impl Drop for TemporaryDirectory {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::local_state::METADATA_FILE;
+    use crate::local_state::{METADATA_FILE, Metadata};
 
-    /// The write of `member.json` can fail after its rename, so the file may name either store.
+    /// The write of `member.json` can fail after it has taken effect, so the file may name either store.
     #[test]
     fn both_stores_stay_until_the_next_start_if_the_metadata_cannot_be_written() {
         let data = tempfile::tempdir().unwrap();
         let raft = data.path().join("raft");
         fs::create_dir(&raft).unwrap();
         let open = || {
-            let local = Arc::new(LocalState::open(raft.clone()).unwrap());
+            let local = Arc::new(LocalState::new(raft.clone(), Metadata::read(&raft).unwrap()));
             CurrentStore::open(data.path(), &raft, Options::default(), local).unwrap()
         };
         let store = open();

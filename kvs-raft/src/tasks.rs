@@ -4,10 +4,11 @@
 use std::io;
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use futures::future::{AbortHandle, abortable};
 use openraft::AsyncRuntime;
 
-use crate::platform::Runtime;
+use crate::platform::{self, Runtime};
 
 pub(crate) type Instant = <Runtime as AsyncRuntime>::Instant;
 
@@ -35,6 +36,13 @@ impl Task {
     pub(crate) fn spawn(work: impl Future<Output = ()> + Send + 'static) -> Self {
         let (work, handle) = abortable(work);
         drop(spawn(work));
+        Self(handle)
+    }
+
+    /// Like [`spawn`](Self::spawn), but the task continues while the Raft thread is blocked.
+    pub(crate) fn spawn_apart(work: impl Future<Output = ()> + Send + 'static) -> Self {
+        let (work, handle) = abortable(work);
+        platform::spawn_apart(work.map(drop));
         Self(handle)
     }
 }

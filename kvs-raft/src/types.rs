@@ -44,6 +44,14 @@ pub(crate) type Vote = openraft::alias::VoteOf<Types>;
 pub(crate) type Entry = openraft::alias::EntryOf<Types>;
 pub(crate) type Membership = openraft::Membership<u64, BasicNode>;
 pub(crate) type StoredMembership = openraft::alias::StoredMembershipOf<Types>;
+pub(crate) type Metrics = openraft::alias::WatchReceiverOf<Types, openraft::RaftMetrics<Types>>;
+
+/// The term and the index of a log entry. Of two logs, the one whose last entry has the higher id is newer.
+pub(crate) type EntryId = (u64, u64);
+
+pub(crate) fn entry_id(id: LogId) -> EntryId {
+    (**id.committed_leader_id(), id.index())
+}
 
 /// Client operations, as the JSON text of a [`Batch`]. The leader encodes the batch once, and all members store that
 /// text in their logs.
@@ -53,7 +61,7 @@ pub(crate) struct Proposal(Arc<RawValue>);
 
 /// Operations that are applied together.
 #[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct Batch<O> {
     /// The leader's time in milliseconds since 1970. All members use this time for expiry.
     pub(crate) at: u64,
@@ -88,6 +96,11 @@ impl fmt::Debug for Proposal {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, formatter)
     }
+}
+
+/// The size of the operations in an entry, in bytes.
+pub(crate) fn proposed_bytes(entry: &Entry) -> usize {
+    if let EntryPayload::Normal(proposal) = &entry.payload { proposal.bytes() } else { 0 }
 }
 
 /// The results of a batch, for the member that proposed it. The results are never serialized.

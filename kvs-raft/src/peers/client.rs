@@ -1,18 +1,14 @@
-//! Sends the messages of openraft to another member: appends, votes, snapshots and leadership transfers. If the peer
-//! reports that `recover` has replaced the group, this member stops with a fatal error.
+//! Sends the messages of openraft to another member: appends, votes, snapshots and leadership transfers.
 //!
-//! Invariants: the client checks the peer's node id when it connects, because another node may have taken over the
-//! address. Every failure is reported as "unreachable", so that openraft backs off before it retries.
+//! Invariant: every failure is reported as "unreachable", so that openraft backs off before it retries.
 
 use std::collections::VecDeque;
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures::{Stream, StreamExt as _, stream};
-use kvs_engine::Error;
 use openraft::alias::SnapshotOf;
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::RPCOption;
@@ -22,16 +18,16 @@ use openraft::raft::{
 };
 use openraft::{BasicNode, OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 
-use super::connection::{Connection, LocalMember, unexpected};
+use super::connection::unexpected;
+use super::network::Network;
+use super::route::Lease;
 use super::snapshot::send_snapshot;
-use super::{Hello, Request, Response};
+use super::{Request, Response};
 use crate::snapshot::Snapshot;
-use crate::store::CurrentStore;
 use crate::tasks::timeout;
-use crate::types::{LogId, Types, Vote};
+use crate::timing::{Timing, allowance};
+use crate::types::{LogId, Types, Vote, proposed_bytes};
 
-/// Timeout for a response. It is long enough for a temporarily busy disk.
-const TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of append requests in flight to one member.
 const APPENDS_IN_FLIGHT: usize = 16;
 
@@ -40,31 +36,16 @@ pub(crate) struct Peer {
     node: u64,
     address: String,
     peers: Peers,
-    connection: Option<Connection>,
 }
 
 impl Peer {
-    async fn connect(&mut self) -> io::Result<Connection> {
-        if let Some(connection) = self.connection.take() {
-            return Ok(connection);
-        }
-        let (connection, hello) = Connection::open(&self.address, &self.peers.own, None).await?;
-        self.peers.fail_if_replaced(&self.address, &hello);
-        if hello.node != self.node {
-            let cause = format!("{} is member {}, not {}", self.address, hello.node, self.node);
-            return Err(io::Error::other(cause));
-        }
-        Ok(connection)
+    async fn connection(&self) -> Result<Lease, Unreachable<Types>> {
+        self.peers.network.take(&self.address, self.node).await.map_err(|error| Unreachable::new(&error))
     }
 
-    async fn call(&mut self, request: Request) -> Result<Response, Unreachable<Types>> {
-        let calling = async {
-            let mut connection = self.connect().await?;
-            let response = connection.call(&request).await?;
-            self.connection = Some(connection);
-            io::Result::Ok(response)
-        };
-        match timeout(TIMEOUT, calling).await.flatten() {
+    async fn call(&self, request: Request) -> Result<Response, Unreachable<Types>> {
+        let mut connection = self.connection().await?;
+        match timeout(self.peers.timing.patience(), connection.call(&request)).await.flatten() {
             Ok(Response::Refused(cause)) => Err(Unreachable::from_string(cause)),
             response => response.map_err(|error| Unreachable::new(&error)),
         }
@@ -102,9 +83,8 @@ impl RaftNetworkV2<Types> for Peer {
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
         Box::pin(async move {
-            let connection = self.connect().await.map_err(|error| Unreachable::new(&error))?;
-            let (connection, idle_connection) = (Some(connection), &mut self.connection);
-            let appends = Appends { requests, has_sent_all: false, connection, idle_connection, sent: VecDeque::new() };
+            let (connection, timing) = (self.connection().await?, self.peers.timing);
+            let appends = Appends { requests, has_sent_all: false, connection, timing, sent: VecDeque::new() };
             // The stream ends after an error, and after an append that the member has rejected.
             let responses: AppendResults<'a> = Box::pin(stream::try_unfold(Some(appends), |appends| async move {
                 let Some(mut appends) = appends else { return Ok(None) };
@@ -145,7 +125,7 @@ impl RaftNetworkV2<Types> for Peer {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
-        let connection = self.connect().await.map_err(|error| Unreachable::new(&error))?;
+        let connection = self.connection().await?.keep().await.map_err(|error| Unreachable::new(&error))?;
         tokio::select! {
             biased;
             sent = send_snapshot(connection, vote, snapshot.meta, snapshot.snapshot) => {
@@ -167,45 +147,41 @@ impl RaftNetworkV2<Types> for Peer {
     }
 }
 
-/// The pipelined appends to one member. On drop, the connection returns to its [`Peer`] if no response is outstanding.
-struct Appends<'a, S> {
+/// The pipelined appends to one member.
+struct Appends<S> {
     requests: S,
     has_sent_all: bool,
-    /// The connection. It is `None` after an error, and while a request is being written.
-    connection: Option<Connection>,
-    /// The slot in the [`Peer`] that gets the connection back when this struct is dropped.
-    idle_connection: &'a mut Option<Connection>,
-    /// The append requests in flight, each as `(id of the preceding log entry, id of the request's last entry)`.
-    sent: VecDeque<(Option<LogId>, Option<LogId>)>,
+    connection: Lease,
+    timing: Timing,
+    sent: VecDeque<SentAppend>,
 }
 
-impl<S> Drop for Appends<'_, S> {
-    fn drop(&mut self) {
-        if self.sent.is_empty() {
-            *self.idle_connection = self.connection.take();
-        }
-    }
+/// An append request that waits for its response.
+struct SentAppend {
+    /// The entry before the first entry of the request, and the last entry of the request.
+    before: Option<LogId>,
+    last: Option<LogId>,
+    bytes: usize,
 }
 
-impl<S: Stream<Item = AppendEntriesRequest<Types>> + Unpin> Appends<'_, S> {
+impl<S: Stream<Item = AppendEntriesRequest<Types>> + Unpin> Appends<S> {
     /// Waits for the next response, and sends further appends in the meantime. Returns `None` after the last response.
     async fn next(&mut self) -> io::Result<Option<StreamAppendResult<Types>>> {
         let (connection, sent) = (&mut self.connection, &mut self.sent);
+        let time_limit = |sent: &VecDeque<SentAppend>| {
+            self.timing.patience() + allowance(sent.iter().map(|append| append.bytes).sum())
+        };
         loop {
             let may_send = !self.has_sent_all && sent.len() < APPENDS_IN_FLIGHT;
             if sent.is_empty() && !may_send {
                 return Ok(None);
             }
-            let Some(open) = connection else { return Err(io::ErrorKind::BrokenPipe.into()) };
             tokio::select! {
                 biased;
-                response = timeout(TIMEOUT, open.receive()), if !sent.is_empty() => {
-                    let response = response.flatten();
-                    if response.is_err() {
-                        *connection = None;
-                    }
-                    let (before, last) = sent.pop_front().expect("this branch runs only if an append was sent");
-                    return match response? {
+                response = timeout(time_limit(sent), connection.receive()), if !sent.is_empty() => {
+                    let SentAppend { before, last, .. } =
+                        sent.pop_front().expect("this branch runs only if an append was sent");
+                    return match response?? {
                         Response::Append(response) => Ok(Some(response.into_stream_result(before, last))),
                         other => Err(unexpected(other)),
                     };
@@ -214,10 +190,9 @@ impl<S: Stream<Item = AppendEntriesRequest<Types>> + Unpin> Appends<'_, S> {
                     None => self.has_sent_all = true,
                     Some(request) => {
                         let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
-                        sent.push_back((request.prev_log_id, last));
-                        let mut open = connection.take().expect("the connection was checked above");
-                        timeout(TIMEOUT, open.send(&Request::Append(request))).await??;
-                        *connection = Some(open);
+                        let bytes = request.entries.iter().map(proposed_bytes).sum();
+                        sent.push_back(SentAppend { before: request.prev_log_id, last, bytes });
+                        timeout(time_limit(sent), connection.send(&Request::Append(request))).await??;
                     }
                 }
             }
@@ -228,27 +203,14 @@ impl<S: Stream<Item = AppendEntriesRequest<Types>> + Unpin> Appends<'_, S> {
 /// The network factory that openraft calls to create a [`Peer`].
 #[derive(Clone)]
 pub(crate) struct Peers {
-    pub(crate) own: Arc<LocalMember>,
-    pub(crate) store: Arc<CurrentStore>,
-}
-
-impl Peers {
-    /// Stops this member with a fatal error if `recover` has replaced its group. When a member of the old group comes
-    /// back online, it connects to all voters during its first election. The member therefore detects the new group
-    /// before it can serve outdated data.
-    fn fail_if_replaced(&self, address: &str, hello: &Hello) {
-        if hello.group.as_ref().zip(self.store.group()).is_some_and(|(theirs, ours)| theirs.replaces(&ours)) {
-            let cause =
-                format!("`recover` has replaced its group; empty this directory to join the group of {address}");
-            self.own.local.fail(Error::io(self.store.data.display().to_string(), io::Error::other(cause)));
-        }
-    }
+    pub(crate) network: Arc<Network>,
+    pub(crate) timing: Timing,
 }
 
 impl RaftNetworkFactory<Types> for Peers {
     type Network = Peer;
 
     async fn new_client(&mut self, node: u64, at: &BasicNode) -> Peer {
-        Peer { node, address: at.addr.clone(), peers: self.clone(), connection: None }
+        Peer { node, address: at.addr.clone(), peers: self.clone() }
     }
 }

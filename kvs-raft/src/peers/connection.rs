@@ -1,39 +1,21 @@
 //! Opens an authenticated connection to another member, and exchanges requests and responses over it. Each connection
 //! starts with a `Hello` request, which checks the protocol version.
+//!
+//! A connection survives a cancelled call. It counts the responses that it still expects, and the next user skips them.
 
 use std::io;
-use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::io::{BufReader, ReadHalf, WriteHalf, split};
+use futures::FutureExt as _;
+use openraft::Instant as _;
+use tokio::io::{AsyncBufReadExt as _, BufReader, ReadHalf, WriteHalf, split};
 
-use super::secure::{Link, Security};
-use super::{Hello, Request, Response, VERSION, read_message, write_line};
-use crate::local_state::LocalState;
-use crate::platform;
-use crate::tasks::timeout;
-
-/// Timeout for connecting to another member and receiving its `Hello`.
-const TIMEOUT: Duration = Duration::from_secs(1);
-
-/// The identity and the configuration of this member.
-pub(crate) struct LocalMember {
-    pub(crate) local: Arc<LocalState>,
-    pub(crate) address: String,
-    pub(crate) security: Security,
-    /// The addresses of all members that the group should have.
-    pub(crate) members: Vec<String>,
-    /// See [`Group::is_founded`](crate::Group::is_founded).
-    pub(crate) is_founded: bool,
-}
-
-impl LocalMember {
-    /// Requests the [`Hello`] of another member. The error is a message for the user.
-    pub(crate) async fn request_hello(&self, address: &str) -> Result<Hello, String> {
-        let opened = Connection::open(address, self, None).await;
-        opened.map(|(_, hello)| hello).map_err(|error| format!("{address} does not respond: {error}"))
-    }
-}
+use super::hello::Hello;
+use super::local_member::LocalMember;
+use super::secure::Link;
+use super::{Request, Response, VERSION, read_message, write_line};
+use crate::platform::{self, Endpoint};
+use crate::tasks::{Instant, timeout};
 
 pub(crate) type Reader = BufReader<ReadHalf<Box<dyn Link>>>;
 pub(crate) type Writer = WriteHalf<Box<dyn Link>>;
@@ -42,49 +24,94 @@ pub(crate) type Writer = WriteHalf<Box<dyn Link>>;
 pub(crate) struct Connection {
     pub(super) reader: Reader,
     pub(super) writer: Writer,
-    pub(super) line: Vec<u8>,
+    line: Vec<u8>,
+    /// The number of requests without a response.
+    unanswered: usize,
+    /// How many of these requests belong to earlier users of the connection.
+    abandoned: usize,
+    /// Since when the next response is expected.
+    waiting_since: Instant,
+    /// Whether a request was written only in part, or the connection has failed.
+    is_broken: bool,
 }
 
 impl Connection {
-    /// Connects, and returns the [`Hello`] of the other member. The connection breaks if a packet is not acknowledged
-    /// within `time_limit`.
+    /// Connects, and returns the [`Hello`] of the other member.
     ///
     /// # Errors
     /// I/O errors, and `TimedOut`.
-    pub(crate) async fn open(
-        address: &str,
-        own: &LocalMember,
-        time_limit: Option<Duration>,
-    ) -> io::Result<(Self, Hello)> {
+    pub(crate) async fn open(endpoint: &Endpoint, own: &LocalMember) -> io::Result<(Self, Hello)> {
         let opening = async {
-            let stream = platform::connect(address, time_limit).await?;
-            let mut connection = Self::new(own.security.connect(stream).await?);
-            match connection.call(&Request::Hello { version: VERSION }).await? {
-                Response::Hello(hello) => Ok((connection, hello)),
-                other => Err(unexpected(other)),
-            }
+            let (reader, writer) = halves(own.security.connect(platform::connect(endpoint).await?).await?);
+            let (line, waiting_since) = (Vec::new(), Instant::now());
+            let mut connection =
+                Self { reader, writer, line, unanswered: 0, abandoned: 0, waiting_since, is_broken: false };
+            let hello = connection.request_hello(own).await?;
+            Ok((connection, hello))
         };
-        timeout(TIMEOUT, opening).await?
+        timeout(own.timing.patience(), opening).await?
     }
 
-    /// Wraps an authenticated stream.
-    pub(super) fn new(stream: Box<dyn Link>) -> Self {
-        let (reader, writer) = split(stream);
-        Self { reader: BufReader::new(reader), writer, line: Vec::new() }
+    pub(crate) async fn request_hello(&mut self, own: &LocalMember) -> io::Result<Hello> {
+        match self.call(&Request::Hello { version: VERSION, lead: own.lead() }).await? {
+            Response::Hello(hello) => Ok(*hello),
+            other => Err(unexpected(other)),
+        }
     }
 
     pub(crate) async fn send(&mut self, request: &Request) -> io::Result<()> {
-        write_line(&mut self.writer, request).await
+        self.is_broken = true;
+        write_line(&mut self.writer, request).await?;
+        self.is_broken = false;
+        if self.unanswered == 0 {
+            self.waiting_since = Instant::now();
+        }
+        self.unanswered += 1;
+        Ok(())
     }
 
+    /// Receives the response to the oldest request of the current user. Nothing is lost if the call is cancelled.
     pub(crate) async fn receive(&mut self) -> io::Result<Response> {
-        receive(&mut self.reader, &mut self.line).await
+        self.skip_abandoned().await?;
+        self.receive_next().await
     }
 
     pub(crate) async fn call(&mut self, request: &Request) -> io::Result<Response> {
         self.send(request).await?;
         self.receive().await
     }
+
+    pub(crate) async fn skip_abandoned(&mut self) -> io::Result<()> {
+        while self.abandoned > 0 {
+            self.receive_next().await?;
+            self.abandoned -= 1;
+        }
+        Ok(())
+    }
+
+    async fn receive_next(&mut self) -> io::Result<Response> {
+        let response = receive(&mut self.reader, &mut self.line).await.inspect_err(|_| self.is_broken = true)?;
+        (self.unanswered, self.waiting_since) = (self.unanswered.saturating_sub(1), Instant::now());
+        Ok(response)
+    }
+
+    /// Prepares the connection for its next user. Returns `false` if the connection is broken or closed, or if a
+    /// response has been missing for longer than `patience`.
+    pub(crate) fn recycle(&mut self, patience: Duration) -> bool {
+        self.abandoned = self.unanswered;
+        match self.skip_abandoned().now_or_never() {
+            // Without a request, only the end of the connection can arrive.
+            Some(Ok(())) => !self.is_broken && self.reader.fill_buf().now_or_never().is_none(),
+            Some(Err(_)) => false,
+            None => !self.is_broken && self.waiting_since.elapsed() < patience,
+        }
+    }
+}
+
+/// Splits an authenticated stream.
+pub(super) fn halves(stream: Box<dyn Link>) -> (Reader, Writer) {
+    let (reader, writer) = split(stream);
+    (BufReader::new(reader), writer)
 }
 
 pub(crate) async fn receive(reader: &mut Reader, line: &mut Vec<u8>) -> io::Result<Response> {

@@ -1,6 +1,9 @@
 //! Forwards the operations of this member's clients to the leader, and completes them with the leader's responses.
 //!
-//! Invariant: if the response to a batch is lost, the forwarder resends the batch only if the batch is read-only.
+//! Invariants:
+//! * if the response to a batch is lost, the forwarder resends the batch only if it is read-only, and no later batch has
+//!   a write that the reads could see;
+//! * no batch goes to a new leader while the former leader may still respond to an earlier one.
 
 use std::collections::VecDeque;
 use std::io;
@@ -8,18 +11,20 @@ use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use kvs_engine::Error;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use serde::Serialize;
 use serde_json::value::RawValue;
 use tokio::io::AsyncWriteExt as _;
 
 use super::Response;
-use super::connection::{Connection, LocalMember, Reader, Writer, receive};
+use super::connection::{Connection, Reader, Writer, receive};
+use super::local_member::LocalMember;
+use super::network::Network;
 use crate::lock::Lock as _;
 use crate::queue::{PendingBatch, Queue, SentBatch};
-use crate::status::Metrics;
 use crate::tasks::{Task, sleep, timeout};
+use crate::timing::allowance;
+use crate::types::Metrics;
 
 /// Serializes like [`Request::Submit`](super::Request::Submit), but borrows the operations instead of copying them.
 #[derive(Serialize)]
@@ -27,15 +32,13 @@ struct Submit<'a> {
     submit: &'a [Box<RawValue>],
 }
 
-/// Timeout for writing a batch to the leader.
-const TIMEOUT: Duration = Duration::from_secs(1);
-/// Timeout for a TCP acknowledgement from the leader. Only this timeout lets the forwarder detect a network partition.
-/// After a leader change, the forwarder also waits at most this long for the old leader's responses.
-const NETWORK_TIMEOUT: Duration = Duration::from_millis(800);
+/// How often the forwarder checks whether its leader is still the leader.
+const LEADER_CHECK: Duration = Duration::from_millis(25);
 
 /// Sends batches to the current leader, and reconnects when the leader changes.
 pub(crate) struct Forwarder {
     own: Arc<LocalMember>,
+    network: Arc<Network>,
     queue: Arc<Queue>,
     metrics: Metrics,
     connection: Option<LeaderConnection>,
@@ -59,62 +62,48 @@ struct InFlight {
     batches: VecDeque<SentBatch>,
     queue: Arc<Queue>,
     is_broken: bool,
-    /// Whether a batch was requeued.
-    has_requeued: bool,
 }
 
 impl InFlight {
-    /// Marks the connection as broken, and handles the batches in flight:
-    /// * if `were_refused` is set, requeues all batches;
-    /// * otherwise, requeues the read-only batches and fails the others with `OutcomeUnknown`.
-    ///
-    /// Returns whether any batch of this connection has been requeued.
-    fn abort(&mut self, were_refused: bool) -> bool {
+    /// Marks the connection as broken, and requeues the batches in flight that are safe to send again. Fails the others.
+    fn abort(&mut self, were_refused: bool) {
         self.is_broken = true;
-        for batch in self.batches.drain(..).filter_map(|sent| sent.take()) {
-            if were_refused || batch.is_read_only {
-                self.has_requeued = true;
+        let mut may_resend = true;
+        for batch in self.batches.drain(..).rev().filter_map(|sent| sent.take()) {
+            may_resend &= were_refused || batch.is_read_only;
+            if may_resend {
                 self.queue.requeue(batch);
             } else {
-                batch.fail(&Error::OutcomeUnknown);
+                self.queue.give_up(batch);
             }
         }
-        self.has_requeued
     }
 }
 
 impl Forwarder {
-    pub(crate) fn new(own: Arc<LocalMember>, queue: Arc<Queue>, metrics: Metrics) -> Self {
-        Self { own, queue, metrics, connection: None }
+    pub(crate) fn new(own: Arc<LocalMember>, network: Arc<Network>, queue: Arc<Queue>, metrics: Metrics) -> Self {
+        Self { own, network, queue, metrics, connection: None }
+    }
+
+    /// Whether all forwarded batches have ended.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.connection.as_ref().is_none_or(|connection| connection.in_flight.locked().batches.is_empty())
     }
 
     /// Sends a batch to the leader. Returns the batch as the error if it can't be sent.
     pub(crate) async fn send(&mut self, leader: u64, address: &str, batch: PendingBatch) -> Result<(), PendingBatch> {
-        if let Some(connection) = &self.connection {
-            let mut in_flight = connection.in_flight.locked();
-            if connection.leader != leader && !in_flight.batches.is_empty() {
-                // Wait until the former leader has responded to the batches in progress, so that the batches stay in
-                // order.
+        let is_usable = |open: &LeaderConnection| open.leader == leader && !open.in_flight.locked().is_broken;
+        if !self.connection.as_ref().is_some_and(is_usable) {
+            if !self.is_idle() {
                 return Err(batch);
             }
-            if connection.leader != leader || in_flight.is_broken {
-                let has_requeued = in_flight.abort(false);
-                drop(in_flight);
-                self.connection = None;
-                if has_requeued {
-                    // Requeued batches are older than this batch, and must be sent first.
-                    return Err(batch);
-                }
+            if self.connection.take().is_some_and(|broken| broken.leader == leader) {
+                // The leader has probably refused a batch. Don't use up a connection for each retry.
+                sleep(LEADER_CHECK).await;
             }
-        }
-        if self.connection.is_none() {
-            match self.connect(leader, address).await {
-                Ok(connection) => self.connection = Some(connection),
-                Err(error) => {
-                    tracing::debug!(%error, leader, "the leader can't be reached");
-                    return Err(batch);
-                }
-            }
+            let connected = self.connect(leader, address).await;
+            self.connection =
+                connected.inspect_err(|error| tracing::debug!(%error, leader, "the leader can't be reached")).ok();
         }
         let Some(connection) = &mut self.connection else { return Err(batch) };
         let mut line =
@@ -131,35 +120,43 @@ impl Forwarder {
             connection.writer.write_all(&line).await?;
             connection.writer.flush().await
         };
-        if !matches!(timeout(TIMEOUT, writing).await, Ok(Ok(()))) {
+        let is_written = tokio::select! {
+            biased;
+            written = timeout(self.own.timing.outage() + allowance(line.len()), writing) => written.flatten().is_ok(),
+            () = replaced(leader, &self.own, &self.metrics) => false,
+        };
+        if !is_written {
             self.connection = None;
         }
         Ok(())
     }
 
-    async fn connect(&mut self, leader: u64, address: &str) -> io::Result<LeaderConnection> {
-        let (opened, hello) = tokio::select! {
+    async fn connect(&self, leader: u64, address: &str) -> io::Result<LeaderConnection> {
+        let mut metrics = self.metrics.clone();
+        let Connection { reader, writer, .. } = tokio::select! {
             biased;
-            opened = Connection::open(address, &self.own, Some(NETWORK_TIMEOUT)) => opened?,
-            _ = self.metrics.wait_until(|metrics| metrics.current_leader != Some(leader)) => {
+            taken = async { self.network.take(address, leader).await?.keep().await } => taken?,
+            _ = metrics.wait_until(|metrics| metrics.current_leader != Some(leader)) => {
                 return Err(io::Error::other("the leader has changed"));
             }
         };
-        if hello.node != leader {
-            return Err(io::Error::other(format!("the member at {address} is not the expected leader")));
-        }
-        let Connection { reader, writer, .. } = opened;
-        let queue = Arc::clone(&self.queue);
-        let in_flight = InFlight { batches: VecDeque::new(), queue, is_broken: false, has_requeued: false };
-        let in_flight = Arc::new(Mutex::new(in_flight));
-        let mut metrics = self.metrics.clone();
-        let replaced = async move {
-            let _ = metrics.wait_until(|metrics| metrics.current_leader.is_some_and(|other| other != leader)).await;
-            // A stopping leader still responds to the batches in progress.
-            sleep(NETWORK_TIMEOUT).await;
-        };
+        let in_flight = InFlight { batches: VecDeque::new(), queue: Arc::clone(&self.queue), is_broken: false };
+        let (in_flight, own) = (Arc::new(Mutex::new(in_flight)), Arc::clone(&self.own));
+        let replaced = async move { replaced(leader, &own, &metrics).await };
         let receiving = Task::spawn(receive_all(reader, replaced, Arc::clone(&in_flight)));
         Ok(LeaderConnection { leader, writer, in_flight, _receiving: receiving })
+    }
+}
+
+/// Waits until no more responses can be expected from `leader`: it has become silent, or has had a successor for a
+/// while. A leader that has handed over still responds to the batches in progress.
+async fn replaced(leader: u64, own: &LocalMember, metrics: &Metrics) {
+    let (silences, mut replaced_for) = (own.liveness.silences(), Duration::ZERO);
+    while own.liveness.silences() == silences && replaced_for < own.timing.silence() {
+        sleep(LEADER_CHECK).await;
+        if metrics.borrow_watched().current_leader.is_some_and(|current| current != leader) {
+            replaced_for += LEADER_CHECK;
+        }
     }
 }
 

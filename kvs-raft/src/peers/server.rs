@@ -1,7 +1,10 @@
 //! Accepts TCP connections from other members, and serves their requests. It passes Raft messages to openraft, submits
 //! forwarded client operations, and writes received snapshots to disk.
 //!
-//! Invariant: the requests of one connection start in order, and their responses are sent in order.
+//! Invariants:
+//! * the requests of one connection start in order, and their responses are sent in order;
+//! * a member that has lost acknowledged entries fails at the first request of its leader, and acknowledges nothing more;
+//! * an entry or an operation that this member does not know never reaches the log.
 
 use std::fmt::Display;
 use std::future::{Future, ready};
@@ -10,29 +13,30 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use kvs_engine::{Complete, Completion, KvsEngine as _, Operation, Outcome};
+use kvs_engine::{Complete, Completion, Error, KvsEngine as _, Operation, Outcome};
+use openraft::EntryPayload;
 use openraft::alias::SnapshotOf;
 use openraft::errors::RaftError;
 use openraft::raft::AppendEntriesRequest;
 use serde_json::value::RawValue;
 use tokio::sync::{mpsc, oneshot};
 
-use super::connection::Connection;
+use super::connection::halves;
+use super::hello::Lead;
 use super::snapshot::receive_files;
 use super::{Request, Response, VERSION, read_message, write_line};
+use crate::election::may_vote_for;
 use crate::lock::Lock as _;
-use crate::node::Node;
+use crate::node::{Leader, Node};
 use crate::platform::{Listener, Stream};
+use crate::queue::Origin;
 use crate::snapshot::Snapshot;
 use crate::tasks::{sleep, spawn, timeout};
-use crate::types::Types;
+use crate::types::{Entry, Types, entry_id};
 use crate::wire_result::WireResult;
 
 /// Maximum number of pending requests of one connection.
 const REQUESTS_IN_FLIGHT: usize = 64;
-
-/// How long another member may take to authenticate.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
 type ResponseFuture = Pin<Box<dyn Future<Output = Response> + Send>>;
 
@@ -57,8 +61,9 @@ pub(crate) async fn accept(mut listener: Listener, node: Arc<Node>) {
 }
 
 async fn serve(stream: Stream, node: &Arc<Node>) -> io::Result<()> {
-    let stream = timeout(HANDSHAKE_TIMEOUT, node.own.security.accept(stream)).await??;
-    let Connection { mut reader, mut writer, mut line } = Connection::new(stream);
+    let stream = timeout(node.own.timing.outage(), node.own.security.accept(stream)).await??;
+    node.network.hurry();
+    let ((mut reader, mut writer), mut line, mut forwarded_in) = (halves(stream), Vec::new(), None);
     let (sender, mut responses) = mpsc::channel::<ResponseFuture>(REQUESTS_IN_FLIGHT);
     spawn(async move {
         while let Some(response) = responses.recv().await {
@@ -70,11 +75,19 @@ async fn serve(stream: Stream, node: &Arc<Node>) -> io::Result<()> {
     while let Some(request) = read_message(&mut reader, &mut line).await? {
         let raft = node.raft.clone();
         let response: ResponseFuture = match request {
-            Request::Hello { version: VERSION } => Box::pin(ready(Response::Hello(node.hello()))),
-            Request::Hello { version } => {
+            Request::Hello { version: VERSION, lead } => hello(lead.as_ref(), node),
+            Request::Hello { version, .. } => {
                 refuse(format!("this member supports version {VERSION} of the protocol, not {version}"))
             }
-            Request::Append(request) => start(append(request, Arc::clone(node))),
+            Request::Append(request) => match check_append(&request, node) {
+                Ok(()) => start(append(request, Arc::clone(node))),
+                Err(cause) => refuse(cause),
+            },
+            Request::Vote(request) | Request::PreVote(request)
+                if !request.leadership_transfer && !may_vote_for(node, request.last_log_id.map(entry_id)) =>
+            {
+                refuse("another member has newer entries".to_owned())
+            }
             Request::Vote(request) => start(async move { raft.vote(request).await.map(Response::Vote) }),
             Request::PreVote(request) => start(async move { raft.pre_vote(request).await.map(Response::Vote) }),
             Request::TransferLeader(request) => {
@@ -85,7 +98,7 @@ async fn serve(stream: Stream, node: &Arc<Node>) -> io::Result<()> {
                 let snapshot = SnapshotOf::<Types, _> { meta, snapshot };
                 start(async move { raft.install_full_snapshot(vote, snapshot).await.map(Response::Snapshot) })
             }
-            Request::Submit(operations) => match submit(&operations, node) {
+            Request::Submit(operations) => match submit(&operations, node, &mut forwarded_in) {
                 Ok(response) => response,
                 Err(cause) => {
                     // Stop reading from this connection. The other member resends this batch and all later batches, so
@@ -112,21 +125,54 @@ fn start<E: Display>(work: impl Future<Output = Result<Response, E>> + Send + 's
     Box::pin(async move { task.await.unwrap_or_else(|error| Response::Refused(error.to_string())) })
 }
 
+/// Responds to a `Hello` request, which has `lead` if it comes from a leader.
+fn hello(lead: Option<&Lead>, node: &Node) -> ResponseFuture {
+    let term = node.local().term();
+    if let Some(lead) = lead.filter(|lead| lead.term >= term) {
+        if lead.shows_loss(*node.raft.node_id(), term, node.frontend.leadership.last_entry()) {
+            node.local().fail_as_outdated(&node.frontend.store.data);
+            return refuse("this member has lost entries".to_owned());
+        }
+        node.own.liveness.record_majority(lead.term, lead.has_majority);
+        if lead.has_majority {
+            node.own.liveness.record_message(lead.term);
+        }
+    }
+    Box::pin(ready(Response::Hello(Box::new(node.hello()))))
+}
+
+/// Checks that this member can apply the entries of a request. Once stored, an unknown entry would stop every start.
+fn check_append(request: &AppendEntriesRequest<Types>, node: &Node) -> Result<(), String> {
+    let is_unknown =
+        |entry: &Entry| matches!(&entry.payload, EntryPayload::Normal(proposal) if proposal.batch().is_err());
+    if request.entries.iter().any(is_unknown) {
+        let cause = io::Error::other("it has an operation that this version does not know; upgrade this server");
+        node.local().fail(Error::io("receiving an entry from the leader", cause));
+    }
+    node.local().failure().map_or(Ok(()), |error| Err(error.to_string()))
+}
+
 async fn append(request: AppendEntriesRequest<Types>, node: Arc<Node>) -> Result<Response, RaftError<Types>> {
-    let committed = request.leader_commit.map_or(0, |last| last.index());
+    let (term, committed) = (request.vote.leader_id().term, request.leader_commit.map_or(0, |last| last.index()));
+    if term >= node.local().term() {
+        node.own.liveness.record_message(term);
+    }
     let response = node.raft.append_entries(request).await?;
     if response.is_success() {
-        node.frontend.leadership.record_heartbeat(committed);
+        node.frontend.leadership.record_committed(committed);
     }
     Ok(Response::Append(response))
 }
 
 /// Submits forwarded operations in the same way as operations of local clients. An error means that none of the
-/// operations was submitted.
-fn submit(texts: &[Box<RawValue>], node: &Node) -> Result<ResponseFuture, String> {
-    if !node.frontend.accepts_operations() {
-        return Err("this member is not the leader".to_owned());
-    }
+/// operations was submitted. A connection forwards operations for only one term, which `forwarded_in` records.
+fn submit(texts: &[Box<RawValue>], node: &Node, forwarded_in: &mut Option<u64>) -> Result<ResponseFuture, String> {
+    let origin = match node.leader() {
+        Leader::Local { term } if *forwarded_in.get_or_insert(term) == term && node.frontend.is_open() => {
+            Origin::Forwarded { term }
+        }
+        _ => return Err("this member is not the leader".to_owned()),
+    };
     let operations: Result<Vec<Operation>, _> = texts.iter().map(|text| serde_json::from_str(text.get())).collect();
     let operations = operations.map_err(|error| error.to_string())?;
     let (sender, receiver) = oneshot::channel();
@@ -134,7 +180,7 @@ fn submit(texts: &[Box<RawValue>], node: &Node) -> Result<ResponseFuture, String
     let results = Mutex::new(vec![WireResult::OutcomeUnknown; count]);
     let collector = Arc::new(ResultCollector { results, sender: Some(sender) });
     for (number, operation) in (0..).zip(operations) {
-        node.frontend.enqueue(operation, Completion::new(Arc::clone(&collector) as Arc<dyn Complete>, number));
+        node.frontend.enqueue(operation, origin, Completion::new(Arc::clone(&collector) as Arc<dyn Complete>, number));
     }
     node.frontend.queue.wake();
     node.frontend.store.get().kick();

@@ -1,5 +1,5 @@
 //! Replaces `platform.rs` in unit tests, with one thread, a virtual clock and seeded random numbers. A test can kill and
-//! pause processes, and partition the network.
+//! pause processes, partition the network, and slow down the network, DNS and the disks.
 //!
 //! The stores are real, and have their own threads. A member always blocks until its store has finished an operation,
 //! so those threads never affect the order of events.
@@ -21,17 +21,40 @@ use futures::FutureExt as _;
 use futures::future::{AbortHandle, abortable};
 use kvs_engine::log::FramedLog;
 use kvs_engine::{KvStore, KvsEngine as _, Result};
-use openraft::AsyncRuntime;
+use openraft::{AsyncRuntime, Instant as _};
 use openraft_rt_sim::SimRuntime;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, DuplexStream, duplex, split};
 use tokio::sync::mpsc;
 
 pub(crate) type Stream = DuplexStream;
+pub(crate) type Endpoint = String;
+
+type SimInstant = <SimRuntime as AsyncRuntime>::Instant;
 
 const BUFFER_BYTES: usize = 64 * 1024;
+const PACKETS_IN_FLIGHT: usize = 256;
+
+/// The delays that are added to the usual ones.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Conditions {
+    pub(crate) round_trip: Duration,
+    pub(crate) fsync: Duration,
+    pub(crate) connect: Duration,
+    pub(crate) lookup: Duration,
+    pub(crate) is_dns_down: bool,
+}
+
+/// How many connections and lookups the members have attempted.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Attempts {
+    pub(crate) connections: u64,
+    pub(crate) lookups: u64,
+}
 
 #[derive(Default)]
 struct World {
+    conditions: Conditions,
+    attempts: Attempts,
     random: u64,
     /// The process of the running task.
     current: Option<Arc<Process>>,
@@ -64,11 +87,14 @@ pub(crate) struct Process {
     tasks: Mutex<Vec<AbortHandle>>,
     /// The wakers of the suspended tasks; `None` unless the process is paused.
     paused: Mutex<Option<Vec<Waker>>>,
+    /// The tasks that have their own threads in a real process.
+    apart: Option<Arc<Process>>,
 }
 
 impl Process {
     pub(crate) fn new(address: String, synced_store: PathBuf) -> Arc<Self> {
-        Arc::new(Self { address, synced_store, ..Self::default() })
+        let apart = Some(Arc::new(Self { address: address.clone(), ..Self::default() }));
+        Arc::new(Self { address, synced_store, apart, ..Self::default() })
     }
 
     /// Runs work as a task of this process. The result is `None` if the process is killed first.
@@ -94,15 +120,36 @@ impl Process {
 
     pub(crate) fn kill(&self) {
         self.tasks.lock().unwrap().drain(..).for_each(|task| task.abort());
+        self.apart.iter().for_each(|apart| apart.kill());
     }
 
     pub(crate) fn pause(&self) {
+        self.block_raft_thread();
+        self.apart.iter().for_each(|apart| apart.pause());
+    }
+
+    /// Pauses the tasks of the Raft thread, as a large entry or a slow disk does.
+    pub(crate) fn block_raft_thread(&self) {
         self.paused.lock().unwrap().get_or_insert_default();
     }
 
     pub(crate) fn resume(&self) {
         self.paused.lock().unwrap().take().into_iter().flatten().for_each(Waker::wake);
+        self.apart.iter().for_each(|apart| apart.resume());
     }
+}
+
+pub(crate) fn set_conditions(conditions: Conditions) {
+    WORLD.with_borrow_mut(|world| world.conditions = conditions);
+}
+
+fn conditions() -> Conditions {
+    WORLD.with_borrow(|world| world.conditions)
+}
+
+/// Returns the attempts since the last call.
+pub(crate) fn take_attempts() -> Attempts {
+    WORLD.with_borrow_mut(|world| std::mem::take(&mut world.attempts))
 }
 
 fn current() -> Option<Arc<Process>> {
@@ -181,15 +228,23 @@ pub(crate) fn random() -> u64 {
     })
 }
 
-/// Waits for a random time of up to `usual_us` microseconds. In 1 % of the calls, waits up to `100 * usual_us`.
-async fn delay(usual_us: u64) {
+/// `added`, plus a random time of up to `usual_us` microseconds. In 1 % of the calls, the latter is up to 100 times
+/// longer.
+fn delay(added: Duration, usual_us: u64) -> Duration {
     let max_us = if random().is_multiple_of(100) { 100 * usual_us } else { usual_us };
-    SimRuntime::sleep(Duration::from_micros(1 + random() % max_us)).await;
+    added + Duration::from_micros(1 + random() % max_us)
 }
 
 pub(crate) async fn blocking<T>(work: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
-    delay(2_000).await;
+    SimRuntime::sleep(delay(conditions().fsync, 2_000)).await;
     work()
+}
+
+pub(crate) fn spawn_apart(work: impl Future<Output = ()> + Send + 'static) {
+    let apart = current().unwrap().apart.clone().unwrap();
+    let own = WORLD.with_borrow_mut(|world| world.current.replace(apart));
+    drop(Runtime::spawn(work));
+    WORLD.with_borrow_mut(|world| world.current = own);
 }
 
 pub(crate) fn in_background(work: impl FnOnce()) {
@@ -200,7 +255,9 @@ pub(crate) fn sync_log(log: &FramedLog, durable: impl FnOnce(Result<u64>) + Send
     log.flush()?;
     let (sequence, process) = (log.last_sequence(), current().unwrap_or_default());
     drop(Runtime::spawn(async move {
-        delay(4_000).await;
+        // The entries usually arrive during an fsync, and wait for the next one.
+        let fsync = conditions().fsync;
+        SimRuntime::sleep(delay(fsync + fsync * u32::try_from(random() % 101).unwrap() / 100, 4_000)).await;
         process.synced_sequence.fetch_max(sequence, Ordering::Relaxed);
         durable(Ok(sequence));
     }));
@@ -224,41 +281,74 @@ pub(crate) fn cut(pairs: BTreeSet<(String, String)>) {
     WORLD.with_borrow_mut(|world| world.cuts = pairs);
 }
 
-/// Simulates the delivery of one packet. While the route is partitioned, retries as TCP would, until `time_limit`
-/// expires.
-async fn wait_for_delivery(route: &(String, String), time_limit: Option<Duration>) -> io::Result<()> {
-    let arrived = async {
-        while WORLD.with_borrow(|world| world.cuts.contains(route)) {
-            SimRuntime::sleep(Duration::from_millis(200)).await;
-        }
-    };
-    SimRuntime::timeout(time_limit.unwrap_or(Duration::from_secs(900)), arrived).await.map_err(io::Error::other)?;
-    delay(500).await;
-    Ok(())
+fn is_cut(route: &(String, String)) -> bool {
+    WORLD.with_borrow(|world| world.cuts.contains(route))
 }
 
+/// When a packet that is sent now arrives.
+fn arrival() -> SimInstant {
+    SimInstant::now() + delay(conditions().round_trip / 2, 500)
+}
+
+/// Waits until a packet is delivered. While the route is partitioned, retries as TCP would.
+async fn wait_for_delivery(route: &(String, String), arrival: SimInstant) {
+    SimRuntime::sleep_until(arrival).await;
+    while is_cut(route) {
+        SimRuntime::sleep(Duration::from_millis(200)).await;
+    }
+}
+
+/// Passes packets in one direction. If `is_client` is set, closing the connection discards the packets that a
+/// partition holds up.
 async fn relay(
     mut from: impl AsyncRead + Unpin,
     mut to: impl AsyncWrite + Unpin,
     route: &(String, String),
-    time_limit: Option<Duration>,
+    is_client: bool,
 ) -> io::Result<()> {
-    let mut packet = vec![0; BUFFER_BYTES];
-    loop {
-        let length = from.read(&mut packet).await?;
-        wait_for_delivery(route, time_limit).await?;
-        if length == 0 {
-            return Ok(());
+    let (sender, mut packets) = mpsc::channel(PACKETS_IN_FLIGHT);
+    let send = async {
+        let mut packet = vec![0; BUFFER_BYTES];
+        loop {
+            let length = from.read(&mut packet).await?;
+            if length == 0 && is_client && is_cut(route) {
+                return Ok(());
+            }
+            sender.send((arrival(), packet[..length].to_vec())).await.unwrap();
+            if length == 0 {
+                return pending().await;
+            }
         }
-        to.write_all(&packet[..length]).await?;
+    };
+    let deliver = async {
+        loop {
+            let (arrival, packet): (_, Vec<u8>) = packets.recv().await.unwrap();
+            wait_for_delivery(route, arrival).await;
+            if packet.is_empty() {
+                return Ok(());
+            }
+            to.write_all(&packet).await?;
+        }
+    };
+    tokio::select! {
+        biased;
+        sent = send => sent,
+        delivered = deliver => delivered,
     }
 }
 
-pub(crate) async fn connect(address: &str, time_limit: Option<Duration>) -> io::Result<Stream> {
+pub(crate) async fn resolve(address: String) -> io::Result<Endpoint> {
+    WORLD.with_borrow_mut(|world| world.attempts.lookups += 1);
+    SimRuntime::sleep(delay(conditions().lookup, 500)).await;
+    if conditions().is_dns_down { Err(io::Error::other("DNS is down")) } else { Ok(address) }
+}
+
+pub(crate) async fn connect(address: &Endpoint) -> io::Result<Stream> {
+    WORLD.with_borrow_mut(|world| world.attempts.connections += 1);
     let own = current().unwrap().address.clone();
     let (there, back) = ((own.clone(), address.to_owned()), (address.to_owned(), own));
-    wait_for_delivery(&there, None).await?;
-    wait_for_delivery(&back, None).await?;
+    wait_for_delivery(&there, arrival() + conditions().connect).await;
+    wait_for_delivery(&back, arrival()).await;
     let ((client, near), (far, server)) = (duplex(BUFFER_BYTES), duplex(BUFFER_BYTES));
     let is_accepted = WORLD.with_borrow(|world| world.listeners.get(address).is_some_and(|to| to.send(server).is_ok()));
     if !is_accepted {
@@ -269,8 +359,8 @@ pub(crate) async fn connect(address: &str, time_limit: Option<Duration>) -> io::
         let ((from_client, to_client), (from_server, to_server)) = (split(near), split(far));
         tokio::select! {
             biased;
-            _ = relay(from_client, to_server, &there, time_limit) => {}
-            _ = relay(from_server, to_client, &back, None) => {}
+            _ = relay(from_client, to_server, &there, true) => {}
+            _ = relay(from_server, to_client, &back, false) => {}
         }
     }));
     Ok(client)

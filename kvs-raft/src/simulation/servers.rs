@@ -3,27 +3,32 @@
 
 use std::cell::{Cell, RefCell};
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use kvs_engine::{Completion, KvStore, KvsEngine as _, Operation, Options, Outcome, Result, Scan};
+use kvs_engine::{Clock, Completion, Error, KvStore, KvsEngine as _, Operation, Options, Outcome, Result, Scan};
 use openraft::async_runtime::watch::WatchReceiver as _;
 use tempfile::TempDir;
 use tokio::sync::{Notify, oneshot};
 
+use crate::health::not_ready;
 use crate::local_state::DIRECTORY;
 use crate::log_compaction::purge_first_entries;
 use crate::member::{Group, Member};
 use crate::node::{Leader, Node};
 use crate::platform::{self, Process, random};
+use crate::queue::Origin;
 use crate::run::run;
 use crate::tasks::{sleep, spawn, timeout};
+use crate::timing::{DEFAULT_ROUND_TRIP, Timing};
 
 pub(super) const MACHINES: usize = 5;
 /// How long to wait for the members to recover from the faults, in virtual time.
 const TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a client waits for a result.
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// A running member.
 #[derive(Clone)]
@@ -39,6 +44,10 @@ pub(super) struct Servers {
     directory: TempDir,
     /// The number of machines in the member list that a newly started server is configured with.
     pub(super) listed: Cell<usize>,
+    /// The setting `roundTripMs` of a newly started server.
+    pub(super) round_trip: Cell<Duration>,
+    /// The clock of each machine, in milliseconds. Time does not pass by itself, so a clock shows only its jumps.
+    pub(super) times: [Arc<AtomicU64>; MACHINES],
     running: RefCell<[Option<Server>; MACHINES]>,
 }
 
@@ -50,7 +59,8 @@ impl Servers {
     pub(super) fn new(listed: usize) -> Self {
         // Uses tmpfs, because the simulation decides which writes survive a power loss.
         let directory = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
-        Self { directory, listed: Cell::new(listed), running: RefCell::default() }
+        let (listed, round_trip) = (Cell::new(listed), Cell::new(DEFAULT_ROUND_TRIP));
+        Self { directory, listed, round_trip, times: Default::default(), running: RefCell::default() }
     }
 
     fn data(&self, machine: usize) -> PathBuf {
@@ -61,38 +71,56 @@ impl Servers {
         self.running.borrow()[machine].clone()
     }
 
+    pub(super) fn node(&self, machine: usize) -> Option<Arc<Node>> {
+        Some(self.server(machine)?.node)
+    }
+
     fn list(&self) -> Vec<String> {
         (0..self.listed.get()).map(address).collect()
     }
 
     /// Starts the server on `machine`, or resumes the server if it is paused.
     pub(super) async fn start(&self, machine: usize) {
+        self.try_start(machine).await.unwrap();
+    }
+
+    pub(super) async fn try_start(&self, machine: usize) -> Result<()> {
         if let Some(server) = self.server(machine) {
-            return server.process.resume();
+            server.process.resume();
+            return Ok(());
         }
         let process = Process::new(address(machine), self.data(machine).with_extension("synced"));
         let group = Group { members: self.list(), own: address(machine), secrets: Vec::new(), is_founded: false };
-        let options = Options { segment_bytes: 64 * 1024, compaction_threshold_bytes: u64::MAX, ..Options::default() };
+        let (time, timing) = (Arc::clone(&self.times[machine]), Timing { round_trip: self.round_trip.get() });
+        let clock = Clock::new(move || time.load(Ordering::Relaxed));
+        let options =
+            Options { segment_bytes: 64 * 1024, compaction_threshold_bytes: u64::MAX, clock, ..Options::default() };
         let started = process.run(async {
-            let Member { frontend, own, listener } = Member::open(&self.data(machine), &options, group).await.unwrap();
+            let Member { frontend, own, network, listener } =
+                Member::open(&self.data(machine), &options, group, timing).await?;
             platform::sync_store(&frontend.store.get()).unwrap();
             process.synced_sequence.store(frontend.log.last_sequence(), Ordering::Relaxed);
-            let node = Node::start(frontend, own).await.unwrap();
-            let (first_store, stopped) = (node.own.local.metadata().store, Arc::new(Notify::new()));
+            let node = Node::start(frontend, own, network).await.unwrap();
+            let (first_store, stopped) = (node.local().metadata().store, Arc::new(Notify::new()));
             let server = Server { process: Arc::clone(&process), node, first_store, stopped };
             let Server { node, stopped, .. } = server.clone();
             drop(spawn(async move {
                 run(node, listener).await;
                 stopped.notify_one();
             }));
-            server
+            Ok(server)
         });
-        let server = started.await;
+        let server = started.await.transpose().inspect_err(|_| process.kill())?;
         self.running.borrow_mut()[machine] = server;
+        Ok(())
     }
 
     pub(super) fn pause(&self, machine: usize) {
         self.server(machine).inspect(|server| server.process.pause());
+    }
+
+    pub(super) fn block_raft_thread(&self, machine: usize) {
+        self.server(machine).inspect(|server| server.process.block_raft_thread());
     }
 
     /// Stops a server as SIGTERM does.
@@ -118,7 +146,7 @@ impl Servers {
             log.truncate_after((kept + random() % 2).min(log.last_sequence())).unwrap();
         };
         let Some(server) = self.kill_with(machine, drop_unsynced_entries).await else { return };
-        let store = server.node.own.local.metadata().store;
+        let store = server.node.local().metadata().store;
         if store != server.first_store || random().is_multiple_of(3) {
             return;
         }
@@ -134,14 +162,39 @@ impl Servers {
         fs::remove_dir_all(self.data(machine)).unwrap();
     }
 
+    /// Kills a server, and copies its disk, as a snapshot of its volume does.
+    pub(super) async fn copy_disk(&self, machine: usize) -> TempDir {
+        self.kill(machine).await;
+        let copy = tempfile::tempdir_in(&self.directory).unwrap();
+        copy_directory(&self.data(machine), copy.path());
+        copy
+    }
+
+    /// Kills a server, and replaces its disk by a copy.
+    pub(super) async fn replace_disk(&self, machine: usize, copy: &TempDir) {
+        self.lose_disk(machine).await;
+        copy_directory(copy.path(), &self.data(machine));
+    }
+
+    /// Returns the fatal error of a server, if it has one, and ends that server.
+    pub(super) async fn exit_if_failed(&self, machine: usize) -> Option<Error> {
+        let failure = self.server(machine)?.node.local().failure().cloned()?;
+        self.end(machine, |_| ()).await;
+        Some(failure)
+    }
+
     /// Kills a server and marks its data as damaged.
     pub(super) async fn damage(&self, machine: usize) {
-        self.kill_with(machine, |server| server.node.own.local.request_rebuild()).await;
+        self.kill_with(machine, |server| server.node.local().request_rebuild()).await;
     }
 
     async fn kill_with(&self, machine: usize, before_closing: impl FnOnce(&Server)) -> Option<Server> {
+        assert_eq!(self.server(machine)?.node.local().failure(), None, "machine {machine}");
+        self.end(machine, before_closing).await
+    }
+
+    async fn end(&self, machine: usize, before_closing: impl FnOnce(&Server)) -> Option<Server> {
         let server = self.running.borrow_mut()[machine].take()?;
-        assert_eq!(server.node.own.local.failure(), None, "machine {machine}");
         server.process.kill();
         // Yield, so that the runtime can drop the aborted tasks.
         sleep(Duration::from_micros(1)).await;
@@ -160,31 +213,42 @@ impl Servers {
         })));
     }
 
-    /// The result of an operation; `None` if the server exits or hangs during the operation.
-    pub(super) async fn execute(&self, machine: usize, operation: Operation) -> Option<Result<Outcome>> {
-        let Some(Server { process, node, .. }) = self.server(machine) else {
-            return Some(Err(kvs_engine::Error::Closed));
-        };
-        let result_task = spawn(process.run(async move {
-            let (sender, result) = oneshot::channel();
-            node.frontend.enqueue(operation, Completion::call(move |result| drop(sender.send(result))));
-            node.frontend.queue.wake();
-            result.await.ok()
-        }));
-        timeout(Duration::from_secs(3), result_task).await.ok()?.ok()??
+    /// Submits an operation at once, like a client that pipelines. The result is `None` if the server exits or hangs
+    /// during the operation.
+    pub(super) fn execute(
+        &self,
+        machine: usize,
+        operation: Operation,
+    ) -> impl Future<Output = Option<Result<Outcome>>> + use<> {
+        let result_task = self.server(machine).map(|Server { process, node, .. }| {
+            spawn(process.run(async move {
+                let (sender, result) = oneshot::channel();
+                let completion = Completion::call(move |result| drop(sender.send(result)));
+                node.frontend.enqueue(operation, Origin::Local, completion);
+                node.frontend.queue.wake();
+                result.await.ok()
+            }))
+        });
+        async move {
+            let Some(result_task) = result_task else { return Some(Err(Error::Closed)) };
+            timeout(CLIENT_TIMEOUT, result_task).await.ok()?.ok()??
+        }
     }
 
     /// The machine of the leader with the highest term.
     pub(super) fn leader(&self) -> Option<usize> {
         let leaders = (0..MACHINES).filter_map(|machine| {
             let node = self.server(machine)?.node;
-            Some((node.frontend.leadership.leader_term().filter(|_| matches!(node.leader(), Leader::Local))?, machine))
+            Some((
+                node.frontend.leadership.leader_term().filter(|_| matches!(node.leader(), Leader::Local { .. }))?,
+                machine,
+            ))
         });
         leaders.max().map(|(_, machine)| machine)
     }
 
     pub(super) fn are_ready(&self) -> bool {
-        self.listed_nodes().all(|node| node.frontend.is_ready(&node.raft.metrics().borrow_watched()))
+        self.listed_nodes().all(|node| not_ready(&node).is_none())
     }
 
     /// Starts all servers with the current member list, and waits until the listed members are the voters.
@@ -233,7 +297,7 @@ impl Servers {
         (0..self.listed.get()).map(|machine| self.server(machine).unwrap().node)
     }
 
-    async fn wait_until(&self, what: &str, is_done: impl Fn() -> bool) {
+    pub(super) async fn wait_until(&self, what: &str, is_done: impl Fn() -> bool) {
         for _ in 0..TIMEOUT.as_millis() / 50 {
             if is_done() {
                 return;
@@ -243,5 +307,16 @@ impl Servers {
         let states = (0..MACHINES).filter_map(|machine| self.server(machine));
         let states: Vec<_> = states.map(|server| server.node.raft.metrics().borrow_watched().to_string()).collect();
         panic!("timed out with {} listed members: {what}\n{}", self.listed.get(), states.join("\n"));
+    }
+}
+
+fn copy_directory(from: &Path, to: &Path) {
+    fs::create_dir_all(to).unwrap();
+    for entry in fs::read_dir(from).unwrap().map(std::io::Result::unwrap) {
+        if entry.path().is_dir() {
+            copy_directory(&entry.path(), &to.join(entry.file_name()));
+        } else {
+            fs::copy(entry.path(), to.join(entry.file_name())).unwrap();
+        }
     }
 }

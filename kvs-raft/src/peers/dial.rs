@@ -1,0 +1,94 @@
+//! Resolves the address of another member, and connects to it. Explains why that failed.
+//!
+//! The last known IP addresses are tried while the name is looked up again. A member therefore stays reachable while
+//! DNS is slow or down. At most one lookup is in progress for each member.
+
+use std::io;
+
+use futures::future::{BoxFuture, pending};
+use serde::Serialize;
+
+use super::connection::Connection;
+use super::hello::Hello;
+use super::local_member::LocalMember;
+use crate::platform::{self, Endpoint};
+use crate::tasks::timeout;
+
+/// A member that this member can't reach.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub(crate) struct Unreachable {
+    address: String,
+    cause: Cause,
+    /// The cause and the next step, for users.
+    pub(crate) message: String,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+enum Cause {
+    Dns,
+    Refused,
+    Timeout,
+    Secret,
+    Other,
+}
+
+impl Unreachable {
+    pub(crate) fn new(address: &str, error: &io::Error) -> Self {
+        let (cause, advice) = match error.kind() {
+            io::ErrorKind::ConnectionRefused => (Cause::Refused, "; check that its server runs"),
+            io::ErrorKind::TimedOut => (Cause::Timeout, "; check its machine, the network and firewalls"),
+            // The operating system reports a local firewall with the same kind.
+            io::ErrorKind::PermissionDenied if error.raw_os_error().is_none() => {
+                (Cause::Secret, "; all members need the same secret")
+            }
+            _ => (Cause::Other, ""),
+        };
+        Self { address: address.to_owned(), cause, message: format!("{address} does not respond: {error}{advice}") }
+    }
+
+    fn unresolved(address: &str, error: &io::Error) -> Self {
+        let message = format!("{address} does not respond: its name can't be resolved: {error}");
+        Self { address: address.to_owned(), cause: Cause::Dns, message }
+    }
+}
+
+pub(super) struct Dialer {
+    pub(super) address: String,
+    /// The result of the last successful lookup.
+    known: Option<Endpoint>,
+    lookup: Option<BoxFuture<'static, io::Result<Endpoint>>>,
+}
+
+impl Dialer {
+    pub(super) fn new(address: String) -> Self {
+        Self { address, known: None, lookup: None }
+    }
+
+    /// Connects, and returns the endpoint that has worked.
+    pub(super) async fn dial(&mut self, own: &LocalMember) -> Result<(Connection, Hello, Endpoint), Unreachable> {
+        let Self { address, known, lookup } = self;
+        let open = async |endpoint: Option<Endpoint>| {
+            let Some(endpoint) = endpoint else { return pending().await };
+            let opened = Connection::open(&endpoint, own).await.map_err(|error| Unreachable::new(address, &error));
+            opened.map(|(connection, hello)| (connection, hello, endpoint))
+        };
+        let mut attempt = Box::pin(open(known.clone()));
+        let looking_up = lookup.get_or_insert_with(|| Box::pin(platform::resolve(address.clone())));
+        let found = tokio::select! {
+            biased;
+            found = timeout(own.timing.patience(), looking_up) => found,
+            opened = &mut attempt => return opened,
+        };
+        // A lookup that has timed out continues during the next attempt.
+        match found.inspect(|_| *lookup = None).flatten() {
+            Ok(found) if Some(&found) == known.as_ref() => attempt.await,
+            Ok(found) => {
+                drop(attempt);
+                open(Some(known.insert(found).clone())).await
+            }
+            Err(error) if known.is_some() => attempt.await.map_err(|_| Unreachable::unresolved(address, &error)),
+            Err(error) => Err(Unreachable::unresolved(address, &error)),
+        }
+    }
+}

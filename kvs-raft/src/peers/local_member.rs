@@ -1,0 +1,42 @@
+//! Defines `LocalMember`: the settings and the state of this member that its connections need. The threads of the
+//! probes read it too, so none of its methods waits for the Raft thread.
+
+use std::sync::OnceLock;
+
+use kvs_engine::Clock;
+use openraft::async_runtime::watch::WatchReceiver as _;
+
+use super::hello::Lead;
+use super::secure::Security;
+use crate::liveness::Liveness;
+use crate::timing::Timing;
+use crate::types::{Metrics, entry_id};
+
+pub(crate) struct LocalMember {
+    pub(crate) address: String,
+    pub(crate) security: Security,
+    /// The addresses of all members that the group should have.
+    pub(crate) members: Vec<String>,
+    /// See [`Group::is_founded`](crate::Group::is_founded).
+    pub(crate) is_founded: bool,
+    pub(crate) timing: Timing,
+    /// The clock by which keys expire.
+    pub(crate) clock: Clock,
+    pub(crate) liveness: Liveness,
+    /// The state of openraft, once it has started.
+    pub(crate) metrics: OnceLock<Metrics>,
+}
+
+impl LocalMember {
+    /// The state of this member as the leader; `None` if it is not the leader.
+    pub(crate) fn lead(&self) -> Option<Lead> {
+        let metrics = self.metrics.get()?.borrow_watched();
+        let matched = metrics.replication.as_ref().filter(|_| metrics.running_state.is_ok())?;
+        Some(Lead {
+            term: metrics.current_term,
+            has_majority: self.liveness.is_usable(metrics.current_term) && !self.liveness.is_stalled(),
+            committed: metrics.local_committed.map(entry_id),
+            acknowledged: matched.iter().filter_map(|(node, last)| Some((*node, entry_id((*last)?)))).collect(),
+        })
+    }
+}

@@ -1,0 +1,83 @@
+//! Defines `Network`, which has a [`Route`] to each other member.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::sync::{Arc, Mutex};
+
+use futures::stream::FuturesUnordered;
+use futures::{Stream, StreamExt as _};
+
+use super::dial::Unreachable;
+use super::hello::Hello;
+use super::local_member::LocalMember;
+use super::probe::Contact;
+use super::route::{Lease, Route};
+use crate::lock::Lock as _;
+
+pub(crate) struct Network {
+    own: Arc<LocalMember>,
+    /// The routes by address. The lock is never held across an await.
+    routes: Mutex<BTreeMap<String, Arc<Route>>>,
+}
+
+impl Network {
+    /// Starts to probe the configured members.
+    pub(crate) fn open(own: &Arc<LocalMember>) -> Arc<Self> {
+        let network = Self { own: Arc::clone(own), routes: Mutex::default() };
+        network.set_addresses(&own.members.iter().collect());
+        Arc::new(network)
+    }
+
+    /// Probes these addresses from now on, and closes the routes to all others.
+    pub(crate) fn set_addresses(&self, addresses: &BTreeSet<&String>) {
+        self.routes.locked().retain(|address, _| addresses.contains(address));
+        addresses.iter().filter(|address| ***address != self.own.address).for_each(|address| drop(self.route(address)));
+    }
+
+    fn route(&self, address: &str) -> Arc<Route> {
+        let mut routes = self.routes.locked();
+        if !routes.contains_key(address) {
+            routes.insert(address.to_owned(), Arc::new(Route::open(&self.own, address)));
+        }
+        Arc::clone(&routes[address])
+    }
+
+    /// Takes a connection to the member `node` at `address`.
+    pub(crate) async fn take(&self, address: &str, node: u64) -> io::Result<Lease> {
+        self.route(address).take(node).await
+    }
+
+    /// Requests the current [`Hello`] of another member. The error is a message for the user.
+    pub(crate) async fn request_hello(&self, address: &str) -> Result<Hello, String> {
+        let probed = self.route(address).probe().await;
+        probed.map(|contact| contact.hello.clone()).map_err(|failure| failure.message)
+    }
+
+    /// The current [`Hello`] of each other configured member that responds, in the order of the responses.
+    pub(crate) fn request_hellos(&self) -> impl Stream<Item = Hello> {
+        let others = self.own.members.iter().filter(|address| **address != self.own.address);
+        let requests: FuturesUnordered<_> = others.map(|address| self.request_hello(address)).collect();
+        requests.filter_map(async |hello| hello.ok())
+    }
+
+    /// The last probe of an address, if it succeeded.
+    pub(crate) fn contact(&self, address: &str) -> Option<Arc<Contact>> {
+        self.routes.locked().get(address)?.report()?.ok()
+    }
+
+    /// The last probe of each address at which it succeeded.
+    pub(crate) fn contacts(&self) -> BTreeMap<String, Arc<Contact>> {
+        let routes = self.routes.locked();
+        routes.iter().filter_map(|(address, route)| Some((address.clone(), route.report()?.ok()?))).collect()
+    }
+
+    /// The members whose last probe failed.
+    pub(crate) fn unreachable(&self) -> Vec<Unreachable> {
+        self.routes.locked().values().filter_map(|route| route.report()?.err()).collect()
+    }
+
+    /// Probes all members at once, because one of them has probably started or become the leader.
+    pub(crate) fn hurry(&self) {
+        self.routes.locked().values().for_each(|route| route.hurry());
+    }
+}

@@ -1,0 +1,114 @@
+//! Probes another member: keeps a connection to it, requests its `Hello` several times a second, and publishes the
+//! result. If that member is the leader, sets the clock of this member by its clock.
+//!
+//! Each probe has a thread of its own, because the Raft thread blocks on slow disks and large entries. The probes of a
+//! leader tell the followers that it is alive meanwhile.
+
+use std::collections::VecDeque;
+use std::convert::Infallible;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use openraft::Instant as _;
+use openraft::async_runtime::watch::WatchSender as _;
+use openraft::type_config::alias::WatchSenderOf;
+use tokio::sync::Notify;
+
+use super::connection::Connection;
+use super::dial::{Dialer, Unreachable};
+use super::hello::Hello;
+use super::local_member::LocalMember;
+use crate::platform::Endpoint;
+use crate::tasks::{Instant, sleep, timeout};
+use crate::types::Types;
+
+/// The time between two probes.
+const INTERVAL: Duration = Duration::from_millis(125);
+/// The first and the longest time between the starts of two attempts to connect.
+pub(super) const FIRST_BACKOFF: Duration = Duration::from_millis(50);
+pub(super) const MAX_BACKOFF: Duration = Duration::from_secs(1);
+/// The reported round trip is the shortest of this many probes, because a busy member answers late.
+const ROUND_TRIP_SAMPLES: usize = 8;
+
+/// The result of the last probe; `None` before the first result.
+pub(super) type Report = Option<Result<Arc<Contact>, Unreachable>>;
+
+/// A successful probe.
+#[derive(Debug)]
+pub(crate) struct Contact {
+    pub(crate) hello: Hello,
+    /// When the request was sent, and when the response arrived.
+    pub(super) asked_at: Instant,
+    pub(crate) at: Instant,
+    pub(crate) round_trip: Duration,
+    /// The clock of the other machine minus the clock of this one; `None` if the member does not report its time.
+    pub(crate) clock_offset_ms: Option<i64>,
+    pub(super) endpoint: Endpoint,
+    /// Counts the connections of the probe. When one breaks, the other connections to the member are suspect too.
+    pub(super) generation: u64,
+}
+
+pub(super) struct Probe {
+    pub(super) own: Arc<LocalMember>,
+    pub(super) reports: WatchSenderOf<Types, Report>,
+    /// Ends the wait for the next probe, or for the next attempt to connect.
+    pub(super) hurry: Arc<Notify>,
+}
+
+impl Probe {
+    pub(super) async fn run(self, address: String) {
+        let (mut dialer, mut backoff) = (Dialer::new(address), FIRST_BACKOFF);
+        for generation in 0.. {
+            let began = Instant::now();
+            let failure = match dialer.dial(&self.own).await {
+                Ok((connection, _, endpoint)) => {
+                    let Err(error) = self.repeat(connection, endpoint, generation).await;
+                    Unreachable::new(&dialer.address, &error)
+                }
+                Err(failure) => failure,
+            };
+            if self.reports.borrow_watched().as_ref().is_some_and(Result::is_ok) {
+                backoff = FIRST_BACKOFF;
+            }
+            let _ = self.reports.send(Some(Err(failure)));
+            let _ = timeout(backoff.saturating_sub(began.elapsed()), self.hurry.notified()).await;
+            // Even in a hurry, wait a little, so that no caller can cause a flood of attempts.
+            sleep(FIRST_BACKOFF.saturating_sub(began.elapsed())).await;
+            backoff = MAX_BACKOFF.min(2 * backoff);
+        }
+    }
+
+    /// Probes until the connection fails.
+    async fn repeat(&self, mut connection: Connection, endpoint: Endpoint, generation: u64) -> io::Result<Infallible> {
+        let (own, mut round_trips) = (&*self.own, VecDeque::new());
+        loop {
+            let asked_at = Instant::now();
+            let hello = timeout(own.timing.patience(), connection.request_hello(own)).await??;
+            let (at, took) = (Instant::now(), asked_at.elapsed());
+            round_trips.push_front(took);
+            round_trips.truncate(ROUND_TRIP_SAMPLES);
+            let round_trip = round_trips.iter().copied().min().unwrap_or(took);
+            self.follow_clock(&hello, took);
+            // A late response has usually waited before the member read the request, and not on its way back.
+            let sent_ms = own.clock.machine_time().saturating_sub(milliseconds(round_trip / 2));
+            let clock_offset_ms = hello.time.map(|time| time.machine.wrapping_sub(sent_ms).cast_signed());
+            let endpoint = endpoint.clone();
+            let contact = Contact { hello, asked_at, at, round_trip, clock_offset_ms, endpoint, generation };
+            let _ = self.reports.send(Some(Ok(Arc::new(contact))));
+            let _ = timeout(INTERVAL.saturating_sub(took), self.hurry.notified()).await;
+        }
+    }
+
+    /// Follows the clock of the leader, which sent its time at some point in the last `took`.
+    fn follow_clock(&self, hello: &Hello, took: Duration) {
+        let is_leader = hello.lead.as_ref().is_some_and(|lead| lead.has_majority) && self.own.lead().is_none();
+        if let Some(time) = hello.time.filter(|_| is_leader) {
+            self.own.clock.follow(time.store..=time.store.saturating_add(milliseconds(took) + 1), time.lead_ms);
+        }
+    }
+}
+
+fn milliseconds(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}
