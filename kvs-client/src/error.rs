@@ -74,6 +74,10 @@ pub(crate) enum Error {
     #[error("{place} refused: {error} ({}){}", error.code, advice_of(error.code))]
     Refused { place: String, error: WireError },
 
+    /// A member of a replicated store responds, but can't serve requests.
+    #[error("{place} is not ready: {causes}")]
+    NotReady { place: String, causes: String },
+
     /// The input or the data is invalid. The message says where the problem is.
     #[error("{0}")]
     Data(String),
@@ -126,6 +130,7 @@ impl Error {
             Self::Runtime(_) => ("start", 3),
             Self::Security(_) => ("security", 4),
             Self::Timeout { .. } => ("timeout", 5),
+            Self::NotReady { .. } => ("not_ready", 6),
             Self::Refused { error, .. } if matches!(error.code, Unauthenticated | Forbidden) => {
                 (error.code.as_str(), 4)
             }
@@ -187,7 +192,7 @@ mod tests {
             Error::KeyNotFound | Error::KeysNotFound(_) | Error::Condition(_) => false,
             Error::Reported(_) | Error::Interrupted => false,
             // For these variants, the code that creates the error writes the complete message.
-            Error::Usage(_) | Error::Security(_) | Error::Cluster(_) => false,
+            Error::Usage(_) | Error::Security(_) | Error::Cluster(_) | Error::NotReady { .. } => false,
         }
     }
 

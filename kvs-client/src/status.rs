@@ -4,10 +4,11 @@ mod format;
 mod slow;
 mod watch;
 
+use std::collections::BTreeMap;
 use std::time::Instant;
 
-use kvs_protocol::{Info, Verb};
-use serde_json::json;
+use kvs_protocol::{ErrorCode, Info, Verb};
+use serde_json::{Value, json};
 
 use crate::error::Error;
 use crate::escape;
@@ -18,7 +19,10 @@ use format::plain;
 pub(crate) use slow::slow;
 pub(crate) use watch::watch;
 
-/// Queries the server and prints its state.
+/// The section of `info` with the state of a member.
+const REPLICATION: &str = "replication";
+
+/// Queries the server and prints its state. Fails if the server is a member of a replicated store, and is not ready.
 pub(crate) async fn run(session: &mut Session, output: Output) -> Result<(), Error> {
     // The first request includes connecting and may include the search for a pod. The second request measures the
     // response time alone.
@@ -26,9 +30,29 @@ pub(crate) async fn run(session: &mut Session, output: Output) -> Result<(), Err
     let begin = Instant::now();
     session.call(Verb::Ping).await?;
     let milliseconds = begin.elapsed().as_secs_f64() * 1e3;
-    let (info, place) = (session.info(None).await?, session.place());
-    let text = format!("ok: {place} answers in {milliseconds:.1} ms{}", describe(&info));
-    output.report(&text, &json!({"ok": true, "place": place, "milliseconds": milliseconds, "info": info}))
+    let (mut info, place) = (session.info(None).await?, session.place());
+    let mut replication = replication(session).await?;
+    let (not_ready, causes) = (replication.remove("notReady"), replication.remove("causes"));
+    if !replication.is_empty() {
+        info.sections.insert(REPLICATION.to_owned(), replication);
+    }
+    let verdict = if not_ready.is_none() { "ok" } else { "not ready" };
+    let text = format!("{verdict}: {place} answers in {milliseconds:.1} ms{}", describe(&info));
+    let report = json!({"ok": not_ready.is_none(), "place": place, "milliseconds": milliseconds, "info": info});
+    output.report(&text, &report)?;
+    let Some(reason) = not_ready else { return Ok(()) };
+    let causes = causes.iter().filter_map(Value::as_array).flatten();
+    let causes: Vec<String> = [&reason].into_iter().chain(causes).map(plain).collect();
+    Err(Error::NotReady { place, causes: escape::line(&causes.join(". ")).to_string() })
+}
+
+/// The replication state of a member; empty if the server is not replicated, or is too old to report it.
+async fn replication(session: &mut Session) -> Result<BTreeMap<String, Value>, Error> {
+    match session.info(Some(REPLICATION)).await {
+        Ok(mut info) => Ok(info.sections.remove(REPLICATION).unwrap_or_default()),
+        Err(Error::Refused { error, .. }) if error.code == ErrorCode::InvalidRequest => Ok(BTreeMap::new()),
+        Err(error) => Err(error),
+    }
 }
 
 /// Formats each section as a newline followed by a line such as `server: engine kvs, pool inline, ...`.
