@@ -121,6 +121,10 @@ pub struct ReplicationConfig {
     /// Whether the store already exists. If true, members without data refuse to create an empty store.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub founded: Option<bool>,
+    /// The longest usual round trip between members in milliseconds, 1 to 1,000; default 50. The timeouts of heartbeats
+    /// and elections grow with it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub round_trip_ms: Option<u64>,
 }
 
 /// A list of addresses. It is serialized as a comma-separated string.

@@ -66,7 +66,8 @@ pub(crate) struct Metrics {
 pub fn registered_metrics() -> BTreeSet<&'static str> {
     let labels = Labels { engine: EngineName::Kvs, pool: PoolStrategy::Inline, sync: SyncMode::Always };
     // Only the leader of a replicated store exports every metric.
-    let leader = json!({"spareMembers": 1, "members": [{"address": "follower", "missingEntries": 0}]});
+    let follower = json!({"address": "follower", "missingEntries": 0, "roundTripSeconds": 0, "clockOffsetSeconds": 0});
+    let leader = json!({"spareMembers": 1, "members": [follower], "peers": [follower]});
     let figures = Figures { replication: Some(leader), ..Figures::default() };
     let text = Metrics::new(labels, 1).text(&figures, &Health::default());
     catalogue::ALL.iter().map(|metric| metric.name).filter(|name| text.contains(&format!("# TYPE {name} "))).collect()
@@ -165,6 +166,9 @@ impl Metrics {
         figures.export(&scrape, self.labels.pool.as_str(), health.state());
         if self.labels.engine == EngineName::Kvs {
             figures.export_kvs(&scrape);
+        }
+        if figures.replication.is_some() {
+            scrape.add(self.engine.commit_duration.clone());
         }
         scrape.value(&catalogue::LOG_LINES_LOST, lost_lines());
         let mut families = [self.registry.gather(), scrape.registry.gather()].concat();

@@ -243,6 +243,7 @@ impl Server {
             started: self.state.started,
             threads: settings.threads,
             store_id: Box::new(opened.store_id()),
+            replication: Box::new(opened.replication_status()),
         };
         let handler = Handler::new(Arc::clone(store), info, settings.replication.is_some())?;
         let pool = ChosenPool::open(settings.pool, options)?;

@@ -27,6 +27,7 @@ use crate::logging::{self, DEFAULT_LOG_LEVEL};
 use crate::pool::MAX_THREADS;
 
 use limits::limit_settings;
+pub(crate) use replication::DEFAULT_ROUND_TRIP_MS;
 pub use replication::ReplicationSettings;
 use replication::replication_settings;
 pub use tls::TlsSettings;
@@ -198,11 +199,12 @@ impl Settings {
                 client_certificates: clients.as_ref().map(|(_, mode)| *mode),
             }),
             replication: self.replication.as_ref().map(
-                |ReplicationSettings { members, own, secret_file, is_founded }| ReplicationConfig {
+                |ReplicationSettings { members, own, secret_file, is_founded, round_trip_ms }| ReplicationConfig {
                     members: Some(MemberList(members.clone())),
                     own: Some(own.clone()),
                     secret_file: secret_file.as_ref().map(name),
                     founded: Some(*is_founded),
+                    round_trip_ms: Some(round_trip_ms.unwrap_or(DEFAULT_ROUND_TRIP_MS)),
                 },
             ),
             limits: Some(LimitsConfig {
@@ -307,6 +309,7 @@ mod tests {
             ("adminAddr: 127.0.0.1:4000", &["admin-addr", "127.0.0.1:4000"]),
             ("tls: {cert: a}", &["tls-cert", "tls-key"]),
             ("{engine: sled, replication: {members: '[::1]:1', self: '[::1]:1'}}", &["replication-members", "sled"]),
+            ("replication: {roundTripMs: 1001}", &["replication-round-trip-ms", "1 to 1000"]),
             ("{sync: os, replication: {members: '[::1]:1', self: '[::1]:1'}}", &["replication-members", "sync"]),
         ] {
             let error = Settings::from_config(ServerConfig::from_yaml(text).unwrap()).unwrap_err();

@@ -57,9 +57,9 @@ impl AdminState {
         if state != State::Ready {
             return Some(state.as_str().to_owned());
         }
-        // A member is not ready while it is catching up or leaving its group.
+        // A member is not ready while it is catching up, is leaving its group, or has no leader.
         let replication = self.open.get()?.opened.replication.as_ref()?;
-        (!replication().is_ready).then(|| "not in the group".to_owned())
+        replication().not_ready.map(str::to_owned)
     }
 
     /// The response to `/status`. The store's name and ids are null until the store is open.
@@ -105,7 +105,7 @@ impl OpenState {
             open_time: self.opened.took,
             last_failure_s: self.opened.last_failure_s,
             is_poisoned: store.fatal().is_some(),
-            replication: self.opened.replication.as_ref().map(|replication| replication().status),
+            replication: self.opened.replication_status()(),
         })
     }
 }

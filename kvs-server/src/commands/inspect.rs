@@ -4,7 +4,8 @@
 use std::io::Write;
 
 use clap::Args;
-use kvs_engine::dump;
+use kvs_engine::backup::GROUP_KEYS;
+use kvs_engine::{Entry, dump};
 
 use super::data_dir::{DataDirArguments, Mode, require_kvs};
 use super::result::{Verdict, stdout_error, succeed, to_json};
@@ -30,6 +31,9 @@ impl Dump {
         if self.salvage {
             let plan = kvs_engine::repair::plan(require_kvs(self.data_dir.choose()?, "repair")?)?;
             plan.entries(|entry| {
+                if is_internal(&entry) {
+                    return Ok(());
+                }
                 out.write_all(&dump::line_of(&entry)).map_err(|error| kvs_engine::Error::io("writing the dump", error))
             })?;
             return Ok(if plan.is_sound() { Verdict::Sound } else { Verdict::Damaged });
@@ -65,12 +69,18 @@ impl Scan {
     fn print(self, client_command: &'static str, out: &mut dyn Write) -> Result<Verdict, ServerError> {
         let store = self.data_dir.open(Mode::Read, Some(client_command))?;
         let scan = kvs_engine::Scan { prefix: self.prefix.into_bytes(), values: self.values, ..Default::default() };
-        for entry in store.all_entries(scan).take(self.limit.unwrap_or(usize::MAX)) {
+        let entries = store.all_entries(scan).filter(|entry| !entry.as_ref().is_ok_and(is_internal));
+        for entry in entries.take(self.limit.unwrap_or(usize::MAX)) {
             out.write_all(&dump::line_of(&entry?)).map_err(stdout_error)?;
         }
         store.close()?;
         Ok(Verdict::Sound)
     }
+}
+
+/// Whether an entry belongs to the replication. The backup of a replicated store has such entries.
+fn is_internal(entry: &Entry) -> bool {
+    GROUP_KEYS.contains(&&entry.key[..])
 }
 
 /// See [`Command::Stats`](super::Command::Stats).
@@ -87,7 +97,10 @@ pub struct Stats {
 impl Stats {
     pub(crate) fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
         let store = self.data_dir.open(Mode::Read, Some("status"))?;
-        let figures = store.stats().figures();
+        let mut stats = store.stats();
+        let is_stored = |key: &&[u8]| store.value_bytes_at_most(key) > 0;
+        stats.keys = stats.keys.saturating_sub(GROUP_KEYS.into_iter().filter(is_stored).count() as u64);
+        let figures = stats.figures();
         store.close()?;
         let lines: Vec<String> = figures.iter().map(|(name, figure)| format!("{name}: {figure}")).collect();
         succeed(out, &if self.json { to_json(&figures) } else { lines.join("\n") })

@@ -21,13 +21,18 @@ impl Recover {
     pub(crate) fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
         let place = self.data_dir.display();
         kvs_raft::leave_at_next_start(&self.data_dir).map_err(|error| match error.kind() {
-            ErrorKind::NotFound => {
-                ServerError::Configuration(format!("{place} does not belong to a member of a replicated store"))
-            }
+            ErrorKind::NotFound => ServerError::Configuration(format!(
+                "{place} does not belong to a member of a replicated store, or has no data; run recover on the member \
+                 that still has the data"
+            )),
             _ => ServerError::io(format!("cannot write into {place}"), error),
         })?;
-        let line =
-            format!("restart the server of {place}: it will leave its group and start a new group with its own data");
-        succeed(out, &line)
+        let text = format!(
+            "restart the server of {place}: it will leave its group and start a new group with its own data\n\
+             writes that only other members have will be lost, and these members need empty data directories to join\n\
+             if the group still has a majority, this splits it in two; to cancel, delete {place}/raft/LEAVE before the \
+             restart"
+        );
+        succeed(out, &text)
     }
 }

@@ -135,8 +135,13 @@ pub(crate) fn server_with(limits: Limits, credentials: Option<Credentials>) -> S
 fn server_of(engine: impl KvsEngine, limits: Limits, credentials: Option<Credentials>) -> Server {
     let labels = Labels { engine: EngineName::Kvs, pool: PoolStrategy::Inline, sync: SyncMode::Always };
     let metrics = Arc::new(Metrics::new(labels, 1));
-    let server_info =
-        ServerInfo { metrics: Arc::clone(&metrics), started: Instant::now(), threads: 1, store_id: Box::new(|| None) };
+    let server_info = ServerInfo {
+        metrics: Arc::clone(&metrics),
+        started: Instant::now(),
+        threads: 1,
+        store_id: Box::new(|| None),
+        replication: Box::new(|| None),
+    };
     let access = Access::new(credentials, Arc::clone(&metrics), tokio::runtime::Handle::current());
     let handler = Handler::new(Arc::new(engine), server_info, false).unwrap();
     let pool = ChosenPool::open(PoolStrategy::Inline, PoolOptions::new(1)).unwrap();

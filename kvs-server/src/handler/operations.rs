@@ -2,8 +2,6 @@
 //!
 //! Invariant: relative expiry times become absolute here, so the engine stores only absolute times.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use kvs_engine::{Clock, Condition, Mutation, Operation};
 use kvs_protocol::{Action, Change, Expected, Expiry, ExpiryCondition, Update, Verb};
 
@@ -15,10 +13,7 @@ pub(crate) fn now_ms() -> u64 {
 /// How far the engine's clock is ahead of the system clock, in milliseconds. The two differ after the system clock is
 /// set back, because the engine's clock never goes back. Clients send and receive system times.
 pub(crate) fn clock_lead_ms() -> u64 {
-    let machine = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
-    let lead = now_ms().saturating_sub(u64::try_from(machine).unwrap_or(u64::MAX));
-    // A difference below one second is ignored, because time also passes between reading the two clocks.
-    if lead < 1_000 { 0 } else { lead }
+    Clock::default().lead_ms()
 }
 
 /// The operation for a request; `None` for requests without specific keys, such as `scan`.

@@ -2,7 +2,7 @@
 //!
 //! Invariant: the response contains no key, value, secret or path.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -26,6 +26,8 @@ pub(crate) struct ServerInfo {
     pub(crate) threads: u32,
     /// Returns the store's id, by which a client recognizes the store at any address; `None` in tests.
     pub(crate) store_id: Box<dyn Fn() -> Option<String> + Send + Sync>,
+    /// Returns the replication state, as in `/status`; `None` without replication.
+    pub(crate) replication: Box<dyn Fn() -> Option<Value> + Send + Sync>,
 }
 
 impl ServerInfo {
@@ -39,9 +41,10 @@ impl ServerInfo {
                 "store" => Value::Object(store.stats().figures()),
                 "slowlog" => slow_log.section(),
                 "load" => load_section(&self.metrics, self.threads),
+                "replication" => (self.replication)().map_or_else(|| json!({}), |status| replication_section(&status)),
                 _ => {
-                    let message =
-                        "there is no such section; use one of `clients`, `server`, `store`, `slowlog`, `load`";
+                    let message = "there is no such section; use one of `clients`, `server`, `store`, `slowlog`, \
+                                   `load`, `replication`";
                     return Reply::Refused(WireError::new(ErrorCode::InvalidRequest, message));
                 }
             };
@@ -65,4 +68,22 @@ impl ServerInfo {
         }
         server
     }
+}
+
+/// Summarizes the replication state of a member.
+fn replication_section(status: &Value) -> Value {
+    let voters = status["members"].as_array().into_iter().flatten().filter(|member| member["votes"] == true);
+    let mut section = json!({
+        "role": status["role"],
+        "leader": status["leader"],
+        "members": voters.count(),
+        "lag": status["lag"],
+    });
+    if !status["notReady"].is_null() {
+        let unreachable = status["unreachable"].as_array().into_iter().flatten().map(|member| &member["message"]);
+        let causes: BTreeSet<&str> = unreachable.chain([&status["problem"]]).filter_map(Value::as_str).collect();
+        section["notReady"] = status["notReady"].clone();
+        section["causes"] = json!(causes);
+    }
+    section
 }

@@ -2,7 +2,7 @@
 //! answers. The server registers its metrics from this list. docs/metrics.md, the dashboards and the alert rules are
 //! generated from the list or checked against it.
 //!
-//! Invariants: every metric passes [`Metric::check`]; a server exports at most 600 series, or 610 if it is a member of
+//! Invariants: every metric passes [`Metric::check`]; a server exports at most 600 series, or 650 if it is a member of
 //! a replicated store.
 
 use kvs_protocol::metric::Unit::{Bytes, Count, Flag, Info, Seconds, Timestamp};
@@ -219,8 +219,20 @@ catalogue! {
     REPLICATION_MISSING_ENTRIES = gauge("kvs_replication_missing_entries", Count, &["member"],
         "Log entries that another member lacks, by the name of its pod or its address. Only the leader has this metric.",
         "Which member is behind the others?");
+    REPLICATION_ELECTIONS = counter("kvs_replication_elections_total", Count, &[],
+        "Elections that this member has seen, including planned transfers of the leadership.", "Is the leader stable?");
+    REPLICATION_FAILED_PROPOSALS = counter("kvs_replication_failed_proposals_total", Count, &[],
+        "Batches of this member's requests that failed with no_leader or outcome_unknown.", "Do requests fail because of the replication?");
+    REPLICATION_COMMIT_DURATION = histogram("kvs_replication_commit_duration_seconds", DISK, &[],
+        "Time from proposing a log entry until a majority has it and the leader has applied it. Only a leader adds samples.",
+        "How long does a write wait for the other members?");
+    REPLICATION_ROUND_TRIP = gauge("kvs_replication_round_trip_seconds", Seconds, &["member"],
+        "Shortest round trip to another member in about the last second. It is missing while that member does not respond.",
+        "How far away are the other members?");
+    REPLICATION_CLOCK_OFFSET = gauge("kvs_replication_clock_offset_seconds", Seconds, &["member"],
+        "The clock of another member's machine minus the clock of this machine.", "Are the clocks of the members synchronized?");
 
-    READY = gauge("kvs_ready", Flag, &[], "1 while the server accepts requests and none of its data files is missing.", "Is the server ready?");
+    READY = gauge("kvs_ready", Flag, &[], "1 while the server accepts requests and none of its data files is missing. A member of a replicated store must also be in its group, and have had a leader in the last 5 s.", "Is the server ready?");
     DRAINING = gauge("kvs_draining", Flag, &[], "1 while the server is shutting down.", "Is the server shutting down?");
     LOG_LINES_LOST = counter("kvs_log_lines_lost_total", Count, &[],
         "Lines of the server's log that were dropped because its output was not read fast enough.", "Does the log collector keep up?");

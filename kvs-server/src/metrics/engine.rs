@@ -19,6 +19,8 @@ pub(crate) struct EngineMetrics {
     append_duration: Histogram,
     pub(super) sync_duration: Histogram,
     group_records: Histogram,
+    /// Only a member of a replicated store exports this histogram.
+    pub(super) commit_duration: Histogram,
 }
 
 impl EngineMetrics {
@@ -34,6 +36,7 @@ impl EngineMetrics {
             append_duration: builder.histogram(&catalogue::WAL_APPEND_DURATION),
             sync_duration: builder.histogram(&catalogue::WAL_FSYNC_DURATION),
             group_records: builder.histogram(&catalogue::WAL_GROUP_RECORDS),
+            commit_duration: Builder::default().histogram(&catalogue::REPLICATION_COMMIT_DURATION),
         }
     }
 }
@@ -46,6 +49,10 @@ impl Observer for EngineMetrics {
     fn synced(&self, took: Duration, records: u64, _bytes: u64) {
         self.sync_duration.observe(took.as_secs_f64());
         self.group_records.observe(records as f64);
+    }
+
+    fn replicated(&self, took: Duration) {
+        self.commit_duration.observe(took.as_secs_f64());
     }
 
     fn compacted(&self, took: Duration, read_bytes: u64, written_bytes: u64) {

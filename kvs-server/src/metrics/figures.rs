@@ -35,7 +35,8 @@ pub(crate) struct Figures {
 impl Figures {
     /// Registers the values that every server has. `pool` is the name of the thread pool.
     pub(super) fn export(&self, to: &Builder, pool: &str, state: State) {
-        to.value(&catalogue::READY, (state == State::Ready && self.volume.missing.is_empty()).into());
+        let is_in_service = self.replication.as_ref().is_none_or(|status| status["notReady"].is_null());
+        to.value(&catalogue::READY, (state == State::Ready && self.volume.missing.is_empty() && is_in_service).into());
         to.value(&catalogue::DRAINING, (state == State::Draining).into());
         to.seconds(&catalogue::LONGEST_WAIT, self.longest_wait);
         to.value(&catalogue::IN_FLIGHT_BYTES, self.in_flight_bytes as u64);

@@ -70,6 +70,11 @@ impl Builder {
         self.series(metric, values.iter().map(|(label, value)| (std::slice::from_ref(label), *value as f64)));
     }
 
+    /// Like [`values`](Self::values), for values that may be fractions or negative.
+    pub(super) fn floats(&self, metric: &Metric, values: &[(&str, f64)]) {
+        self.series(metric, values.iter().map(|(label, value)| (std::slice::from_ref(label), *value)));
+    }
+
     fn series<'a>(&self, metric: &Metric, series: impl IntoIterator<Item = (&'a [&'a str], f64)>) {
         if metric.kind == Kind::Counter {
             let counters = self.float_counters(metric);
@@ -78,6 +83,11 @@ impl Builder {
             let gauges = self.register(GaugeVec::new(options(metric), metric.labels));
             series.into_iter().for_each(|(labels, value)| gauges.with_label_values(labels).set(value));
         }
+    }
+
+    /// Adds a histogram that another builder has created.
+    pub(super) fn add(&self, histogram: Histogram) {
+        self.register(Ok(histogram));
     }
 
     /// Adds the metrics of the process, which the operating system provides.

@@ -3,11 +3,11 @@
 //! Invariant: a server without replication exports none of these series; a former leader stops exporting the leader's
 //! series.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use super::catalogue;
+use super::catalogue::{self, Metric};
 use super::registry::Builder;
 
 /// Registers the values of one scrape.
@@ -18,11 +18,21 @@ pub(super) fn export(to: &Builder, status: &Value) {
     if let Some(spare) = status["spareMembers"].as_u64() {
         to.value(&catalogue::REPLICATION_SPARE_MEMBERS, spare);
     }
-    let addresses: Vec<&str> = members.iter().filter_map(|member| member["address"].as_str()).collect();
-    let others = members.iter().zip(names(&addresses)).filter(|(member, _)| member["address"] != status["leader"]);
-    let missing: Vec<_> =
-        others.filter_map(|(member, name)| Some((name, member["missingEntries"].as_u64()?))).collect();
-    to.values(&catalogue::REPLICATION_MISSING_ENTRIES, &missing);
+    to.value(&catalogue::REPLICATION_ELECTIONS, status["elections"].as_u64().unwrap_or(0));
+    to.value(&catalogue::REPLICATION_FAILED_PROPOSALS, status["failedProposals"].as_u64().unwrap_or(0));
+
+    let addresses: BTreeSet<&str> = members.iter().filter_map(|member| member["address"].as_str()).collect();
+    let addresses = Vec::from_iter(addresses);
+    let names: BTreeMap<&str, &str> = addresses.iter().copied().zip(names(&addresses)).collect();
+    let by_member = |metric: &Metric, list: &mut dyn Iterator<Item = &Value>, field: &str| {
+        let value = |member: &Value| Some((*names.get(member["address"].as_str()?)?, member[field].as_f64()?));
+        to.floats(metric, &list.filter_map(value).collect::<Vec<_>>());
+    };
+    let mut followers = members.iter().filter(|member| member["address"] != status["leader"]);
+    by_member(&catalogue::REPLICATION_MISSING_ENTRIES, &mut followers, "missingEntries");
+    let peers = || status["peers"].as_array().into_iter().flatten();
+    by_member(&catalogue::REPLICATION_ROUND_TRIP, &mut peers(), "roundTripSeconds");
+    by_member(&catalogue::REPLICATION_CLOCK_OFFSET, &mut peers(), "clockOffsetSeconds");
 }
 
 /// Returns the metric label of each member. The label is usually the pod name, which is the first part of the host
@@ -54,14 +64,29 @@ mod tests {
         assert_eq!(
             text(json!({"role": "leader", "leader": "a:1", "spareMembers": 0, "members": members(Some(7))})),
             [
+                "kvs_replication_elections_total 0",
+                "kvs_replication_failed_proposals_total 0",
                 "kvs_replication_leader 1",
                 "kvs_replication_members 2",
                 "kvs_replication_missing_entries{member=\"b\"} 7",
                 "kvs_replication_spare_members 0"
             ]
         );
-        let follower = text(json!({"role": "follower", "leader": "b:1", "members": members(None)}));
-        assert_eq!(follower, ["kvs_replication_leader 0", "kvs_replication_members 2"]);
+        let peers = [json!({"address": "b:1", "roundTripSeconds": 0.05, "clockOffsetSeconds": -2.5})];
+        let follower = json!({
+            "role": "follower", "leader": "b:1", "members": members(None), "peers": peers, "elections": 4, "failedProposals": 3,
+        });
+        assert_eq!(
+            text(follower),
+            [
+                "kvs_replication_clock_offset_seconds{member=\"b\"} -2.5",
+                "kvs_replication_elections_total 4",
+                "kvs_replication_failed_proposals_total 3",
+                "kvs_replication_leader 0",
+                "kvs_replication_members 2",
+                "kvs_replication_round_trip_seconds{member=\"b\"} 0.05"
+            ]
+        );
     }
 
     #[test]

@@ -43,6 +43,12 @@ impl Opened {
         let replication = self.replication.clone();
         move || replication.as_ref().and_then(|replication| replication().received_store_id).or_else(|| own.clone())
     }
+
+    /// Returns a function for the replication state, as in `/status`. Its result is `None` without replication.
+    pub(crate) fn replication_status(&self) -> impl Fn() -> Option<Value> + Send + Sync + use<> {
+        let replication = self.replication.clone();
+        move || replication.as_ref().map(|replication| replication().status)
+    }
 }
 
 /// Returns the current state of a member of a replicated store.
@@ -51,8 +57,8 @@ type ReplicationSource = Arc<dyn Fn() -> Replication + Send + Sync>;
 /// The replication state, as this member reports it.
 pub(crate) struct Replication {
     pub(crate) status: Value,
-    /// Whether clients should use the member.
-    pub(crate) is_ready: bool,
+    /// Why clients should not use the member; `None` if they can.
+    pub(crate) not_ready: Option<&'static str>,
     received_store_id: Option<String>,
 }
 
@@ -89,14 +95,23 @@ type Member = (Arc<dyn Store>, ReplicationSource);
 
 #[cfg(feature = "replication")]
 fn open_member(path: &Path, options: Options, settings: &ReplicationSettings) -> Result<Member, ServerError> {
+    #[derive(serde::Serialize)]
+    struct Report {
+        #[serde(flatten)]
+        status: kvs_raft::Status,
+        #[serde(flatten)]
+        health: kvs_raft::Health,
+    }
     let ReplicationSettings { members, own, is_founded, .. } = settings.clone();
     let group = kvs_raft::Group { members, own, secrets: settings.secrets()?, is_founded };
-    let member = kvs_raft::ReplicatedStore::open(path, options, group)?;
+    let round_trip = Duration::from_millis(settings.round_trip_ms.unwrap_or(crate::settings::DEFAULT_ROUND_TRIP_MS));
+    let member = kvs_raft::ReplicatedStore::open_with_round_trip(path, options, group, round_trip)?;
     let store = Arc::new(member.clone());
     let source = move || {
         let identity = member.received_identity().and_then(|text| serde_json::from_slice::<Identity>(&text).ok());
         let received_store_id = identity.map(|identity| identity.store_id);
-        Replication { status: serde_json::json!(member.status()), is_ready: member.is_ready(), received_store_id }
+        let report = Report { status: member.status(), health: member.health() };
+        Replication { status: serde_json::json!(report), not_ready: report.health.not_ready, received_store_id }
     };
     Ok((store, Arc::new(source)))
 }

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use kvs_protocol::config::ServerConfig;
+use kvs_protocol::config::{ReplicationConfig, ServerConfig};
 use kvs_protocol::limits::HIGHEST_MAX_VALUE_BYTES;
 use serde_yaml::Value;
 
@@ -129,6 +129,13 @@ pub const FIELDS: &[Field] = &[
         "false",
         "declares that the store already exists, so that members refuse to create an empty store if all their data directories are empty",
     ),
+    fixed(
+        "replication.roundTripMs",
+        "MS",
+        "50",
+        "the longest usual round trip between members; higher values make elections wait longer",
+    )
+    .within(1, 1_000),
     fixed("limits.connections", "N", "10000", "maximum number of client connections; further clients wait in the listen backlog").within(1, 1 << 20),
     reloads("limits.pipelineRequests", "N", "1024", "maximum number of pending requests per connection").within(1, 1 << 20),
     reloads(
@@ -230,7 +237,7 @@ pub(super) fn check_bounds(config: &ServerConfig, max_value_bytes: usize) -> Res
         termination_log: None,
         auth_tokens: None,
         tls: None,
-        replication: None,
+        replication: config.replication.clone().map(|given| ReplicationConfig { secret_file: None, ..given }),
         log: None,
         ..config.clone()
     });
@@ -264,7 +271,7 @@ pub(crate) fn flat(config: &ServerConfig) -> BTreeMap<&'static str, String> {
 #[cfg(test)]
 mod tests {
     use clap::CommandFactory as _;
-    use kvs_protocol::config::{LimitsConfig, MemberList, ReplicationConfig, TlsConfig};
+    use kvs_protocol::config::{LimitsConfig, MemberList, TlsConfig};
 
     use super::*;
     use crate::CommandLine;
@@ -289,7 +296,7 @@ mod tests {
                 members: Some(MemberList(vec!["127.0.0.1:1".into()])),
                 own: Some("127.0.0.1:1".into()),
                 secret_file: Some("s".into()),
-                founded: None,
+                ..ReplicationConfig::default()
             }),
             limits: Some(LimitsConfig::default()),
             ..ServerConfig::default()

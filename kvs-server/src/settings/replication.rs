@@ -12,6 +12,9 @@ use crate::error::ServerError;
 #[cfg(feature = "replication")]
 const MIN_SECRET_BYTES: usize = 32;
 
+/// The default of `replication.roundTripMs`.
+pub(crate) const DEFAULT_ROUND_TRIP_MS: u64 = 50;
+
 /// The members of a replicated store.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplicationSettings {
@@ -23,6 +26,8 @@ pub struct ReplicationSettings {
     pub secret_file: Option<PathBuf>,
     /// Whether the replicated store already exists. If so, members without data must not create a new, empty store.
     pub is_founded: bool,
+    /// The longest usual round trip between members, in milliseconds; `None` for the default.
+    pub round_trip_ms: Option<u64>,
 }
 
 #[cfg(feature = "replication")]
@@ -50,8 +55,9 @@ impl ReplicationSettings {
 
 /// Converts and validates the replication settings. The error describes the invalid setting.
 pub(super) fn replication_settings(config: ReplicationConfig) -> Result<Option<ReplicationSettings>, String> {
-    let ReplicationConfig { members, own, secret_file, founded } = config;
+    let ReplicationConfig { members, own, secret_file, founded, round_trip_ms } = config;
     let Some(MemberList(members)) = members else {
+        // The round trip is allowed alone, so that it can be set before a store has several members.
         if own.is_none() && secret_file.is_none() && founded.is_none() {
             return Ok(None);
         }
@@ -73,7 +79,7 @@ pub(super) fn replication_settings(config: ReplicationConfig) -> Result<Option<R
         }
     }
     let own = own.map_or_else(|| member_with_host_name(&members, &host_name()), Ok)?;
-    Ok(Some(ReplicationSettings { members, own, secret_file, is_founded: founded == Some(true) }))
+    Ok(Some(ReplicationSettings { members, own, secret_file, is_founded: founded == Some(true), round_trip_ms }))
 }
 
 /// The name of this machine, without its domain.

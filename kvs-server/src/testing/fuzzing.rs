@@ -63,6 +63,7 @@ impl Bench {
             started: Instant::now(),
             threads: 1,
             store_id: Box::new(|| None),
+            replication: Box::new(|| None),
         };
         let handler = Handler::new(Arc::new(engine.clone()), server_info, false).expect("the system can start threads");
         let pool = ChosenPool::open(pool, PoolOptions::new(1)).expect("one thread is within the limits");
