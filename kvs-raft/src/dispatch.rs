@@ -5,8 +5,8 @@
 //! when no earlier batch can return to the queue, or reach the log by another way:
 //! * a new leader waits until its forwarded batches have ended;
 //! * the leader waits until openraft has appended or refused a batch, before it takes the next one;
-//! * a deposed leader refuses the operations that were forwarded to it, because their sender may have given up on them
-//!   and sent later ones to the new leader.
+//! * a former leader refuses the operations that were forwarded to it, and their sender sends them again. If it passed
+//!   them on, they could arrive after the sender has given up on them and sent later ones.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,6 +44,9 @@ pub(crate) async fn dispatch(node: &Node) {
             queue.refuse(batch);
         } else {
             queue.requeue(batch);
+            // Forwarded operations must not wait behind those of this member. A former leader of level 1 passes on
+            // what this member has forwarded to it, so the two would wait for each other.
+            queue.prefer_forwarded();
             sleep(LEADER_CHECK).await;
         }
     }
@@ -51,18 +54,15 @@ pub(crate) async fn dispatch(node: &Node) {
 
 /// Sends a batch to the leader. Returns the batch as the error if that is not possible now.
 async fn send(node: &Node, forwarder: &mut Forwarder, mut batch: PendingBatch) -> Result<(), PendingBatch> {
-    let leadership = &node.frontend.leadership;
-    match node.leader() {
+    let leader = node.leader();
+    batch.refuse_forwarded_before(node.local().term());
+    match leader {
+        _ if batch.operations.is_empty() => Ok(()),
         _ if node.local().failure().is_some() => Err(batch),
-        Leader::Local { term } if leadership.leader_term() == Some(term) && forwarder.is_idle() => {
-            batch.refuse_forwarded(|accepted_in| accepted_in != term);
-            propose(node, term, batch).await
+        Leader::Local { term } if node.frontend.leadership.leader_term() == Some(term) => {
+            if forwarder.is_idle() || batch.is_forwarded() { propose(node, term, batch).await } else { Err(batch) }
         }
-        Leader::Remote { node: leader, address } => {
-            // After a hand-over, the sender still waits for the results.
-            batch.refuse_forwarded(|accepted_in| !leadership.has_handed_over(accepted_in));
-            forwarder.send(leader, &address, batch).await
-        }
+        Leader::Remote { node: leader, address } => forwarder.send(leader, &address, batch).await,
         Leader::Local { .. } | Leader::Unknown => Err(batch),
     }
 }

@@ -4,11 +4,11 @@
 //! batch completes, times out, or is requeued. The queue also holds the results of direct reads, which bypass the log,
 //! until a majority has confirmed the leader.
 //!
-//! Invariant: operations leave the queue in the order of their arrival.
+//! Invariant: the operations of this member leave the queue in the order of their arrival, and so do forwarded ones.
 
 use std::collections::VecDeque;
 use std::mem::take;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -51,12 +51,22 @@ struct Waiter {
 }
 
 /// Where an operation comes from.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub(crate) enum Origin {
     /// A client of this member, or the member itself.
     Local,
-    /// Another member has forwarded the operation to this member, as the leader of this term.
-    Forwarded { term: u64 },
+    /// Another member has forwarded the operation to this member.
+    Forwarded(Arc<Forwarding>),
+}
+
+/// A request with forwarded operations.
+#[derive(Debug)]
+pub(crate) struct Forwarding {
+    /// The term in which this member has accepted the request, as the leader.
+    pub(crate) term: u64,
+    /// Whether that term ended before an operation of the request was proposed. No later operation of the term is
+    /// proposed either.
+    pub(crate) is_too_late: AtomicBool,
 }
 
 impl Waiter {
@@ -91,20 +101,35 @@ impl PendingBatch {
         self.waiters.into_iter().for_each(|waiter| waiter.complete(Err(error.clone())));
     }
 
-    /// Refuses the forwarded operations whose term is over.
-    pub(crate) fn refuse_forwarded(&mut self, is_over: impl Fn(u64) -> bool) {
-        let is_refused = |waiter: &Waiter| matches!(waiter.origin, Origin::Forwarded { term } if is_over(term));
-        if !self.waiters.iter().any(is_refused) {
-            return;
-        }
-        for (operation, waiter) in take(&mut self.operations).into_iter().zip(take(&mut self.waiters)) {
-            if is_refused(&waiter) {
-                waiter.complete(Err(Error::NoLeader));
-            } else {
-                self.operations.push(operation);
-                self.waiters.push(waiter);
+    /// Whether all operations come from other members.
+    pub(crate) fn is_forwarded(&self) -> bool {
+        self.waiters.iter().all(|waiter| matches!(waiter.origin, Origin::Forwarded(_)))
+    }
+
+    /// Refuses the operations that were forwarded before `term`.
+    pub(crate) fn refuse_forwarded_before(&mut self, term: u64) {
+        let Some(refused) = self.split_off_forwarded(|forwarding| forwarding.term < term) else { return };
+        for waiter in refused.waiters {
+            if let Origin::Forwarded(forwarding) = &waiter.origin {
+                forwarding.is_too_late.store(true, Ordering::Release);
             }
+            waiter.complete(Err(Error::NoLeader));
         }
+    }
+
+    /// Moves the selected forwarded operations into a new batch, whose place is at the front of the queue.
+    fn split_off_forwarded(&mut self, selects: impl Fn(&Forwarding) -> bool) -> Option<Self> {
+        let is_selected = |waiter: &Waiter| matches!(&waiter.origin, Origin::Forwarded(from) if selects(from));
+        if !self.waiters.iter().any(is_selected) {
+            return None;
+        }
+        let mut selected = Self { operations: Vec::new(), waiters: Vec::new(), is_requeued: true, number: 0, ..*self };
+        for (operation, waiter) in take(&mut self.operations).into_iter().zip(take(&mut self.waiters)) {
+            let batch = if is_selected(&waiter) { &mut selected } else { &mut *self };
+            batch.operations.push(operation);
+            batch.waiters.push(waiter);
+        }
+        Some(selected)
     }
 }
 
@@ -192,6 +217,14 @@ impl Queue {
         state.batches.insert(index, batch);
         drop(state);
         self.wake();
+    }
+
+    /// Moves the forwarded operations before those of this member. Both keep their own order.
+    pub(crate) fn prefer_forwarded(&self) {
+        let batches = &mut self.state.locked().batches;
+        let forwarded: Vec<_> = batches.iter_mut().filter_map(|batch| batch.split_off_forwarded(|_| true)).collect();
+        batches.retain(|batch| !batch.waiters.is_empty());
+        forwarded.into_iter().rev().for_each(|batch| batches.push_front(batch));
     }
 
     /// Fails a batch that has had no effect.

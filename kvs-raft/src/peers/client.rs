@@ -7,6 +7,7 @@ use std::future::Future;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::{Stream, StreamExt as _, stream};
 use openraft::alias::SnapshotOf;
@@ -24,12 +25,15 @@ use super::route::Lease;
 use super::snapshot::send_snapshot;
 use super::{Request, Response};
 use crate::snapshot::Snapshot;
-use crate::tasks::timeout;
+use crate::tasks::{sleep, timeout};
 use crate::timing::{Timing, allowance};
 use crate::types::{LogId, Types, Vote, proposed_bytes};
 
 /// Maximum number of append requests in flight to one member.
 const APPENDS_IN_FLIGHT: usize = 16;
+/// How long a call without a connection waits before it fails. openraft's own back-off delays only the first request of
+/// a stream, so it retries at once if the stream can't be opened.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// The client for one other member. openraft uses a separate client for each kind of message.
 pub(crate) struct Peer {
@@ -40,7 +44,11 @@ pub(crate) struct Peer {
 
 impl Peer {
     async fn connection(&self) -> Result<Lease, Unreachable<Types>> {
-        self.peers.network.take(&self.address, self.node).await.map_err(|error| Unreachable::new(&error))
+        let taken = self.peers.network.take(&self.address, self.node).await;
+        if taken.is_err() {
+            sleep(RETRY_PAUSE).await;
+        }
+        taken.map_err(|error| Unreachable::new(&error))
     }
 
     async fn call(&self, request: Request) -> Result<Response, Unreachable<Types>> {

@@ -10,6 +10,7 @@ use std::fmt::Display;
 use std::future::{Future, ready};
 use std::io;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -29,7 +30,7 @@ use crate::election::may_vote_for;
 use crate::lock::Lock as _;
 use crate::node::{Leader, Node};
 use crate::platform::{Listener, Stream};
-use crate::queue::Origin;
+use crate::queue::{Forwarding, Origin};
 use crate::snapshot::Snapshot;
 use crate::tasks::{sleep, spawn, timeout};
 use crate::types::{Entry, Types, entry_id};
@@ -37,6 +38,8 @@ use crate::wire_result::WireResult;
 
 /// Maximum number of pending requests of one connection.
 const REQUESTS_IN_FLIGHT: usize = 64;
+
+const NOT_LEADER: &str = "this member is not the leader";
 
 type ResponseFuture = Pin<Box<dyn Future<Output = Response> + Send>>;
 
@@ -167,19 +170,21 @@ async fn append(request: AppendEntriesRequest<Types>, node: Arc<Node>) -> Result
 /// Submits forwarded operations in the same way as operations of local clients. An error means that none of the
 /// operations was submitted. A connection forwards operations for only one term, which `forwarded_in` records.
 fn submit(texts: &[Box<RawValue>], node: &Node, forwarded_in: &mut Option<u64>) -> Result<ResponseFuture, String> {
-    let origin = match node.leader() {
+    let forwarding = match node.leader() {
         Leader::Local { term } if *forwarded_in.get_or_insert(term) == term && node.frontend.is_open() => {
-            Origin::Forwarded { term }
+            Arc::new(Forwarding { term, is_too_late: AtomicBool::new(false) })
         }
-        _ => return Err("this member is not the leader".to_owned()),
+        _ => return Err(NOT_LEADER.to_owned()),
     };
     let operations: Result<Vec<Operation>, _> = texts.iter().map(|text| serde_json::from_str(text.get())).collect();
     let operations = operations.map_err(|error| error.to_string())?;
     let (sender, receiver) = oneshot::channel();
     let count = operations.len();
+    let are_reads: Vec<bool> = operations.iter().map(|operation| matches!(operation, Operation::Get { .. })).collect();
     let results = Mutex::new(vec![WireResult::OutcomeUnknown; count]);
     let collector = Arc::new(ResultCollector { results, sender: Some(sender) });
     for (number, operation) in (0..).zip(operations) {
+        let origin = Origin::Forwarded(Arc::clone(&forwarding));
         node.frontend.enqueue(operation, origin, Completion::new(Arc::clone(&collector) as Arc<dyn Complete>, number));
     }
     node.frontend.queue.wake();
@@ -188,6 +193,11 @@ fn submit(texts: &[Box<RawValue>], node: &Node, forwarded_in: &mut Option<u64>) 
     Ok(Box::pin(async move {
         let results = receiver.await.unwrap_or_else(|_| vec![WireResult::OutcomeUnknown; count]);
         drop(forwarded);
+        let has_no_effect =
+            || results.iter().zip(are_reads).all(|(result, is_read)| is_read || *result == WireResult::NoLeader);
+        if forwarding.is_too_late.load(Ordering::Acquire) && has_no_effect() {
+            return Response::Refused(NOT_LEADER.to_owned());
+        }
         Response::Submit(results)
     }))
 }
