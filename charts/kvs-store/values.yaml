@@ -23,6 +23,8 @@ engineConfig: {}
 threadPool: {}
 # Number of members with the same data: 1, 3 or 5.
 replicas: 1
+# Replication between the members: {roundTripMilliseconds: 50}. A change restarts the servers.
+replication: {}
 # Volume for the data: {size: 1Gi, storageClassName: fast, retentionPolicy: {whenDeleted: Retain}}.
 storage: {}
 # CPU and memory of the server's container: {requests: {cpu: 100m, memory: 64Mi}, limits: {memory: 256Mi}}.

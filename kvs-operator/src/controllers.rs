@@ -1,5 +1,5 @@
 //! Starts the watches and the three controllers for stores, backups and schedules. When this process becomes the
-//! leader, it also relabels the PVCs of deleted stores, and starts polling the admin port of each ready store member.
+//! leader, it also relabels the PVCs of deleted stores, and starts polling the admin port of each store member.
 //!
 //! Invariant: no reconcile starts before every watch is synchronized and this process is the leader.
 
@@ -60,6 +60,7 @@ pub async fn run(
         ManagedKind::ConfigMap.resource(),
         ManagedKind::Service.resource(),
         ManagedKind::NetworkPolicy.resource(),
+        ManagedKind::PodDisruptionBudget.resource(),
         ManagedKind::StatefulSet.resource(),
         ApiResource::erase::<Pod>(&()),
         ApiResource::erase::<PersistentVolumeClaim>(&()),

@@ -17,6 +17,7 @@ mod logging;
 mod monitoring;
 mod network_policy;
 mod pod_template;
+mod replication;
 mod resources;
 mod schedule;
 mod scheduling;
@@ -46,6 +47,7 @@ pub use logging::{LogLevel, Logging};
 pub use monitoring::{Monitoring, PodMonitorMode};
 pub use network_policy::{AddressBlock, NetworkPeer, NetworkPolicyMode, NetworkPolicyOptions};
 pub use pod_template::{OverlayMetadata, PodTemplateOverlay};
+pub use replication::Replication;
 pub use resources::Resources;
 pub use schedule::{ConcurrencyPolicy, Keep, KvsBackupSchedule, KvsBackupScheduleSpec, KvsBackupScheduleStatus};
 pub use scheduling::{Scheduling, Spread};
@@ -150,6 +152,10 @@ pub struct KvsStoreSpec {
         "replicas must be 1, 3 or 5; an even number is no safer than the odd number below it"
     ))]
     pub replicas: i32,
+
+    /// Replication between the members. Has no effect on a store that never had several members.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replication: Option<Replication>,
 
     /// Server image with a tag or a digest. Defaults to the image of the operator's version.
     #[serde(default, skip_serializing_if = "Option::is_none")]

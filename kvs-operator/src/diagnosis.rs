@@ -36,10 +36,10 @@ pub fn explain(pod: &Pod, claim: Option<&PersistentVolumeClaim>) -> Option<Probl
     let node = pod.spec.as_ref().and_then(|spec| spec.node_name.as_deref()).unwrap_or("(none)");
     if pod.metadata.deletion_timestamp.is_some() {
         // The replacement of this pod can't start until the node confirms that the pod has stopped.
-        return (is_on_lost_node(pod) && !has(pod, "Ready")).then(|| {
+        return is_on_silent_node(pod).then(|| {
             let message = format!(
-                "{name}: node {node} is unreachable, so Kubernetes can't confirm that the pod has stopped; if the node is switched \
-                 off, release the pod: kubectl taint nodes {node} node.kubernetes.io/out-of-service=nodeshutdown:NoExecute"
+                "{name}: node {node} is unreachable, so Kubernetes can't confirm that the pod has stopped; {}",
+                release_advice(node)
             );
             Problem::degrades("NodeLost", message)
         });
@@ -51,9 +51,7 @@ pub fn explain(pod: &Pod, claim: Option<&PersistentVolumeClaim>) -> Option<Probl
         let message = format!("{name} is running and waits for its readiness gates: {gates}");
         return Some(Problem::waits("ReadinessGatesNotReady", message));
     }
-    if has(pod, "ContainersReady") {
-        // The containers are ready, but the pod's Ready condition is not True. This happens only when a node stops
-        // responding and the node controller marks its pods as not ready.
+    if is_on_silent_node(pod) {
         let message = format!(
             "{name}: node {node} does not respond, so the pod receives no requests; see kubectl describe node {node}"
         );
@@ -69,6 +67,36 @@ pub fn explain(pod: &Pod, claim: Option<&PersistentVolumeClaim>) -> Option<Probl
 #[must_use]
 pub fn is_ready(pod: &Pod) -> bool {
     pod.metadata.deletion_timestamp.is_none() && has(pod, "Ready")
+}
+
+/// Whether the server of a pod has started. The server may still be opening its data, or waiting for its group.
+pub(crate) fn has_started(pod: &Pod) -> bool {
+    server_of(pod).is_some_and(|server| server.started == Some(true))
+}
+
+/// Whether the server of a pod has never run, for example because a volume can't be mounted.
+pub(crate) fn has_never_run(pod: &Pod) -> bool {
+    let is_waiting = |server: &ContainerStatus| server.state.as_ref().is_some_and(|state| state.waiting.is_some());
+    !is_ready(pod) && server_of(pod).is_none_or(|server| server.restart_count == 0 && is_waiting(server))
+}
+
+/// Whether the node of a pod has stopped responding. The node controller then marks the pod as not ready, while the
+/// node's last report about the containers stays.
+pub(crate) fn is_on_silent_node(pod: &Pod) -> bool {
+    let is_gated = message_of(pod, "Ready", "ReadinessGatesNotReady").is_some();
+    !has(pod, "Ready") && (is_on_lost_node(pod) || has(pod, "ContainersReady") && !is_gated)
+}
+
+/// Says how to remove a deleted pod from a node that does not respond.
+pub(crate) fn release_advice(node: &str) -> String {
+    format!(
+        "if the node is switched off, release the pod: kubectl taint nodes {node} \
+         node.kubernetes.io/out-of-service=nodeshutdown:NoExecute"
+    )
+}
+
+fn server_of(pod: &Pod) -> Option<&ContainerStatus> {
+    pod.status.as_ref()?.container_statuses.as_ref()?.iter().find(|status| status.name == SERVER_CONTAINER)
 }
 
 fn condition<'a>(pod: &'a Pod, name: &str) -> Option<&'a PodCondition> {
@@ -130,6 +158,8 @@ fn of_containers(pod: &Pod) -> Option<Problem> {
     let init = status.init_container_statuses.iter().flatten();
     let (server, others): (Vec<_>, Vec<_>) =
         status.container_statuses.iter().flatten().partition(|status| status.name == SERVER_CONTAINER);
+    // A member becomes unready when its group loses the leader. An exit from before that time is not the cause.
+    let server = server.into_iter().filter(|server| !was_ready(pod, server));
     let mut waiting = init.chain(server).chain(others).filter(|status| !status.ready);
     waiting.find_map(|status| of_container(&pod.name_any(), status))
 }
@@ -193,8 +223,7 @@ fn reason_of(message: &TerminationMessage) -> &'static str {
 /// Describes the server's last exit, for a pod that is not ready because the server is restarting. A single exit does
 /// not degrade the store.
 fn last_exit_of_server(pod: &Pod) -> Option<Problem> {
-    let statuses = pod.status.as_ref()?.container_statuses.as_ref()?;
-    let server = statuses.iter().find(|status| status.name == SERVER_CONTAINER)?;
+    let server = server_of(pod)?;
     if was_ready(pod, server) {
         return None;
     }

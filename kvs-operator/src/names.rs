@@ -32,6 +32,10 @@ pub const TEMPLATE_HASH: &str = "kvs.aryavarth.io/template-hash";
 pub const MEMBERS: &str = "kvs.aryavarth.io/members";
 /// The annotation that marks a StatefulSet once its members have formed their Raft group.
 pub const FOUNDED: &str = "kvs.aryavarth.io/founded";
+/// The annotation that records a completed restore on the first member's PVC.
+pub(crate) const RESTORED: &str = "kvs.aryavarth.io/restored";
+/// The label with the zone of a node. Since version 1.35, Kubernetes copies it to the pods of that node.
+pub(crate) const ZONE: &str = "topology.kubernetes.io/zone";
 /// The pod annotation that holds a hash of the server's startup configuration.
 pub const CONFIG_HASH: &str = "kvs.aryavarth.io/config-hash";
 /// The label that links a Job and its pods to their KvsBackup.

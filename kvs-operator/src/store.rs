@@ -4,15 +4,21 @@
 
 pub mod apply;
 pub mod build;
+mod evidence;
+#[cfg(test)]
+mod fixture;
 pub mod group;
 pub mod member_poller;
 pub mod members;
+mod members_secret;
 pub mod observe;
 pub mod pod_overrides;
 pub mod restarts;
 pub mod restore;
+mod restore_mark;
 pub mod secrets;
 pub mod status;
+mod stopwatch;
 pub mod validate;
 pub mod volumes;
 
@@ -24,10 +30,11 @@ use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kube::runtime::controller::Action;
 
-use apply::{NameConflict, Outcome, apply};
+use apply::{NameConflict, Outcome, apply_with};
+use evidence::Evidence;
 use members::next_members;
 use observe::{Observed, Observer};
-use status::{StatusInput, change_events, report};
+use status::{StatusInput, change_events, report_with};
 use validate::{Settings, ValidStore, validate};
 
 use crate::crd::{KvsStore, KvsStoreStatus};
@@ -55,8 +62,12 @@ impl Reconcile<KvsStore> for StoreReconciler {
         let validation = validate(store, &self.settings);
         let mut observed = self.observer.observe(store, validation.as_ref().ok()).await?;
         let validation = validation.map(|valid| next_members(valid, &observed));
+        let evidence = match &validation {
+            Ok(valid) => Evidence::collect(&self.observer, store, valid, &observed).await?,
+            Err(_) => Evidence::default(),
+        };
         let mut outcome = match &validation {
-            Ok(valid) => apply(&self.cluster, valid, &mut observed).await,
+            Ok(valid) => apply_with(&self.cluster, valid, &mut observed, &evidence).await,
             Err(_) => Outcome::default(),
         };
         if validation.as_ref().is_ok_and(|valid| !valid.is_paused()) {
@@ -66,25 +77,29 @@ impl Reconcile<KvsStore> for StoreReconciler {
         if let Some(error) = outcome.failure.take_if(|error| !error.is_reportable(failures)) {
             return Err(error);
         }
-        let report = report(&StatusInput {
+        let input = StatusInput {
             store,
             validation: validation.as_ref().map_err(Vec::as_slice),
             observed: &observed,
             outcome: &outcome,
             is_crd_outdated: self.has_partial_status(store),
             now: Timestamp::from_second(Timestamp::now().as_second()).unwrap_or_default(),
-        });
+        };
+        let report = report_with(&input, &evidence);
         self.write_status(store, &report.status).await?;
         record(&self.cluster, store, report.events).await;
         let has_several = |valid: &ValidStore| valid.group.is_some() || valid.spec.replicas > 1;
-        let is_changing = validation.as_ref().is_ok_and(has_several) && report.is_progressing;
-        let next = next_reconcile(&observed, &outcome, is_changing);
+        let has_several = validation.as_ref().is_ok_and(has_several);
+        let mut next = jittered(next_reconcile(&observed, &outcome, has_several, report.is_progressing));
+        if report.is_progressing || !evidence.is_whole && validation.as_ref().is_ok_and(ValidStore::is_running) {
+            next = evidence.until_next_check().map_or(next, |check| check.min(next));
+        }
         if let Some(error) = outcome.failure.or(outcome.growth_failure) {
             return Err(error);
         }
         let name = format!("{}/{}", store.namespace().unwrap_or_default(), store.name_any());
         tracing::debug!(store = name, writes = outcome.changes.len(), "reconciled");
-        Ok(Action::requeue(jittered(next)))
+        Ok(Action::requeue(next))
     }
 }
 
@@ -112,10 +127,10 @@ impl StoreReconciler {
 }
 
 /// The time until the next reconcile if no watch triggers it earlier.
-fn next_reconcile(observed: &Observed, outcome: &Outcome, is_changing: bool) -> Duration {
+fn next_reconcile(observed: &Observed, outcome: &Outcome, has_several: bool, is_progressing: bool) -> Duration {
     let waits = observed.source.problem().is_some() || observed.secrets.problems().next().is_some();
     let has_secrets = observed.secrets.token.is_some() || observed.secrets.certificate.is_some();
-    Duration::from_secs(if outcome.waits_for_former_store() || is_changing {
+    Duration::from_secs(if outcome.waits_for_former_store() || has_several && is_progressing {
         // Poll, because no watch reports the members' replication progress.
         2
     } else if waits {
@@ -124,8 +139,8 @@ fn next_reconcile(observed: &Observed, outcome: &Outcome, is_changing: bool) -> 
     } else if outcome.conflicts.iter().any(NameConflict::blocks) {
         // Poll the conflicting object, because the watches cover only objects with the operator's label.
         30
-    } else if has_secrets {
-        // Read the Secrets again, because the status shows when the certificate expires.
+    } else if has_secrets || has_several {
+        // Read the Secrets again, because the status shows when the certificate expires, or that a Secret was deleted.
         120
     } else {
         3600

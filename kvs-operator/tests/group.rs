@@ -170,7 +170,22 @@ fn pods_are_replaced_one_at_a_time_and_the_leader_last() {
     );
     assert_eq!(next(&fewer, [new, ("new", false), old], group(2, &all, 0)).as_deref(), Some("orders-2"));
     assert_eq!(next(&store, [old, ("new", false), ("old", false)], None).as_deref(), Some("orders-2"));
-    assert_eq!(next(&store, [("old", false), ("new", false), ("new", false)], None).as_deref(), Some("orders-0"));
+    assert_eq!(next(&store, [("old", false), ("new", false), ("new", false)], None), None, "no member was asked");
     // The first member holds the data from before replication was enabled, so the other members wait for it.
     assert_eq!(next(&store, [old, ("new", false), ("new", false)], None).as_deref(), Some("orders-0"));
+}
+
+#[test]
+fn a_store_with_a_new_uid_keeps_the_secret_of_its_stateful_set_or_orphaned_pods() {
+    let before = stateful_set(&wanted("{replicas: 3}"), &Observed::default());
+    let mut returned = wanted("{replicas: 3}");
+    returned.owner.uid = "99999999-0000".into();
+    let keeps_secret =
+        |observed: Observed| template(Some(&stateful_set(&returned, &observed))) == template(Some(&before));
+    assert!(keeps_secret(Observed { stateful_set: Some(before.clone()), ..Observed::default() }));
+    let spec = before.spec.clone().unwrap().template.spec;
+    let mut pod = Pod { spec, status: serde_json::from_value(json!({"phase": "Running"})).unwrap(), ..Pod::default() };
+    assert!(keeps_secret(Observed { pods: vec![pod.clone()], ..Observed::default() }));
+    pod.metadata.owner_references = Some(vec![Default::default()]);
+    assert!(!keeps_secret(Observed { pods: vec![pod], ..Observed::default() }), "the pod is deleted with its store");
 }

@@ -33,8 +33,8 @@ fn manifests_are_built_for_one_to_nine_members() {
         assert_eq!(strategy, if members == 1 { "RollingUpdate" } else { "OnDelete" });
         let budget = object::<PodDisruptionBudget>(&store, ManagedKind::PodDisruptionBudget);
         let least = budget.and_then(|budget| budget.spec?.min_available);
-        let quorum = (members > 1).then(|| IntOrString::Int(i32::from(members) / 2 + 1));
-        assert_eq!(least, quorum, "{members} members");
+        let all_but_one = (members > 1).then(|| IntOrString::Int(i32::from(members) - 1));
+        assert_eq!(least, all_but_one, "{members} members");
         store.spec.disruption.budget = DisruptionBudget::Disabled;
         assert!(object::<PodDisruptionBudget>(&store, ManagedKind::PodDisruptionBudget).is_none());
     }
@@ -162,4 +162,36 @@ fn spread_constraints_follow_the_scheduling_spec() {
     assert!(constraints("{scheduling: {spread: Disabled}}").is_empty());
     let own = "{scheduling: {topologySpreadConstraints: [{maxSkew: 3, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: ScheduleAnyway}]}}";
     assert_eq!(constraints(own), [(3, host, "ScheduleAnyway".to_owned())], "a pod can't have both");
+}
+
+#[test]
+fn members_avoid_each_other_in_addition_to_the_users_affinity() {
+    let pod = |scheduling: &str| {
+        let store = valid(&store_with(&format!("{{replicas: 3, scheduling: {scheduling}}}")));
+        serde_json::json!(stateful_set(&store, &Observed::default()).spec.unwrap().template.spec)
+    };
+    let avoided = |scheduling: &str| {
+        let terms =
+            pod(scheduling)["affinity"]["podAntiAffinity"]["preferredDuringSchedulingIgnoredDuringExecution"].take();
+        let terms = terms.as_array().into_iter().flatten();
+        terms.map(|term| term["podAffinityTerm"]["topologyKey"].as_str().unwrap()).collect::<Vec<_>>().join(" ")
+    };
+    let own = "{affinity: {podAntiAffinity: {preferredDuringSchedulingIgnoredDuringExecution: [{weight: 1, podAffinityTerm: {topologyKey: rack}}]}}}";
+    assert_eq!(avoided(own), "rack kubernetes.io/hostname topology.kubernetes.io/zone");
+    assert_eq!(avoided("{spread: Disabled}"), "");
+    let min_domains = pod("{spread: Required}")["topologySpreadConstraints"][0]["minDomains"].as_u64();
+    assert!(min_domains >= Some(5), "with fewer domains, two members could share one");
+}
+
+#[test]
+fn the_round_trip_reaches_only_replicated_servers_and_only_as_a_variable() {
+    let template = |spec: &str| {
+        let set = stateful_set(&valid(&store_with(spec)), &Observed::default());
+        serde_json::json!(set.spec.unwrap().template)
+    };
+    let mut distant = template("{replicas: 3, replication: {roundTripMilliseconds: 200}}");
+    let variable = distant["spec"]["containers"][0]["env"].as_array_mut().unwrap().pop().unwrap();
+    assert_eq!(variable, serde_json::json!({"name": "KVS_REPLICATION_ROUND_TRIP_MS", "value": "200"}));
+    assert_eq!([distant, template("{replicas: 3, replication: {}}")], [(); 2].map(|()| template("{replicas: 3}")));
+    assert_eq!(template("{replication: {roundTripMilliseconds: 200}}"), template("{}"));
 }

@@ -11,6 +11,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use k8s_openapi::api::apps::v1::StatefulSet;
+use kvs_operator::store::members::next_members;
 use kvs_operator::store::observe::Observed;
 use kvs_operator::store::validate::{Settings, validate};
 
@@ -52,5 +53,30 @@ fn pod_templates_match_those_of_the_previous_operator() {
         let claims =
             |set: &StatefulSet| serde_yaml::to_string(&set.spec.as_ref().unwrap().volume_claim_templates).unwrap();
         assert_eq!(claims(&upgraded), claims(&before), "{}: the API server refuses this change", directory.display());
+    }
+}
+
+/// Each directory of kvs-operator/tests/released has a replicated store, and the StatefulSet that the operator of
+/// commit 154f45e6 builds for it.
+#[test]
+fn a_group_gets_new_defaults_only_with_its_next_restart() {
+    let settings = Settings { server_image: "localhost/aryavarth/kvs-server:next".into() };
+    let directories = entries("kvs-operator/tests/released");
+    assert!(!directories.is_empty(), "the fixtures are missing");
+    for directory in directories {
+        let mut store = support::store(&text(&directory, "store.yaml"));
+        let before: StatefulSet = serde_yaml::from_str(&text(&directory, "stateful-set.yaml")).unwrap();
+        let reconcile = |store: &_, live: &StatefulSet| {
+            let observed = Observed { stateful_set: Some(live.clone()), ..Observed::default() };
+            support::stateful_set(&next_members(validate(store, &settings).unwrap(), &observed), &observed)
+        };
+        let template = |set: &StatefulSet| serde_yaml::to_string(&set.spec.as_ref().unwrap().template).unwrap();
+        let upgraded = reconcile(&store, &reconcile(&store, &before));
+        assert_eq!(template(&upgraded), template(&before), "{}: every pod restarts", directory.display());
+
+        store.spec.scheduling.priority_class_name = Some("high".into());
+        let restarted = reconcile(&store, &upgraded);
+        assert!(template(&restarted).contains("topology.kubernetes.io/zone"), "{}", template(&restarted));
+        assert_eq!(template(&reconcile(&store, &restarted)), template(&restarted), "the pods restart only once");
     }
 }

@@ -160,7 +160,7 @@ spec:
                   budget:
                     default: Managed
                     description: |-
-                      Managed: the operator creates a PodDisruptionBudget that keeps a quorum of the members. Disabled: no
+                      Managed: the operator creates a PodDisruptionBudget that allows one eviction at a time. Disabled: no
                       PodDisruptionBudget. A store with one member never gets a budget, because the budget would block the drain of
                       the member's node.
                     enum:
@@ -454,6 +454,18 @@ spec:
                   rule: self >= 1
                 - message: replicas must be 1, 3 or 5; an even number is no safer than the odd number below it
                   rule: self < 1 || self in [1, 3, 5]
+              replication:
+                description: Replication between the members. Has no effect on a store that never had several members.
+                properties:
+                  roundTripMilliseconds:
+                    description: |-
+                      Longest usual round trip between two members, 1 to 1000. Defaults to 50. A higher value prevents needless
+                      elections on a slow network, and makes a failover slower. A change restarts the servers.
+                    format: int32
+                    maximum: 1000
+                    minimum: 1
+                    type: integer
+                type: object
               resources:
                 description: Resource requests and limits of the server container.
                 properties:

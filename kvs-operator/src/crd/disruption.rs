@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 #[derive(JsonSchema, Deserialize, Serialize, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Disruption {
-    /// Managed: the operator creates a PodDisruptionBudget that keeps a quorum of the members. Disabled: no
+    /// Managed: the operator creates a PodDisruptionBudget that allows one eviction at a time. Disabled: no
     /// PodDisruptionBudget. A store with one member never gets a budget, because the budget would block the drain of
     /// the member's node.
     pub budget: DisruptionBudget,

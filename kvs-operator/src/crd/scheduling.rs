@@ -65,7 +65,7 @@ impl Default for Scheduling {
 /// Whether several members run on different nodes.
 #[derive(JsonSchema, Deserialize, Serialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Spread {
-    /// The members run on different nodes if possible.
+    /// The members run on different nodes and in different zones if possible.
     #[default]
     Preferred,
     /// The members always run on different nodes. A pod without a suitable node stays Pending.

@@ -124,6 +124,13 @@ impl<K: Object> Objects<K> {
         Ok(with_retries(action, || self.api.list(&parameters)).await?.items)
     }
 
+    /// Lists the objects that match the field selector `fields`.
+    pub(crate) async fn list_by_fields(&self, fields: &str) -> Result<Vec<K>, Error> {
+        let action = format!("listing the {}s of {} with {fields}", self.kind, self.namespace);
+        let parameters = ListParams::default().fields(fields);
+        Ok(with_retries(action, || self.api.list(&parameters)).await?.items)
+    }
+
     /// Creates or changes an object by server-side apply.
     ///
     /// # Errors

@@ -21,11 +21,12 @@ use kube::api::DynamicObject;
 pub use outcome::{Change, How, NameConflict, Outcome, Owner};
 
 use super::build::{ManagedKind, Manifest, build};
+use super::evidence::Evidence;
 use super::observe::Observed;
-use super::restarts::next_restart;
-use super::secrets;
+use super::restarts::next_restart_with;
 use super::validate::ValidStore;
 use super::volumes::{self, VolumeExpansion};
+use super::{members_secret, restore_mark};
 use crate::crd::RolloutMode;
 use crate::error::Error;
 use crate::names;
@@ -35,7 +36,17 @@ use crate::runtime::cluster::{Cluster, Mode, Objects};
 /// Makes the objects of a store match its spec, and updates the StatefulSet and the PVCs in `observed`. If the store is
 /// paused, this function writes nothing and only returns the pending changes.
 pub async fn apply(cluster: &Cluster, store: &ValidStore, observed: &mut Observed) -> Outcome {
-    let mut applier = Applier { cluster, store, observed, outcome: Outcome::default() };
+    apply_with(cluster, store, observed, &Evidence::default()).await
+}
+
+/// Like [`apply`], with the views of all members.
+pub(super) async fn apply_with(
+    cluster: &Cluster,
+    store: &ValidStore,
+    observed: &mut Observed,
+    evidence: &Evidence,
+) -> Outcome {
+    let mut applier = Applier { cluster, store, observed, evidence, outcome: Outcome::default() };
     if let Err(error) = applier.apply_all().await {
         applier.outcome.failure.get_or_insert(error);
     }
@@ -47,6 +58,7 @@ struct Applier<'a> {
     cluster: &'a Cluster,
     store: &'a ValidStore,
     observed: &'a mut Observed,
+    evidence: &'a Evidence,
     outcome: Outcome,
 }
 
@@ -83,8 +95,12 @@ impl Applier<'_> {
         {
             object::update(&self.objects(set.kind), set, live_set, Mode::DryRun).await?;
         }
-        if store.group.is_some() && !store.is_paused() {
-            secrets::create_peers_secret(self.cluster, store).await?;
+        let secret = self.observed.members_secret(store);
+        if store.group.is_some()
+            && !store.is_paused()
+            && !members_secret::is_in_use(store, &secret, &self.observed.pods)
+        {
+            members_secret::create(self.cluster, store, &secret).await?;
         }
         for (manifest, live) in found {
             if self.is_held(manifest.kind, live.is_some()) {
@@ -100,13 +116,13 @@ impl Applier<'_> {
         self.restart_next().await
     }
 
-    /// Deletes the outdated pod that `next_restart` chooses, if any, so that Kubernetes recreates it with the new
+    /// Deletes the outdated pod that `restarts.rs` chooses, if any, so that Kubernetes recreates it with the new
     /// template.
     async fn restart_next(&mut self) -> Result<(), Error> {
         if self.is_held(ManagedKind::StatefulSet, true) {
             return Ok(());
         }
-        let Some(pod) = next_restart(self.store, self.observed) else { return Ok(()) };
+        let Some(pod) = next_restart_with(self.store, self.observed, self.evidence) else { return Ok(()) };
         if !self.store.is_paused() {
             self.cluster.objects::<Pod>(&self.store.namespace).delete(&pod.name_any(), pod.uid()).await?;
         }
@@ -156,9 +172,10 @@ impl Applier<'_> {
         Ok(())
     }
 
-    /// Patches the labels, the owner reference, the member count annotation and the size of the members' PVCs.
+    /// Patches the labels, the owner reference, the annotations and the size of the members' PVCs.
     async fn update_claims(&mut self) -> Result<(), Error> {
-        let Observed { claims, stateful_set, pods, .. } = &mut *self.observed;
+        let Observed { claims, stateful_set, pods, source, .. } = &mut *self.observed;
+        let restored = source.restored(stateful_set.as_ref(), pods);
         let objects = self.cluster.objects::<PersistentVolumeClaim>(&self.store.namespace);
         for claim in claims {
             let name = claim.name_any();
@@ -173,6 +190,11 @@ impl Applier<'_> {
                 *claim = objects.merge(&name, &patch).await?;
             }
             if let Some(patch) = volumes::members_patch(self.store, claim) {
+                *claim = objects.merge(&name, &patch).await?;
+            }
+            if let Some(patch) =
+                restored.as_ref().and_then(|from| restore_mark::patch(&self.store.name, from, pods, claim))
+            {
                 *claim = objects.merge(&name, &patch).await?;
             }
             let Some(expansion) = VolumeExpansion::find(self.store, claim) else { continue };

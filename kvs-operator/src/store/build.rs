@@ -2,8 +2,9 @@
 //!
 //! Invariants:
 //! * This module is pure.
-//! * It copies four values from the live objects. The PVC template is copied because it is immutable. The configuration
-//!   hash, the server image and the restart time are copied because changing them would restart the pods.
+//! * It copies some values from the live objects. The PVC template is copied because it is immutable. The configuration
+//!   hash, the server image, the version of the scheduling rules, the name of the members' Secret and the restart time
+//!   are copied because changing them would restart the pods.
 //! * While the rollout of a replicated store is paused, it also copies the whole pod template.
 //! * If the store depends on a default value, the manifest sets that value explicitly, because an apply reverts manual
 //!   changes only in fields that the manifest sets.
@@ -11,6 +12,7 @@
 mod addons;
 mod config_hash;
 mod network_policy;
+mod placement;
 mod pod_template;
 mod server_image;
 mod services;
@@ -45,7 +47,7 @@ pub enum ManagedKind {
     Service,
     /// Restricts which clients can reach the pods.
     NetworkPolicy,
-    /// Keeps a majority of the members running during a node drain.
+    /// Lets node drains evict only one member at a time.
     PodDisruptionBudget,
     /// The request to cert-manager for the store's certificate.
     Certificate,
@@ -129,8 +131,10 @@ impl Manifest {
 #[must_use]
 pub fn build(store: &ValidStore, observed: &Observed) -> Vec<Manifest> {
     let live = observed.stateful_set.as_ref();
-    let set = server_image::choose(store, observed, |store| {
-        let mut set = stateful_set::build(store, &config_hash::of(&store.config, live), live);
+    let set = server_image::choose(store, observed, |store, placement| {
+        let config_hash = config_hash::of(&store.config, live);
+        let template = pod_template::build(store, &config_hash, &observed.members_secret(store), placement);
+        let mut set = stateful_set::build(store, template, live);
         observed.source.add_to(store, &mut set, live, &observed.pods);
         set
     });

@@ -1,12 +1,16 @@
 //! Parses and evaluates reports on the Raft group. Each member of a replicated store serves such a report at `/status`.
 //! This module performs no I/O.
 
+use k8s_openapi::api::core::v1::{Pod, PodSpec};
 use kube::ResourceExt;
 use serde::Deserialize;
 
 use crate::crd::MemberRole;
 use crate::names;
+use crate::pod_layout::SERVER_CONTAINER;
 
+/// The server flag that lists the addresses of all members.
+pub(super) const MEMBERS_FLAG: &str = "--replication-members";
 /// A member counts as caught up if it is at most this many log entries behind the leader.
 const LAG: u64 = 100;
 
@@ -34,6 +38,72 @@ pub struct GroupMember {
     pub missing_entries: Option<u64>,
 }
 
+/// Everything that one member reports about its group and about itself.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct View {
+    #[serde(flatten)]
+    pub(super) group: Group,
+    role: String,
+    pub(super) term: u64,
+    /// The term and index of the member's last log entry. An older server with an empty log reports `None`, even if it
+    /// belongs to a group.
+    pub(super) last_entry: Option<(u64, u64)>,
+    /// The members that this member can't reach. Older servers don't report them.
+    #[serde(default)]
+    pub(super) unreachable: Vec<Unreachable>,
+    /// Why the member can't found, join or change its group.
+    pub(super) problem: Option<String>,
+    /// Whether the member's store has keys. The poller sets this from another part of `/status`.
+    #[serde(skip)]
+    pub(super) has_keys: bool,
+}
+
+/// A member that another member can't reach.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+pub(super) struct Unreachable {
+    pub(super) address: String,
+    pub(super) cause: UnreachableCause,
+    pub(super) message: String,
+}
+
+/// Why a member can't be reached. The most specific cause is first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum UnreachableCause {
+    Secret,
+    Dns,
+    Timeout,
+    Refused,
+    #[serde(other)]
+    Other,
+}
+
+impl View {
+    pub(super) fn with_keys(self, has_keys: bool) -> Self {
+        Self { has_keys, ..self }
+    }
+
+    pub(super) fn has_leader(&self) -> bool {
+        self.group.leader.is_some()
+    }
+
+    pub(super) fn has_group(&self) -> bool {
+        !self.group.members.is_empty()
+    }
+
+    /// Whether the member does not vote: it is new, or it has lost its data.
+    pub(super) fn is_learner(&self) -> bool {
+        self.role == "learner"
+    }
+
+    /// The parts that affect the status of the store, without the counters that change with each write.
+    pub(super) fn outline(&self) -> impl PartialEq {
+        let causes: Vec<_> = self.unreachable.iter().map(|member| (&member.address, member.cause)).collect();
+        (self.group.outline(), causes)
+    }
+}
+
 impl GroupMember {
     fn has_caught_up(&self) -> bool {
         self.votes && self.missing_entries.is_some_and(|missing| missing <= LAG)
@@ -41,7 +111,7 @@ impl GroupMember {
 }
 
 /// The name of the pod in a member's address.
-fn pod_at(address: &str) -> &str {
+pub(super) fn pod_at(address: &str) -> &str {
     address.split('.').next().unwrap_or_default()
 }
 
@@ -66,6 +136,11 @@ impl Group {
         self.leader.is_some() && all_respond && self.members.iter().all(GroupMember::has_caught_up)
     }
 
+    /// The pods of the voters.
+    pub(super) fn voters(&self) -> impl Iterator<Item = &str> {
+        self.members.iter().filter(|member| member.votes).map(|member| pod_at(&member.address))
+    }
+
     /// Whether all members are among the first `count` pods of the store.
     pub(super) fn is_within(&self, store: &str, count: u8) -> bool {
         self.members
@@ -85,4 +160,15 @@ impl Group {
 /// member's PVC. Both keep the annotation while the store is hibernated. The PVC's annotation also outlives the store.
 pub(super) fn recorded_pods<K: ResourceExt>(object: &K) -> Option<u8> {
     object.annotations().get(names::MEMBERS)?.parse().ok()
+}
+
+/// The value of `MEMBERS_FLAG` in a pod or a pod template; `None` if its server runs alone.
+pub(super) fn member_list(pod: &PodSpec) -> Option<&str> {
+    let command = pod.containers.iter().find(|container| container.name == SERVER_CONTAINER)?.command.as_ref()?;
+    command.iter().skip_while(|word| *word != MEMBERS_FLAG).nth(1).map(String::as_str)
+}
+
+/// Whether the server of a pod is configured as a member of a group.
+pub(super) fn is_replicated(pod: &Pod) -> bool {
+    pod.spec.as_ref().and_then(member_list).is_some()
 }

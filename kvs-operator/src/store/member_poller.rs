@@ -1,5 +1,6 @@
-//! Polls the admin port of each ready member, to find out whether its volume is full and which member is the leader.
-//! The Kubernetes API provides neither fact.
+//! Polls the admin port of each member, to find out whether its volume is full and how it sees its group. The
+//! Kubernetes API provides neither fact. The members of a group are polled even if they are not ready, because a member
+//! without a leader is not ready.
 //!
 //! Invariants:
 //! * A poll is a GET of `/status` at the pod's address, and sends no credentials.
@@ -9,7 +10,7 @@
 //!   an almost full volume would get a new status at each poll. The first poll of a pod is an exception: it sets the
 //!   volume's state directly.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -29,9 +30,10 @@ use kvs_protocol::config::ADMIN_PORT;
 use serde::Deserialize;
 use tokio::net::TcpStream;
 
-use super::group::Group;
+use super::group::{Group, View, is_replicated};
+use super::stopwatch::Stopwatch;
 use crate::crd::{KvsStore, MemberRole};
-use crate::diagnosis::is_ready;
+use crate::diagnosis::{has_started, is_ready};
 
 /// The interval between polls of a member.
 const INTERVAL: Duration = Duration::from_secs(15);
@@ -43,11 +45,12 @@ const RESPONSES_FOR_FULL: u32 = 2;
 const RESPONSES_FOR_SPACE: u32 = 4;
 /// The maximum number of concurrent polls.
 const CONCURRENT_POLLS: usize = 16;
-/// The timeout for connecting to a member. It is needed because a network policy may silently drop all packets.
+/// The timeout for connecting to a member. It is needed because a network policy may silently drop all packets. Both
+/// timeouts grow with `spec.replication.roundTripMilliseconds`.
 const CONNECT_LIMIT: Duration = Duration::from_millis(300);
 /// The timeout for receiving a member's whole response.
 const RESPONSE_LIMIT: Duration = Duration::from_secs(2);
-/// The maximum size of a response, in bytes. A typical response has 500 bytes, plus 150 bytes for each member.
+/// The maximum size of a response, in bytes. A typical response has 500 bytes, plus 300 bytes for each member.
 const RESPONSE_LIMIT_BYTES: usize = 16 * 1024;
 /// The capacity of the queue of stores that wait for a reconcile. If the queue is full, polling pauses.
 const WAKE_QUEUE: usize = 16;
@@ -61,8 +64,10 @@ struct ServerStatus {
     /// `namespace/name` of the server's store.
     store: Option<String>,
     read_only: bool,
-    /// `None` if the server does not replicate its data.
-    replication: Option<Group>,
+    /// `None` while the server opens its data.
+    keys: Option<u64>,
+    /// `None` if the server does not replicate its data, or is still opening it.
+    replication: Option<View>,
 }
 
 /// The combined reports of a store's members.
@@ -77,31 +82,57 @@ pub struct Reports {
     pub is_serving: bool,
 }
 
-/// A ready pod, with the results of polling it.
+/// A pod, with the results of polling it.
 #[derive(Debug, Clone)]
 struct Member {
     uid: String,
     pod: String,
     address: SocketAddr,
+    /// The longest usual round trip to the pod, if the spec sets one; otherwise zero.
+    round_trip: Duration,
+    is_replicated: bool,
+    is_ready: bool,
     is_full: bool,
     /// The number of consecutive responses that contradict `is_full`.
     contradictions: u32,
-    /// The last report of the group.
-    group: Option<Group>,
-    /// Whether the member could serve requests at its last report.
-    is_serving: bool,
+    /// Whether the member responded to its last poll.
+    responds: bool,
+    /// The view of the group in that response.
+    view: Option<View>,
 }
 
 impl Member {
     fn new(uid: String, pod: String, address: SocketAddr) -> Self {
-        Self { uid, pod, address, is_full: false, contradictions: 0, group: None, is_serving: false }
+        Self {
+            uid,
+            pod,
+            address,
+            round_trip: Duration::ZERO,
+            is_replicated: false,
+            is_ready: false,
+            is_full: false,
+            contradictions: 0,
+            responds: false,
+            view: None,
+        }
     }
 
-    /// Stores the member's report on its group. Returns whether the leader or the membership changed.
-    fn update_group(&mut self, group: Option<Group>) -> bool {
-        self.is_serving = group.as_ref().is_none_or(|group| group.leader.is_some());
-        let before = std::mem::replace(&mut self.group, group);
-        before.as_ref().map(Group::outline) != self.group.as_ref().map(Group::outline)
+    fn is_serving(&self) -> bool {
+        self.is_ready && self.responds && self.view.as_ref().map_or(!self.is_replicated, View::has_leader)
+    }
+
+    /// The member's view, if the member is the leader.
+    fn view_as_leader(&self) -> Option<&View> {
+        self.view.as_ref().filter(|view| view.group.role(&self.pod) == Some(MemberRole::Leader))
+    }
+
+    /// Stores the view from a response. Returns whether it differs from the last one in more than its counters.
+    fn update_view(&mut self, status: Option<&ServerStatus>) -> bool {
+        let has_keys = status.is_some_and(|status| status.keys > Some(0));
+        let view = status.and_then(|status| status.replication.clone()).map(|view| view.with_keys(has_keys));
+        self.responds = status.is_some();
+        let before = std::mem::replace(&mut self.view, view);
+        before.as_ref().map(View::outline) != self.view.as_ref().map(View::outline)
     }
 
     /// Records whether one response reported a full volume. Returns whether the member's `is_full` changed.
@@ -118,60 +149,80 @@ impl Member {
 
 /// Polls the members of all stores.
 pub struct MemberPoller {
-    /// The ready members of each store. Never locked across an await.
+    /// The members of each store. Never locked across an await.
     members: Mutex<HashMap<ObjectRef<KvsStore>, Vec<Member>>>,
     wake: mpsc::Sender<ObjectRef<KvsStore>>,
     has_warned: AtomicBool,
+    stopwatch: Stopwatch,
 }
 
 impl MemberPoller {
     /// Creates a poller. The returned receiver triggers the reconcile of a store when a member reports one of these
     /// changes:
     /// * a volume is full, or has space again;
-    /// * the leader or the membership of the group has changed.
+    /// * the leader or the membership of the group has changed;
+    /// * a member has become unreachable, or reachable again.
     #[must_use]
     pub fn new() -> (Self, mpsc::Receiver<ObjectRef<KvsStore>>) {
         let (wake, woken) = mpsc::channel(WAKE_QUEUE);
-        (Self { members: Mutex::default(), wake, has_warned: AtomicBool::new(false) }, woken)
+        (
+            Self {
+                members: Mutex::default(),
+                wake,
+                has_warned: AtomicBool::new(false),
+                stopwatch: Stopwatch::default(),
+            },
+            woken,
+        )
     }
 
     /// Returns the reports of a store's members. This call first polls the pods that have just become ready, and the
     /// pods of a replicated store.
     pub async fn reports(&self, store: &KvsStore, pods: &[Pod]) -> Reports {
+        let round_trip = store.spec.replication.as_ref().and_then(|replication| replication.round_trip_milliseconds);
+        let round_trip = Duration::from_millis(round_trip.unwrap_or(0).unsigned_abs().into());
         let store = ObjectRef::from_obj(store);
         let known = self.members().get(&store).cloned().unwrap_or_default();
-        let members = pods.iter().filter(|pod| is_ready(pod)).filter_map(|pod| {
+        let members = pods.iter().filter(|pod| is_polled(pod)).filter_map(|pod| {
             let (uid, address) = (pod.uid()?, address(pod)?);
             let found = known.iter().find(|member| member.uid == uid).cloned();
-            let is_new = found.is_none();
-            Some((found.unwrap_or_else(|| Member::new(uid, pod.name_any(), address)), is_new))
+            let was_ready = found.as_ref().is_some_and(|member| member.is_ready);
+            let member = found.unwrap_or_else(|| Member::new(uid, pod.name_any(), address));
+            let (is_replicated, is_ready) = (is_replicated(pod), is_ready(pod));
+            Some((Member { address, round_trip, is_replicated, is_ready, ..member }, is_ready && !was_ready))
         });
         let polled = members.map(async |(mut member, is_new)| {
-            if member.is_serving && member.group.is_none() {
-                return member;
-            }
-            match self.poll(&store, &member).await {
-                Some(status) => {
-                    // The first poll sets `is_full` directly. After that, only `update_volume` changes it.
-                    member.is_full = if is_new { status.read_only } else { member.is_full };
-                    member.update_group(status.replication);
-                }
-                None => member.is_serving = false,
+            if member.is_replicated || !member.responds {
+                let status = self.poll(&store, &member).await;
+                // The first poll of a ready pod sets `is_full` directly. After that, only `update_volume` changes it.
+                member.is_full = status.as_ref().filter(|_| is_new).map_or(member.is_full, |status| status.read_only);
+                member.update_view(status.as_ref());
             }
             member
         });
         let members = future::join_all(polled).await;
-        let leads = |member: &&Member| {
-            let role = member.group.as_ref().and_then(|group| group.role(&member.pod));
-            member.is_serving && role == Some(MemberRole::Leader)
-        };
+        // A deposed leader may not have noticed its successor yet.
+        let leader = members.iter().filter_map(Member::view_as_leader).max_by_key(|view| view.term);
         let reports = Reports {
             full_volumes: members.iter().filter(|member| member.is_full).map(|member| member.pod.clone()).collect(),
-            group: members.iter().find(leads).and_then(|member| member.group.clone()),
-            is_serving: members.iter().any(|member| member.is_serving),
+            group: leader.map(|view| view.group.clone()),
+            is_serving: members.iter().any(Member::is_serving),
         };
         self.members().insert(store, members);
         reports
+    }
+
+    /// The last view of each member that responds, and the members that respond but are still opening their data.
+    pub(super) fn views(&self, store: &KvsStore) -> (BTreeMap<String, View>, Vec<String>) {
+        let members = self.members().get(&ObjectRef::from_obj(store)).cloned().unwrap_or_default();
+        let opening = members.iter().filter(|member| member.is_replicated && member.responds && member.view.is_none());
+        let opening = opening.map(|member| member.pod.clone()).collect();
+        (members.into_iter().filter_map(|member| Some((member.pod, member.view?))).collect(), opening)
+    }
+
+    /// The times that the stores have spent in their states. `run` forgets deleted stores.
+    pub(super) fn stopwatch(&self) -> &Stopwatch {
+        &self.stopwatch
     }
 
     /// Polls all members periodically. `stores` is the cache of all stores.
@@ -179,6 +230,7 @@ impl MemberPoller {
         loop {
             tokio::time::sleep(INTERVAL).await;
             self.members().retain(|store, _| stores.get(store).is_some());
+            self.stopwatch.retain(|store| stores.get(store).is_some());
             let members = self.members().clone().into_iter();
             let members =
                 members.flat_map(|(store, members)| members.into_iter().map(move |member| (store.clone(), member)));
@@ -195,7 +247,7 @@ impl MemberPoller {
             let known =
                 members.get_mut(&store).and_then(|known| known.iter_mut().find(|known| known.uid == member.uid));
             known.is_some_and(|known| {
-                let has_other_group = known.update_group(status.replication);
+                let has_other_group = known.update_view(Some(&status));
                 known.update_volume(status.read_only) || has_other_group
             })
         };
@@ -208,13 +260,17 @@ impl MemberPoller {
     /// Polls a member; `None` if it does not respond.
     async fn poll(&self, store: &ObjectRef<KvsStore>, member: &Member) -> Option<ServerStatus> {
         let name = format!("{}/{}", store.namespace.as_deref().unwrap_or_default(), store.name);
-        let response = tokio::time::timeout(RESPONSE_LIMIT, status(member.address, &name)).await;
+        let response = tokio::time::timeout(
+            RESPONSE_LIMIT + 2 * member.round_trip,
+            status(member.address, &name, member.round_trip),
+        )
+        .await;
         let error = match response {
             Ok(Ok(status)) => return Some(status),
             Ok(Err(error)) => error.to_string(),
             Err(elapsed) => elapsed.to_string(),
         };
-        if !self.has_warned.swap(true, Ordering::Relaxed) {
+        if member.is_ready && !self.has_warned.swap(true, Ordering::Relaxed) {
             tracing::warn!(
                 pod = %format!("{}/{}", store.namespace.as_deref().unwrap_or_default(), member.pod),
                 address = %member.address,
@@ -232,6 +288,11 @@ impl MemberPoller {
     }
 }
 
+/// Whether a pod is ready, or is a running member of a group.
+fn is_polled(pod: &Pod) -> bool {
+    is_ready(pod) || is_replicated(pod) && has_started(pod) && pod.metadata.deletion_timestamp.is_none()
+}
+
 /// The address of a pod's admin port.
 fn address(pod: &Pod) -> Option<SocketAddr> {
     let address: IpAddr = pod.status.as_ref()?.pod_ip.as_ref()?.parse().ok()?;
@@ -239,8 +300,8 @@ fn address(pod: &Pod) -> Option<SocketAddr> {
 }
 
 /// Fetches `/status` from the server at `address`. Fails if the server reports a store other than `store`.
-async fn status(address: SocketAddr, store: &str) -> Result<ServerStatus, Failed> {
-    let stream = tokio::time::timeout(CONNECT_LIMIT, TcpStream::connect(address)).await??;
+async fn status(address: SocketAddr, store: &str, round_trip: Duration) -> Result<ServerStatus, Failed> {
+    let stream = tokio::time::timeout(CONNECT_LIMIT + round_trip, TcpStream::connect(address)).await??;
     let mut client = hyper::client::conn::http1::Builder::new();
     client.max_buf_size(RESPONSE_LIMIT_BYTES);
     let (mut sender, connection) = client.handshake(TokioIo::new(stream)).await?;
@@ -291,7 +352,7 @@ mod tests {
             let _ = stream.write_all(response.as_bytes()).await;
             String::from_utf8(head).unwrap()
         });
-        let result = status(address, "shop/orders").await;
+        let result = status(address, "shop/orders", Duration::ZERO).await;
         let result = result.map(|status| status.read_only).map_err(|error| error.to_string());
         let head = served.await.unwrap();
         assert!(head.starts_with("GET /status HTTP/1.1\r\n"), "{head}");
@@ -341,6 +402,13 @@ mod tests {
         assert_eq!(update(&[true, false, true, true]), [false, false, false, true]);
         assert_eq!(update(&[false, false, false, true]), [false; 4]);
         assert_eq!(update(&[false, false, false, false]), [false, false, false, true]);
+    }
+
+    #[test]
+    fn an_unready_pod_is_polled_only_if_it_belongs_to_a_group() {
+        let member = crate::store::fixture::pod(0, "new", false);
+        assert!(is_polled(&member));
+        assert!(!is_polled(&Pod { spec: None, ..member }));
     }
 
     #[test]

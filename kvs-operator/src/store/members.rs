@@ -15,16 +15,15 @@ use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt;
 use kvs_protocol::config::PEER_PORT;
 
-use super::group::recorded_pods;
+use super::group::{self, member_list, recorded_pods};
 use super::observe::Observed;
 use super::restore::BootstrapSource;
 use super::validate::ValidStore;
 use crate::crd::RolloutMode;
 use crate::names;
-use crate::pod_layout::SERVER_CONTAINER;
 
 /// The server flag that lists the addresses of all members.
-pub const MEMBERS_FLAG: &str = "--replication-members";
+pub const MEMBERS_FLAG: &str = group::MEMBERS_FLAG;
 
 /// The addresses at which the first `count` members of a store reach each other.
 #[must_use]
@@ -41,9 +40,7 @@ pub fn address(store: &ValidStore, pod: &str) -> String {
 
 /// The number of members that `MEMBERS_FLAG` lists in a StatefulSet's pod template; `None` if the flag is absent.
 fn listed(set: &StatefulSetSpec) -> Option<u8> {
-    let containers = &set.template.spec.as_ref()?.containers;
-    let command = containers.iter().find(|container| container.name == SERVER_CONTAINER)?.command.as_ref()?;
-    let list = command.iter().skip_while(|word| *word != MEMBERS_FLAG).nth(1)?;
+    let list = member_list(set.template.spec.as_ref()?)?;
     u8::try_from(list.split(',').count()).ok()
 }
 

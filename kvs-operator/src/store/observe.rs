@@ -16,6 +16,7 @@ use super::member_poller::{MemberPoller, Reports};
 use super::restore::BootstrapSource;
 use super::secrets::Secrets;
 use super::validate::ValidStore;
+use super::{members_secret, restore_mark};
 use crate::crd::KvsStore;
 use crate::error::Error;
 use crate::names;
@@ -47,6 +48,14 @@ pub struct Observed {
     pub source: BootstrapSource,
     /// The optional CRDs that are installed in the cluster.
     pub kinds: KnownKinds,
+}
+
+impl Observed {
+    /// The name of the Secret with which the members authenticate each other.
+    pub(super) fn members_secret(&self, store: &ValidStore) -> String {
+        let template = self.stateful_set.as_ref().and_then(|set| set.spec.as_ref()?.template.spec.as_ref());
+        members_secret::name(store, template, &self.pods)
+    }
 }
 
 /// Reads the existing objects of a store.
@@ -86,6 +95,7 @@ impl Observer {
         };
         let reports = self.poller.reports(store, &pods).await;
         let source = BootstrapSource::find(&self.cluster, store, stateful_set.as_ref()).await?;
+        let source = restore_mark::correct(source, store, stateful_set.as_ref(), &claims);
         Ok(Observed { stateful_set, pods, claims, reports, secrets, source, kinds })
     }
 }

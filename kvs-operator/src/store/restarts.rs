@@ -1,81 +1,150 @@
 //! Chooses the pod that is replaced next, when a store with several pods gets a new pod template. This module is pure;
 //! `apply.rs` deletes the chosen pod.
 //!
-//! Invariants: only one pod is replaced at a time. A healthy member of a Raft group is replaced only while all members
-//! have caught up. A failing pod is replaced first, without that check. A healthy leader is replaced last, so that
-//! writes pause only once, for the few milliseconds of the leadership transfer.
+//! Invariants:
+//! * A pod whose server does not run is replaced first, without further checks, because the new template may fix it.
+//! * Any other pod is replaced only if the members' own reports show that the group can spare it, or is down anyway.
+//!   That no pod is ready proves neither, because a short loss of the leader makes all members unready.
+//! * A serving member is replaced only while the pods with the new template work, so a bad template stops at one pod.
+//! * A healthy leader is replaced last, so that writes pause only once, for the few milliseconds of the leadership
+//!   transfer.
+
+#[cfg(test)]
+mod tests;
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 
+use super::evidence::Evidence;
+use super::group::{Group, UnreachableCause, View, is_replicated, pod_at};
 use super::observe::Observed;
 use super::validate::ValidStore;
 use crate::crd::{MemberRole, RolloutMode, UpdateStrategy};
-use crate::diagnosis::{explain, is_ready};
+use crate::diagnosis::{explain, has_never_run, has_started, is_on_silent_node, is_ready};
 use crate::names;
-use crate::pod_layout::SERVER_CONTAINER;
 use crate::problem::Effect;
 
 /// The pod label in which Kubernetes records the revision of the pod's template.
 const REVISION: &str = "controller-revision-hash";
 
-/// The pods whose template is older than the StatefulSet's template. Empty until the StatefulSet controller has
-/// processed the new template.
-fn outdated(observed: &Observed) -> Vec<&Pod> {
-    let set = observed.stateful_set.as_ref();
-    let status =
-        set.and_then(|set| set.status.as_ref().filter(|status| set.metadata.generation <= status.observed_generation));
-    let Some(revision) = status.and_then(|status| status.update_revision.as_ref()) else { return Vec::new() };
-    observed.pods.iter().filter(|pod| pod.labels().get(REVISION) != Some(revision)).collect()
-}
-
-/// Whether the server of a pod has started. The server may still be waiting for its group.
-fn has_started(pod: &Pod) -> bool {
-    let mut containers = pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten());
-    containers.any(|container| container.name == SERVER_CONTAINER && container.started == Some(true))
-}
-
 /// The next pod to delete, so that Kubernetes recreates it with the new template; `None` if no pod may be deleted yet.
-/// For a store with one pod, the result is always `None`, because Kubernetes replaces that pod itself.
+/// For a store with one pod, the result is always `None`, because Kubernetes replaces that pod itself. This function
+/// has only the leader's report, so it never chooses a running member of a group without a leader.
 #[must_use]
 pub fn next_restart<'a>(store: &ValidStore, observed: &'a Observed) -> Option<&'a Pod> {
+    next_restart_with(store, observed, &Evidence::default())
+}
+
+/// Like [`next_restart`], with the views of all members.
+pub(super) fn next_restart_with<'a>(
+    store: &ValidStore,
+    observed: &'a Observed,
+    evidence: &Evidence,
+) -> Option<&'a Pod> {
     let update = store.spec.update;
     let is_ours = (update.strategy, update.rollout) == (UpdateStrategy::LeaderLast, RolloutMode::Active);
-    if store.members == 1 || !is_ours || !store.is_running() || observed.pods.len() != usize::from(store.members) {
+    if store.members == 1 || !is_ours || !store.is_running() || evidence.missing_secret.is_some() {
         return None;
     }
-    let outdated = outdated(observed);
-    if observed.pods.iter().any(|pod| pod.metadata.deletion_timestamp.is_some()) {
+    // A pod on a silent node can't stop. Deleting it would not help, and waiting for it would delay the repair of others.
+    let reachable = || observed.pods.iter().filter(|pod| !is_on_silent_node(pod));
+    if reachable().any(|pod| pod.metadata.deletion_timestamp.is_some()) {
         return None;
     }
-    if observed.reports.group.is_none() && !observed.pods.iter().any(is_ready) {
-        // No pod is ready, so a restart can't affect any client. The old template may even be the cause of the outage.
-        return outdated.first().copied();
-    }
-    // Replace a failing pod first, because the new template may fix it.
-    let is_broken = |pod: &&&Pod| explain(pod, None).is_some_and(|problem| problem.effect != Effect::Waits);
-    if let Some(broken) = outdated.iter().find(is_broken) {
-        return Some(broken);
-    }
-    let role = |pod: &Pod| observed.reports.group.as_ref().and_then(|group| group.role(&pod.name_any()));
+    let members = Members { store, observed, evidence, revision: update_revision(observed)? };
+    let outdated = || reachable().filter(|pod| members.is_outdated(pod));
+    let is_down =
+        |pod: &&Pod| has_never_run(pod) || explain(pod, None).is_some_and(|problem| problem.effect != Effect::Waits);
+    let is_spare = |pod: &&Pod| !is_ready(pod) && members.majority_serves();
     // During a scale-down, a member that leaves the group stays unready after its restart. Restart the remaining
     // members first, so that they can serve clients while the removed members leave.
-    let staying = store.group.unwrap_or(store.members);
-    let leaves =
-        |pod: &Pod| (staying..store.members).any(|ordinal| pod.name_any() == names::member(&store.name, ordinal));
-    let is_settled = |pod: &Pod| match role(pod) {
-        Some(_) => has_started(pod) && (is_ready(pod) || leaves(pod)),
-        // A scale-up may have added a pod that was never scheduled. That pod must not block scaling back down.
-        None => has_started(pod) || leaves(pod),
+    let order = |pod: &&Pod| {
+        (members.leaves(pod), members.role(pod) == Some(MemberRole::Leader), is_ready(pod), pod.name_any())
     };
-    let may_stop = match &observed.reports.group {
-        // No leader reports a Raft group, as in a scale-up from one member. Only the first member is ready and has the
-        // data. The other members wait until the first member restarts with the new template.
-        None => observed.pods.iter().filter(|pod| is_ready(pod)).count() == 1,
-        Some(group) => group.is_complete(),
-    };
-    let next = outdated
-        .into_iter()
-        .min_by_key(|pod| (leaves(pod), role(pod) == Some(MemberRole::Leader), is_ready(pod), pod.name_any()));
-    next.filter(|_| may_stop && observed.pods.iter().all(is_settled))
+    outdated()
+        .find(is_down)
+        .or_else(|| outdated().find(is_spare))
+        .or_else(|| outdated().min_by_key(order).filter(|_| members.may_lose_one()))
+}
+
+/// The revision of the StatefulSet's template; `None` until the StatefulSet controller has processed that template.
+fn update_revision(observed: &Observed) -> Option<&String> {
+    let set = observed.stateful_set.as_ref()?;
+    let status = set.status.as_ref().filter(|status| set.metadata.generation <= status.observed_generation)?;
+    status.update_revision.as_ref()
+}
+
+/// The members of a store during a rollout.
+struct Members<'a> {
+    store: &'a ValidStore,
+    observed: &'a Observed,
+    evidence: &'a Evidence,
+    revision: &'a String,
+}
+
+impl Members<'_> {
+    /// Whether the group has a leader, and a majority of its voters is ready and confirms that.
+    fn majority_serves(&self) -> bool {
+        let Some(group) = &self.observed.reports.group else { return false };
+        let serves = |pod: &&Pod| is_ready(pod) && self.view(pod).is_some_and(View::has_leader);
+        let serving: Vec<String> = self.observed.pods.iter().filter(serves).map(ResourceExt::name_any).collect();
+        group.voters().filter(|voter| serving.iter().any(|pod| pod == voter)).count() * 2 > group.voters().count()
+    }
+
+    /// Whether a running member may be stopped now.
+    fn may_lose_one(&self) -> bool {
+        let pods = &self.observed.pods;
+        if pods.len() != usize::from(self.store.members) || !pods.iter().all(|pod| self.is_settled(pod)) {
+            return false;
+        }
+        // In a scale-up from one member, only the first member is ready and has the data. The other members wait until
+        // the first member restarts with the new template.
+        let ready: Vec<&Pod> = pods.iter().filter(|pod| is_ready(pod)).collect();
+        let is_growing = matches!(ready[..], [first] if !is_replicated(first));
+        // If all members agree that they have no leader, a restart affects no client. The old template may even be the
+        // cause of the outage.
+        let is_down =
+            self.evidence.is_leaderless() && pods.iter().all(|pod| self.view(pod).is_some() || self.leaves(pod));
+        self.observed.reports.group.as_ref().map_or(is_growing || is_down, Group::is_complete)
+    }
+
+    /// Whether a pod runs and, if it has the new template, shows that the template works.
+    fn is_settled(&self, pod: &Pod) -> bool {
+        if pod.metadata.deletion_timestamp.is_some() || is_on_silent_node(pod) {
+            return false;
+        }
+        match self.role(pod) {
+            // A scale-up may have added a pod that was never scheduled. That pod must not block scaling back down.
+            None if self.leaves(pod) => true,
+            _ if self.is_outdated(pod) || self.leaves(pod) => has_started(pod),
+            role => has_started(pod) && self.reaches_others(pod) && (role.is_none() || is_ready(pod)),
+        }
+    }
+
+    /// Whether a member reaches the members that respond to the operator. Another secret is no fault of the member: it
+    /// has the current one, and the others get it when they restart.
+    fn reaches_others(&self, pod: &Pod) -> bool {
+        self.view(pod).iter().flat_map(|view| &view.unreachable).all(|unreachable| {
+            unreachable.cause == UnreachableCause::Secret
+                || !self.evidence.views.contains_key(pod_at(&unreachable.address))
+        })
+    }
+
+    fn is_outdated(&self, pod: &Pod) -> bool {
+        pod.labels().get(REVISION) != Some(self.revision)
+    }
+
+    /// Whether a scale-down removes this pod.
+    fn leaves(&self, pod: &Pod) -> bool {
+        let ValidStore { name, members, group, .. } = self.store;
+        (group.unwrap_or(*members)..*members).any(|ordinal| pod.name_any() == names::member(name, ordinal))
+    }
+
+    fn role(&self, pod: &Pod) -> Option<MemberRole> {
+        self.observed.reports.group.as_ref()?.role(&pod.name_any())
+    }
+
+    fn view(&self, pod: &Pod) -> Option<&View> {
+        self.evidence.views.get(&pod.name_any())
+    }
 }

@@ -3,7 +3,8 @@
 //!
 //! Invariants:
 //! * If a store has `spec.bootstrap`, its server never starts before the backup is restored.
-//! * The status records a completed restore. After that, the store needs neither the KvsBackup nor the backup's volume.
+//! * The status records a completed restore, and `restore_mark.rs` records it on a PVC. After that, the store needs
+//!   neither the KvsBackup nor the backup's volume.
 //! * Removing the init container never causes an extra restart. The operator removes the container with the next change
 //!   of the pod template, or when no pod runs.
 //! * A restore that has started continues even if the KvsBackup is deleted or recreated.

@@ -1,8 +1,7 @@
-//! Reads a store's token and TLS Secrets from the API server, and checks their content. Also creates the Secret with
-//! which the members authenticate each other.
+//! Reads a store's token and TLS Secrets from the API server, and checks their content.
 //!
 //! Invariants: Secrets are read by name, never listed. Only the result of a check is kept, never the content of a
-//! Secret. The members' shared Secret is the only Secret that the operator creates.
+//! Secret.
 //!
 //! A running server reloads a changed Secret, and keeps working if the new content is unusable. A starting server would
 //! fail, so the operator neither writes the StatefulSet of a running store nor replaces its pods while a Secret is
@@ -10,7 +9,6 @@
 
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::Timestamp;
-use kvs_protocol::backup_record::to_hex;
 use kvs_protocol::certificate::validity;
 use rustls::RootCertStore;
 use rustls::client::verify_server_name;
@@ -20,11 +18,12 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::server::ParsedCertificate;
 use rustls::sign::CertifiedKey;
 
+use super::members_secret;
 use super::validate::{ServerTls, ValidStore};
 use crate::crd::SecretKeyRef;
 use crate::error::Error;
 use crate::names;
-use crate::pod_layout::{CA_KEY, CERTIFICATE_KEY, PEERS_KEY, PRIVATE_KEY_KEY};
+use crate::pod_layout::{CA_KEY, CERTIFICATE_KEY, PRIVATE_KEY_KEY};
 use crate::problem::Problem;
 use crate::runtime::cluster::Cluster;
 
@@ -133,19 +132,7 @@ impl Secrets {
 /// # Errors
 /// When the API server refuses the Secret or does not respond.
 pub async fn create_peers_secret(cluster: &Cluster, store: &ValidStore) -> Result<(), Error> {
-    let (secrets, name) =
-        (cluster.objects::<Secret>(&store.namespace), names::peers_secret(&store.name, &store.owner.uid));
-    if secrets.get(&name).await?.is_some() {
-        return Ok(());
-    }
-    let mut key = [0; 32];
-    default_provider().secure_random.fill(&mut key).expect("the system has random numbers");
-    let secret = Secret {
-        metadata: store.metadata(name.clone()),
-        string_data: Some([(PEERS_KEY.to_owned(), to_hex(&key))].into()),
-        ..Secret::default()
-    };
-    secrets.create(&name, &secret).await
+    members_secret::create(cluster, store, &names::peers_secret(&store.name, &store.owner.uid)).await
 }
 
 /// Checks the Secret that holds the token.

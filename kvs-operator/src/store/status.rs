@@ -7,6 +7,7 @@ mod certificate;
 mod changes;
 mod progress;
 mod rollout;
+mod stall;
 mod storage;
 mod warning;
 
@@ -17,12 +18,15 @@ use kvs_protocol::config::CLIENT_PORT;
 
 pub use changes::change_events;
 
-use progress::Stage;
+use progress::{Progress, Stage, WAITING_FOR_DELETION};
 use rollout::Rollout;
+use stall::Stall;
 
 use super::apply::{NameConflict, Outcome, Owner};
 use super::build::server_image;
+use super::evidence::Evidence;
 use super::observe::Observed;
+use super::restore::BootstrapSource;
 use super::validate::{ValidStore, ValidationError, image_tag};
 use super::volumes;
 use crate::crd::{ConditionType, Endpoints, KvsStore, KvsStoreStatus, Member, StorageStatus};
@@ -61,9 +65,14 @@ pub struct Report {
     pub is_progressing: bool,
 }
 
-/// Builds the status.
+/// Builds the status, without the problems that need a deadline or the views of all members.
 #[must_use]
 pub fn report(input: &StatusInput<'_>) -> Report {
+    report_with(input, &Evidence::default())
+}
+
+/// Builds the status.
+pub(super) fn report_with(input: &StatusInput<'_>, evidence: &Evidence) -> Report {
     let StatusInput { store, validation, observed, outcome, .. } = *input;
     let valid = validation.ok();
     let is_former_leaving = outcome.waits_for_former_store();
@@ -78,7 +87,8 @@ pub fn report(input: &StatusInput<'_>) -> Report {
         true => Rollout { is_running: true, ..Rollout::default() },
         false => Rollout::count(store, valid.filter(|_| held.is_empty()), observed),
     };
-    let (Conditions { list: conditions, events, .. }, is_progressing) = conditions(input, own, rollout, &held);
+    let (Conditions { list: conditions, events, .. }, is_progressing) =
+        conditions(input, own, evidence, rollout, &held);
     let previous_tls = store.status.as_ref().and_then(|status| status.tls.clone());
     let live_image = own.stateful_set.as_ref().and_then(server_image);
     let image = live_image.or_else(|| valid.map(|valid| valid.image.as_str()));
@@ -105,6 +115,7 @@ pub fn report(input: &StatusInput<'_>) -> Report {
 fn conditions<'a>(
     input: &StatusInput<'a>,
     own: &Observed,
+    evidence: &Evidence,
     rollout: Rollout,
     held: &[String],
 ) -> (Conditions<'a>, bool) {
@@ -113,7 +124,6 @@ fn conditions<'a>(
     let causes = own.pods.iter().filter_map(|pod| explain(pod, claim_of(pod, &own.claims)));
     // Report a failing pod in preference to a pod that is only waiting.
     let cause = causes.min_by_key(|cause| cause.effect == Effect::Waits);
-    let fault = fault(input, own, cause.as_ref());
     let accepted = accepted(validation, outcome);
     let (resized, is_expanding) = match valid {
         Some(valid) => storage::resized(&valid.spec.storage.size, &observed.claims, outcome.growth_failure.as_ref()),
@@ -121,6 +131,9 @@ fn conditions<'a>(
     };
     let ready_summary = describe_ready(rollout, cause.as_ref());
     let work = progress::of_members(store, observed, rollout, held, cause.as_ref(), &ready_summary);
+    let no_evidence = Evidence::default();
+    let evidence = if is_former_leaving { &no_evidence } else { evidence };
+    let fault = fault(input, own, evidence, cause.as_ref(), pending(input, rollout, &work));
     let is_ready = accepted.is_true() && fault.is_none() && work.stage == Stage::Stable && !is_former_leaving;
     let expansion = is_expanding.then_some(resized.message.as_str());
     let progress = if is_former_leaving {
@@ -143,7 +156,8 @@ fn conditions<'a>(
     };
 
     let mut conditions = Conditions::new(store.conditions(), store.metadata.generation, now);
-    conditions.set(ConditionType::Available.as_str(), available(rollout, own.reports.is_serving, ready_summary));
+    conditions
+        .set(ConditionType::Available.as_str(), available(rollout, own.reports.is_serving, evidence, ready_summary));
     conditions.set(ConditionType::Progressing.as_str(), progress.condition());
     conditions.set(ConditionType::Degraded.as_str(), degraded(fault));
     conditions.set(ConditionType::SpecAccepted.as_str(), accepted);
@@ -167,12 +181,40 @@ fn conditions<'a>(
     (conditions, progress.condition().is_true())
 }
 
+/// Describes the work that must be done by a deadline; `None` if there is no such work. The store may wait without a
+/// deadline for a user to delete pods, for a backup or a certificate, and for its restore, which takes any time.
+fn pending<'a>(input: &StatusInput<'_>, rollout: Rollout, work: &'a Progress) -> Option<&'a str> {
+    let Observed { source, secrets, pods, .. } = input.observed;
+    let is_restoring = matches!(source, BootstrapSource::Backup(_)) && pods.iter().any(runs_init_container);
+    let waits =
+        is_restoring || source.problem().is_some() || secrets.problems().any(|problem| problem.effect == Effect::Waits);
+    let is_working = matches!(work.stage, Stage::Starting | Stage::Changing) && work.reason != WAITING_FOR_DELETION;
+    (!waits && (is_working || rollout.ready < rollout.wanted)).then_some(&work.message)
+}
+
+fn runs_init_container(pod: &Pod) -> bool {
+    let mut containers = pod.status.iter().flat_map(|status| status.init_container_statuses.iter().flatten());
+    containers.any(|container| container.state.as_ref().is_some_and(|state| state.running.is_some()))
+}
+
 /// The most urgent problem that a user must resolve. A PVC that is being deleted has the highest priority, because its
 /// data is lost as soon as its pod stops.
-fn fault(input: &StatusInput<'_>, own: &Observed, cause: Option<&Problem>) -> Option<Problem> {
+fn fault(
+    input: &StatusInput<'_>,
+    own: &Observed,
+    evidence: &Evidence,
+    cause: Option<&Problem>,
+    pending: Option<&str>,
+) -> Option<Problem> {
     let StatusInput { validation, observed, outcome, now, .. } = input;
     let valid = validation.ok();
-    let deleted = own.claims.iter().find_map(|claim| volumes::deleted(claim, &own.pods));
+    let deleted = own
+        .claims
+        .iter()
+        .find_map(|claim| volumes::replaceable(claim, own).or_else(|| volumes::deleted(claim, &own.pods)));
+    let stall = valid.map(|store| Stall { store, observed: own, evidence });
+    // A write of this reconcile is progress, which the evidence does not show yet.
+    let has_written = !outcome.changes.is_empty() && !valid.is_some_and(ValidStore::is_paused);
     let taken = outcome.conflicts.iter().find(|conflict| conflict.blocks() && conflict.owner == Owner::Other);
     let taken = taken.map(|NameConflict { kind, name, .. }| {
         let message = format!(
@@ -196,8 +238,11 @@ fn fault(input: &StatusInput<'_>, own: &Observed, cause: Option<&Problem>) -> Op
         .or(taken)
         .or(failed)
         .or_else(|| blocking.copied().or(source).cloned())
+        .or_else(|| evidence.missing_secret.clone())
+        .or_else(|| stall?.lost_majority())
         .or_else(|| cause.filter(|cause| cause.effect != Effect::Waits).cloned())
         .or_else(|| full_volume(own))
+        .or_else(|| stall?.find(pending.filter(|_| !has_written), *now))
         // Problems with Secrets and certificate validity come last, because running servers keep working.
         .or_else(unusable)
         .or_else(old_certificate)
@@ -252,15 +297,16 @@ fn paused(valid: Option<&ValidStore>, held: &[String]) -> ConditionValue {
     ConditionValue::yes("ReconcilePolicyPaused", message).with_event(Trigger::Changed, event)
 }
 
-fn available(rollout: Rollout, is_serving: bool, ready_summary: String) -> ConditionValue {
+fn available(rollout: Rollout, is_serving: bool, evidence: &Evidence, ready_summary: String) -> ConditionValue {
     if rollout.is_hibernated() {
         return ConditionValue::no("Hibernated", "No member runs, because spec.desiredState is Hibernated");
     }
     if !rollout.is_running {
         return ConditionValue::no("Hibernating", "The members are stopping, because spec.desiredState is Hibernated");
     }
-    // If no member responds to the operator's polls, the store counts as available when a majority is ready.
-    if rollout.ready > 0 && (is_serving || rollout.ready * 2 > rollout.wanted) {
+    // If no member responds to the operator's polls, the store counts as available when a majority is ready. Older
+    // servers stay ready without a leader.
+    if rollout.ready > 0 && (is_serving || rollout.ready * 2 > rollout.wanted && !evidence.is_leaderless()) {
         ConditionValue::yes("Serving", ready_summary)
     } else {
         ConditionValue::no("NotServing", ready_summary)

@@ -13,8 +13,10 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::{Resource, ResourceExt};
 use serde_json::{Value, json};
 
+use super::observe::Observed;
 use super::validate::ValidStore;
 use crate::crd::ClaimRetention;
+use crate::diagnosis::is_ready;
 use crate::names;
 use crate::problem::Problem;
 use crate::quantity::Amount;
@@ -101,6 +103,24 @@ pub fn deleted(claim: &PersistentVolumeClaim, pods: &[Pod]) -> Option<Problem> {
          new PVC, see docs/operator.md"
     );
     Some(Problem::degrades("VolumeClaimDeleted", message))
+}
+
+/// Like [`deleted`], but only if the data need not be rescued, because a majority of the members keeps its PVCs and
+/// serves.
+pub(super) fn replaceable(claim: &PersistentVolumeClaim, observed: &Observed) -> Option<Problem> {
+    let Observed { pods, claims, reports, .. } = observed;
+    let (problem, group) = (deleted(claim, pods)?, reports.group.as_ref()?);
+    let kept = claims.iter().filter(|claim| claim.metadata.deletion_timestamp.is_none());
+    let serving = kept.filter_map(|claim| pod_of(claim, pods)).filter(|pod| is_ready(pod));
+    let serving = serving.filter(|pod| group.voters().any(|voter| voter == pod.name_any())).count();
+    let message = format!(
+        "PVC {} was deleted; the other members have the data, and the member gets a copy on a new volume after kubectl \
+         --namespace {} delete pod {}",
+        claim.name_any(),
+        claim.namespace().unwrap_or_default(),
+        pod_of(claim, pods)?.name_any()
+    );
+    (serving * 2 > group.voters().count()).then_some(Problem { message, ..problem })
 }
 
 /// The pod of the member that a PVC belongs to.

@@ -11,7 +11,7 @@ use crate::pod_layout::ADMIN_PORT_NAME;
 use crate::store::observe::KnownKinds;
 use crate::store::validate::{ServerTls, ValidStore};
 
-/// Builds the PodDisruptionBudget, which lets a node drain evict a pod only if a majority of the members remains. A
+/// Builds the PodDisruptionBudget, which lets a node drain evict a pod only while all other members are ready. A
 /// single member gets no budget, because the budget would block the drain of its node for ever. A member that is not
 /// ready never blocks a drain.
 pub(super) fn disruption_budget(store: &ValidStore) -> Option<PodDisruptionBudget> {
@@ -19,7 +19,7 @@ pub(super) fn disruption_budget(store: &ValidStore) -> Option<PodDisruptionBudge
     is_wanted.then(|| PodDisruptionBudget {
         metadata: store.metadata(store.name.clone()),
         spec: Some(PodDisruptionBudgetSpec {
-            min_available: Some(IntOrString::Int(i32::from(store.members / 2 + 1))),
+            min_available: Some(IntOrString::Int(i32::from(store.members - 1))),
             max_unavailable: None,
             selector: Some(names::pod_selector(&store.name)),
             unhealthy_pod_eviction_policy: Some("AlwaysAllow".to_owned()),

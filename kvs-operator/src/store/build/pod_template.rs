@@ -7,14 +7,14 @@
 
 use k8s_openapi::api::core::v1::{
     ConfigMapKeySelector, ConfigMapVolumeSource, Container, ContainerPort, EnvVar, EnvVarSource, HTTPGetAction,
-    Lifecycle, LifecycleHandler, ObjectFieldSelector, PodSpec, PodTemplateSpec, Probe, SleepAction,
-    TopologySpreadConstraint, Volume, VolumeMount,
+    Lifecycle, LifecycleHandler, ObjectFieldSelector, PodSpec, PodTemplateSpec, Probe, SleepAction, Volume,
+    VolumeMount,
 };
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::api::ObjectMeta;
 use kvs_protocol::config::{ADMIN_PORT, CLIENT_PORT, PEER_PORT};
 
-use crate::crd::Spread;
+use super::placement::Placement;
 use crate::names;
 use crate::pod_layout::{
     ADMIN_PORT_NAME, CA_KEY, CERTIFICATE_KEY, CLIENT_PORT_NAME, CONFIG_FILE, CONFIG_MOUNT, CONFIG_VOLUME, DATA_MOUNT,
@@ -36,7 +36,12 @@ const STARTUP_FAILURES: i32 = 3600;
 /// The mode of files from a ConfigMap, 0644, which is the API server's default.
 const CONFIG_FILE_MODE: i32 = 0o644;
 
-pub(super) fn build(store: &ValidStore, config_hash: &str) -> PodTemplateSpec {
+pub(super) fn build(
+    store: &ValidStore,
+    config_hash: &str,
+    members_secret: &str,
+    placement: Placement,
+) -> PodTemplateSpec {
     let hash = (names::CONFIG_HASH.to_owned(), config_hash.to_owned());
     let scheduling = &store.spec.scheduling;
     let template = PodTemplateSpec {
@@ -48,10 +53,10 @@ pub(super) fn build(store: &ValidStore, config_hash: &str) -> PodTemplateSpec {
         spec: Some(PodSpec {
             service_account_name: Some(names::service_account(&store.name)),
             containers: vec![container(store)],
-            volumes: Some(volumes(store)),
-            affinity: store.affinity.clone(),
+            volumes: Some(volumes(store, members_secret)),
+            affinity: placement.affinity(store),
             priority_class_name: scheduling.priority_class_name.clone(),
-            topology_spread_constraints: spread(store),
+            topology_spread_constraints: placement.constraints(store),
             termination_grace_period_seconds: Some(TERMINATION_GRACE_SECONDS),
             restart_policy: Some("Always".to_owned()),
             dns_policy: Some("ClusterFirst".to_owned()),
@@ -64,7 +69,7 @@ pub(super) fn build(store: &ValidStore, config_hash: &str) -> PodTemplateSpec {
 
 fn container(store: &ValidStore) -> Container {
     Container {
-        env: store.group.map(|_| vec![pod_name(), founded(store)]),
+        env: store.group.map(|_| [pod_name(), founded(store)].into_iter().chain(round_trip(store)).collect()),
         ports: Some(vec![
             port(CLIENT_PORT_NAME, CLIENT_PORT),
             port(PEER_PORT_NAME, PEER_PORT),
@@ -116,6 +121,14 @@ fn founded(store: &ValidStore) -> EnvVar {
     EnvVar { name: "KVS_REPLICATION_FOUNDED".to_owned(), value: None, value_from }
 }
 
+/// The environment variable with the round trip between members. It is not a flag or a part of the configuration file,
+/// because an older server rejects those if it does not support them, but ignores a variable.
+fn round_trip(store: &ValidStore) -> Option<EnvVar> {
+    let milliseconds = store.spec.replication.as_ref()?.round_trip_milliseconds?;
+    let name = "KVS_REPLICATION_ROUND_TRIP_MS".to_owned();
+    Some(EnvVar { name, value: Some(milliseconds.to_string()), value_from: None })
+}
+
 /// A `preStop` hook that keeps the server running until every node routes new connections to the other members.
 fn delayed_stop() -> Lifecycle {
     let sleep = SleepAction { seconds: PRE_STOP_SECONDS };
@@ -160,11 +173,11 @@ fn probe(path: &str, period_seconds: i32, failure_threshold: i32) -> Probe {
 
 /// Builds the pod's volumes. Each volume is mounted as a whole directory, because Kubernetes updates a changed Secret
 /// only in directory mounts.
-fn volumes(store: &ValidStore) -> Vec<Volume> {
+fn volumes(store: &ValidStore, members_secret: &str) -> Vec<Volume> {
     let mut volumes = vec![config_volume(store)];
     volumes.extend(store.secret_volumes(&[CERTIFICATE_KEY, PRIVATE_KEY_KEY], &[CA_KEY]));
-    let secret = names::peers_secret(&store.name, &store.owner.uid);
-    volumes.extend(store.group.is_some().then(|| secret_volume(PEERS_VOLUME, &secret, &[(PEERS_KEY, PEERS_KEY)])));
+    volumes
+        .extend(store.group.is_some().then(|| secret_volume(PEERS_VOLUME, members_secret, &[(PEERS_KEY, PEERS_KEY)])));
     volumes
 }
 
@@ -178,33 +191,4 @@ fn config_volume(store: &ValidStore) -> Volume {
         }),
         ..Volume::default()
     }
-}
-
-/// Spreads the members across nodes, so that the failure of a node affects only one member. A single member needs no
-/// constraint. Kubernetes rejects two constraints with the same `topologyKey` and `whenUnsatisfiable`. If a user's
-/// constraint has the same two values as the default, it replaces the default.
-fn spread(store: &ValidStore) -> Option<Vec<TopologySpreadConstraint>> {
-    let scheduling = &store.spec.scheduling;
-    let when_unsatisfiable = match scheduling.spread {
-        Spread::Preferred => Some("ScheduleAnyway"),
-        Spread::Required => Some("DoNotSchedule"),
-        Spread::Disabled => None,
-    };
-    // A group that was scaled down to one member keeps the constraint, because a change would restart the pod.
-    let has_others = store.members > 1 || store.group.is_some();
-    let ours = when_unsatisfiable.filter(|_| has_others).map(|when_unsatisfiable| TopologySpreadConstraint {
-        max_skew: 1,
-        topology_key: scheduling.topology_key.clone(),
-        when_unsatisfiable: when_unsatisfiable.to_owned(),
-        label_selector: Some(names::pod_selector(&store.name)),
-        ..TopologySpreadConstraint::default()
-    });
-    let given = scheduling.topology_spread_constraints.clone().unwrap_or_default();
-    let replaces = |ours: &TopologySpreadConstraint| {
-        given.iter().any(|given| {
-            (&given.topology_key, &given.when_unsatisfiable) == (&ours.topology_key, &ours.when_unsatisfiable)
-        })
-    };
-    let all: Vec<_> = ours.filter(|ours| !replaces(ours)).into_iter().chain(given.iter().cloned()).collect();
-    (!all.is_empty()).then_some(all)
 }

@@ -1,15 +1,16 @@
-//! Chooses the server image for stores that don't set `spec.image`. The goal is that an upgrade of the operator
-//! restarts no pod.
+//! Chooses the defaults that differ between versions of the operator: the server image for stores that don't set
+//! `spec.image`, and the scheduling rules. The goal is that an upgrade of the operator restarts no pod.
 //!
 //! Invariants:
-//! * A store without `spec.image` keeps its current image until its pods restart for another reason. At that restart,
-//!   the store gets the operator's default image.
+//! * A store keeps its current image and scheduling rules until its pods restart for another reason. At that restart,
+//!   the store gets the operator's defaults.
 //! * The operator detects such a restart by a change in the StatefulSet's annotation [`names::TEMPLATE_HASH`].
 //! * A StatefulSet created by operator version 0.1.0 lacks that annotation, and keeps its image at the first apply.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 
 use super::config_hash;
+use super::placement::Placement;
 use crate::diagnosis::explain;
 use crate::names;
 use crate::pod_layout::SERVER_CONTAINER;
@@ -20,24 +21,27 @@ use crate::store::validate::ValidStore;
 /// The pod template annotation that holds the time of the last `kubectl rollout restart`.
 pub(super) const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 
-/// Builds the StatefulSet with the image that the existing pods run. If another change restarts the pods anyway, uses
-/// `store.image` instead.
+/// Builds the StatefulSet with the image and the scheduling rules of the existing pods. If another change restarts the
+/// pods anyway, uses `store.image` and the current rules instead.
 pub(super) fn choose(
     store: &ValidStore,
     observed: &Observed,
-    build: impl Fn(&ValidStore) -> StatefulSet,
+    build: impl Fn(&ValidStore, Placement) -> StatefulSet,
 ) -> StatefulSet {
     let live = observed.stateful_set.as_ref();
-    let build = |store: &ValidStore| {
-        let mut set = build(store);
+    let build = |store: &ValidStore, placement| {
+        let mut set = build(store, placement);
         let hash = template_hash(store, &set, live);
         set.metadata.annotations.get_or_insert_default().insert(names::TEMPLATE_HASH.to_owned(), hash);
         set
     };
     let hash = |set: &StatefulSet| set.metadata.annotations.as_ref()?.get(names::TEMPLATE_HASH).cloned();
     let applied = live.and_then(hash);
-    let kept = image_to_keep(store, observed).map(|image| build(&store.with_image(image)));
-    kept.filter(|set| applied.is_none() || hash(set) == applied).unwrap_or_else(|| build(store))
+    let has_pods = live.and_then(|live| live.spec.as_ref()).is_some_and(|spec| spec.replicas != Some(0));
+    let running = image_to_keep(store, observed).map_or_else(|| store.clone(), |image| store.with_image(image));
+    let placements = [Placement::EvenSpread, Placement::Current].into_iter().filter(|_| has_pods);
+    let mut unchanged = placements.map(|placement| build(&running, placement));
+    unchanged.find(|set| applied.is_none() || hash(set) == applied).unwrap_or_else(|| build(store, Placement::Current))
 }
 
 /// The server image in the pod template of a StatefulSet.
@@ -47,18 +51,14 @@ pub fn server_image(set: &StatefulSet) -> Option<&str> {
     containers.iter().find(|container| container.name == SERVER_CONTAINER)?.image.as_deref()
 }
 
-/// The image of the existing pods. Returns `None` in these cases:
-/// * `spec.image` is set;
-/// * the StatefulSet is missing or has zero replicas;
-/// * a node can't pull the image.
+/// The image of the existing pods; `None` if `spec.image` is set, or if a node can't pull the image.
 fn image_to_keep<'a>(store: &ValidStore, observed: &'a Observed) -> Option<&'a str> {
     let live = observed.stateful_set.as_ref()?;
-    let is_hibernated = live.spec.as_ref()?.replicas == Some(0);
     let is_missing = observed
         .pods
         .iter()
         .any(|pod| explain(pod, None).and_then(|problem| problem.pod_failure) == Some(PodFailure::ImagePull));
-    if store.spec.image.is_some() || is_hibernated || is_missing { None } else { server_image(live) }
+    if store.spec.image.is_some() || is_missing { None } else { server_image(live) }
 }
 
 /// Hashes every value whose change restarts the pods. `spec.image` is included, so that removing that field from the

@@ -13,7 +13,6 @@ use k8s_openapi::api::core::v1::{
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::api::ObjectMeta;
 
-use super::pod_template;
 use crate::crd::{RolloutMode, UpdateOptions, UpdateStrategy};
 use crate::names;
 use crate::pod_layout::DATA_VOLUME;
@@ -22,7 +21,7 @@ use crate::store::validate::ValidStore;
 /// The number of template revisions that Kubernetes keeps. The value is the Kubernetes default.
 const REVISION_HISTORY_LIMIT: i32 = 10;
 
-pub(super) fn build(store: &ValidStore, config_hash: &str, live: Option<&StatefulSet>) -> StatefulSet {
+pub(super) fn build(store: &ValidStore, wanted: PodTemplateSpec, live: Option<&StatefulSet>) -> StatefulSet {
     let mut metadata = store.metadata(store.name.clone());
     let founded = store.is_founded.then(|| (names::FOUNDED.to_owned(), "true".to_owned()));
     let members = (names::MEMBERS.to_owned(), store.members.to_string());
@@ -33,7 +32,7 @@ pub(super) fn build(store: &ValidStore, config_hash: &str, live: Option<&Statefu
             replicas: Some(if store.is_running() { i32::from(store.members) } else { 0 }),
             selector: names::pod_selector(&store.name),
             service_name: Some(names::peers_service(&store.name)),
-            template: template(store, config_hash, live),
+            template: template(store, wanted, live),
             volume_claim_templates: Some(vec![claim_template(store, live)]),
             // Start all members in parallel. With an ordered start, the first member would wait for a quorum for ever.
             pod_management_policy: Some("Parallel".to_owned()),
@@ -52,13 +51,13 @@ pub(super) fn build(store: &ValidStore, config_hash: &str, live: Option<&Statefu
     }
 }
 
-/// Builds the pod template. While the rollout of a replicated store is paused, the live template is kept, so that a
+/// Chooses the pod template. While the rollout of a replicated store is paused, the live template is kept, so that a
 /// recreated pod also gets the old template. A StatefulSet partition can't do this, because the StatefulSet's
 /// `currentRevision` is outdated after the operator has replaced pods itself.
-fn template(store: &ValidStore, config_hash: &str, live: Option<&StatefulSet>) -> PodTemplateSpec {
+fn template(store: &ValidStore, wanted: PodTemplateSpec, live: Option<&StatefulSet>) -> PodTemplateSpec {
     let is_kept = store.group.is_some() && store.spec.update.rollout == RolloutMode::Paused;
     let kept = live.filter(|_| is_kept).and_then(|set| Some(set.spec.as_ref()?.template.clone()));
-    kept.unwrap_or_else(|| pod_template::build(store, config_hash))
+    kept.unwrap_or(wanted)
 }
 
 /// Chooses the StatefulSet's update strategy. With one member, Kubernetes performs the rollout. With several members,

@@ -11,6 +11,9 @@ use crate::runtime::condition::ConditionValue;
 use crate::store::members::former_claims;
 use crate::store::observe::Observed;
 
+/// The condition reason while outdated pods wait for a user to delete them.
+pub(super) const WAITING_FOR_DELETION: &str = "WaitingForDeletion";
+
 /// The current activity of a store's members.
 pub(super) struct Progress {
     pub(super) stage: Stage,
@@ -143,7 +146,7 @@ pub(super) fn of_members(
             }
             (RolloutMode::Active, UpdateStrategy::OnDelete) => {
                 let message = format!("{count}; spec.update.strategy is OnDelete: delete the other pods");
-                Progress::new(Changing, "WaitingForDeletion", message)
+                Progress::new(Changing, WAITING_FOR_DELETION, message)
             }
             (RolloutMode::Active, _) => Progress::new(Changing, "RollingUpdate", count),
         };

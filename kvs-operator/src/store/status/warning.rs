@@ -1,7 +1,11 @@
 //! Builds the condition ConfigurationWarning, which reports settings that are valid but possibly unintended. This
 //! module is pure.
 
-use crate::crd::{PodMonitorMode, ServiceType};
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt;
+
+use crate::crd::{PodMonitorMode, ServiceType, Spread};
+use crate::names;
 use crate::runtime::condition::ConditionValue;
 use crate::store::apply::NameConflict;
 use crate::store::observe::Observed;
@@ -15,6 +19,7 @@ pub(super) fn find(
     is_crd_outdated: bool,
 ) -> ConditionValue {
     let mut warnings: Vec<(&'static str, String)> = open_to_network(store).into_iter().collect();
+    warnings.extend(shared_majority(store, &observed.pods));
     warnings.extend(store.warnings.iter().map(|warning| ("SpecMaySurprise", warning.clone())));
     warnings.extend(of_secrets(store, observed));
     if store.spec.monitoring.pod_monitor == PodMonitorMode::Enabled && !observed.kinds.pod_monitors {
@@ -54,6 +59,26 @@ fn open_to_network(store: &ValidStore) -> Option<(&'static str, String)> {
         );
         ("OpenToNetwork", text)
     })
+}
+
+/// Warns if the loss of one node or one zone would stop a store with several members.
+fn shared_majority(store: &ValidStore, pods: &[Pod]) -> Option<(&'static str, String)> {
+    if store.members == 1 || store.spec.scheduling.spread == Spread::Disabled {
+        return None;
+    }
+    let find = |reason, kind: &str, place_of: fn(&Pod) -> Option<&String>| {
+        pods.iter().filter_map(place_of).find_map(|place| {
+            let there: Vec<String> = pods.iter().filter(|pod| place_of(pod) == Some(place)).map(ResourceExt::name_any).collect();
+            let text = format!(
+                "{kind} {place} holds a majority of the members ({}), so the store stops if that {kind} fails; when another \
+                 {kind} has room, move a member by deleting its PVC and then its pod",
+                there.join(", ")
+            );
+            (there.len() * 2 > usize::from(store.members)).then_some((reason, text))
+        })
+    };
+    find("MajorityOnOneNode", "node", |pod| pod.spec.as_ref()?.node_name.as_ref())
+        .or_else(|| find("MajorityInOneZone", "zone", |pod| pod.labels().get(names::ZONE)))
 }
 
 fn of_secrets(store: &ValidStore, observed: &Observed) -> Vec<(&'static str, String)> {

@@ -2,9 +2,9 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   annotations:
-    kvs.aryavarth.io/applied-hash: ed0e0a69cbc815d0
+    kvs.aryavarth.io/applied-hash: 83a6d22902e51004
     kvs.aryavarth.io/members: '3'
-    kvs.aryavarth.io/template-hash: 3e8964109d0a9e05
+    kvs.aryavarth.io/template-hash: e1c2f61c761ffa1b
   labels:
     app.kubernetes.io/component: server
     app.kubernetes.io/instance: orders
@@ -46,6 +46,25 @@ spec:
         app.kubernetes.io/name: kvs-store
         app.kubernetes.io/part-of: aryavarth-kvs
     spec:
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - podAffinityTerm:
+              labelSelector:
+                matchLabels:
+                  app.kubernetes.io/component: server
+                  app.kubernetes.io/instance: orders
+                  app.kubernetes.io/name: kvs-store
+              topologyKey: kubernetes.io/hostname
+            weight: 100
+          - podAffinityTerm:
+              labelSelector:
+                matchLabels:
+                  app.kubernetes.io/component: server
+                  app.kubernetes.io/instance: orders
+                  app.kubernetes.io/name: kvs-store
+              topologyKey: topology.kubernetes.io/zone
+            weight: 50
       automountServiceAccountToken: false
       containers:
       - command:

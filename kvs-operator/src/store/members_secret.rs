@@ -1,0 +1,73 @@
+//! Names and creates the Secret with which the members of a store authenticate each other.
+//!
+//! Invariants: all members have the same key, because a member with another key can't reach the others. A store
+//! therefore keeps the Secret that its pods name, and a deleted Secret is not recreated while a pod has its key. An
+//! existing Secret is never overwritten, so an administrator may change it.
+
+use k8s_openapi::api::core::v1::{Pod, PodSpec, Secret};
+use kube::ResourceExt;
+use kvs_protocol::backup_record::to_hex;
+use rustls::crypto::ring::default_provider;
+
+use super::validate::ValidStore;
+use crate::error::Error;
+use crate::names;
+use crate::pod_layout::{PEERS_KEY, PEERS_VOLUME};
+use crate::problem::Problem;
+use crate::runtime::cluster::Cluster;
+
+/// The name of the Secret. `template` is the pod spec of the live StatefulSet. A store that returns with a new uid,
+/// after a restore or an orphaning delete, finds the name there or in the orphaned pods.
+pub(super) fn name(store: &ValidStore, template: Option<&PodSpec>, pods: &[Pod]) -> String {
+    // A pod with an owner but without a StatefulSet belongs to a deleted store, whose Secret is being deleted too.
+    let orphans = pods.iter().filter(|pod| pod.owner_references().is_empty() && has_key(pod));
+    let mounted = template.into_iter().chain(orphans.filter_map(|pod| pod.spec.as_ref())).find_map(mounted_by);
+    mounted.map_or_else(|| names::peers_secret(&store.name, &store.owner.uid), str::to_owned)
+}
+
+fn mounted_by(pod: &PodSpec) -> Option<&str> {
+    let volume = pod.volumes.as_ref()?.iter().find(|volume| volume.name == PEERS_VOLUME)?;
+    volume.secret.as_ref()?.secret_name.as_deref()
+}
+
+/// Whether a pod has mounted its volumes and is not being deleted. The mounted key outlives its Secret.
+fn has_key(pod: &Pod) -> bool {
+    let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
+    phase == Some("Running") && pod.metadata.deletion_timestamp.is_none()
+}
+
+/// Whether a new key in the Secret `name` would split the members.
+pub(super) fn is_in_use(store: &ValidStore, name: &str, pods: &[Pod]) -> bool {
+    store.members > 1 && pods.iter().any(|pod| has_key(pod) && pod.spec.as_ref().and_then(mounted_by) == Some(name))
+}
+
+/// The problem to report if the Secret `name` is in use but does not exist.
+pub(super) fn missing(store: &ValidStore, name: &str) -> Problem {
+    let message = format!(
+        "Secret {name} of the members was deleted, so no new pod can start; restore it, or get a new one by restarting all \
+         members at once, with a short outage: {}",
+        restart_all(store)
+    );
+    Problem::degrades("MembersSecretMissing", message)
+}
+
+/// The command after which all members have the same key.
+pub(super) fn restart_all(store: &ValidStore) -> String {
+    format!("kubectl --namespace {} delete pods --selector {}", store.namespace, names::selector(&store.name))
+}
+
+/// Creates the Secret `name` with a new key, if it does not exist.
+pub(super) async fn create(cluster: &Cluster, store: &ValidStore, name: &str) -> Result<(), Error> {
+    let secrets = cluster.objects::<Secret>(&store.namespace);
+    if secrets.get(name).await?.is_some() {
+        return Ok(());
+    }
+    let mut key = [0; 32];
+    default_provider().secure_random.fill(&mut key).expect("the system has random numbers");
+    let secret = Secret {
+        metadata: store.metadata(name.to_owned()),
+        string_data: Some([(PEERS_KEY.to_owned(), to_hex(&key))].into()),
+        ..Secret::default()
+    };
+    secrets.create(name, &secret).await
+}

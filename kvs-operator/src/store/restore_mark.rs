@@ -1,0 +1,146 @@
+//! Records a completed restore on the first member's PVC, and reads that record. The status of a store is lost when
+//! the store is deleted and created again, but its PVCs stay. This module is pure.
+//!
+//! Invariant: a restore is skipped only for the very volume that holds the store's data. Otherwise a store with
+//! `spec.bootstrap` could start empty.
+
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
+use kube::ResourceExt;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::group::{member_list, recorded_pods};
+use super::restore::BootstrapSource;
+use crate::crd::{Bootstrap, KvsStore, Restored};
+use crate::diagnosis::is_ready;
+use crate::names;
+use crate::problem::Problem;
+
+/// The content of the annotation [`names::RESTORED`].
+#[derive(Serialize, Deserialize)]
+struct Mark {
+    /// The name of the PersistentVolume. A copy of the PVC's manifest has the annotation too, but another volume.
+    volume: String,
+    from: Restored,
+}
+
+/// The merge patch that marks the first member's PVC. The member must be ready, because a PVC that replaces a lost one
+/// has no data until then.
+pub(super) fn patch(store: &str, restored: &Restored, pods: &[Pod], claim: &PersistentVolumeClaim) -> Option<Value> {
+    let is_first = claim.name_any() == names::claim(store, 0);
+    let has_data = pods.iter().any(|pod| pod.name_any() == names::member(store, 0) && is_ready(pod));
+    let mark = json!(Mark { volume: volume_of(claim)?.to_owned(), from: restored.clone() }).to_string();
+    (is_first && has_data && claim.annotations().get(names::RESTORED) != Some(&mark))
+        .then(|| json!({"metadata": {"annotations": {names::RESTORED: mark}}}))
+}
+
+/// Corrects `source`, which is based on the store's status and its backup, by what the store's volumes already hold.
+pub(super) fn correct(
+    source: BootstrapSource,
+    store: &KvsStore,
+    set: Option<&StatefulSet>,
+    claims: &[PersistentVolumeClaim],
+) -> BootstrapSource {
+    let (name, is_pending) =
+        (store.name_any(), matches!(source, BootstrapSource::Backup(_) | BootstrapSource::Unavailable(_)));
+    let Some(bootstrap) = store.spec.bootstrap.as_ref().filter(|_| is_pending) else { return source };
+    let first = claims.iter().find(|claim| claim.name_any() == names::claim(&name, 0) && stays(claim, store, set));
+    let Some(first) = first else { return source };
+    if let Some(restored) = read(first).filter(|restored| is_source_of(bootstrap, restored)) {
+        return BootstrapSource::Restored(restored);
+    }
+    // The members are listed only after the restore, so a StatefulSet with that list has outlived the store's status.
+    if set.and_then(|set| member_list(set.spec.as_ref()?.template.spec.as_ref()?)).is_some() {
+        return BootstrapSource::None;
+    }
+    if recorded_pods(first).is_none() {
+        // The init container refuses a volume with other data, and says so.
+        return source;
+    }
+    let message = format!(
+        "PVC {} holds a replicated store that is not known to come from the backup in spec.bootstrap; to continue with that \
+         data, create the store again without bootstrap; to restore the backup, delete the PVCs of all members",
+        first.name_any()
+    );
+    BootstrapSource::Unavailable(Problem::blocks("VolumeNotEmpty", message))
+}
+
+/// Whether a PVC is not about to be deleted, by a user or with a former store.
+fn stays(claim: &PersistentVolumeClaim, store: &KvsStore, set: Option<&StatefulSet>) -> bool {
+    let is_own = |set: &&StatefulSet| {
+        set.metadata.deletion_timestamp.is_none()
+            && set.owner_references().iter().all(|owner| Some(&owner.uid) == store.metadata.uid.as_ref())
+    };
+    let own_set = set.filter(is_own).and_then(|set| set.metadata.uid.as_ref());
+    let mut sets = claim.owner_references().iter().filter(|owner| owner.kind == "StatefulSet");
+    claim.metadata.deletion_timestamp.is_none() && sets.all(|owner| Some(&owner.uid) == own_set)
+}
+
+fn read(claim: &PersistentVolumeClaim) -> Option<Restored> {
+    let mark: Mark = serde_json::from_str(claim.annotations().get(names::RESTORED)?).ok()?;
+    (volume_of(claim) == Some(&mark.volume)).then_some(mark.from)
+}
+
+fn volume_of(claim: &PersistentVolumeClaim) -> Option<&str> {
+    claim.spec.as_ref()?.volume_name.as_deref()
+}
+
+/// Whether a status with `restored` completes this bootstrap.
+fn is_source_of(bootstrap: &Bootstrap, restored: &Restored) -> bool {
+    let source = match (&bootstrap.persistent_volume_claim, &bootstrap.backup_ref) {
+        (Some(directory), _) => BootstrapSource::of_directory(directory, Some(restored)),
+        (None, Some(backup)) => BootstrapSource::of_backup(&backup.name, Some(restored), None),
+        (None, None) => BootstrapSource::None,
+    };
+    matches!(source, BootstrapSource::Restored(_))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::fixture::{pod, store};
+
+    fn monday() -> Restored {
+        Restored { backup: "monday".into(), sha256: "ab".into(), claim_name: "backups".into(), path: "m".into() }
+    }
+
+    /// The first PVC of a replicated store that was restored from `monday`.
+    fn marked() -> Value {
+        let mut claim = json!({"metadata": {"name": "data-orders-0"}, "spec": {"volumeName": "pv-1"}});
+        let patch = |claim: &Value, is_ready| {
+            patch("orders", &monday(), &[pod(0, "new", is_ready)], &serde_json::from_value(claim.clone()).unwrap())
+        };
+        assert_eq!(patch(&claim, false), None, "the volume may be empty");
+        claim["metadata"]["annotations"] = patch(&claim, true).unwrap()["metadata"]["annotations"].take();
+        assert_eq!(patch(&claim, true), None, "the PVC is patched once");
+        claim["metadata"]["annotations"][names::MEMBERS] = "3".into();
+        claim
+    }
+
+    /// The source of a new store whose KvsBackup does not exist.
+    fn source(backup: &str, claim: Value) -> BootstrapSource {
+        let store = store(json!({"replicas": 3, "bootstrap": {"backupRef": {"name": backup}}}));
+        correct(BootstrapSource::of_backup(backup, None, None), &store, None, &[serde_json::from_value(claim).unwrap()])
+    }
+
+    #[test]
+    fn a_store_starts_on_its_restored_volumes_without_the_backup() {
+        assert_eq!(source("monday", marked()), BootstrapSource::Restored(monday()));
+    }
+
+    #[test]
+    fn a_restore_is_not_skipped_for_other_data_or_a_volume_that_is_being_deleted() {
+        let reason = |backup, claim| source(backup, claim).problem().map(|problem| problem.reason);
+        assert_eq!(reason("tuesday", marked()), Some("VolumeNotEmpty"));
+        let mut copy = marked();
+        copy["spec"]["volumeName"] = "pv-2".into();
+        assert_eq!(reason("monday", copy), Some("VolumeNotEmpty"));
+        let owner = json!([{"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "orders", "uid": "deleted"}]);
+        for (field, value) in [("deletionTimestamp", json!("2026-03-01T12:00:00Z")), ("ownerReferences", owner)] {
+            let mut leaving = marked();
+            leaving["metadata"][field] = value;
+            assert_eq!(reason("monday", leaving), Some("BackupMissing"), "{field}");
+        }
+    }
+}
