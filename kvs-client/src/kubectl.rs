@@ -9,7 +9,9 @@ mod change;
 mod collect;
 mod doctor;
 mod finding;
+mod group;
 mod logs;
+mod recover;
 mod repair;
 mod report;
 mod restore;
@@ -41,6 +43,7 @@ pub(crate) async fn run(
         KubectlCommand::Backup(flags) => backup::run(cluster, id, flags, output).await,
         KubectlCommand::Restore(flags) => restore::run(cluster, id, flags, output).await,
         KubectlCommand::Repair(flags) => repair::run(cluster, id, flags, output).await,
+        KubectlCommand::Recover { yes, wait, .. } => recover::run(cluster, id, *yes, wait.limit(), output).await,
         KubectlCommand::Hibernate(flags) => change::HIBERNATE.run(cluster, id, flags, output).await,
         KubectlCommand::Resume(flags) => change::RESUME.run(cluster, id, flags, output).await,
         KubectlCommand::Pause(flags) => change::PAUSE.run(cluster, id, flags, output).await,

@@ -96,7 +96,7 @@ impl Permission {
             "kvsbackups" => "KvsBackup",
             "secrets" => "Secret",
             "jobs" => "Job",
-            "pods" | "pods/log" | "pods/portforward" => "pod",
+            "pods" | "pods/exec" | "pods/log" | "pods/portforward" => "pod",
             other => other,
         }
     }

@@ -66,13 +66,24 @@ pub(crate) enum KubectlCommand {
     /// Find out which keys of a damaged, hibernated store can be saved; with --yes, save them
     #[command(after_help = "Examples:\n  kubectl kvs repair quickstart\n  kubectl kvs repair quickstart --yes")]
     Repair(RepairFlags),
+    /// Show the last entry of each member of a store that has lost most of its data; with --yes, start a new group
+    #[command(after_help = "Examples:\n  kubectl kvs recover quickstart\n  kubectl kvs recover quickstart --yes")]
+    Recover {
+        #[command(flatten)]
+        store: StoreFlags,
+        /// Start a new group from the member with the newest entry; writes that it did not receive are lost
+        #[arg(long, env = "KVS_RECOVER_YES", value_parser = BoolishValueParser::new())]
+        yes: bool,
+        #[command(flatten)]
+        wait: WaitFlags,
+    },
 }
 
 impl KubectlCommand {
     /// The store that the command applies to.
     pub(crate) fn store(&self) -> &StoreFlags {
         match self {
-            Self::Status { store } | Self::Doctor { store } => store,
+            Self::Status { store } | Self::Doctor { store } | Self::Recover { store, .. } => store,
             Self::Logs(flags) => &flags.store,
             Self::Report(flags) => &flags.store,
             Self::Hibernate(flags) | Self::Resume(flags) | Self::Pause(flags) | Self::Unpause(flags) => &flags.store,

@@ -11,7 +11,7 @@ use futures::TryFutureExt as _;
 use futures::future::{join_all, try_join_all};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::coordination::v1::Lease;
-use k8s_openapi::api::core::v1::{Event, PersistentVolumeClaim};
+use k8s_openapi::api::core::v1::{Event, PersistentVolumeClaim, Secret};
 use k8s_openapi::api::storage::v1::StorageClass;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use k8s_openapi::jiff::Timestamp;
@@ -38,6 +38,10 @@ const DEPLOYMENT_SELECTOR: &str = "app.kubernetes.io/part-of=aryavarth-kvs";
 const LEASE: &str = "kvs-operator";
 /// The name of the server's container.
 pub(super) const SERVER_CONTAINER: &str = "kvs-server";
+/// The data directory in the server's container.
+pub(super) const DATA_DIRECTORY: &str = "/var/lib/kvs/data";
+/// The name of the pod volume with the Secret of the members.
+const MEMBERS_SECRET_VOLUME: &str = "kvs-peers";
 /// The name of the CRD of KvsStore.
 const CRD_NAME: &str = "kvsstores.kvs.aryavarth.io";
 
@@ -60,6 +64,8 @@ pub(super) struct Collected {
     pub(super) leases: Part,
     /// The responses from the admin ports of running servers.
     pub(super) servers: Vec<Result<Server, String>>,
+    /// The name of the members' Secret, if running members use it but it does not exist.
+    pub(super) missing_secret: Result<Option<String>, String>,
 }
 
 /// The response from a running server's admin port.
@@ -81,8 +87,10 @@ impl Collected {
         let pods_with_servers = async {
             let pods = part(cluster.pods(&selector(&store, name))).await;
             let running = pods.iter().flatten().filter(|pod| is_running(pod));
-            let servers = join_all(running.map(|pod| part(Server::query(cluster, name_of(pod))))).await;
-            (pods, servers)
+            let servers = join_all(running.map(|pod| part(Server::query(cluster, name_of(pod)))));
+            let (servers, secret) =
+                tokio::join!(servers, part(missing_secret(cluster, pods.as_deref().unwrap_or_default())));
+            (pods, servers, secret)
         };
         let pod_names = (0..member_count(&store)).map(|ordinal| format!("{name}-{ordinal}"));
         let pvc_names = pod_names.clone().map(|pod| format!("data-{pod}"));
@@ -94,7 +102,7 @@ impl Collected {
         let permission = Permission { verb: "get", resource, group, is_cluster_wide: true };
         let crds = Api::<CustomResourceDefinition>::all(client());
         let crd = cluster.call(permission, crds.get(CRD_NAME));
-        let ((pods, servers), pvcs, events, classes, crd, operators, leases) = tokio::join!(
+        let ((pods, servers, missing_secret), pvcs, events, classes, crd, operators, leases) = tokio::join!(
             pods_with_servers,
             part(try_join_all(pvcs).map_ok(|found| found.concat())),
             part(try_join_all(events).map_ok(|found| found.concat())),
@@ -104,7 +112,7 @@ impl Collected {
             part(cluster.list(Api::<Lease>::all(client()), named(LEASE))),
         );
         let now = Timestamp::now();
-        Ok(Self { now, store, pods, pvcs, events, classes, crd, operators, leases, servers })
+        Ok(Self { now, store, pods, pvcs, events, classes, crd, operators, leases, servers, missing_secret })
     }
 
     /// Returns `(file name in a report, name in messages, part)` for each `Part`.
@@ -124,7 +132,8 @@ impl Collected {
     pub(super) fn unknown(&self) -> Vec<(&'static str, &str)> {
         let parts = self.parts().into_iter().filter_map(|(_, what, part)| Some((what, part.as_ref().err()?.as_str())));
         let causes = self.servers.iter().filter_map(|server| server.as_ref().err());
-        parts.chain(causes.map(|cause| ("a server's status and metrics", cause.as_str()))).collect()
+        let secret = self.missing_secret.as_ref().err().map(|cause| ("the Secret of the members", cause.as_str()));
+        parts.chain(causes.map(|cause| ("a server's status and metrics", cause.as_str()))).chain(secret).collect()
     }
 }
 
@@ -132,6 +141,21 @@ impl Collected {
 fn is_running(pod: &Value) -> bool {
     let mut containers = pod["status"]["containerStatuses"].as_array().into_iter().flatten();
     containers.any(|container| container["name"] == SERVER_CONTAINER && container["state"]["running"].is_object())
+}
+
+/// Reads only the metadata of the members' Secret. A store with one pod needs no check, because it gets a new Secret.
+async fn missing_secret(cluster: &Cluster, pods: &[Value]) -> Result<Option<String>, ClusterError> {
+    let running = pods.iter().filter(|pod| pods.len() > 1 && is_running(pod));
+    let mut volumes = running.flat_map(|pod| pod["spec"]["volumes"].as_array().into_iter().flatten());
+    let volume = volumes.find(|volume| volume["name"] == MEMBERS_SECRET_VOLUME);
+    let Some(name) = volume.and_then(|volume| volume["secret"]["secretName"].as_str()) else { return Ok(None) };
+    let found = cluster.call(Permission::GET_SECRET, cluster.api::<Secret>().get_metadata_opt(name)).await?;
+    Ok(found.is_none().then(|| name.to_owned()))
+}
+
+/// The `/status` of the server of a pod, or the reason why it could not be read.
+pub(super) async fn server_status(cluster: &Cluster, pod: &str) -> Result<Value, String> {
+    Ok(serde_json::from_str(&part(get(cluster, pod, "/status")).await?).unwrap_or_default())
 }
 
 /// Runs `work` with the timeout `PART_LIMIT`, and converts an error to a message.

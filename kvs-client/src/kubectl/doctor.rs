@@ -8,6 +8,7 @@
 //! are printed and never parsed: decisions depend on reasons and fields.
 
 mod crd;
+mod members;
 mod operator;
 #[cfg(test)]
 mod tests;
@@ -17,7 +18,7 @@ use serde_json::{Value, json};
 
 use super::collect::Collected;
 use super::finding::Finding;
-use crate::cluster::{Cluster, Condition};
+use crate::cluster::{Cluster, Condition, member_count};
 use crate::error::Error;
 use crate::escape;
 use crate::kubernetes::StoreName;
@@ -35,12 +36,18 @@ pub(super) fn diagnose(collected: &Collected, id: &StoreName) -> Vec<Finding> {
     let reported = reported(store, id);
     // Problems that the operator can't detect come first, because they can be the cause of the problems that the
     // operator reports.
-    let mut faults = unreported::find(collected, id, !has_pods(store) && !wants_hibernation(store));
+    let lacks_pods = store["status"]["replicas"].as_u64() < Some(member_count(store)) && !wants_hibernation(store);
+    let mut faults = unreported::find(collected, id, lacks_pods);
     faults.retain(|fault| reported.iter().all(|known| known.cause != fault.cause));
+    // The members report only the symptoms of any other fault, such as a pod that does not run.
+    if faults.is_empty() && degraded(store, id).is_none() && !wants_hibernation(store) {
+        faults.extend(members::find(collected, id));
+    }
     faults.extend(reported);
     let management = crd::find(collected).into_iter().chain(operator::find(collected)).collect();
     let findings = in_order(store, id, management, faults);
-    if findings.is_empty() { not_ready(store, id).into_iter().collect() } else { findings }
+    let findings = if findings.is_empty() { not_ready(store, id).into_iter().collect() } else { findings };
+    findings.into_iter().chain(shared_majority(store, id)).collect()
 }
 
 /// Returns the problems that the store's own status reports.
@@ -98,9 +105,14 @@ fn degraded(store: &Value, id: &StoreName) -> Option<Finding> {
     let degraded = Condition::find(store, "Degraded").filter(|degraded| degraded.holds)?;
     let reason = degraded.reason.as_str();
     let (cause, next) = match reason {
-        "LogCorrupted" => (reason, recover(store, id)),
+        "LogCorrupted" => (reason, after_corruption(store, id)),
         "StorePoisoned" | "ServerFailed" | "CrashLoop" => (reason, id.plugin("logs --previous")),
         "BackupDamaged" => (reason, id.kubectl("get kvsbackups")),
+        "MajorityLost" => (reason, id.plugin("recover")),
+        "MemberUnreachable" | "NoLeader" | "Stalled" => (reason, id.plugin("logs")),
+        "MembersSecretMissing" => (reason, members::restart_all(store, id)),
+        "PodRefused" => (reason, id.kubectl_on("describe statefulset")),
+        "NodeLost" | "NodeSilent" | "PodNotStopping" => (reason, "kubectl get nodes".to_owned()),
         "Unschedulable" => (reason, "kubectl describe nodes".to_owned()),
         // For compatibility, these two causes are named differently from their condition reasons.
         "ImagePullFailed" => ("ImageMissing", id.kubectl_on(EDIT)),
@@ -125,7 +137,7 @@ fn degraded(store: &Value, id: &StoreName) -> Option<Finding> {
 /// The next command for a damaged log. A single member needs a repair. If a majority of several members is serving, the
 /// user only has to watch: the damaged member copies the data from the others when it restarts. Without a majority, the
 /// user must first find out why the other members are down.
-fn recover(store: &Value, id: &StoreName) -> String {
+fn after_corruption(store: &Value, id: &StoreName) -> String {
     let members = store["status"]["members"].as_array().map(Vec::as_slice).unwrap_or_default();
     let serving = members.iter().filter(|member| member["ready"] == true && member["role"].is_string()).count();
     match members.len() {
@@ -164,6 +176,16 @@ fn refused_spec(store: &Value, id: &StoreName) -> Option<Finding> {
     let warning = || Condition::find(store, "ConfigurationWarning").filter(|warning| warning.reason == "OpenToNetwork");
     let condition = accepted.or_else(resized).or_else(warning)?;
     Some(Finding::new(&condition.reason, condition.message.clone(), condition.summary(), id.kubectl_on(EDIT)))
+}
+
+/// Detects members that share a node, or a zone although the spec spreads them across zones. Otherwise a shared zone is
+/// only a warning in the status, because many clusters have fewer than three zones.
+fn shared_majority(store: &Value, id: &StoreName) -> Option<Finding> {
+    let needs_zones = store["spec"]["scheduling"]["topologyKey"] == "topology.kubernetes.io/zone";
+    let warning = Condition::find(store, "ConfigurationWarning")?;
+    let evidence = format!("condition ConfigurationWarning: {}", warning.reason);
+    (warning.reason == "MajorityOnOneNode" || warning.reason == "MajorityInOneZone" && needs_zones)
+        .then(|| Finding::new(&warning.reason, &warning.message, evidence, id.kubectl("get pods --output wide")))
 }
 
 /// Detects a store that is not Ready for an unknown reason.

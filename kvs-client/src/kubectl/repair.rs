@@ -14,6 +14,7 @@ use kube::api::PostParams;
 use kvs_protocol::termination::TerminationMessage;
 use serde_json::{Value, json};
 
+use super::collect::DATA_DIRECTORY;
 use crate::arguments::RepairFlags;
 use crate::cluster::{Cluster, Condition, STORE, selector};
 use crate::error::Error;
@@ -23,7 +24,6 @@ use crate::output::{self, Output};
 
 /// The mount path of a member's volume. The data directory is on that volume.
 const DATA_MOUNT: &str = "/var/lib/kvs";
-const DATA_DIRECTORY: &str = "/var/lib/kvs/data";
 /// The file from which Kubernetes reads a container's termination message.
 const TERMINATION_LOG: &str = "/dev/termination-log";
 /// The user id and group id of the images.

@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::kubectl::collect::Server;
+use crate::kubectl::group::status;
 
 /// A healthy store with all related objects.
 fn healthy() -> Collected {
@@ -27,6 +28,7 @@ fn healthy() -> Collected {
         })]),
         leases: Ok(vec![lease("2026-03-01T11:59:57Z", "kvs-operator-1")]),
         servers: vec![Ok(Server { pod: "orders-0".into(), ..Server::default() })],
+        missing_secret: Ok(None),
     }
 }
 
@@ -291,4 +293,60 @@ fn an_unknown_reason_is_reported_unchanged() {
     let mut collected = healthy();
     set(&mut collected, "Ready", "False", "WaitingForMembers", "0/1 members are ready");
     assert_eq!(causes(&collected), ["NotReady"]);
+}
+
+#[test]
+fn a_refusal_counts_only_if_it_is_the_last_event_of_this_store() {
+    let mut recreated = healthy();
+    pod_refused(&mut recreated);
+    recreated.store["metadata"]["creationTimestamp"] = "2026-03-01T11:59:30Z".into();
+    assert_eq!(causes(&recreated), [""; 0]);
+
+    let mut one_missing = healthy();
+    pod_refused(&mut one_missing);
+    (one_missing.store["spec"]["replicas"], one_missing.store["status"]["replicas"]) = (3.into(), 2.into());
+    assert_eq!(causes(&one_missing), ["PodRefused"]);
+    let created = json!({"reason": "SuccessfulCreate", "lastTimestamp": "2026-03-01T11:59:10Z",
+                         "involvedObject": {"kind": "StatefulSet"}});
+    one_missing.events.as_mut().unwrap().push(created);
+    assert_eq!(causes(&one_missing), [""; 0]);
+}
+
+/// A store that the operator reports as healthy, whose first members respond with these statuses.
+fn group(statuses: &[Value]) -> Collected {
+    let mut collected = healthy();
+    (collected.store["spec"]["replicas"], collected.store["status"]["replicas"]) = (3.into(), 3.into());
+    let server = |(ordinal, status): (usize, &Value)| {
+        Ok(Server { pod: format!("orders-{ordinal}"), status: status.clone(), ..Server::default() })
+    };
+    Collected { servers: statuses.iter().enumerate().map(server).collect(), ..collected }
+}
+
+#[test]
+fn the_members_are_asked_before_the_operator_reports_a_problem() {
+    let (voter, empty) = (|| status(3, Some((2, 9))), || status(3, None));
+    let lost = find(&group(&[empty(), empty(), voter()])).remove(0);
+    assert_eq!((lost.cause.as_str(), lost.next), ("MajorityLost", id().plugin("recover")));
+    assert!(lost.evidence.contains("orders-2"));
+    assert_eq!(causes(&group(&[voter(), empty()])), ["NoLeader"], "the third member may still have its data");
+
+    let mut leader = voter();
+    (leader["replication"]["leader"], leader["replication"]["spareMembers"]) = ("orders-0".into(), 1.into());
+    assert_eq!(causes(&group(&[leader.clone()])), [""; 0]);
+    leader["replication"]["spareMembers"] = 0.into();
+    assert_eq!(causes(&group(&[leader.clone()])), ["MemberUnreachable"], "an older server names no member");
+    leader["replication"]["unreachable"] =
+        json!([{"address": "orders-1.peers", "cause": "dns", "message": "no such name"}]);
+    let mut cut_off = group(&[leader]);
+    assert!(find(&cut_off)[0].evidence.contains("orders-0: can't reach orders-1 (no such name)"));
+    set(&mut cut_off, "Degraded", "True", "NodeSilent", "orders-1: node node2 does not respond");
+    assert_eq!(causes(&cut_off), ["NodeSilent"]);
+}
+
+#[test]
+fn a_deleted_secret_and_a_shared_node_are_found_while_the_store_is_ready() {
+    let mut collected = Collected { missing_secret: Ok(Some("orders-peers-1".into())), ..group(&[]) };
+    set(&mut collected, "ConfigurationWarning", "True", "MajorityOnOneNode", "node node1 holds a majority");
+    assert_eq!(causes(&collected), ["MembersSecretMissing", "MajorityOnOneNode"]);
+    assert!(find(&collected)[0].next.contains("delete pods --selector"));
 }

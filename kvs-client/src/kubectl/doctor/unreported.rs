@@ -1,5 +1,5 @@
-//! Detects problems that the store's conditions can't report, because the operator lacks the evidence. The operator has
-//! no permission to read events or storage classes, and a NetworkPolicy can stop it from polling a server.
+//! Detects problems that the store's conditions can't report, because the operator lacks the evidence. The operator reads
+//! no storage classes, reads events only after a deadline, and a NetworkPolicy can stop it from polling a server.
 //!
 //! Invariant: no check here examines a pod. The operator explains why an existing pod does not run.
 
@@ -11,7 +11,7 @@ use crate::kubectl::collect::Collected;
 use crate::kubectl::finding::Finding;
 use crate::kubernetes::StoreName;
 
-/// Returns the findings. `lacks_pods` is whether the store should have pods but has none.
+/// Returns the findings. `lacks_pods` is whether the store has fewer pods than it should.
 pub(super) fn find(collected: &Collected, id: &StoreName, lacks_pods: bool) -> Vec<Finding> {
     let refused = refused_pod(collected, id).filter(|_| lacks_pods);
     let findings = [missing_class(collected), refused, full_volume(collected, id), failed_fsync(collected, id)];
@@ -37,10 +37,13 @@ fn missing_class(collected: &Collected) -> Option<Finding> {
 
 /// Detects a pod that the API server refuses. The reason appears only in an event of the StatefulSet.
 fn refused_pod(collected: &Collected, id: &StoreName) -> Option<Finding> {
-    let is_refusal =
-        |event: &&Value| event["reason"] == "FailedCreate" && event["involvedObject"]["kind"] == "StatefulSet";
-    let refusals = collected.events.iter().flatten().filter(is_refusal);
-    let last = refusals.max_by_key(|event| event["lastTimestamp"].as_str().unwrap_or_default())?;
+    // Times in this format sort as text. Events from before the store's creation are about a former store.
+    let time = |event: &Value| event["lastTimestamp"].as_str().unwrap_or_default().to_owned();
+    let created = collected.store["metadata"]["creationTimestamp"].as_str().unwrap_or_default();
+    let is_refusal = |event: &Value| event["reason"] == "FailedCreate";
+    let events = collected.events.iter().flatten();
+    let events = events.filter(|event| event["involvedObject"]["kind"] == "StatefulSet" && *time(event) >= *created);
+    let last = events.max_by_key(|event| (time(event), is_refusal(event))).filter(|last| is_refusal(last))?;
     let description = "Kubernetes refuses to create the pod because of a quota, a policy or a missing class";
     let evidence = last["message"].as_str().unwrap_or_default();
     Some(Finding::new("PodRefused", description, evidence, id.kubectl_on("describe statefulset")))
