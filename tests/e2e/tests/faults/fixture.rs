@@ -232,11 +232,24 @@ impl Fixture {
             }
             for condition in normalized["status"]["conditions"].as_array_mut().into_iter().flatten() {
                 condition["lastTransitionTime"] = Value::Null;
+                mask_deadline(condition);
             }
         }
         mask_hashes(&mut normalized);
         let text = serde_json::to_string_pretty(&normalized).map_err(unreadable)?;
         Ok(text.replace(&self.namespace.name, "NAMESPACE"))
+    }
+}
+
+/// The quota forbids pods, so each running store misses its deadline at some time. Masks the difference that this
+/// makes to a condition.
+fn mask_deadline(condition: &mut Value) {
+    let reasons = ["Creating", "Resuming", "AsExpected", "PodRefused", "Stalled"];
+    let has_deadline = condition["type"] == "Ready" || condition["type"] == "Degraded";
+    if has_deadline && reasons.iter().any(|reason| condition["reason"] == *reason) {
+        for field in ["status", "reason", "message"] {
+            condition[field] = Value::from("BEFORE OR AFTER THE DEADLINE");
+        }
     }
 }
 

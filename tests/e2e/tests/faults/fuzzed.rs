@@ -299,7 +299,7 @@ fn unsettled(store: &DynamicObject) -> Option<String> {
     }
     let [ready, progressing, degraded, accepted] = found;
     let is_explained = accepted["status"] == "False" || degraded["status"] == "True";
-    let waits = matches!(progressing["reason"].as_str(), Some("Paused" | "Creating" | "Hibernating" | "Hibernated"));
+    let waits = matches!(progressing["reason"].as_str(), Some("Paused" | "Hibernating" | "Hibernated"));
     (!is_explained && !waits).then(|| format!("{name}: {ready} {progressing}"))
 }
 
@@ -343,7 +343,7 @@ async fn damage_resources(fixture: &Fixture, before: &Snapshot, count: usize, rn
     let list = stores(fixture).list(&ListParams::default()).await.map_err(Failure::kubernetes("listing stores"))?;
     let is_healthy = |store: &&DynamicObject| {
         condition(store, "SpecAccepted")["status"] == "True"
-            && condition(store, "Degraded")["status"] == "False"
+            && matches!(condition(store, "Degraded")["reason"].as_str(), Some("AsExpected" | "PodRefused" | "Stalled"))
             && store.data.pointer("/spec/update/rollout").is_none_or(|rollout| rollout != "Paused")
     };
     let healthy: Vec<String> = list.iter().filter(is_healthy).map(kube::ResourceExt::name_any).collect();

@@ -31,6 +31,11 @@ const STORES: [(&str, &str); 3] = [
     ("rayon", "{threadPool: {strategy: rayon, size: 2}, resources: {requests: {cpu: 10m, memory: 16Mi}}}"),
     ("sled", "{engine: sled, service: {annotations: {example.com/a: b}}}"),
 ];
+/// More stores, for a previous operator that supports replication.
+const GROUPS: [(&str, &str); 2] = [
+    ("group", "{replicas: 3}"),
+    ("required", "{replicas: 3, image: 'localhost/aryavarth/kvs-server:own', scheduling: {spread: Required}}"),
+];
 /// How long to wait for an operator to create a store's objects.
 const WORK_LIMIT: Duration = Duration::from_secs(120);
 /// How long the test waits for unwanted pod changes after an operator has reconciled every store.
@@ -45,15 +50,19 @@ pub(crate) fn previous() -> Option<PathBuf> {
 pub(crate) async fn upgrade_and_downgrade(namespace: Namespace) -> TestResult {
     let previous = previous().ok_or_else(|| Failure::Setup(format!("{PREVIOUS} is not set")))?;
     let this = namespace.cluster.settings.kvs_operator.clone();
+    let crds = namespace.cluster.shell(&format!("'{}' crd", previous.display())).succeed().await?;
+    let has_groups = crds.contains("replicas must be 1, 3 or 5");
+    let stores: Vec<(&str, &str)> = STORES.into_iter().chain(GROUPS.into_iter().filter(|_| has_groups)).collect();
+    eprintln!("    {} stores, {} replicated ones", stores.len(), if has_groups { "with" } else { "without" });
     let mut before = Vec::new();
     for (round, program) in [&previous, &this, &previous, &this].into_iter().enumerate() {
         let mut operator = start(&namespace, program)?;
         if round == 0 {
-            for (name, spec) in STORES {
+            for (name, spec) in &stores {
                 namespace.store(name).apply(spec).await?;
             }
         }
-        for (name, _) in STORES {
+        for (name, _) in &stores {
             touch(&namespace.store(name), &format!("turn-{round}")).await?;
         }
         // Create a new store. Once its pod exists, the operator is working and has already processed all older stores.
@@ -63,11 +72,11 @@ pub(crate) async fn upgrade_and_downgrade(namespace: Namespace) -> TestResult {
             .await
             .map_err(|failure| Failure::Unexpected(format!("{failure}\n{}", operator.log())))?;
         if round == 0 {
-            for (name, _) in STORES {
+            for (name, _) in &stores {
                 pod(&namespace, name).await?;
             }
             before = pod_states(&namespace).await?;
-            assert_eq!(before.len(), STORES.len(), "{before:?}");
+            assert_eq!(before.len(), stores.len(), "{before:?}");
         }
         sleep(OBSERVATION_PERIOD).await;
         assert_eq!(
@@ -109,7 +118,7 @@ async fn pod_states(namespace: &Namespace) -> Result<Vec<String>, Failure> {
     let mut pod_states = Vec::new();
     for set in sets.list(&ListParams::default()).await.map_err(Failure::kubernetes("listing StatefulSets"))? {
         let name = set.name_any();
-        if STORES.iter().any(|(store, _)| *store == name) {
+        if STORES.iter().chain(&GROUPS).any(|(store, _)| *store == name) {
             let pod = namespace.store(&name).pod().await?;
             let containers = pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten());
             let restarts: i32 = containers.map(|container| container.restart_count).sum();

@@ -184,7 +184,7 @@ pub(super) async fn of_high_availability(namespace: Namespace) -> TestResult {
 
     terminal.run("kubectl delete pvc data-orders-1 data-orders-2 --wait=false").await?;
     terminal.run("kubectl delete pod orders-1 orders-2").await?;
-    wait_for_reason(&orders, "Available", "NotServing").await?;
+    incidents::wait_until_degraded(&orders, "MajorityLost").await?;
     terminal.follow(&page.take_section("When most members have lost their data")?).await?;
     wait_for_voters(&orders, 3).await?;
     assert_eq!(orders.get("order/1").await?, "kept");

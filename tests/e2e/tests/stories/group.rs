@@ -121,7 +121,8 @@ pub(super) async fn loses_all_volumes(namespace: Namespace) -> TestResult {
     store.client(["--timeout", "3", "get", "order"]).fail().await.map(drop)
 }
 
-async fn with_three_members(namespace: &Namespace) -> Result<Store, Failure> {
+/// Creates the store `orders` with three members and the key `order`.
+pub(super) async fn with_three_members(namespace: &Namespace) -> Result<Store, Failure> {
     let store = namespace.store("orders");
     store.apply("{replicas: 3}").await?;
     wait_for_voters(&store, 3).await?;

@@ -24,6 +24,7 @@ mod doctor;
 mod durability;
 mod expansion;
 mod group;
+mod group_faults;
 mod helm;
 mod hibernation;
 mod incidents;
@@ -35,6 +36,7 @@ mod namespaced;
 mod nodes;
 mod overrides;
 mod permissions;
+mod placement;
 mod repair;
 mod restricted;
 mod retention;
@@ -69,6 +71,7 @@ fn installation() -> Vec<Test> {
 fn parallel_tests() -> Vec<Test> {
     vec![
         Test::new("a_store_gains_and_loses_members_without_a_failed_write", group::scales_without_failed_writes),
+        Test::new("a_group_that_lost_its_majority_is_diagnosed_and_recovered", group_faults::majority_is_lost),
         Test::new("a_schedule_makes_backups_and_keeps_the_latest", backup::schedule_creates_and_replaces),
         Test::new("acknowledged_keys_survive_sigkill_and_pod_deletion", durability::acknowledged_keys_survive),
         Test::new("managed_resources_are_repaired_after_manual_changes", repair::managed_resources_are_repaired),
@@ -104,6 +107,11 @@ fn parallel_tests() -> Vec<Test> {
 /// A second group of parallel tests, so that the stores with several members do not all run at the same time.
 fn more_parallel_tests() -> Vec<Test> {
     let tests = [
+        Test::new("a_group_without_dns_is_diagnosed_and_repaired", group_faults::dns_is_broken),
+        Test::new("a_revert_ends_a_rollout_whose_pod_never_started", group_faults::pod_never_starts),
+        Test::new("the_secret_of_the_members_is_kept_or_renewed", group_faults::secret_is_kept_or_renewed),
+        Test::new("a_restored_store_returns_on_its_own_volumes", group_faults::restored_store_returns),
+        Test::new("five_members_are_evicted_one_at_a_time", placement::evictions_are_limited),
         Test::new("a_group_of_five_hibernates_between_two_changes_of_its_size", group::hibernates_between_scales),
         Test::new("a_group_rotates_its_secrets_and_expands_its_volumes", group::rotates_secrets_and_expands),
         Test::new("a_group_that_loses_all_volumes_does_not_start_empty", group::loses_all_volumes),
@@ -127,6 +135,8 @@ fn node_tests() -> Vec<Test> {
     let mut tests = vec![
         Test::new("a_group_fails_no_request_in_a_rolling_update_and_in_drains", maintenance::no_request_fails).long(),
         Test::new("a_group_serves_kvs_client_when_a_node_is_lost", maintenance::node_is_lost).long(),
+        Test::new("members_are_spread_and_a_shared_majority_is_reported", placement::members_are_spread).long(),
+        Test::new("a_deleted_pod_on_a_dead_node_stays_diagnosed", group_faults::node_dies).long(),
     ];
     if is_torture() {
         tests.extend([
