@@ -46,7 +46,7 @@ pub(super) fn next_restart_with<'a>(
     if store.members == 1 || !is_ours || !store.is_running() || evidence.missing_secret.is_some() {
         return None;
     }
-    // A pod on a silent node can't stop. Deleting it would not help, and waiting for it would delay the repair of others.
+    // A pod on a silent node can't stop. Deleting it would not help, and waiting for it would delay other repairs.
     let reachable = || observed.pods.iter().filter(|pod| !is_on_silent_node(pod));
     if reachable().any(|pod| pod.metadata.deletion_timestamp.is_some()) {
         return None;

@@ -1,5 +1,5 @@
-//! Detects problems that the store's conditions can't report, because the operator lacks the evidence. The operator reads
-//! no storage classes, reads events only after a deadline, and a NetworkPolicy can stop it from polling a server.
+//! Detects problems that the store's conditions can't report, because the operator lacks the evidence. The operator
+//! reads no storage classes, reads events only after a deadline, and a NetworkPolicy can stop it from polling a server.
 //!
 //! Invariant: no check here examines a pod. The operator explains why an existing pod does not run.
 
