@@ -1,19 +1,22 @@
-//! Tests restarts with a changed member list or a changed secret, while clients write.
+//! Tests restarts with a changed member list, secret or version, while clients write.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use serde_json::json;
+use serde_json::{Value, json};
 
-use crate::clients::{Client, work_during};
-use crate::group::{MEMBERS, Members};
+use crate::clients::{Client, ask, work_during};
+use crate::group::{MEMBERS, Members, server_program};
 use crate::support::{Over, Wire, say, until};
 
 /// How many acknowledged writes the test waits for at each group size.
 const WRITES: usize = 500;
 /// The number of writing clients on each member that is not restarted.
 const CLIENTS: usize = 4;
+/// How long clients write before a restart. The members have this time to notice the previous restart.
+const BEFORE_RESTART: Duration = Duration::from_secs(2);
 
 #[test]
 fn a_store_with_data_grows_to_five_members_and_shrinks_to_one_under_writes() {
@@ -43,17 +46,52 @@ fn a_store_with_data_grows_to_five_members_and_shrinks_to_one_under_writes() {
     assert_eq!(old, "kept");
 }
 
-/// Increments a counter on a member until `is_over` is set. Returns the number of requests and the duration of the
-/// longest one.
-fn count_up(members: &Members, number: usize, is_over: &AtomicBool) -> (u64, Duration) {
-    let (mut client, mut count, mut longest) = (Wire::connect(members.addrs[number]), 0, Duration::ZERO);
+/// Increments a counter on a member, and writes and reads a key with a time to live, until `is_over` is set. Fails the
+/// test if a request fails. Returns the number of increments and the duration of the longest request.
+fn count_up(members: &Members, number: usize, client: usize, is_over: &AtomicBool) -> (u64, Duration) {
+    let (mut wire, mut count, mut longest) = (Wire::connect(members.addrs[number]), 0, Duration::ZERO);
+    let key = format!("session {client}");
     while !is_over.load(Ordering::SeqCst) {
-        let begin = Instant::now();
-        let response = client.ask(r#"{"add":{"key":"sum","by":1}}"#);
-        assert!(response.starts_with("{\"ok\""), "{response}");
-        (count, longest) = (count + 1, longest.max(begin.elapsed()));
+        let mut ask = |request: Value| {
+            let begin = Instant::now();
+            let response: Value = serde_json::from_str(&wire.ask(&request.to_string())).unwrap();
+            longest = longest.max(begin.elapsed());
+            response.get("ok").unwrap_or_else(|| panic!("{request} on member {number}: {response}")).clone()
+        };
+        let sum = ask(json!({"add": {"key": "sum", "by": 1}})).to_string();
+        ask(json!({"set": {"key": key, "value": sum, "ttlMs": 600_000}}));
+        assert_eq!(ask(json!({"get": {"key": key}})), sum);
+        count += 1;
     }
     (count, longest)
+}
+
+/// Restarts a member while clients write to the other members. Returns what `count_up` returns, for all clients.
+fn restart_under_writes(members: &Members, restarted: usize) -> (u64, Duration) {
+    let is_over = &AtomicBool::new(false);
+    std::thread::scope(|scope| {
+        let over = Over(is_over);
+        let clients = (0..MEMBERS * CLIENTS).filter(|client| client % MEMBERS != restarted);
+        let clients: Vec<_> =
+            clients.map(|client| scope.spawn(move || count_up(members, client % MEMBERS, client, is_over))).collect();
+        std::thread::sleep(BEFORE_RESTART);
+        members.take(restarted).stop();
+        members.start_one(restarted);
+        members.wait_until_whole();
+        drop(over);
+        let counts = clients.into_iter().map(|client| client.join().unwrap());
+        counts.fold((0, Duration::ZERO), |(sum, longest), (count, took)| (sum + count, longest.max(took)))
+    })
+}
+
+/// Checks that each member has all increments of `restarts`, and prints the figures.
+fn assert_sum(members: &Members, restarts: &[(u64, Duration)]) {
+    let (counts, pauses): (Vec<u64>, Vec<Duration>) = restarts.iter().copied().unzip();
+    let sum: u64 = counts.iter().sum();
+    for number in 0..MEMBERS {
+        assert_eq!(ask(members, number, &json!({"get": {"key": "sum"}})), sum.to_string());
+    }
+    say(&format!("{} requests, none failed; longest request during each restart: {pauses:.0?}", sum * 3));
 }
 
 #[test]
@@ -62,31 +100,33 @@ fn no_request_fails_while_the_secret_is_rotated_by_restarts() {
     let members = Members::start();
     let file = members.directory.path().join("secret");
     let (old, new) = (std::fs::read_to_string(&file).unwrap(), "another secret of the members of a test");
-    let (mut sum, mut pauses) = (0, Vec::new());
+    let mut restarts = Vec::new();
     for secrets in [format!("{old}\n{new}\n"), format!("{new}\n{old}\n"), format!("{new}\n")] {
         std::fs::write(&file, secrets).unwrap();
-        for restarted in 0..MEMBERS {
-            let (is_over, leads) = (AtomicBool::new(false), members.leader() == restarted);
-            let counts: Vec<(u64, Duration)> = std::thread::scope(|scope| {
-                let over = Over(&is_over);
-                let others =
-                    (0..MEMBERS * CLIENTS).map(|client| client % MEMBERS).filter(|number| *number != restarted);
-                let (members, is_over) = (&members, &is_over);
-                let clients: Vec<_> =
-                    others.map(|number| scope.spawn(move || count_up(members, number, is_over))).collect();
-                std::thread::sleep(Duration::from_millis(200));
-                members.take(restarted).stop();
-                drop(over);
-                clients.into_iter().map(|client| client.join().unwrap()).collect()
-            });
-            sum += counts.iter().map(|(count, _)| count).sum::<u64>();
-            pauses.extend(counts.iter().map(|(_, longest)| *longest).max().filter(|_| leads));
-            members.start_one(restarted);
-            members.wait_until_ready();
-            members.catch_up();
+        restarts.extend((0..MEMBERS).map(|number| restart_under_writes(&members, number)));
+    }
+    assert_sum(&members, &restarts);
+}
+
+/// `KVS_SERVER_PREVIOUS` names the previous server, which `tests/bin/previous server` builds.
+#[test]
+#[ignore = "slow; make test-long runs it"]
+fn no_request_fails_during_an_upgrade_from_the_previous_version_and_back() {
+    let Some(previous) = std::env::var_os("KVS_SERVER_PREVIOUS").map(PathBuf::from) else {
+        return say("skipped: the upgrade test, which needs KVS_SERVER_PREVIOUS; see tests/fixtures/previous");
+    };
+    let mut members = Members::new(tempfile::tempdir().unwrap(), None, MEMBERS);
+    members.program.clone_from(&previous);
+    members.start_all();
+    members.wait_until_whole();
+    let mut restarts = Vec::new();
+    // The leader restarts last, as with the operator, and then first. So each version leads members of the other one.
+    for places in [[1, 2, 0], [0, 1, 2]] {
+        for program in [server_program(), previous.clone()] {
+            members.program = program;
+            let leader = members.leader();
+            restarts.extend(places.map(|place| restart_under_writes(&members, (leader + place) % MEMBERS)));
         }
     }
-    let stored = Client::new(&members, 0).ask(&json!({"get": {"key": "sum"}})).unwrap();
-    assert_eq!(stored, sum.to_string());
-    say(&format!("{sum} requests; longest request during each shutdown of a leader: {pauses:.0?}"));
+    assert_sum(&members, &restarts);
 }

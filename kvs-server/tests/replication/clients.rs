@@ -1,4 +1,5 @@
-//! Clients that write and read concurrently, and the linearizability check of their history.
+//! Clients that write and read concurrently, and the linearizability check of their history. Further clients
+//! check the order within pipelines (see `pipelines.rs`).
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use std::collections::HashMap;
@@ -13,7 +14,8 @@ use serde_json::{Value, json};
 
 use crate::group::{MEMBERS, Members};
 use crate::history::{Action, Event, is_explained};
-use crate::support::{Over, PATIENCE, say, until};
+use crate::pipelines;
+use crate::support::{Over, PATIENCE, resp, say, until};
 
 const CLIENTS: u64 = 12;
 /// The maximum number of operations on one key. This limit bounds the search of the linearizability checker.
@@ -23,6 +25,8 @@ const OPERATIONS_OF_KEY: u64 = 80;
 const OPERATIONS_TO_MOVE: u64 = 500;
 /// How long a client waits for a response.
 const CLIENT_PATIENCE: Duration = Duration::from_secs(5);
+/// A time to live of one day, which is longer than any test and any jump of a clock.
+const LONG_TTL_MS: u64 = 86_400_000;
 
 /// A client that connects to the next member when its connection breaks.
 pub(crate) struct Client<'a> {
@@ -71,6 +75,21 @@ impl<'a> Client<'a> {
     }
 }
 
+/// Sends a request that is safe to repeat until it succeeds, first to the member `number`. Returns its result.
+pub(crate) fn ask(members: &Members, number: usize, request: &Value) -> Value {
+    let before = number + members.addrs.len() - 1;
+    until("a request succeeds", || Client::new(members, before).ask(request))
+}
+
+/// Sends a Redis command that is safe to repeat to the member `number`, until it succeeds.
+pub(crate) fn command(members: &Members, number: usize, words: &[&str]) -> resp::Reply {
+    until("a command succeeds", || {
+        let mut client = resp::Client::connect(members.addrs[number]);
+        client.send(resp::command(words));
+        client.reply().filter(|reply| resp::error(reply).is_none())
+    })
+}
+
 /// Sends a random operation. Returns the resulting `Action`, and whether its outcome is known. Returns `None` for a get
 /// with an unknown outcome, because it has no effect on the history.
 fn act(client: &mut Client<'_>, random: u64, key: &str, value: &str) -> Option<(Action, bool)> {
@@ -78,7 +97,11 @@ fn act(client: &mut Client<'_>, random: u64, key: &str, value: &str) -> Option<(
     let new = || value.as_bytes().to_vec();
     Some(match random % 8 {
         0..3 => (Action::Got(text(&client.ask(&json!({"get": {"key": key}}))?)), true),
-        3..6 => {
+        3 => {
+            let set = client.ask(&json!({"set": {"key": key, "value": value, "ttlMs": LONG_TTL_MS}}));
+            (Action::Set(new()), set.is_some())
+        }
+        4..6 => {
             let set = client.ask(&json!({"set": {"key": key, "value": value}}));
             (Action::Set(new()), set.is_some())
         }
@@ -157,7 +180,8 @@ impl Histories {
     }
 }
 
-/// Runs clients until `faults` returns, and checks that their history is linearizable.
+/// Runs clients until `faults` returns, and checks that their history is linearizable and that pipelines keep their
+/// order.
 pub(crate) fn work_during(members: &Members, faults: impl FnOnce(&Histories)) {
     let (begin, histories) = (Instant::now(), Histories::default());
     std::thread::scope(|scope| {
@@ -166,7 +190,7 @@ pub(crate) fn work_during(members: &Members, faults: impl FnOnce(&Histories)) {
             let histories = &histories;
             scope.spawn(move || histories.work(members, worker));
         }
-        faults(&histories);
+        pipelines::check_during(members, 1, || faults(&histories));
     });
     let (took, operations) = (begin.elapsed(), histories.operations.into_inner());
     let events = histories.events.into_inner().unwrap();

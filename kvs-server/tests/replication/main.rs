@@ -3,13 +3,22 @@
 
 mod changes;
 mod clients;
+mod clocks;
+mod counting;
 mod disks;
 mod group;
 #[path = "../../../kvs-engine/tests/contract/history.rs"]
 #[allow(dead_code, reason = "the engine's tests use the rest")]
 mod history;
+mod identity;
+mod impairments;
+mod latency;
 mod members;
+mod native;
 mod network;
 mod partitions;
+mod pipelines;
+mod random_faults;
+mod sizes;
 #[path = "../support/mod.rs"]
 mod support;

@@ -9,8 +9,8 @@ use kvs_protocol::ErrorCode;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::clients::{Client, work_during};
-use crate::group::{MEMBERS, Members};
+use crate::clients::{Client, ask, work_during};
+use crate::group::{MEMBERS, Members, poll};
 use crate::support::document::assert_documented;
 use crate::support::{Wire, code_of, is_full, output, say, until};
 
@@ -18,8 +18,8 @@ const OPERATIONS: u64 = 100_000;
 const OPERATIONS_IN_FULL: u64 = 500_000;
 /// The time between two faults.
 const CALM: Duration = Duration::from_millis(2_500);
-/// How long a killed or paused member stays down. An election takes less time than this.
-const AWAY: Duration = Duration::from_millis(700);
+/// How long a killed or paused member stays down. An election usually takes less time than this.
+const AWAY: Duration = Duration::from_millis(2_000);
 
 #[test]
 fn three_members_stay_linearizable_while_members_are_killed_and_paused() {
@@ -34,10 +34,9 @@ fn three_members_stay_linearizable_while_members_are_killed_and_paused() {
             }
             let leader = members.leader();
             if round % 3 == 2 {
-                let process = members.processes[leader].read().unwrap();
-                process.as_ref().unwrap().signal(Signal::STOP);
+                members.with(leader, |process| process.signal(Signal::STOP));
                 std::thread::sleep(AWAY);
-                process.as_ref().unwrap().signal(Signal::CONT);
+                members.with(leader, |process| process.signal(Signal::CONT));
                 pauses += 1;
             } else {
                 let killed = if round % 3 == 0 { leader } else { (leader + 1) % MEMBERS };
@@ -98,11 +97,48 @@ fn a_member_without_a_leader_returns_outcome_unknown_or_no_leader() {
 }
 
 #[test]
+fn a_member_is_not_ready_while_it_has_no_leader() {
+    // The remaining member is first the former leader, and then a follower.
+    let members = Members::start();
+    for place in [0, 1] {
+        let last = (members.leader() + place) % MEMBERS;
+        let others = [1, 2].map(|step| (last + step) % MEMBERS);
+        others.iter().for_each(|number| members.take(*number).kill());
+        let gauge = || members.with(last, |process| process.metric("kvs_ready"));
+        poll("the last member is not ready", || (!members.is_ready(last) && gauge() == 0.0).then_some(()));
+        assert_eq!(members.admin(last, "/healthz").0, 200, "a restart would not bring a leader back");
+        assert_eq!(members.status(last)["leader"], Value::Null);
+        members.start_one(others[0]);
+        poll("the member is ready again", || (members.is_ready(last) && gauge() == 1.0).then_some(()));
+        members.start_one(others[1]);
+        members.wait_until_whole();
+    }
+}
+
+#[test]
+fn a_new_disk_becomes_a_voter_while_another_of_five_members_is_down() {
+    let members = Members::new(tempfile::tempdir().unwrap(), None, 5);
+    members.start_all();
+    members.wait_until_whole();
+    ask(&members, 0, &json!({"set": {"key": "old", "value": "kept"}}));
+    let leader = members.leader();
+    let [down, replaced] = [1, 2].map(|step| (leader + step) % 5);
+    members.take(down).kill();
+    members.take(replaced).kill();
+    members.replace_disk(replaced, tempfile::tempdir().unwrap());
+    members.start_one(replaced);
+    members.wait_until_whole();
+
+    // The three remaining members have a majority only if the new disk votes.
+    members.take(leader).kill();
+    ask(&members, replaced, &json!({"set": {"key": "new", "value": "v"}}));
+    assert_eq!(ask(&members, replaced, &json!({"get": {"key": "old"}})), "kept");
+}
+
+#[test]
 fn metrics_show_the_leader_and_the_lag_of_followers() {
     let members = Members::start();
-    let metric = |number: usize, series: &str| {
-        members.processes[number].read().unwrap().as_ref().unwrap().metric(&format!("kvs_replication_{series}"))
-    };
+    let metric = |number, series: &str| members.with(number, |one| one.metric(&format!("kvs_replication_{series}")));
     let of = |number| ["members", "leader"].map(|name| metric(number, name));
     let expected = [[3.0, 1.0], [3.0, 0.0], [3.0, 0.0]];
     // A busy machine causes elections, so each poll determines the leader again.
@@ -117,7 +153,7 @@ fn metrics_show_the_leader_and_the_lag_of_followers() {
     for _ in 0..5 {
         set_until_acknowledged(&mut client);
     }
-    let scrape = |number: usize| members.processes[number].read().unwrap().as_ref().unwrap().admin("/metrics").1;
+    let scrape = |number: usize| members.admin(number, "/metrics").1;
     let lacks = |text: &str, number: usize| {
         let series = format!("kvs_replication_missing_entries{{member=\"{}\"}} ", members.peers[number]);
         text.lines().find_map(|line| line.strip_prefix(&series)).map(|value| value.parse::<u64>().unwrap())
@@ -139,7 +175,7 @@ fn all_members_report_the_same_store_id() {
     let members = Members::start();
     let ids = |number: usize| {
         let info: Value = serde_json::from_str(&Wire::connect(members.addrs[number]).ask(r#"{"info":{}}"#)).unwrap();
-        let status = members.processes[number].read().unwrap().as_ref().unwrap().admin("/status").1;
+        let status = members.admin(number, "/status").1;
         [info["ok"]["server"]["storeId"].clone(), serde_json::from_str::<Value>(&status).unwrap()["storeId"].clone()]
     };
     let mut seen: Vec<Value> = (0..MEMBERS).flat_map(ids).collect();

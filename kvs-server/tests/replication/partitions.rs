@@ -26,8 +26,8 @@ const WRITES: usize = 2_000;
 #[test]
 #[ignore = "slow; make test-long runs it"]
 fn three_members_stay_linearizable_during_network_partitions() {
-    let test = || {
-        let members = Members::start_in(tempfile::tempdir().unwrap(), Some(Network::enter()));
+    Network::with(|network| {
+        let members = Members::start_in(tempfile::tempdir().unwrap(), Some(network));
         let network = members.network.as_ref().unwrap();
         work_during(&members, |histories| {
             for (name, losses) in [LOSSES; ROUNDS].as_flattened() {
@@ -52,7 +52,5 @@ fn three_members_stay_linearizable_during_network_partitions() {
                 ));
             }
         });
-    };
-    // Uses a new thread, because the test's thread may later run other tests, which need the host's network.
-    std::thread::spawn(test).join().unwrap();
+    });
 }

@@ -1,0 +1,106 @@
+//! A member restarts with data that is not its own current data. With a leader and a majority among the other members,
+//! it joins as a new member. Without them, it keeps its files, exits and says what to do.
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
+
+use std::process::Command;
+
+use serde_json::{Value, json};
+
+use crate::clients::ask;
+use crate::group::{MEMBERS, Members};
+use crate::support::output;
+
+/// A value that the test searches for in a member's files.
+const MARKER: &str = "a value from before the change";
+
+/// Kills the follower with this number, and changes what it finds at its next start.
+type Change = fn(&mut Members, usize);
+
+fn set(members: &Members, key: &str, value: &str) {
+    ask(members, members.leader(), &json!({"set": {"key": key, "value": value}}));
+    members.wait_until_whole();
+}
+
+/// Applies `change` to a follower twice: while both other members run, and while only one of them runs.
+fn assert_noticed(change: Change) {
+    let mut members = Members::start();
+    members.wait_until_whole();
+    set(&members, "marker", MARKER);
+    for has_majority in [true, false] {
+        let victim = (members.leader() + 1) % MEMBERS;
+        change(&mut members, victim);
+        // After this write, both other members hold everything that the victim has acknowledged.
+        ask(&members, victim, &json!({"set": {"key": "later", "value": has_majority.to_string()}}));
+        let other = (0..MEMBERS).find(|number| ![victim, members.leader()].contains(number)).unwrap();
+        if !has_majority {
+            members.take(other).kill();
+            assert_exits_and_keeps_its_data(&members, victim);
+            members.start_one(other);
+            ask(&members, other, &json!({"get": {"key": "marker"}}));
+        }
+        members.start_one(victim);
+        members.wait_until_whole();
+
+        // The remaining members have a majority only if the victim votes.
+        members.take(other).kill();
+        set(&members, "last", "v");
+        assert_eq!(ask(&members, victim, &json!({"get": {"key": "marker"}})), MARKER);
+        assert_eq!(ask(&members, victim, &json!({"get": {"key": "later"}})), has_majority.to_string());
+        members.start_one(other);
+        members.wait_until_whole();
+    }
+}
+
+fn assert_exits_and_keeps_its_data(members: &Members, victim: usize) {
+    let file = members.directory.path().join("termination");
+    let (code, _, log) = output(members.command(victim).arg("--termination-log").arg(&file));
+    assert!(code.is_some_and(|code| code != 0), "{code:?}: {log}");
+    let termination: Value = serde_json::from_slice(&std::fs::read(file).unwrap()).unwrap();
+    assert_eq!(termination["cause"], "failure", "{termination}");
+    assert!(termination["message"].as_str().unwrap().contains("majority"), "no advice: {termination}");
+    let search = Command::new("grep").args(["-rqF", MARKER]).arg(members.data(victim)).status().unwrap();
+    assert!(search.success(), "the member has deleted its data: {log}");
+}
+
+#[test]
+fn an_older_copy_of_a_members_disk_is_noticed() {
+    assert_noticed(|members, victim| {
+        let disk = members.copy_disk(victim);
+        (0..3).for_each(|_| set(members, "newer", "than the copy"));
+        members.take(victim).kill();
+        members.replace_disk(victim, disk);
+    });
+}
+
+#[test]
+fn a_copy_of_another_members_disk_is_noticed() {
+    assert_noticed(|members, victim| {
+        let disk = members.copy_disk((victim + 1) % MEMBERS);
+        members.take(victim).kill();
+        members.replace_disk(victim, disk);
+    });
+}
+
+#[test]
+fn old_data_at_a_new_address_is_noticed() {
+    assert_noticed(|members, victim| {
+        members.take(victim).kill();
+        let port = members.peers[victim].port();
+        members.peers[victim].set_port(port + 100);
+        // The other members read the new list at their start.
+        for number in (0..MEMBERS).filter(|number| *number != victim) {
+            members.take(number).kill();
+            members.start_one(number);
+        }
+    });
+}
+
+#[test]
+fn a_damaged_member_file_is_noticed() {
+    assert_noticed(|members, victim| {
+        members.take(victim).kill();
+        let file = members.data(victim).join("raft/member.json");
+        let content = std::fs::read(&file).unwrap();
+        std::fs::write(file, &content[..content.len() / 2]).unwrap();
+    });
+}
