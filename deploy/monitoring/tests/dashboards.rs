@@ -105,7 +105,7 @@ fn every_query_has_a_result_and_the_metrics_are_well_formed_under_load() {
         carts
     });
     // A group of three members provides the replication metrics.
-    let group = Server::group(["users-0", "users-1", "users-2"]);
+    let group = Server::group("users", None);
     let operator = Operator::start();
     operator.metrics.count_stores_of(stores());
     let mut targets = vec![server.target(), operator.target()];
@@ -113,10 +113,11 @@ fn every_query_has_a_result_and_the_metrics_are_well_formed_under_load() {
     targets.extend(carts.as_ref().map(Server::target));
     let prometheus = Prometheus::start(directory.path(), &targets, &rule_file(60)).unwrap();
 
-    // Generate three kinds of load: reads, overwrites (to trigger compaction) and failing requests.
+    // Generate four kinds of load: reads, overwrites (to trigger compaction), replicated writes and failing requests.
     let load = [
         Background::start(server.addr, Wire::JsonLines, vec![Group::gets(4, 4, 2_000).at(Pace::PerSecond(2_000.0))]),
         Background::start(server.addr, Wire::Resp, vec![Group::sets(4, 8, 2_000).at(Pace::PerSecond(1_000.0))]),
+        Background::start(group[0].addr, Wire::Resp, vec![Group::sets(1, 1, 10).at(Pace::PerSecond(20.0))]),
     ];
     let wrong =
         "{\"rm\":{\"key\":\"nobody\"}}\n{\"frob\":{}}\n{\"scan\":{\"limit\":10}}\n{\"exists\":{\"key\":\"k\"}}\n";
@@ -158,6 +159,14 @@ fn every_query_has_a_result_and_the_metrics_are_well_formed_under_load() {
                 asked.silent.push(format!("{name}, which every scrape should have"));
             }
         }
+        // These panels may be empty, but not with a group.
+        let overview = dashboards::ALL[0];
+        let panels = overview.panels.iter().filter(|panel| panel.title.starts_with("Replication"));
+        for query in panels.flat_map(|panel| panel.queries).map(|(query, _)| overview.filled_in(query, "5s")) {
+            if !prometheus.api.query(&query).unwrap().iter().any(|series| series.points[0].1.is_finite()) {
+                asked.silent.push(query);
+            }
+        }
         if asked.silent.is_empty() {
             break asked.questions;
         }
@@ -186,6 +195,8 @@ fn every_query_has_a_result_and_the_metrics_are_well_formed_under_load() {
     let series = text.lines().filter(|line| !line.starts_with('#')).count();
     assert!(series <= MAX_SERIES, "{series} series");
     assert_eq!(judge(&text), "", "promtool rejects the server's metrics");
+    let of_member = get(group[0].admin_addr, "/metrics").unwrap();
+    assert_eq!(judge(&of_member), "", "promtool rejects a member's metrics");
     assert_eq!(judge(&get(operator.addr, "/metrics").unwrap()), "", "promtool rejects the operator's metrics");
     say(&format!(
         "{questions} queries; {series} series of a server; a scrape under load takes {:.1} ms, p99 {:.1} ms",

@@ -103,6 +103,19 @@ KvsNoLeader:
 - at: 6m
   series:
     'kvs_request_errors_total{S,code="no_leader"}': 0x4 50x20
+- what: no member is ready, so no request arrives
+  at: 8m
+  fires: {instance: '10.0.0.1:9090', kvsstore: orders, namespace: shop, pod: orders-0}
+  series:
+    'kvs_ready{S}': 1x4 0x20
+    'kvs_replication_members{S}': '3x30'
+- what: one member catches up while another one serves
+  at: 8m
+  series:
+    'kvs_ready{S}': 1x4 0x20
+    'kvs_replication_members{S}': '3x30'
+    'kvs_ready{job="kvs-server",namespace="shop",kvsstore="orders",pod="orders-1"}': '1x30'
+    'kvs_replication_members{job="kvs-server",namespace="shop",kvsstore="orders",pod="orders-1"}': '3x30'
 KvsQuorumAtRisk:
 - at: 15m
   fires: {kvsstore: orders, namespace: shop}
@@ -135,6 +148,16 @@ KvsMemberBehind:
   series:
     'kvs_replication_missing_entries{S,member="orders-2"}': 5000x6 _x20
     'kvs_replication_missing_entries{job="kvs-server",namespace="shop",kvsstore="orders",pod="orders-1",member="orders-2"}': _x6 9000x20
+KvsClocksDiffer:
+- at: 10m
+  fires: {kvsstore: orders, namespace: shop}
+  series:
+    'kvs_replication_clock_offset_seconds{S,member="orders-1"}': '0.01x20'
+    'kvs_replication_clock_offset_seconds{S,member="orders-2"}': '-2x20'
+- at: 10m
+  series:
+    'kvs_replication_clock_offset_seconds{S,member="orders-1"}': '0.9x20'
+    'kvs_replication_clock_offset_seconds{S,member="orders-2"}': 0x6 3600x2 0x20
 KvsErrorBudgetBurn:
 - at: 15m
   fires: {kvsstore: orders, namespace: shop}

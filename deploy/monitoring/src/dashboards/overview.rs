@@ -151,7 +151,7 @@ const PANELS: &[Panel] = &[
         &[("count by (version) (kvs_build_info{S})", "{{version}}"), ("sum(kvs_draining{S})", "shutting down")],
         "Which versions are running, and is a server shutting down?",
     ),
-    // This panel is empty for a store with only one member.
+    // The remaining panels are empty for a store with only one member.
     Panel {
         may_be_empty: true,
         ..lines(
@@ -178,6 +178,66 @@ const PANELS: &[Panel] = &[
                 "{{namespace}}/{{kvsstore}}: {{member}}",
             )],
             "Which members are behind their leader?",
+        )
+    },
+    Panel {
+        may_be_empty: true,
+        ..lines(
+            "Replication: elections and failed proposals",
+            Rate,
+            &[
+                (
+                    "max by (namespace, kvsstore) (rate(kvs_replication_elections_total{S}[R]))",
+                    "elections: {{namespace}}/{{kvsstore}}",
+                ),
+                (
+                    "sum by (namespace, kvsstore) (rate(kvs_replication_failed_proposals_total{S}[R]))",
+                    "failed proposals: {{namespace}}/{{kvsstore}}",
+                ),
+            ],
+            "How often does the leader change, and do writes fail because of it?",
+        )
+    },
+    Panel {
+        may_be_empty: true,
+        ..lines(
+            "Replication: commit latency",
+            Seconds,
+            &[
+                (
+                    "histogram_quantile(0.5, sum by (le) (rate(kvs_replication_commit_duration_seconds_bucket{S}[R])))",
+                    "p50",
+                ),
+                (
+                    "histogram_quantile(0.99, sum by (le) (rate(kvs_replication_commit_duration_seconds_bucket{S}[R])))",
+                    "p99",
+                ),
+            ],
+            "How long does it take until a majority has a write on disk?",
+        )
+    },
+    Panel {
+        may_be_empty: true,
+        ..lines(
+            "Replication: round trips",
+            Seconds,
+            &[(
+                "max by (namespace, pod, member) (kvs_replication_round_trip_seconds{S})",
+                "{{namespace}}/{{pod}} to {{member}}",
+            )],
+            "Are the round trips between members below the setting replication.roundTripMs?",
+        )
+    },
+    Panel {
+        may_be_empty: true,
+        ..lines(
+            "Replication: difference between clocks",
+            Seconds,
+            &[(
+                "max by (namespace, pod, member) (abs(kvs_replication_clock_offset_seconds{S}))",
+                "{{namespace}}/{{pod}} and {{member}}",
+            )],
+            "Are the clocks of the members synchronized?",
         )
     },
 ];

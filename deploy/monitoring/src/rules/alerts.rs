@@ -156,8 +156,11 @@ pub const ALERTS: &[Alert] = &[
         name: "KvsNoLeader",
         severity: Page,
         by: Server,
-        // A normal election ends before a waiting request times out, so the election causes no `no_leader` errors.
-        expression: "sum by (%server) (rate(kvs_request_errors_total{code=\"no_leader\"}[@2m])) > 0",
+        // A normal election ends before a waiting request times out, so the election causes no `no_leader` errors. A
+        // member without a leader is not ready, so it may receive no requests. The second condition covers that case.
+        expression: "sum by (%server) (rate(kvs_request_errors_total{code=\"no_leader\"}[@2m])) > 0 or (max by \
+                     (%server) (kvs_ready == 0 and kvs_replication_members > 1) unless on (%store) (kvs_ready == 1 and \
+                     kvs_replication_members > 1))",
         wait: "2m",
         summary: "A replicated store has no leader.",
         description: "Reads and writes on {target} have failed for 2 minutes because most members of the store are down or unreachable.",
@@ -194,6 +197,17 @@ pub const ALERTS: &[Alert] = &[
         summary: "A member of a replicated store lacks many log entries.",
         description: "{{ $labels.member }} in the namespace '{{ $labels.namespace }}' has lacked more than 1,000 log entries for 10 minutes. The store may stop if it loses another member.",
         with: &["KvsDown", "KvsNotReady", "KvsStoreDegraded"],
+    },
+    Alert {
+        name: "KvsClocksDiffer",
+        severity: Ticket,
+        by: Store,
+        // Each member measures against its own clock, so a single measurement does not show which clock is wrong.
+        expression: "max by (%store) (abs(kvs_replication_clock_offset_seconds)) > 1",
+        wait: "5m",
+        summary: "The clocks of the members of a replicated store differ.",
+        description: "For 5 minutes, the clocks of two members of {{ $labels.namespace }}/{{ $labels.kvsstore }} have differed by more than 1 s. Keys expire early if the member whose clock is ahead becomes the leader.",
+        with: &[],
     },
     Alert {
         name: "KvsErrorBudgetBurn",

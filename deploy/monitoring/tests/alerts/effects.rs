@@ -25,12 +25,22 @@ pub fn paced_sets(rate: f64) -> Group {
     Group::sets(2, 1, 100).at(Pace::PerSecond(rate))
 }
 
-/// Overwrites one key repeatedly. Writes `times * 2.5` MB in total.
+/// Overwrites 50 keys repeatedly. Writes `times * 2.5` MB in total. The keys of a pipeline differ, because a member
+/// stores only the last of several writes to one key that arrive together.
 pub fn overwrite(server: &Server, times: usize) {
-    let line = format!("{{\"set\":{{\"key\":\"same\",\"value\":\"{}\"}}}}\n", "v".repeat(50_000));
+    let value = "v".repeat(50_000);
+    let lines: String =
+        (0..50).map(|key| format!("{{\"set\":{{\"key\":\"{key}\",\"value\":\"{value}\"}}}}\n")).collect();
     for _ in 0..times {
-        server.ask(&line.repeat(50)).unwrap();
+        server.ask(&lines).unwrap();
     }
+}
+
+/// Simulates another program that fills a server's volume, so that only the store's ballast file can still be freed.
+/// Filling the volume through the store would also make the disk slow, which is a different fault.
+pub fn fill_volume(server: &Server) {
+    let mut file = fs::File::create(server.data().join("../elsewhere")).unwrap();
+    while file.write_all(&[1; 100_000]).is_ok() {}
 }
 
 /// A client that repeatedly connects, sends the same line and disconnects. Dropping this value stops the client.

@@ -14,7 +14,7 @@ use kvs_torture::LoopMount;
 use rustix::process::Signal;
 
 use crate::clients::CLIENTS;
-use crate::effects::{Filling, Hiccups, certificate, flip_a_bit, overwrite, paced_sets};
+use crate::effects::{Filling, Hiccups, certificate, fill_volume, flip_a_bit, overwrite, paced_sets};
 use crate::panicking;
 use crate::support::{Background, Server};
 
@@ -64,7 +64,7 @@ pub fn with_token(scene: &Scene, name: &'static str) -> Server {
 
 /// Ends a disk fault. Also serves as `end` for faults that stop as soon as their `Effect` is dropped.
 pub fn heal(server: &mut Server) -> bool {
-    server.fault("");
+    server.fault_of_all("");
     true
 }
 
@@ -76,6 +76,11 @@ const fn stays(_: &mut Server) -> bool {
 /// All faults.
 pub fn all() -> impl Iterator<Item = &'static Fault> {
     SERVERS.iter().chain(CLIENTS)
+}
+
+/// The fault with this name.
+pub fn named(name: &str) -> &'static Fault {
+    all().find(|fault| fault.name == name).unwrap()
 }
 
 /// Faults of servers, their disks and their files.
@@ -96,7 +101,7 @@ const SERVERS: &[Fault] = &[
         end: heal,
         server: |scene| plain(scene, "slower-disk", &[]),
         begin: |server| {
-            server.fault("slow 200");
+            server.fault_of_all("slow 200");
             Box::new(Background::start(server.addr, Wire::JsonLines, vec![Group::sets(4, 1, 100)]))
         },
     },
@@ -187,7 +192,7 @@ const SERVERS: &[Fault] = &[
         end: stays,
         server: |scene| plain(scene, "mostly-dead", &["--compaction-threshold-bytes", "1073741824", "--sync", "os"]),
         begin: |server| {
-            // Write 300 MB under one key. This is slow, so short-lived faults must start after this fault.
+            // Write 300 MB under a few keys. This is slow, so short-lived faults must start after this fault.
             overwrite(server, 120);
             Box::new(())
         },
@@ -295,10 +300,7 @@ const SERVERS: &[Fault] = &[
             Server::start("full-disk", Some(&directory), None, &["--compaction-threshold-bytes", "1073741824"])
         },
         begin: |server| {
-            // Simulate another program that fills the volume, so that only the store's ballast file can still be freed.
-            // Filling the volume through the store would also make the disk slow, which is a different fault.
-            let mut file = fs::File::create(server.data().join("../elsewhere")).unwrap();
-            while file.write_all(&[1; 100_000]).is_ok() {}
+            fill_volume(server);
             let value = "v".repeat(100_000);
             let refused = (0..400).any(|number| {
                 let line = format!("{{\"set\":{{\"key\":\"{number}\",\"value\":\"{value}\"}}}}\n");
@@ -317,7 +319,8 @@ const SERVERS: &[Fault] = &[
         begin: |server| {
             server.fault("fail");
             let response = server.ask("{\"set\":{\"key\":\"k\",\"value\":\"v\"}}\n").unwrap_or_default();
-            assert!(response.is_empty() || response.contains("poisoned"), "{response}");
+            // In a group, the disks of the other members may suffice to acknowledge the write.
+            assert!(response.is_empty() || response.contains("poisoned") || !server.peers.is_empty(), "{response}");
             server.wait();
             // Restart the server, as a supervisor would.
             server.fault("");

@@ -2,9 +2,9 @@
 //! all durations divided by 60. Each fault must raise its expected alerts. Any other critical alert fails the test,
 //! unless it is related to an expected alert. The alerts must resolve after the fault.
 //!
-//! The short version of the tests runs three faults. The long version, `KVS_TORTURE=full` (make torture-alerts), runs
-//! all faults; it needs root, because it mounts loopback file systems. `KVS_FAULTS=full-disk,flood` runs only the named
-//! faults, for development.
+//! Each fault runs on a single server, and on the first member of a group. The short version of the tests runs a few
+//! faults. The long version, `KVS_TORTURE=full` (make torture-alerts), runs all faults; it needs root, because it mounts
+//! loopback file systems. `KVS_FAULTS=full-disk,flood` runs only the named faults, for development.
 #![allow(clippy::unwrap_used, unreachable_pub, reason = "a panic fails the test and names the line")]
 
 #[path = "../../../../kvs-engine/tests/support/before_each.rs"]
@@ -12,6 +12,7 @@ mod before_each;
 mod clients;
 mod effects;
 mod faults;
+mod member_faults;
 mod members;
 mod panicking;
 #[path = "../support/mod.rs"]
@@ -58,7 +59,7 @@ const NON_SERVER_ALERTS: [&str; 13] = [
     "KvsBackupLate",
 ];
 /// Alerts of replicated stores. members.rs tests them.
-const REPLICATION_ALERTS: [&str; 3] = ["KvsNoLeader", "KvsQuorumAtRisk", "KvsMemberBehind"];
+const REPLICATION_ALERTS: [&str; 4] = ["KvsNoLeader", "KvsQuorumAtRisk", "KvsMemberBehind", "KvsClocksDiffer"];
 /// Alerts that fire without any injected fault if the test machine's own disk is nearly full.
 const HOST_DISK_ALERTS: [&str; 2] = ["KvsDiskSpaceLow", "KvsDiskWillFill"];
 /// Servers whose data is on a separate volume.
@@ -98,9 +99,24 @@ const SHORT: [&str; 3] = ["slow-disk", "bad-config", "flood"];
 /// other faults.
 const CPU_HEAVY: [&str; 3] = ["saturated", "rejecting", "guessing"];
 
+/// The fault that the short version of the tests runs on a group.
+const SHORT_ON_GROUPS: &str = "slow-disk";
+/// A fault that can't run on a group, because it replaces the engine of a server.
+const NOT_ON_GROUPS: &str = "panicking";
+/// The number of groups in one run. More of them would overload a small machine.
+const GROUPS_OF_RUN: usize = 5;
+
+/// The stores that get the faults of a run.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stores {
+    SingleServers,
+    Groups,
+}
+
 /// One test run: several simultaneous faults, and the Prometheus that monitors their servers.
 struct Run<'a> {
     faults: &'a [&'a Fault],
+    stores: Stores,
     prometheus: Prometheus,
     began: Instant,
     /// The time at which each alert of a fault first fired.
@@ -165,6 +181,8 @@ impl Run<'_> {
     fn is_the_machine(&self, name: &str, store: &str) -> bool {
         HOST_DISK_ALERTS.contains(&name) && !OWN_VOLUME.contains(&store)
             || SLOW.contains(&name) && machine_is_overloaded()
+            // Three unoptimized members on one machine are slow to replicate large values.
+            || name.starts_with("KvsLatencyBudget") && self.stores == Stores::Groups
             || UNREACHABLE.contains(&name) && machine_is_too_slow(&self.prometheus)
     }
 
@@ -195,20 +213,24 @@ impl Run<'_> {
 }
 
 /// Starts several faults, waits for their alerts, ends the faults, and waits until the alerts have resolved.
-fn run_faults(faults: &[&Fault]) {
+fn run_faults(faults: &[&Fault], stores: Stores) {
     let directory = tempdir().unwrap();
     let needs = |name: &str| faults.iter().any(|fault| fault.name == name);
     let mount = |megabytes| LoopMount::new(FileSystem::Ext4Ordered, megabytes).unwrap();
     let scene = Scene {
         library: disk_library(directory.path()),
-        full: needs("full-disk").then(|| mount(64)),
+        full: needs("full-disk").then(|| mount(if stores == Stores::Groups { 256 } else { 64 })),
         filling: needs("filling-disk").then(|| mount(260)),
         directory: directory.path().to_owned(),
     };
     let operator = Operator::start();
     let mut servers: Vec<Server> = faults.iter().map(|fault| (fault.server)(&scene)).collect();
+    if stores == Stores::Groups {
+        servers.iter_mut().for_each(Server::add_peers);
+    }
     servers.iter_mut().for_each(Server::run);
-    let mut targets: Vec<_> = servers.iter().map(Server::target).collect();
+    let peers = servers.iter().flat_map(|server| &server.peers);
+    let mut targets: Vec<_> = servers.iter().chain(peers).map(Server::target).collect();
     targets.push(operator.target());
     let prometheus = Prometheus::start(directory.path(), &targets, &rule_file(SCALE)).unwrap();
 
@@ -229,8 +251,15 @@ fn run_faults(faults: &[&Fault]) {
     }
 
     let began = Instant::now();
-    let mut run =
-        Run { faults, prometheus, began, raised: BTreeMap::new(), seen: BTreeSet::new(), strangers: BTreeSet::new() };
+    let mut run = Run {
+        faults,
+        stores,
+        prometheus,
+        began,
+        raised: BTreeMap::new(),
+        seen: BTreeSet::new(),
+        strangers: BTreeSet::new(),
+    };
     let mut effects: Vec<Effect> = Vec::new();
     for (fault, server) in faults.iter().zip(&mut servers) {
         // Some faults take long to start, and an alert may fire and resolve during that time.
@@ -285,15 +314,27 @@ fn run_faults(faults: &[&Fault]) {
     ));
 }
 
-#[test]
-fn each_fault_raises_its_alerts_and_no_other() {
+/// The faults that the environment selects. The short version of the tests runs those in `short`.
+fn selected(short: &[&str]) -> Vec<&'static Fault> {
     let named = std::env::var("KVS_FAULTS").ok();
     let wanted = |fault: &&Fault| match &named {
         Some(names) => names.split(',').any(|name| name == fault.name),
         None if is_full() => !CPU_HEAVY.contains(&fault.name),
-        None => SHORT.contains(&fault.name),
+        None => short.contains(&fault.name),
     };
-    run_faults(&faults::all().filter(wanted).collect::<Vec<_>>());
+    faults::all().filter(wanted).collect()
+}
+
+#[test]
+fn each_fault_raises_its_alerts_and_no_other() {
+    run_faults(&selected(&SHORT), Stores::SingleServers);
+}
+
+#[test]
+fn each_fault_of_a_member_raises_its_alerts_and_no_other() {
+    let faults = selected(&[SHORT_ON_GROUPS]).into_iter().filter(|fault| fault.name != NOT_ON_GROUPS);
+    let faults: Vec<_> = faults.map(member_faults::on_group).collect();
+    faults.chunks(GROUPS_OF_RUN).for_each(|faults| run_faults(faults, Stores::Groups));
 }
 
 /// The `CPU_HEAVY` faults saturate the CPUs, so they need a separate run. That run is slow, so only the long version
@@ -301,7 +342,9 @@ fn each_fault_raises_its_alerts_and_no_other() {
 #[test]
 #[ignore = "slow; make torture-alerts runs it"]
 fn overloading_clients_raise_their_alerts_and_no_other() {
-    run_faults(&faults::all().filter(|fault| CPU_HEAVY.contains(&fault.name)).collect::<Vec<_>>());
+    let faults: Vec<_> = faults::all().filter(|fault| CPU_HEAVY.contains(&fault.name)).collect();
+    run_faults(&faults, Stores::SingleServers);
+    faults.chunks(1).for_each(|fault| run_faults(fault, Stores::Groups));
 }
 
 #[test]
@@ -312,7 +355,7 @@ fn every_alert_has_a_fault() {
     assert_eq!(known, all);
     let names: BTreeSet<&str> = faults::all().map(|fault| fault.name).collect();
     assert_eq!(names.len(), faults::all().count(), "two faults have the same name");
-    for name in SHORT.iter().chain(&CPU_HEAVY) {
+    for name in SHORT.iter().chain(&CPU_HEAVY).chain(&[SHORT_ON_GROUPS, NOT_ON_GROUPS]) {
         assert!(names.contains(name), "there is no fault {name}");
     }
 }

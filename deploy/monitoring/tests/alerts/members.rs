@@ -1,6 +1,5 @@
-//! Tests the alerts of replicated stores with three servers. The test pauses one server and kills another.
-
-use std::time::Duration;
+//! Tests the alerts of replicated stores with three servers. The test moves the clock of one server, pauses it, and
+//! kills another.
 
 use kvs_load::{Group, Wire};
 use kvs_monitoring::prometheus::Prometheus;
@@ -8,14 +7,13 @@ use kvs_monitoring::rules::{ALERTS, rule_file, spelled};
 use rustix::process::Signal;
 use tempfile::tempdir;
 
-use crate::effects::Insisting;
-use crate::support::{Background, Server, until};
+use crate::support::{Background, Server, disk_library, until};
 use crate::{REPLICATION_ALERTS, SCALE};
 
 #[test]
 fn failed_members_raise_the_replication_alerts() {
     let directory = tempdir().unwrap();
-    let mut group = Server::group(["member-0", "member-1", "member-2"]);
+    let mut group = Server::group("member", Some(&disk_library(directory.path())));
     let prometheus =
         Prometheus::start(directory.path(), &group.each_ref().map(Server::target), &rule_file(SCALE)).unwrap();
     let is_firing = |name: &str| prometheus.api.firing().unwrap().iter().any(|alert| alert.label("alertname") == name);
@@ -34,6 +32,10 @@ fn failed_members_raise_the_replication_alerts() {
     group.swap(0, leader);
     let [leader, paused, killed] = &mut group;
 
+    paused.fault("clock -60");
+    until("the clocks differ", || is_firing("KvsClocksDiffer").then_some(()));
+    paused.fault("");
+
     let writes = Background::start(leader.addr, Wire::JsonLines, vec![Group::sets(4, 1, 1_000)]);
     paused.signal(Signal::STOP);
     until("a member is behind", || is_firing("KvsMemberBehind").then_some(()));
@@ -41,16 +43,13 @@ fn failed_members_raise_the_replication_alerts() {
     drop(writes);
 
     killed.kill();
-    // Without a leader, a request fails only after 2 s, which equals the rate window of the scaled rule. Stagger the
-    // clients with different pauses, so that every window contains an error.
-    let reads = (0..8).map(|number| {
-        Insisting::start(leader.addr, "{\"get\":{\"key\":\"k\"}}\n", 1, Duration::from_millis(100 * number))
-    });
-    let reads: Vec<_> = reads.collect();
+    // No client sends a request, because a Service or a load balancer avoids a member that is not ready.
     until("there is no leader", || is_firing("KvsNoLeader").then_some(()));
+    until("the last member is not ready", || is_firing("KvsNotReady").then_some(()));
 
     paused.signal(Signal::CONT);
     killed.run();
-    until("the replication alerts resolve", || (!REPLICATION_ALERTS.into_iter().any(is_firing)).then_some(()));
-    drop(reads);
+    let mut alerts = REPLICATION_ALERTS.to_vec();
+    alerts.push("KvsNotReady");
+    until("the alerts resolve", || (!alerts.iter().any(|name| is_firing(name))).then_some(()));
 }

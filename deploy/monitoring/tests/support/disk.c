@@ -19,6 +19,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <netdb.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
@@ -50,7 +51,14 @@ static int is_thread(const char *name) {
     return strcmp(thread, name) == 0;
 }
 
-static int compacts(void) { return is_thread("kvs-compact"); }
+static int is_manifest(int file) {
+    char link[32], path[4096] = {0};
+    snprintf(link, sizeof link, "/proc/self/fd/%d", file);
+    return readlink(link, path, sizeof path - 1) > 0 && strcasestr(basename(path), "manifest");
+}
+
+/* A fault of the manifest would stop the whole store, not only its compaction. */
+static int compacts(int file) { return is_thread("kvs-compact") && !is_manifest(file); }
 
 static void rest_ms(long ms) {
     struct timespec rest = {ms / 1000, ms % 1000 * 1000000};
@@ -68,7 +76,7 @@ int fdatasync(int file) {
     }
     rest_ms(number_after(text, "slow "));
     if (is_thread("kvs-segments")) rest_ms(number_after(text, "prepare "));
-    while (has(text, "hang") || (has(text, "stuck") && compacts())) {
+    while (has(text, "hang") || (has(text, "stuck") && compacts(file))) {
         rest_ms(50);
         fault(text, sizeof text);
     }
@@ -89,7 +97,7 @@ int fsync(int file) {
 ssize_t pwrite64(int file, const void *bytes, size_t count, off64_t offset) {
     static ssize_t (*real)(int, const void *, size_t, off64_t);
     if (!real) real = (ssize_t (*)(int, const void *, size_t, off64_t))dlsym(RTLD_NEXT, "pwrite64");
-    if (offset == 0 && compacts()) {
+    if (offset == 0 && compacts(file)) {
         char text[64];
         fault(text, sizeof text);
         if (has(text, "create")) {

@@ -31,6 +31,9 @@ use tempfile::TempDir;
 /// How long a test waits for an expected event. Includes a large margin for a busy machine.
 pub const WAIT_LIMIT: Duration = Duration::from_secs(120);
 
+/// How many lines of each server's log a failed test prints.
+const LOG_LINES: usize = 10;
+
 /// Prints a line to the terminal, even if the test passes.
 pub fn say(line: &str) {
     let _ = writeln!(std::io::stderr(), "    {line}");
@@ -82,6 +85,8 @@ pub struct Server {
     pub name: &'static str,
     pub addr: SocketAddr,
     pub admin_addr: SocketAddr,
+    /// The other members of the server's store, after `add_peers`.
+    pub peers: Vec<Self>,
     program: PathBuf,
     arguments: Vec<String>,
     library: Option<PathBuf>,
@@ -109,6 +114,7 @@ impl Server {
             name,
             addr,
             admin_addr,
+            peers: Vec::new(),
             program: program("kvs-server"),
             arguments: all,
             library: library.map(Path::to_owned),
@@ -122,18 +128,30 @@ impl Server {
         server
     }
 
+    /// Makes this server the first of three members of a store, before its first start. The first member creates the
+    /// group, and is its first leader.
+    pub fn add_peers(&mut self) {
+        // Members fsync each write.
+        if let Some(place) = self.arguments.iter().position(|argument| argument == "--sync") {
+            self.arguments.drain(place..place + 2);
+        }
+        let addresses = [(); 3].map(|()| own_address().to_string());
+        let members = addresses.join(",");
+        let arguments = |number: usize| ["--replication-members", &members, "--replication-self", &addresses[number]];
+        self.arguments.extend(arguments(0).map(str::to_owned));
+        for number in [1, 2] {
+            let name = format!("{}-{number}", self.name).leak();
+            self.peers.push(Self::start(name, None, self.library.as_deref(), &arguments(number)));
+        }
+    }
+
     /// Starts the members of a replicated store, and waits until they serve requests.
-    pub fn group(names: [&'static str; 3]) -> [Self; 3] {
-        let peers = names.map(|_| own_address().to_string());
-        let members = peers.join(",");
-        let start = |number: usize| {
-            let arguments = ["--replication-members", &members, "--replication-self", &peers[number]];
-            Self::start(names[number], None, None, &arguments)
-        };
-        let mut group = [0, 1, 2].map(start);
-        // Start the members in parallel, because a member is not ready until the others run.
-        std::thread::scope(|scope| group.iter_mut().for_each(|server| drop(scope.spawn(|| server.run()))));
-        group
+    pub fn group(name: &'static str, library: Option<&Path>) -> [Self; 3] {
+        let mut first = Self::start(name, None, library, &[]);
+        first.add_peers();
+        first.run();
+        let (second, third) = (first.peers.remove(0), first.peers.remove(0));
+        [first, second, third]
     }
 
     /// A server that already runs inside the test's process and stops when `inside` is dropped.
@@ -168,11 +186,18 @@ impl Server {
         self.program = program("kvs-server");
     }
 
-    /// Starts the process and waits until it serves requests.
+    /// Starts the process and those of new peers, and waits until they serve requests.
     pub fn run(&mut self) {
         if self.inside.is_some() {
             return;
         }
+        self.peers.iter_mut().filter(|peer| peer.child.is_none()).for_each(Self::spawn);
+        self.spawn();
+        self.wait_until_ready();
+        self.peers.iter_mut().for_each(Self::wait_until_ready);
+    }
+
+    fn spawn(&mut self) {
         let log = File::options().create(true).append(true).open(self.directory.join("log")).unwrap();
         let mut command = Command::new(&self.program);
         for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("KVS_")) {
@@ -183,6 +208,9 @@ impl Server {
         }
         command.args(&self.arguments).stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
         self.child = Some(command.spawn().unwrap());
+    }
+
+    fn wait_until_ready(&mut self) {
         until(&format!("{} serves", self.name), || {
             let ended = self.child.as_mut().unwrap().try_wait().unwrap();
             assert!(ended.is_none(), "{} ended: {}", self.name, self.log());
@@ -229,6 +257,12 @@ impl Server {
         fs::rename(self.directory.join("fault.new"), self.directory.join("fault")).unwrap();
     }
 
+    /// Sets the simulated disk fault of the server and of its peers.
+    pub fn fault_of_all(&mut self, text: &str) {
+        self.fault(text);
+        self.peers.iter_mut().for_each(|peer| peer.fault(text));
+    }
+
     /// The process id of the running server.
     pub fn pid(&self) -> Pid {
         Pid::from_child(self.child.as_ref().unwrap())
@@ -270,6 +304,11 @@ impl Server {
 impl Drop for Server {
     fn drop(&mut self) {
         self.kill();
+        if std::thread::panicking() {
+            let log = self.log();
+            let lines: Vec<&str> = log.lines().collect();
+            eprintln!("{}:\n{}", self.name, lines[lines.len().saturating_sub(LOG_LINES)..].join("\n"));
+        }
     }
 }
 
