@@ -4,7 +4,7 @@
 
 use std::process::Command;
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::clients::ask;
 use crate::group::{MEMBERS, Members};
@@ -55,9 +55,8 @@ fn assert_exits_and_keeps_its_data(members: &Members, victim: usize) {
     let file = members.directory.path().join("termination");
     let (code, _, log) = output(members.command(victim).arg("--termination-log").arg(&file));
     assert!(code.is_some_and(|code| code != 0), "{code:?}: {log}");
-    let termination: Value = serde_json::from_slice(&std::fs::read(file).unwrap()).unwrap();
-    assert_eq!(termination["cause"], "failure", "{termination}");
-    assert!(termination["message"].as_str().unwrap().contains("majority"), "no advice: {termination}");
+    let termination = std::fs::read_to_string(file).unwrap();
+    assert!(termination.starts_with("failure: ") && termination.contains("majority"), "no advice: {termination}");
     let search = Command::new("grep").args(["-rqF", MARKER]).arg(members.data(victim)).status().unwrap();
     assert!(search.success(), "the member has deleted its data: {log}");
 }
@@ -101,6 +100,6 @@ fn a_damaged_member_file_is_noticed() {
         members.take(victim).kill();
         let file = members.data(victim).join("raft/member.json");
         let content = std::fs::read(&file).unwrap();
-        std::fs::write(file, &content[..content.len() / 2]).unwrap();
+        std::fs::write(file, &content[..content.trim_ascii_end().len() / 2]).unwrap();
     });
 }

@@ -106,7 +106,7 @@ fn a_member_is_not_ready_while_it_has_no_leader() {
         others.iter().for_each(|number| members.take(*number).kill());
         let gauge = || members.with(last, |process| process.metric("kvs_ready"));
         poll("the last member is not ready", || (!members.is_ready(last) && gauge() == 0.0).then_some(()));
-        assert_eq!(members.admin(last, "/healthz").0, 200, "a restart would not bring a leader back");
+        assert_eq!(members.admin(last, "/livez").0, 200, "a restart would not bring a leader back");
         assert_eq!(members.status(last)["leader"], Value::Null);
         members.start_one(others[0]);
         poll("the member is ready again", || (members.is_ready(last) && gauge() == 1.0).then_some(()));

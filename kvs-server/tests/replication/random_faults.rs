@@ -107,10 +107,9 @@ fn run_history(network: Network, passes: usize) {
     work_during(&members, |histories| {
         for _ in 0..passes {
             for (fault, certain) in shuffled(random, FAULTS).into_iter().zip(shuffled(random, [0, 1, 2, 3, 4])) {
-                let kinds = IMPAIRMENTS.iter().enumerate();
-                let drawn =
-                    kinds.filter_map(|(kind, draw)| (random.below(4) == 0 || kind == certain).then(|| draw(random)));
-                let impairments: Vec<Impairment> = drawn.collect();
+                let kinds: Vec<usize> =
+                    (0..IMPAIRMENTS.len()).filter(|kind| random.below(4) == 0 || *kind == certain).collect();
+                let impairments: Vec<Impairment> = kinds.into_iter().map(|kind| IMPAIRMENTS[kind](random)).collect();
                 eprintln!("{fault:?} with {impairments:?}");
                 impair(&members, &impairments);
                 histories.wait_for_writes(WRITES);
