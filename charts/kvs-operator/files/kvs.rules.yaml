@@ -73,7 +73,7 @@ groups:
       runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsnotready
       summary: A server is running but not ready.
   - alert: KvsNoLeader
-    expr: sum by (cluster, namespace, kvsstore, pod, instance) (rate(kvs_request_errors_total{code="no_leader"}[2m])) > 0
+    expr: sum by (cluster, namespace, kvsstore, pod, instance) (rate(kvs_request_errors_total{code="no_leader"}[2m])) > 0 or (max by (cluster, namespace, kvsstore, pod, instance) (kvs_ready == 0 and kvs_replication_members > 1) unless on (cluster, namespace, kvsstore) (kvs_ready == 1 and kvs_replication_members > 1))
     for: 2m
     labels:
       severity: critical
@@ -99,6 +99,15 @@ groups:
       description: '{{ $labels.member }} in the namespace ''{{ $labels.namespace }}'' has lacked more than 1,000 log entries for 10 minutes. The store may stop if it loses another member.'
       runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsmemberbehind
       summary: A member of a replicated store lacks many log entries.
+  - alert: KvsClocksDiffer
+    expr: max by (cluster, namespace, kvsstore) (abs(kvs_replication_clock_offset_seconds)) > 1
+    for: 5m
+    labels:
+      severity: warning
+    annotations:
+      description: For 5 minutes, the clocks of two members of {{ $labels.namespace }}/{{ $labels.kvsstore }} have differed by more than 1 s. Keys expire early if the member whose clock is ahead becomes the leader.
+      runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsclocksdiffer
+      summary: The clocks of the members of a replicated store differ.
   - alert: KvsErrorBudgetBurn
     expr: (kvs:requests_failed:ratio_rate1h > 14.4 * 0.001 and kvs:requests_failed:ratio_rate5m > 14.4 * 0.001 and kvs:requests_failed:increase1h >= 10) or (kvs:requests_failed:ratio_rate6h > 6 * 0.001 and kvs:requests_failed:ratio_rate30m > 6 * 0.001 and kvs:requests_failed:increase6h >= 10)
     for: 2m

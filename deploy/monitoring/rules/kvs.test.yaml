@@ -33,6 +33,9 @@ tests:
     alertname: KvsStoreUnwatched
     exp_alerts: []
   - eval_time: 5m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
+  - eval_time: 5m
     alertname: KvsLatencyBudgetBurn
     exp_alerts: []
   - eval_time: 5m
@@ -193,6 +196,9 @@ tests:
     alertname: KvsStoreUnwatched
     exp_alerts: []
   - eval_time: 5m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
+  - eval_time: 5m
     alertname: KvsLatencyBudgetBurn
     exp_alerts: []
   - eval_time: 5m
@@ -344,6 +350,9 @@ tests:
     exp_alerts: []
   - eval_time: 15m
     alertname: KvsMemberBehind
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsClocksDiffer
     exp_alerts: []
   - eval_time: 15m
     alertname: KvsErrorBudgetBurn
@@ -535,6 +544,9 @@ tests:
     exp_alerts: []
   - eval_time: 15m
     alertname: KvsMemberBehind
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsClocksDiffer
     exp_alerts: []
   - eval_time: 15m
     alertname: KvsErrorBudgetBurn
@@ -769,6 +781,9 @@ tests:
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 40m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
+  - eval_time: 40m
     alertname: KvsErrorBudgetBurn
     exp_alerts: []
   - eval_time: 40m
@@ -1000,6 +1015,9 @@ tests:
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 440m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
+  - eval_time: 440m
     alertname: KvsErrorBudgetBurn
     exp_alerts: []
   - eval_time: 440m
@@ -1193,6 +1211,9 @@ tests:
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 40m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
+  - eval_time: 40m
     alertname: KvsErrorBudgetBurn
     exp_alerts: []
   - eval_time: 40m
@@ -1368,6 +1389,9 @@ tests:
     alertname: KvsStoreUnwatched
     exp_alerts: []
   - eval_time: 10m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
+  - eval_time: 10m
     alertname: KvsLatencyBudgetBurn
     exp_alerts: []
   - eval_time: 10m
@@ -1531,6 +1555,9 @@ tests:
     alertname: KvsStoreUnwatched
     exp_alerts: []
   - eval_time: 10m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
+  - eval_time: 10m
     alertname: KvsRequestsHang
     exp_alerts: []
   - eval_time: 10m
@@ -1671,6 +1698,189 @@ tests:
   - eval_time: 6m
     alertname: KvsNoLeader
     exp_alerts: []
+- name: 'KvsNoLeader fires: no member is ready, so no request arrives'
+  interval: 1m
+  input_series:
+  - series: kvs_ready{job="kvs-server",namespace="shop",kvsstore="orders",pod="orders-0",instance="10.0.0.1:9090"}
+    values: 1x4 0x20
+  - series: kvs_replication_members{job="kvs-server",namespace="shop",kvsstore="orders",pod="orders-0",instance="10.0.0.1:9090"}
+    values: 3x30
+  - series: up{job="kvs-server",namespace="shop",kvsstore="orders",pod="orders-0",instance="10.0.0.1:9090"}
+    values: 1x5000
+  - series: up{job="kvs-operator",namespace="kvs-system",pod="kvs-operator-0",instance="10.0.0.2:9090"}
+    values: 1x5000
+  - series: kvs_operator_leader{job="kvs-operator",namespace="kvs-system",pod="kvs-operator-0",instance="10.0.0.2:9090"}
+    values: 1x5000
+  alert_rule_test:
+  - eval_time: 8m
+    alertname: KvsNoLeader
+    exp_alerts:
+    - exp_labels:
+        instance: 10.0.0.1:9090
+        kvsstore: orders
+        namespace: shop
+        pod: orders-0
+        severity: critical
+      exp_annotations:
+        description: Reads and writes on shop/orders-0 have failed for 2 minutes because most members of the store are down or unreachable.
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsnoleader
+        summary: A replicated store has no leader.
+  - eval_time: 8m
+    alertname: KvsMetricsAbsent
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsStoreUnwatched
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsRequestsHang
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsFsyncSlow
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsFsyncVerySlow
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsWriteStalls
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsStoreFailed
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsCorruption
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsInternalErrors
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsReadOnly
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsDataFilesMissing
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsDiskSpaceLow
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsDiskWillFill
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsCompactionFailing
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsCompactionStuck
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsSpaceAmplification
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsPoolSaturated
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsPoolRejectingWork
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsPoolPanics
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsCpuSaturated
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsConnectionsNearLimit
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsConnectionsExhausted
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsAcceptErrors
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsDescriptorsLow
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsLargeRequestsFillMemory
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsAuthFailures
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsRequestsForbidden
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsHandshakesFailing
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsCertificateExpiresSoon
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsCertificateExpires
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsConfigReloadFailed
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsRestarting
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsRestartsOften
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsScrapesFailing
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsVersionSkew
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsOperatorDown
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsOperatorNoLeader
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsOperatorTwoLeaders
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsOperatorReconcileErrors
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsOperatorStoresFailing
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsOperatorWatchErrors
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsBackupFailed
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsBackupStoreReplaced
+    exp_alerts: []
+  - eval_time: 8m
+    alertname: KvsBackupLate
+    exp_alerts: []
+- name: 'KvsNoLeader stays quiet: one member catches up while another one serves'
+  interval: 1m
+  input_series:
+  - series: kvs_ready{job="kvs-server",namespace="shop",kvsstore="orders",pod="orders-0",instance="10.0.0.1:9090"}
+    values: 1x4 0x20
+  - series: kvs_replication_members{job="kvs-server",namespace="shop",kvsstore="orders",pod="orders-0",instance="10.0.0.1:9090"}
+    values: 3x30
+  - series: kvs_ready{job="kvs-server",namespace="shop",kvsstore="orders",pod="orders-1"}
+    values: 1x30
+  - series: kvs_replication_members{job="kvs-server",namespace="shop",kvsstore="orders",pod="orders-1"}
+    values: 3x30
+  - series: up{job="kvs-server",namespace="shop",kvsstore="orders",pod="orders-0",instance="10.0.0.1:9090"}
+    values: 1x5000
+  - series: up{job="kvs-operator",namespace="kvs-system",pod="kvs-operator-0",instance="10.0.0.2:9090"}
+    values: 1x5000
+  - series: kvs_operator_leader{job="kvs-operator",namespace="kvs-system",pod="kvs-operator-0",instance="10.0.0.2:9090"}
+    values: 1x5000
+  alert_rule_test:
+  - eval_time: 8m
+    alertname: KvsNoLeader
+    exp_alerts: []
 - name: KvsQuorumAtRisk fires
   interval: 1m
   input_series:
@@ -1701,6 +1911,9 @@ tests:
     exp_alerts: []
   - eval_time: 15m
     alertname: KvsStoreUnwatched
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsClocksDiffer
     exp_alerts: []
   - eval_time: 15m
     alertname: KvsErrorBudgetBurn
@@ -1910,6 +2123,9 @@ tests:
     alertname: KvsStoreUnwatched
     exp_alerts: []
   - eval_time: 15m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
+  - eval_time: 15m
     alertname: KvsErrorBudgetBurn
     exp_alerts: []
   - eval_time: 15m
@@ -2100,6 +2316,9 @@ tests:
     alertname: KvsStoreUnwatched
     exp_alerts: []
   - eval_time: 15m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
+  - eval_time: 15m
     alertname: KvsErrorBudgetBurn
     exp_alerts: []
   - eval_time: 15m
@@ -2240,6 +2459,213 @@ tests:
   - eval_time: 15m
     alertname: KvsBackupLate
     exp_alerts: []
+- name: KvsClocksDiffer fires
+  interval: 1m
+  input_series:
+  - series: kvs_replication_clock_offset_seconds{job="kvs-server",namespace="shop",kvsstore="orders",pod="orders-0",instance="10.0.0.1:9090",member="orders-1"}
+    values: 0.01x20
+  - series: kvs_replication_clock_offset_seconds{job="kvs-server",namespace="shop",kvsstore="orders",pod="orders-0",instance="10.0.0.1:9090",member="orders-2"}
+    values: -2x20
+  - series: up{job="kvs-server",namespace="shop",kvsstore="orders",pod="orders-0",instance="10.0.0.1:9090"}
+    values: 1x5000
+  - series: up{job="kvs-operator",namespace="kvs-system",pod="kvs-operator-0",instance="10.0.0.2:9090"}
+    values: 1x5000
+  - series: kvs_operator_leader{job="kvs-operator",namespace="kvs-system",pod="kvs-operator-0",instance="10.0.0.2:9090"}
+    values: 1x5000
+  alert_rule_test:
+  - eval_time: 10m
+    alertname: KvsClocksDiffer
+    exp_alerts:
+    - exp_labels:
+        kvsstore: orders
+        namespace: shop
+        severity: warning
+      exp_annotations:
+        description: For 5 minutes, the clocks of two members of shop/orders have differed by more than 1 s. Keys expire early if the member whose clock is ahead becomes the leader.
+        runbook_url: https://kvs.aryavarth.io/docs/runbooks.md#kvsclocksdiffer
+        summary: The clocks of the members of a replicated store differ.
+  - eval_time: 10m
+    alertname: KvsDown
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsMetricsAbsent
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsStoreUnwatched
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsNotReady
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsNoLeader
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsQuorumAtRisk
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsMemberBehind
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsErrorBudgetBurn
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsErrorBudgetSlowBurn
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsLatencyBudgetBurn
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsLatencyBudgetSlowBurn
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsRequestsHang
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsFsyncSlow
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsFsyncVerySlow
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsWriteStalls
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsStoreFailed
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsCorruption
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsInternalErrors
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsReadOnly
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsDataFilesMissing
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsDiskSpaceLow
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsDiskWillFill
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsCompactionFailing
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsCompactionStuck
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsSpaceAmplification
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsPoolSaturated
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsPoolRejectingWork
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsPoolPanics
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsCpuSaturated
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsConnectionsNearLimit
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsConnectionsExhausted
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsAcceptErrors
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsDescriptorsLow
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsLargeRequestsFillMemory
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsAuthFailures
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsRequestsForbidden
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsHandshakesFailing
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsCertificateExpiresSoon
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsCertificateExpires
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsConfigReloadFailed
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsRestarting
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsRestartsOften
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsScrapesFailing
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsVersionSkew
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsOperatorDown
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsOperatorNoLeader
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsOperatorTwoLeaders
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsStoreNotReady
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsStoreDegraded
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsOperatorReconcileErrors
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsOperatorStoresFailing
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsOperatorWatchErrors
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsBackupFailed
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsBackupStoreReplaced
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsBackupLate
+    exp_alerts: []
+- name: KvsClocksDiffer stays quiet
+  interval: 1m
+  input_series:
+  - series: kvs_replication_clock_offset_seconds{job="kvs-server",namespace="shop",kvsstore="orders",pod="orders-0",instance="10.0.0.1:9090",member="orders-1"}
+    values: 0.9x20
+  - series: kvs_replication_clock_offset_seconds{job="kvs-server",namespace="shop",kvsstore="orders",pod="orders-0",instance="10.0.0.1:9090",member="orders-2"}
+    values: 0x6 3600x2 0x20
+  - series: up{job="kvs-server",namespace="shop",kvsstore="orders",pod="orders-0",instance="10.0.0.1:9090"}
+    values: 1x5000
+  - series: up{job="kvs-operator",namespace="kvs-system",pod="kvs-operator-0",instance="10.0.0.2:9090"}
+    values: 1x5000
+  - series: kvs_operator_leader{job="kvs-operator",namespace="kvs-system",pod="kvs-operator-0",instance="10.0.0.2:9090"}
+    values: 1x5000
+  alert_rule_test:
+  - eval_time: 10m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
 - name: KvsErrorBudgetBurn fires
   interval: 1m
   input_series:
@@ -2276,6 +2702,9 @@ tests:
     exp_alerts: []
   - eval_time: 15m
     alertname: KvsMemberBehind
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsClocksDiffer
     exp_alerts: []
   - eval_time: 15m
     alertname: KvsLatencyBudgetBurn
@@ -2446,6 +2875,9 @@ tests:
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 15m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
+  - eval_time: 15m
     alertname: KvsLatencyBudgetBurn
     exp_alerts: []
   - eval_time: 15m
@@ -2578,6 +3010,9 @@ tests:
     exp_alerts: []
   - eval_time: 115m
     alertname: KvsMemberBehind
+    exp_alerts: []
+  - eval_time: 115m
+    alertname: KvsClocksDiffer
     exp_alerts: []
   - eval_time: 115m
     alertname: KvsLatencyBudgetBurn
@@ -2714,6 +3149,9 @@ tests:
     exp_alerts: []
   - eval_time: 70m
     alertname: KvsMemberBehind
+    exp_alerts: []
+  - eval_time: 70m
+    alertname: KvsClocksDiffer
     exp_alerts: []
   - eval_time: 70m
     alertname: KvsLatencyBudgetBurn
@@ -2890,6 +3328,9 @@ tests:
     exp_alerts: []
   - eval_time: 15m
     alertname: KvsMemberBehind
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsClocksDiffer
     exp_alerts: []
   - eval_time: 15m
     alertname: KvsErrorBudgetBurn
@@ -3077,6 +3518,9 @@ tests:
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 15m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
+  - eval_time: 15m
     alertname: KvsErrorBudgetBurn
     exp_alerts: []
   - eval_time: 15m
@@ -3226,6 +3670,9 @@ tests:
     exp_alerts: []
   - eval_time: 70m
     alertname: KvsMemberBehind
+    exp_alerts: []
+  - eval_time: 70m
+    alertname: KvsClocksDiffer
     exp_alerts: []
   - eval_time: 70m
     alertname: KvsErrorBudgetBurn
@@ -3412,6 +3859,9 @@ tests:
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 10m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
+  - eval_time: 10m
     alertname: KvsErrorBudgetBurn
     exp_alerts: []
   - eval_time: 10m
@@ -3580,6 +4030,9 @@ tests:
     exp_alerts: []
   - eval_time: 20m
     alertname: KvsMemberBehind
+    exp_alerts: []
+  - eval_time: 20m
+    alertname: KvsClocksDiffer
     exp_alerts: []
   - eval_time: 20m
     alertname: KvsErrorBudgetBurn
@@ -3798,6 +4251,9 @@ tests:
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 20m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
+  - eval_time: 20m
     alertname: KvsErrorBudgetBurn
     exp_alerts: []
   - eval_time: 20m
@@ -4008,6 +4464,9 @@ tests:
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 20m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
+  - eval_time: 20m
     alertname: KvsErrorBudgetBurn
     exp_alerts: []
   - eval_time: 20m
@@ -4178,6 +4637,9 @@ tests:
     exp_alerts: []
   - eval_time: 5m
     alertname: KvsMemberBehind
+    exp_alerts: []
+  - eval_time: 5m
+    alertname: KvsClocksDiffer
     exp_alerts: []
   - eval_time: 5m
     alertname: KvsLatencyBudgetBurn
@@ -4381,6 +4843,9 @@ tests:
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 10m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
+  - eval_time: 10m
     alertname: KvsLatencyBudgetBurn
     exp_alerts: []
   - eval_time: 10m
@@ -4574,6 +5039,9 @@ tests:
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 30m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
+  - eval_time: 30m
     alertname: KvsLatencyBudgetBurn
     exp_alerts: []
   - eval_time: 30m
@@ -4750,6 +5218,9 @@ tests:
     exp_alerts: []
   - eval_time: 10m
     alertname: KvsMemberBehind
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsClocksDiffer
     exp_alerts: []
   - eval_time: 10m
     alertname: KvsLatencyBudgetBurn
@@ -4945,6 +5416,9 @@ tests:
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 10m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
+  - eval_time: 10m
     alertname: KvsFsyncSlow
     exp_alerts: []
   - eval_time: 10m
@@ -5109,6 +5583,9 @@ tests:
     exp_alerts: []
   - eval_time: 10m
     alertname: KvsMemberBehind
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsClocksDiffer
     exp_alerts: []
   - eval_time: 10m
     alertname: KvsErrorBudgetBurn
@@ -5309,6 +5786,9 @@ tests:
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 20m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
+  - eval_time: 20m
     alertname: KvsFsyncSlow
     exp_alerts: []
   - eval_time: 20m
@@ -5485,6 +5965,9 @@ tests:
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 60m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
+  - eval_time: 60m
     alertname: KvsFsyncSlow
     exp_alerts: []
   - eval_time: 60m
@@ -5657,6 +6140,9 @@ tests:
     exp_alerts: []
   - eval_time: 30m
     alertname: KvsMemberBehind
+    exp_alerts: []
+  - eval_time: 30m
+    alertname: KvsClocksDiffer
     exp_alerts: []
   - eval_time: 30m
     alertname: KvsErrorBudgetBurn
@@ -5843,6 +6329,9 @@ tests:
     exp_alerts: []
   - eval_time: 40m
     alertname: KvsMemberBehind
+    exp_alerts: []
+  - eval_time: 40m
+    alertname: KvsClocksDiffer
     exp_alerts: []
   - eval_time: 40m
     alertname: KvsErrorBudgetBurn
@@ -6034,6 +6523,9 @@ tests:
     exp_alerts: []
   - eval_time: 60m
     alertname: KvsMemberBehind
+    exp_alerts: []
+  - eval_time: 60m
+    alertname: KvsClocksDiffer
     exp_alerts: []
   - eval_time: 60m
     alertname: KvsErrorBudgetBurn
@@ -6243,6 +6735,9 @@ tests:
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 20m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
+  - eval_time: 20m
     alertname: KvsFsyncSlow
     exp_alerts: []
   - eval_time: 20m
@@ -6428,6 +6923,9 @@ tests:
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 20m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
+  - eval_time: 20m
     alertname: KvsFsyncSlow
     exp_alerts: []
   - eval_time: 20m
@@ -6605,6 +7103,9 @@ tests:
     exp_alerts: []
   - eval_time: 10m
     alertname: KvsMemberBehind
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsClocksDiffer
     exp_alerts: []
   - eval_time: 10m
     alertname: KvsLatencyBudgetBurn
@@ -6801,6 +7302,9 @@ tests:
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 20m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
+  - eval_time: 20m
     alertname: KvsErrorBudgetBurn
     exp_alerts: []
   - eval_time: 20m
@@ -6986,6 +7490,9 @@ tests:
     exp_alerts: []
   - eval_time: 15m
     alertname: KvsMemberBehind
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsClocksDiffer
     exp_alerts: []
   - eval_time: 15m
     alertname: KvsErrorBudgetBurn
@@ -7188,6 +7695,9 @@ tests:
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 15m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
+  - eval_time: 15m
     alertname: KvsErrorBudgetBurn
     exp_alerts: []
   - eval_time: 15m
@@ -7384,6 +7894,9 @@ tests:
     exp_alerts: []
   - eval_time: 15m
     alertname: KvsMemberBehind
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsClocksDiffer
     exp_alerts: []
   - eval_time: 15m
     alertname: KvsErrorBudgetBurn
@@ -7587,6 +8100,9 @@ tests:
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 15m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
+  - eval_time: 15m
     alertname: KvsErrorBudgetBurn
     exp_alerts: []
   - eval_time: 15m
@@ -7782,6 +8298,9 @@ tests:
     exp_alerts: []
   - eval_time: 15m
     alertname: KvsMemberBehind
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsClocksDiffer
     exp_alerts: []
   - eval_time: 15m
     alertname: KvsLatencyBudgetBurn
@@ -7982,6 +8501,9 @@ tests:
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 20m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
+  - eval_time: 20m
     alertname: KvsErrorBudgetBurn
     exp_alerts: []
   - eval_time: 20m
@@ -8179,6 +8701,9 @@ tests:
     exp_alerts: []
   - eval_time: 20m
     alertname: KvsMemberBehind
+    exp_alerts: []
+  - eval_time: 20m
+    alertname: KvsClocksDiffer
     exp_alerts: []
   - eval_time: 20m
     alertname: KvsErrorBudgetBurn
@@ -8382,6 +8907,9 @@ tests:
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 20m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
+  - eval_time: 20m
     alertname: KvsErrorBudgetBurn
     exp_alerts: []
   - eval_time: 20m
@@ -8577,6 +9105,9 @@ tests:
     exp_alerts: []
   - eval_time: 30m
     alertname: KvsMemberBehind
+    exp_alerts: []
+  - eval_time: 30m
+    alertname: KvsClocksDiffer
     exp_alerts: []
   - eval_time: 30m
     alertname: KvsErrorBudgetBurn
@@ -8793,6 +9324,9 @@ tests:
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 30m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
+  - eval_time: 30m
     alertname: KvsErrorBudgetBurn
     exp_alerts: []
   - eval_time: 30m
@@ -9005,6 +9539,9 @@ tests:
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 15m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
+  - eval_time: 15m
     alertname: KvsErrorBudgetBurn
     exp_alerts: []
   - eval_time: 15m
@@ -9191,6 +9728,9 @@ tests:
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 15m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
+  - eval_time: 15m
     alertname: KvsLatencyBudgetBurn
     exp_alerts: []
   - eval_time: 15m
@@ -9368,6 +9908,9 @@ tests:
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 15m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
+  - eval_time: 15m
     alertname: KvsLatencyBudgetBurn
     exp_alerts: []
   - eval_time: 15m
@@ -9522,6 +10065,9 @@ tests:
     exp_alerts: []
   - eval_time: 15m
     alertname: KvsMemberBehind
+    exp_alerts: []
+  - eval_time: 15m
+    alertname: KvsClocksDiffer
     exp_alerts: []
   - eval_time: 15m
     alertname: KvsLatencyBudgetBurn
@@ -9700,6 +10246,9 @@ tests:
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 15m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
+  - eval_time: 15m
     alertname: KvsLatencyBudgetBurn
     exp_alerts: []
   - eval_time: 15m
@@ -9871,6 +10420,9 @@ tests:
     exp_alerts: []
   - eval_time: 170m
     alertname: KvsMemberBehind
+    exp_alerts: []
+  - eval_time: 170m
+    alertname: KvsClocksDiffer
     exp_alerts: []
   - eval_time: 170m
     alertname: KvsLatencyBudgetBurn
@@ -10049,6 +10601,9 @@ tests:
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 25m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
+  - eval_time: 25m
     alertname: KvsLatencyBudgetBurn
     exp_alerts: []
   - eval_time: 25m
@@ -10222,6 +10777,9 @@ tests:
     exp_alerts: []
   - eval_time: 80m
     alertname: KvsMemberBehind
+    exp_alerts: []
+  - eval_time: 80m
+    alertname: KvsClocksDiffer
     exp_alerts: []
   - eval_time: 80m
     alertname: KvsErrorBudgetBurn
@@ -10421,6 +10979,9 @@ tests:
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 10m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
+  - eval_time: 10m
     alertname: KvsErrorBudgetBurn
     exp_alerts: []
   - eval_time: 10m
@@ -10607,6 +11168,9 @@ tests:
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 10m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
+  - eval_time: 10m
     alertname: KvsErrorBudgetBurn
     exp_alerts: []
   - eval_time: 10m
@@ -10780,6 +11344,9 @@ tests:
     exp_alerts: []
   - eval_time: 30m
     alertname: KvsMemberBehind
+    exp_alerts: []
+  - eval_time: 30m
+    alertname: KvsClocksDiffer
     exp_alerts: []
   - eval_time: 30m
     alertname: KvsErrorBudgetBurn
@@ -10981,6 +11548,9 @@ tests:
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 10m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
+  - eval_time: 10m
     alertname: KvsErrorBudgetBurn
     exp_alerts: []
   - eval_time: 10m
@@ -11160,6 +11730,9 @@ tests:
     exp_alerts: []
   - eval_time: 10m
     alertname: KvsMemberBehind
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsClocksDiffer
     exp_alerts: []
   - eval_time: 10m
     alertname: KvsErrorBudgetBurn
@@ -11385,6 +11958,9 @@ tests:
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 14m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
+  - eval_time: 14m
     alertname: KvsErrorBudgetBurn
     exp_alerts: []
   - eval_time: 14m
@@ -11570,6 +12146,9 @@ tests:
     alertname: KvsNotReady
     exp_alerts: []
   - eval_time: 30m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
+  - eval_time: 30m
     alertname: KvsErrorBudgetBurn
     exp_alerts: []
   - eval_time: 30m
@@ -11749,6 +12328,9 @@ tests:
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 30m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
+  - eval_time: 30m
     alertname: KvsErrorBudgetBurn
     exp_alerts: []
   - eval_time: 30m
@@ -11926,6 +12508,9 @@ tests:
     exp_alerts: []
   - eval_time: 30m
     alertname: KvsMemberBehind
+    exp_alerts: []
+  - eval_time: 30m
+    alertname: KvsClocksDiffer
     exp_alerts: []
   - eval_time: 30m
     alertname: KvsErrorBudgetBurn
@@ -12108,6 +12693,9 @@ tests:
     exp_alerts: []
   - eval_time: 40m
     alertname: KvsMemberBehind
+    exp_alerts: []
+  - eval_time: 40m
+    alertname: KvsClocksDiffer
     exp_alerts: []
   - eval_time: 40m
     alertname: KvsErrorBudgetBurn
@@ -12317,6 +12905,9 @@ tests:
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 10m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
+  - eval_time: 10m
     alertname: KvsErrorBudgetBurn
     exp_alerts: []
   - eval_time: 10m
@@ -12506,6 +13097,9 @@ tests:
     exp_alerts: []
   - eval_time: 10m
     alertname: KvsMemberBehind
+    exp_alerts: []
+  - eval_time: 10m
+    alertname: KvsClocksDiffer
     exp_alerts: []
   - eval_time: 10m
     alertname: KvsErrorBudgetBurn
@@ -12703,6 +13297,9 @@ tests:
     alertname: KvsMemberBehind
     exp_alerts: []
   - eval_time: 70m
+    alertname: KvsClocksDiffer
+    exp_alerts: []
+  - eval_time: 70m
     alertname: KvsErrorBudgetBurn
     exp_alerts: []
   - eval_time: 70m
@@ -12890,6 +13487,9 @@ tests:
     exp_alerts: []
   - eval_time: 70m
     alertname: KvsMemberBehind
+    exp_alerts: []
+  - eval_time: 70m
+    alertname: KvsClocksDiffer
     exp_alerts: []
   - eval_time: 70m
     alertname: KvsErrorBudgetBurn
