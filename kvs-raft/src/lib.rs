@@ -11,6 +11,8 @@
 //! The openraft crate implements the Raft protocol. No other crate of this project uses openraft's types.
 
 mod busy;
+#[cfg(test)]
+mod compatibility;
 mod dispatch;
 mod election;
 mod entry;

@@ -1,0 +1,75 @@
+//! Tests that a member stops when it can't go on: after a panic, and when a newer member sends what it does not know.
+
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::TcpStream;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kvs_engine::{Completion, KvsEngine as _, Observer, Operation, Options};
+use kvs_raft::{Group, ReplicatedStore};
+use serde_json::{Value, json};
+
+use crate::group::{Members, retry, wait_for};
+
+/// Opens the only member of a group, without a secret.
+fn open(members: &Members, options: Options) -> ReplicatedStore {
+    let own = members.addresses[0].clone();
+    let group = Group { members: vec![own.clone()], own, secrets: Vec::new(), is_founded: false };
+    let store = ReplicatedStore::open(&members.data(0), options, group).unwrap();
+    wait_for("the member is ready", || store.is_ready());
+    store
+}
+
+/// Sends a request as another member would.
+fn call(members: &Members, request: &Value) -> Value {
+    let (mut stream, mut line) = (TcpStream::connect(&members.addresses[0]).unwrap(), String::new());
+    writeln!(stream, "{request}").unwrap();
+    BufReader::new(stream).read_line(&mut line).unwrap();
+    serde_json::from_str(&line).unwrap()
+}
+
+#[test]
+fn a_panic_in_a_task_of_openraft_is_fatal() {
+    /// openraft's task that applies entries calls this observer.
+    struct Panicking;
+    impl Observer for Panicking {
+        fn replicated(&self, _: Duration) {
+            panic!("a planted bug");
+        }
+    }
+    let members = Members::new(1);
+    let store = open(&members, Options { observer: Arc::new(Panicking), ..Options::default() });
+    store.submit(Operation::Set { key: b"key".into(), value: b"value".into() }, Completion::call(drop));
+    wait_for("the member fails", || store.fatal().is_some());
+    assert!(store.fatal().unwrap().to_string().contains("a panic at"), "{:?}", store.fatal());
+    assert!(!store.is_ready());
+}
+
+#[test]
+fn unknown_operations_and_fields_never_reach_the_log() {
+    let members = Members::new(1);
+    let unknown = [json!({"publish": {"key": "key"}}), json!({"set": {"key": "key", "value": "other", "database": 1}})];
+    for operation in unknown {
+        let store = open(&members, Options::default());
+        retry(|| store.set("key", "value"));
+        assert!(call(&members, &json!({"submit": [operation]}))["refused"].is_string());
+        assert_eq!(store.fatal(), None);
+
+        let (term, index) = store.status().last_entry.unwrap();
+        let (last, next) =
+            (json!({"leader_id": term, "index": index}), json!({"leader_id": term + 1, "index": index + 1}));
+        let payload = json!({"Normal": {"at": 0, "maxValueBytes": 100, "operations": [operation]}});
+        let append = json!({
+            "vote": {"leader_id": {"term": term + 1, "voted_for": 7}, "committed": true},
+            "prev_log_id": last,
+            "entries": [{"log_id": next, "payload": payload}],
+            "leader_commit": next,
+        });
+        assert!(call(&members, &json!({"append": append}))["refused"].is_string());
+        assert!(store.fatal().unwrap().to_string().contains("upgrade this server"));
+        store.close().unwrap();
+    }
+    let store = open(&members, Options::default());
+    assert_eq!(retry(|| store.get("key")), Some(b"value".to_vec()));
+    store.close().unwrap();
+}
