@@ -6,6 +6,7 @@
 //! Each campaign begins with a pre-vote, which changes nothing if the others still have a leader.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver as _;
@@ -28,7 +29,10 @@ pub(crate) async fn watch(node: Arc<Node>) {
     loop {
         sleep(TICK).await;
         let metrics = receiver.borrow_watched().clone();
-        if std::mem::replace(&mut term, metrics.current_term) != metrics.current_term {
+        // openraft reports a new term only after the fsync of the vote. A campaign that began during that fsync would
+        // depose the winner.
+        let newest_term = metrics.current_term.max(node.requested_term.load(Ordering::Relaxed));
+        if std::mem::replace(&mut term, newest_term) != newest_term {
             pause = Duration::ZERO;
         }
         pause += TICK;

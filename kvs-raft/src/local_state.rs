@@ -152,18 +152,9 @@ impl LocalState {
         self.metadata.locked().vote.map_or(0, |vote| vote.term)
     }
 
-    /// Records a vote. Within a term, a vote changes only when the winner becomes known. Raft does not need that to be
-    /// durable, so it is not written until the next change.
-    ///
-    /// # Errors
-    /// As [`change`](Self::change).
-    pub(crate) fn save_vote(&self, vote: &Vote) -> io::Result<()> {
-        if vote.is_committed() && vote.leader_id().term == self.term() {
-            let _changing = self.changing.locked();
-            self.metadata.locked().set_vote(vote);
-            return Ok(());
-        }
-        self.change(|metadata| metadata.set_vote(vote))
+    /// Records a vote in memory only.
+    pub(crate) fn remember_vote(&self, vote: &Vote) {
+        self.metadata.locked().set_vote(vote);
     }
 
     /// The free space on the disk; `u64::MAX` if the query fails.
@@ -248,7 +239,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let local = LocalState::new(directory.path().to_owned(), None);
         let vote = Vote::new_committed(7, 3);
-        local.save_vote(&vote).unwrap();
+        local.change(|metadata| metadata.set_vote(&vote)).unwrap();
         assert_eq!(Metadata::read(directory.path()).unwrap().unwrap().vote(), Some(vote));
         local.change(|metadata| metadata.set_purged(&LogId::new_term_index(6, 9))).unwrap();
         let again = Metadata::read(directory.path()).unwrap().unwrap();
@@ -261,7 +252,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let local = LocalState::new(directory.path().to_owned(), None);
         local.change(|metadata| metadata.store = Some("store-1".to_owned())).unwrap();
-        local.save_vote(&Vote::new(7, 3)).unwrap();
+        local.change(|metadata| metadata.set_vote(&Vote::new(7, 3))).unwrap();
         let path = directory.path().join(METADATA_FILE);
         let intact = fs::read(&path).unwrap();
         for bit in 0..8 * intact.trim_ascii_end().len() {

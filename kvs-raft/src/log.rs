@@ -2,7 +2,7 @@
 //! purge position are written to `member.json`. Raft indexes start at 0 and the sequence numbers of a `FramedLog`
 //! start at 1, so `sequence = index + 1`.
 //!
-//! Invariant: an entry and a vote are durable before they are reported to openraft.
+//! Invariant: an entry, and the first vote of a term, are durable before they are reported to openraft.
 
 use std::collections::VecDeque;
 use std::io;
@@ -201,8 +201,14 @@ impl RaftLogStorage<Types> for RaftLog {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
+        // Within a term, a vote changes only when the winner becomes known. Raft does not need that to be durable, and
+        // the new leader would wait for two more fsyncs.
+        if vote.is_committed() && vote.leader_id().term == self.local.term() {
+            self.local.remember_vote(vote);
+            return Ok(());
+        }
         let (local, vote) = (Arc::clone(&self.local), *vote);
-        platform::blocking(move || local.save_vote(&vote)).await
+        platform::blocking(move || local.change(|metadata| metadata.set_vote(&vote))).await
     }
 
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<Types>) -> io::Result<()>

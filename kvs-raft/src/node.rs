@@ -36,6 +36,8 @@ pub(crate) struct Node {
     pub(crate) started_at: Instant,
     /// The number of new terms since the start.
     pub(crate) elections: AtomicU64,
+    /// The highest term for which another member has requested a vote.
+    pub(crate) requested_term: AtomicU64,
     /// Why this member can't found, join or change its group.
     pub(crate) problem: Mutex<Option<String>>,
 }
@@ -76,6 +78,7 @@ impl Node {
             forwarded: Arc::default(),
             started_at: Instant::now(),
             elections: AtomicU64::new(0),
+            requested_term: AtomicU64::new(0),
             problem: Mutex::default(),
         }))
     }

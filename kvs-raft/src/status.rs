@@ -59,7 +59,7 @@ pub(crate) fn is_voter(members: &Membership, node: u64) -> bool {
 impl Status {
     pub(crate) fn of(node: &Node) -> Self {
         let has_leader = !matches!(node.leader(), Leader::Unknown);
-        let metrics = node.raft.metrics().borrow_watched().clone();
+        let (contacts, metrics) = (node.network.contacts(), node.raft.metrics().borrow_watched().clone());
         let members = metrics.membership_config.membership();
         let end = metrics.last_log_index.map_or(0, |index| index + 1);
         let missing = |node: &u64| {
@@ -71,7 +71,11 @@ impl Status {
             let responds = |voter: &u64| {
                 last_response(voter).is_some_and(|at| at.into_inner().elapsed() < 2 * node.own.timing.silence())
             };
-            let counts = |voter: &u64| *voter == metrics.id || (responds(voter) && has_caught_up(&metrics, *voter));
+            // A rebuilt member replaces its former self at once, before the heartbeats of that one time out.
+            let is_there = |voter: &u64| contacts.values().any(|contact| contact.hello.node == *voter);
+            let counts = |voter: &u64| {
+                *voter == metrics.id || (responds(voter) && is_there(voter) && has_caught_up(&metrics, *voter))
+            };
             let responding = members.voter_ids().filter(counts).count();
             responding.saturating_sub(members.voter_ids().count() / 2 + 1)
         });

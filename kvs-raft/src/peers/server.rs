@@ -91,7 +91,10 @@ async fn serve(stream: Stream, node: &Arc<Node>) -> io::Result<()> {
             {
                 refuse("another member has newer entries".to_owned())
             }
-            Request::Vote(request) => start(async move { raft.vote(request).await.map(Response::Vote) }),
+            Request::Vote(request) => {
+                node.requested_term.fetch_max(request.vote.leader_id().term, Ordering::Relaxed);
+                start(async move { raft.vote(request).await.map(Response::Vote) })
+            }
             Request::PreVote(request) => start(async move { raft.pre_vote(request).await.map(Response::Vote) }),
             Request::TransferLeader(request) => {
                 start(async move { raft.handle_transfer_leader(request).await.map(|_| Response::Done) })

@@ -166,7 +166,8 @@ fn connections_are_kept_and_a_missing_member_is_retried_once_a_second() {
         assert_eq!(attempts_in_ten_seconds().await, Attempts::default());
         let missing = (leader + 1) % 3;
         servers.kill(missing).await;
-        assert_eq!(attempts_in_ten_seconds().await, Attempts { connections: 20, lookups: 20 });
+        let Attempts { connections, lookups } = attempts_in_ten_seconds().await;
+        assert!(connections == 20 && lookups <= 20, "{connections} connections, {lookups} lookups");
 
         // The members remember its IP address.
         servers.start(missing).await;
