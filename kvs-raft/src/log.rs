@@ -54,7 +54,9 @@ impl EntryCache {
         }
         self.bytes += bytes_of(&entry);
         self.entries.push_back(entry);
+        // Keep the newest entry even if it is large, because it is about to be sent and applied.
         while self.bytes > CACHE_BYTES
+            && self.entries.len() > 1
             && let Some(oldest) = self.entries.pop_front()
         {
             self.bytes -= bytes_of(&oldest);

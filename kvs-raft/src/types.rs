@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use kvs_engine::{Operation, Outcome};
 use openraft::raft::responder::Responder;
@@ -10,6 +10,7 @@ use openraft::{BasicNode, EntryPayload, OptionalSend, RaftTypeConfig};
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 
+use crate::lock::Lock as _;
 use crate::platform::Runtime;
 
 /// The type configuration of openraft.
@@ -57,7 +58,12 @@ pub(crate) fn entry_id(id: LogId) -> EntryId {
 /// text in their logs.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(transparent)]
-pub(crate) struct Proposal(Arc<RawValue>);
+pub(crate) struct Proposal {
+    text: Arc<RawValue>,
+    /// The result of [`check`](Self::check), until the entry is applied.
+    #[serde(skip)]
+    decoded: Arc<Mutex<Option<Batch<Operation>>>>,
+}
 
 /// Operations that are applied together.
 #[derive(Debug, Serialize, Deserialize)]
@@ -72,17 +78,27 @@ pub(crate) struct Batch<O> {
 
 impl Proposal {
     pub(crate) fn new(batch: &Batch<&RawValue>) -> Self {
-        Self(to_raw_value(batch).expect("numbers and JSON texts can be written as JSON").into())
+        let text = to_raw_value(batch).expect("numbers and JSON texts can be written as JSON").into();
+        Self { text, decoded: Arc::default() }
     }
 
     /// # Errors
     /// `InvalidData` if the entry can't be decoded, for example because a newer server version wrote it.
     pub(crate) fn batch(&self) -> io::Result<Batch<Operation>> {
-        Ok(serde_json::from_str(self.0.get())?)
+        let decoded = self.decoded.locked().take();
+        Ok(decoded.map_or_else(|| serde_json::from_str(self.text.get()), Ok)?)
+    }
+
+    /// Decodes the batch in advance.
+    ///
+    /// # Errors
+    /// As [`batch`](Self::batch).
+    pub(crate) fn check(&self) -> io::Result<()> {
+        self.batch().map(|batch| *self.decoded.locked() = Some(batch))
     }
 
     pub(crate) fn bytes(&self) -> usize {
-        self.0.get().len()
+        self.text.get().len()
     }
 }
 

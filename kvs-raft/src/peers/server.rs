@@ -150,7 +150,7 @@ fn hello(lead: Option<&Lead>, node: &Node) -> ResponseFuture {
 /// Checks that this member can apply the entries of a request. Once stored, an unknown entry would stop every start.
 fn check_append(request: &AppendEntriesRequest<Types>, node: &Node) -> Result<(), String> {
     let is_unknown =
-        |entry: &Entry| matches!(&entry.payload, EntryPayload::Normal(proposal) if proposal.batch().is_err());
+        |entry: &Entry| matches!(&entry.payload, EntryPayload::Normal(proposal) if proposal.check().is_err());
     if request.entries.iter().any(is_unknown) {
         let cause = io::Error::other("it has an operation that this version does not know; upgrade this server");
         node.local().fail(Error::io("receiving an entry from the leader", cause));

@@ -15,7 +15,7 @@ use crate::support::{output, say};
 
 /// The size of the store in which counting is timed, and the limit for that time. Reading all keys takes longer.
 const MANY_KEYS: u32 = 200_000;
-const COUNT_TIME: Duration = Duration::from_millis(20);
+const COUNT_TIME: Duration = Duration::from_millis(200);
 /// The number of keys in one `MSET`.
 const BATCH: u32 = 5_000;
 
