@@ -102,7 +102,8 @@ pub(crate) async fn log_warnings(node: Arc<Node>) {
         let is_outage = node.own.liveness.is_outage();
         if is_outage && !was_outage {
             let causes: Vec<String> = node.network.unreachable().into_iter().map(|member| member.message).collect();
-            tracing::warn!(cause = causes.join(". "), "this member has no leader, and is not ready");
+            let cause = (!causes.is_empty()).then(|| causes.join(". "));
+            tracing::warn!(cause, "this member has no leader, and is not ready");
         }
         was_outage = is_outage;
         for (address, contact) in node.network.contacts() {

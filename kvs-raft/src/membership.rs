@@ -23,7 +23,7 @@ use crate::lock::Lock as _;
 use crate::log_compaction::purge_first_entries;
 use crate::node::{Node, has_caught_up};
 use crate::peers::hello::Hello;
-use crate::tasks::sleep;
+use crate::tasks::{sleep, timeout};
 use crate::types::Membership;
 
 /// How often the membership is compared with the configured member list.
@@ -78,7 +78,9 @@ pub(crate) async fn converge(node: Arc<Node>) {
         let metrics = node.raft.metrics().borrow_watched().clone();
         node.network.set_addresses(&all_addresses(&node, metrics.membership_config.membership()));
         node.fail_if_replaced();
-        let problem = if node.frontend.leadership.leader_term().is_some() {
+        let problem = if let Some(loss) = find_lost_majority(&node, metrics.membership_config.membership()) {
+            Some(loss)
+        } else if node.frontend.leadership.leader_term().is_some() {
             take_next_step(&node).await.err()
         } else if node.hello().has_group {
             None
@@ -91,6 +93,20 @@ pub(crate) async fn converge(node: Arc<Node>) {
         }
         sleep(CHECK_INTERVAL).await;
     }
+}
+
+/// Returns a message for the user if so many voters have lost their data that the group can never elect a leader.
+fn find_lost_majority(node: &Node, members: &Membership) -> Option<String> {
+    let is_replaced = |voter: u64| {
+        let address = &members.get_node(&voter)?.addr;
+        node.network.contact(address).filter(|contact| contact.hello.node != voter).map(|_| address.as_str())
+    };
+    let lost: Vec<&str> = members.voter_ids().filter_map(is_replaced).collect();
+    // A follower may know only an outdated membership, so the loss counts only while there is no leader.
+    (2 * lost.len() > members.voter_ids().count() && node.own.liveness.is_outage()).then(|| {
+        let lost = lost.join(", ");
+        format!("most members have lost their data ({lost}); run `recover` on the member with the newest data")
+    })
 }
 
 /// Takes the next step towards the configured membership. On failure, returns a message that tells the user what to
@@ -121,7 +137,12 @@ async fn take_next_step(node: &Node) -> Result<(), String> {
             && (member == metrics.id || !hellos.contains_key(&wanted[&member]) || has_caught_up(&metrics, member))
     };
     if let Some(step) = next_step(members, &wanted, has_caught_up) {
-        apply_step(node, step, members).await.map_err(|error| format!("can't change the members yet: {error}"))?;
+        // Without a majority, a change never completes. The next step continues an interrupted change.
+        let applied = timeout(node.own.timing.outage(), apply_step(node, step, members)).await;
+        applied
+            .map_err(|error| error.to_string())
+            .flatten()
+            .map_err(|error| format!("can't change the members yet: {error}"))?;
     }
     match unresponsive {
         // Ask the unresponsive member again, to get the cause for the error message.

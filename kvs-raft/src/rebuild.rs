@@ -10,6 +10,7 @@
 //!
 //! Invariant: data is deleted only while the other members have a leader, and a majority with every committed entry.
 
+use std::future::ready;
 use std::io;
 use std::path::Path;
 use std::pin::pin;
@@ -35,7 +36,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The state of the leader, if one responds.
 pub(crate) async fn ask_leader(network: &Network) -> Option<Lead> {
-    pin!(network.request_hellos().filter_map(async |hello| hello.lead)).next().await
+    pin!(network.request_hellos().filter_map(|hello| ready(hello.lead))).next().await
 }
 
 /// The check of a member's data at its start.
@@ -150,7 +151,8 @@ impl Inspection<'_> {
         self.failed(io::Error::other(format!(
             "{change}. The data stays, because no leader with a majority of the other members responds. Start them, \
              and then this server, which gets a new copy. If most members have lost their data or changed their \
-             addresses, run `kvs-server recover` on the member with the newest data"
+             addresses, run `kvs-server recover` once, on the member with the newest data, and empty the data \
+             directories of all others"
         )))
     }
 

@@ -1,6 +1,7 @@
 //! Defines `Network`, which has a [`Route`] to each other member.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::future::ready;
 use std::io;
 use std::sync::{Arc, Mutex};
 
@@ -57,7 +58,7 @@ impl Network {
     pub(crate) fn request_hellos(&self) -> impl Stream<Item = Hello> {
         let others = self.own.members.iter().filter(|address| **address != self.own.address);
         let requests: FuturesUnordered<_> = others.map(|address| self.request_hello(address)).collect();
-        requests.filter_map(async |hello| hello.ok())
+        requests.filter_map(|hello| ready(hello.ok()))
     }
 
     /// The last probe of an address, if it succeeded.

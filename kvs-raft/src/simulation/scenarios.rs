@@ -259,3 +259,20 @@ fn a_leader_that_returns_with_an_old_disk_does_not_vote_a_write_away() {
         assert_eq!(read, Some(Ok(Outcome::Value(Some(b"value".into())))));
     });
 }
+
+#[test]
+fn the_last_member_with_data_advises_recover() {
+    with_group(3, 2, async |servers, leader| {
+        let problem = || Health::of(&servers.node(leader).unwrap());
+        let advises_recover = || serde_json::json!(problem())["problem"].to_string().contains("recover");
+        let [first, second] = [1, 2].map(|number| (leader + number) % 3);
+        servers.kill(second).await;
+        servers.lose_disk(first).await;
+        servers.start(first).await;
+        sleep(ms(15_000)).await;
+        assert!(!advises_recover(), "the second member may still return");
+        servers.lose_disk(second).await;
+        servers.start(second).await;
+        servers.wait_until("the loss is reported", advises_recover).await;
+    });
+}
