@@ -4,6 +4,7 @@
 //! Invariant: the same seed always produces the same history. `KVS_SEED=7 cargo test -p kvs-raft --lib simulation`
 //! repeats a failure, and `KVS_TORTURE=full` runs many more seeds.
 
+mod chance;
 #[path = "../../kvs-engine/tests/contract/history.rs"]
 #[allow(dead_code, reason = "the engine's tests use the rest")]
 mod history;
@@ -24,6 +25,7 @@ use kvs_engine::{Condition, Error, Expected, Operation, Outcome};
 use crate::health::not_ready;
 use crate::platform::{self, Conditions, random, simulate};
 use crate::tasks::sleep;
+use chance::{random_below, wait_up_to};
 use history::{Action, Event, is_explained};
 use pipeline::Pipelines;
 use servers::{MACHINES, Servers, address};
@@ -80,14 +82,6 @@ struct History {
     is_over: Cell<bool>,
     events: RefCell<BTreeMap<u64, Vec<Event>>>,
     faults: RefCell<Vec<Fault>>,
-}
-
-fn random_below(limit: usize) -> usize {
-    usize::try_from(random()).unwrap() % limit
-}
-
-async fn wait_up_to(milliseconds: u64) {
-    sleep(Duration::from_micros(random() % (milliseconds * 1000))).await;
 }
 
 impl History {

@@ -8,8 +8,8 @@ use std::cell::{Cell, RefCell};
 use futures::future::join_all;
 use kvs_engine::{Action, Error, Expected, Operation, Outcome, Result};
 
+use super::chance::{random_below, wait_up_to};
 use super::servers::Servers;
-use super::{random_below, wait_up_to};
 
 /// The number of writes on one connection.
 const WRITES: usize = 60;

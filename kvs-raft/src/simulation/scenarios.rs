@@ -9,9 +9,10 @@ use futures::future::{join, join_all};
 use kvs_engine::{Operation, Outcome};
 use openraft::Instant as _;
 
+use super::Seed;
+use super::chance::wait_up_to;
 use super::pipeline::Pipelines;
 use super::servers::{MACHINES, Servers, address};
-use super::{Seed, wait_up_to};
 use crate::health::{Health, not_ready};
 use crate::platform::{self, Attempts, Conditions, simulate};
 use crate::status::Status;
