@@ -3,11 +3,11 @@
 help: ## lists the targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*##/ --/'
 run: ## builds and starts a store on this machine, without Kubernetes and without root
-	@tests/bin/run
+	@scripts/run
 up: ## starts a local Kubernetes cluster with a KvsStore; MONITORING=1 also starts Prometheus
-	@MONITORING=$(MONITORING) tests/bin/up
+	@MONITORING=$(MONITORING) scripts/up
 down: ## deletes everything that `up` created
-	@tests/bin/down
+	@scripts/down
 test: ## runs `verify` and the tests, including those on a local Kubernetes cluster
 	@tests/bin/test
 test-long: ## like `test`, but adds the slow tests, uses the release images and skips no step
@@ -20,7 +20,7 @@ torture-operator: ## tests the operator on Kubernetes with kills, API server fau
 torture-server: ## tests the server with thousands of misbehaving clients
 	@tests/bin/torture-server
 torture-fuzz: ## fuzzes the file formats for 30 minutes and the protocol for 10
-	@tests/bin/tools torture && KVS_TORTURE=full tests/bin/fuzz
+	@scripts/tools torture && KVS_TORTURE=full tests/bin/fuzz
 torture-zoo: ## runs the mutation tests: each injected bug must make its test fail
 	@tests/bin/zoo all
 scale: ## measures the latency and memory of one operator with a thousand stores
@@ -30,14 +30,14 @@ torture-alerts: ## injects faults into real servers and checks that Prometheus r
 verify: ## checks formatting, lints, docs, dependency rules and generated files; changes no files
 	@tests/bin/verify
 fix: ## fixes formatting and simple lints, and updates generated files
-	@tests/bin/fix
+	@scripts/fix
 bench-engine: ## compares the engine with sled, fjall, redb, heed and RocksDB; pass flags as FLAGS="--quick"
-	@tests/bin/bench-engine $(FLAGS)
+	@scripts/bench-engine $(FLAGS)
 bench-server: ## compares the server with Redis and Valkey; pass flags as FLAGS="--quick"
-	@tests/bin/bench-server $(FLAGS)
+	@scripts/bench-server $(FLAGS)
 bench-replication: ## compares a store of three members with three etcd servers
-	@tests/bin/bench-replication
+	@scripts/bench-replication
 bench-metrics: ## measures the throughput with and without scrapes, and the duration of a scrape
-	@tests/bin/bench-metrics $(FLAGS)
+	@scripts/bench-metrics $(FLAGS)
 dashboards: ## regenerates the pictures of the dashboards
-	@tests/bin/dashboards
+	@scripts/dashboards

@@ -2,8 +2,8 @@ apiVersion: v2
 name: kvs-store
 description: A KvsStore of Aryavarth KVS, which the operator of the chart kvs-operator manages
 type: application
-version: 0.2.0
-appVersion: "0.2.0"
+version: 0.3.0
+appVersion: "0.3.0"
 kubeVersion: ">=1.31.0-0"
 keywords: [key-value, database, store]
 home: https://kvs.aryavarth.io
@@ -25,4 +25,4 @@ annotations:
       url: https://kvs.aryavarth.io
   artifacthub.io/images: |
     - name: kvs-server
-      image: localhost/aryavarth/kvs-server:0.2.0
+      image: localhost/aryavarth/kvs-server:0.3.0

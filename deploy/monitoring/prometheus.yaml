@@ -1,5 +1,5 @@
 # A Prometheus configuration for the stores and the operator of one cluster, without Prometheus Operator. It discovers
-# the targets and sets the labels that the alerts and dashboards need. tests/bin/monitor starts a Prometheus with this
+# the targets and sets the labels that the alerts and dashboards need. scripts/monitor starts a Prometheus with this
 # file outside of the cluster; it scrapes through the API server's proxy. Inside the cluster, omit the parts that are
 # marked as outside. Prometheus must support Kubernetes service discovery, which Debian's package lacks.
 global:

@@ -126,15 +126,15 @@ fn the_documented_migration_from_redis_and_back_works() {
     redis.run("FLUSHALL");
     let Some(python) = python_with_redis() else {
         // `tests/bin/test` exports `TOOLS` and installs redis-py, so only a plain `cargo test` may skip the program.
-        assert!(std::env::var_os("TOOLS").is_none(), "redis-py is missing; run tests/bin/tools test");
-        support::figure("skipped the copy back to Redis, because redis-py is missing; run tests/bin/tools test");
+        assert!(std::env::var_os("TOOLS").is_none(), "redis-py is missing; run scripts/tools test");
+        support::figure("skipped the copy back to Redis, because redis-py is missing; run scripts/tools test");
         return;
     };
     assert_eq!(run(Command::new(python).arg(&file)).code, Some(0));
     assert!(redis.run("DBSIZE\nGET b\nTTL a\nTTL b").starts_with(":3\r\n$1\r\n2\r\n:-1\r\n:9"));
 }
 
-/// The path of the Python interpreter with redis-py, if `tests/bin/tools test` has installed it.
+/// The path of the Python interpreter with redis-py, if `scripts/tools test` has installed it.
 fn python_with_redis() -> Option<PathBuf> {
     let tools = std::env::var_os("TOOLS").or_else(|| std::env::var_os("KVS_TOOLS")).map(PathBuf::from);
     let tools = tools.or_else(|| Some(PathBuf::from(std::env::var_os("HOME")?).join(".cache/aryavarth-kvs/tools")));

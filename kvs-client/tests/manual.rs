@@ -36,7 +36,7 @@ const COMMANDS: [&str; 22] = [
 /// Fails the test if a required program is not installed.
 fn need(program: &str) {
     let found = Command::new(program).arg("--version").stdout(Stdio::null()).stderr(Stdio::null()).status();
-    assert!(found.is_ok(), "{program} is missing; run tests/bin/tools test, or apt-get install {program}");
+    assert!(found.is_ok(), "{program} is missing; run scripts/tools test, or apt-get install {program}");
 }
 
 #[test]

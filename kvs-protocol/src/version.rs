@@ -20,7 +20,7 @@ pub fn commit() -> Option<&'static str> {
     COMMIT.get().copied()
 }
 
-/// The version for `--version`, with the commit: `0.2.0 (1a2b3c4d5)`.
+/// The version for `--version`, with the commit: `0.3.0 (1a2b3c4d5)`.
 #[must_use]
 pub fn long_version() -> &'static str {
     static VERSION: LazyLock<String> = LazyLock::new(|| {

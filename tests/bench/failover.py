@@ -1,6 +1,6 @@
 """Measures three members on loopback: how long writes pause when the leader exits, and the memory for a million keys.
 
-    failover.py SERVER DIRECTORY    tests/bin/bench-replication runs it
+    failover.py SERVER DIRECTORY    scripts/bench-replication runs it
 """
 
 import json

@@ -23,7 +23,7 @@ impl Redis {
     pub fn start(directory: &Path, settings: &[&str]) -> Self {
         assert!(
             Path::new(PROGRAM).exists(),
-            "Redis is missing; run tests/bin/tools test, or apt-get install redis-tools"
+            "Redis is missing; run scripts/tools test, or apt-get install redis-tools"
         );
         let program = directory.join("redis-server");
         symlink(PROGRAM, &program).unwrap();

@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 /// The library that each member preloads. It simulates slow disks, wrong clocks and slow DNS.
 pub(crate) fn fault_library() -> &'static Path {
     static BUILT: LazyLock<PathBuf> = LazyLock::new(|| {
-        compile("../deploy/monitoring/tests/support/disk.c", "disk.so", &["-shared", "-fPIC", "-ldl"])
+        compile("../kvs-monitoring/tests/support/disk.c", "disk.so", &["-shared", "-fPIC", "-ldl"])
     });
     &BUILT
 }

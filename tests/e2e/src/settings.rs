@@ -48,7 +48,7 @@ impl Settings {
             tools,
         };
         for tool in ["kubectl", "helm", "promtool"] {
-            existing(settings.tools.join(tool), "build the tools with tests/bin/tools")?;
+            existing(settings.tools.join(tool), "build the tools with scripts/tools")?;
         }
         Ok(settings)
     }

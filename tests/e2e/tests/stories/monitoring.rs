@@ -130,14 +130,14 @@ fn documented_queries() -> Result<BTreeSet<String>, Failure> {
     Ok(queries)
 }
 
-/// The time limit of tests/bin/monitor. That script waits up to a minute for the first scrape of a server.
+/// The time limit of scripts/monitor. That script waits up to a minute for the first scrape of a server.
 const SCRIPT_LIMIT: Duration = Duration::from_secs(90);
 /// How many ports to try when starting Prometheus.
 const MAX_STARTS: u32 = 3;
 /// The environment variable that tells a script that another program called it, rather than a user.
 const NESTED: (&str, &str) = ("KVS_NESTED", "1");
 
-/// The Prometheus that tests/bin/monitor started. It is stopped at the end of the test.
+/// The Prometheus that scripts/monitor started. It is stopped at the end of the test.
 struct Monitor {
     tools: PathBuf,
     /// A temporary directory that stands in for the cluster's state directory.
@@ -146,7 +146,7 @@ struct Monitor {
 }
 
 impl Monitor {
-    /// Starts tests/bin/monitor on a free port. If another program takes the port before Prometheus binds it, retries
+    /// Starts scripts/monitor on a free port. If another program takes the port before Prometheus binds it, retries
     /// with a new port.
     async fn start(tools: PathBuf, state: PathBuf) -> Result<(Self, SocketAddr), Failure> {
         let mut monitor = Self { tools, state, port: String::new() };
@@ -167,7 +167,7 @@ impl Monitor {
     async fn call(&self, verb: &str) -> Result<String, Failure> {
         // The Rust toolchains are in the home directory of the user who runs the tests.
         let home = std::env::var_os("HOME").map(PathBuf::from).unwrap_or_default();
-        Program::new(&repository().join("tests/bin/monitor"), &home)
+        Program::new(&repository().join("scripts/monitor"), &home)
             .args([OsStr::new(verb), self.state.as_os_str(), OsStr::new(&self.port)])
             .env_var("KVS_TOOLS", &self.tools)
             .env_var(NESTED.0, NESTED.1)
@@ -179,7 +179,7 @@ impl Monitor {
 
 impl Drop for Monitor {
     fn drop(&mut self) {
-        let mut stop = Command::new(repository().join("tests/bin/monitor"));
+        let mut stop = Command::new(repository().join("scripts/monitor"));
         stop.arg("stop").arg(&self.state).env("KVS_TOOLS", &self.tools).env(NESTED.0, NESTED.1);
         // Ignore errors: after a failure, the test has already reported the reason.
         let _ = stop.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).status();

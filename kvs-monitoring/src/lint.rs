@@ -12,7 +12,7 @@ use crate::metrics::{all, bucket, unknown_in, uses};
 use crate::rules::{ALERTS, Alert, RECORDED};
 
 /// The page with a section for each alert.
-const RUNBOOKS: &str = include_str!("../../../docs/runbooks.md");
+const RUNBOOKS: &str = include_str!("../../docs/runbooks.md");
 /// The parts that the runbook of each alert must have.
 const SECTIONS: [&str; 4] = ["Meaning", "Impact", "Diagnosis", "Mitigation"];
 /// Metrics that are meant only for manual queries, and so need no panel or alert.

@@ -5,7 +5,7 @@ use super::*;
 #[test]
 fn each_picture_in_docs_shows_every_panel() {
     for dashboard in crate::dashboards::ALL {
-        let path = format!("{}/../../docs/pictures/{}.svg", env!("CARGO_MANIFEST_DIR"), dashboard.name);
+        let path = format!("{}/../docs/pictures/{}.svg", env!("CARGO_MANIFEST_DIR"), dashboard.name);
         let picture = std::fs::read_to_string(path).unwrap();
         for panel in dashboard.panels {
             let title = format!(">{}<title>", escaped(panel.title));

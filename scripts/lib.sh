@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The functions that all scripts in this directory share: paths, locks, and steps that show their progress.
+# The functions that the scripts here and in tests/bin share: paths, locks, and steps that show their progress.
 #
 # Invariants:
 #   * a step's output goes to a log file; the terminal shows its title, duration and progress;
@@ -9,11 +9,12 @@
 # Never call a step as `step ... || ...`, because bash disables `set -e` inside of such a call.
 set -euo pipefail
 
-root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
+self=$(realpath "$0")
+root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
 cd "$root"
 script=$(basename "$0")
 # The command for users, relative to the top of the checkout.
-self=tests/bin/$script
+self=${self#"$root"/}
 home=${HOME:-/root}
 # A new root shell does not have the installation directories of the two toolchains in its path.
 PATH="$PATH:$home/.cargo/bin:/usr/local/go/bin:/usr/local/sbin:/usr/sbin:/sbin"
@@ -30,7 +31,7 @@ version=$(sed -n '/^\[workspace.package\]/,/^\[/s/^version = "\(.*\)"/\1/p' Carg
 # Prints the commit for the programs' --version: the last one that changed them, so that other commits build nothing
 # again. Prints nothing outside of a git checkout.
 program_commit() {
-  local sources=(Cargo.toml Cargo.lock 'kvs-*') commit
+  local sources=(Cargo.toml Cargo.lock 'kvs-*' ':!kvs-monitoring') commit
   commit=$(git log -1 --abbrev=9 --format=%h -- "${sources[@]}" 2>/dev/null) || return 0
   git diff --quiet HEAD -- "${sources[@]}" || commit+=-dirty
   echo "$commit"
@@ -134,7 +135,7 @@ wait_for_lock() { # descriptor, file
   flock "$1"
 }
 
-# Runs another script of this directory as a part of this one.
+# Runs another script as a part of this one.
 nested() {
   local status=0
   set -m
@@ -146,7 +147,7 @@ nested() {
   return $status
 }
 
-# Runs another script of this directory in the background with low priority. `join` waits for it and prints its output.
+# Runs another script in the background with low priority. `join` waits for it and prints its output.
 beside() {
   set -m
   KVS_NESTED=1 nice -n 19 "$@" >"$logs/beside.out" 2>&1 </dev/null 8>&- 9>&- &

@@ -36,13 +36,13 @@ fn dropped(rules: &Value, source: &str) -> Vec<[String; 2]> {
 
 /// The relabelling rules of the operator's PodMonitor, from a golden file of the operator's tests.
 fn rules_of_monitor() -> Value {
-    let monitor = yaml("../../kvs-operator/tests/golden/secured/pod-monitor.yaml");
+    let monitor = yaml("../kvs-operator/tests/golden/secured/pod-monitor.yaml");
     monitor["spec"]["podMetricsEndpoints"][0]["relabelings"].clone()
 }
 
 /// The relabelling rules of a job in prometheus.yaml.
 fn rules_of_plain_prometheus(job: &str) -> Value {
-    let config = yaml("prometheus.yaml");
+    let config = yaml("../deploy/monitoring/prometheus.yaml");
     let jobs = config["scrape_configs"].as_sequence().unwrap();
     jobs.iter().find(|one| one["job_name"] == job).unwrap()["relabel_configs"].clone()
 }

@@ -25,7 +25,7 @@ const PORT_IS_TAKEN: &str = "address already in use";
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The program is not installed.
-    #[error("{program} is missing; run tests/bin/tools test, which gets it")]
+    #[error("{program} is missing; run scripts/tools test, which gets it")]
     Missing {
         /// The name of the program.
         program: &'static str,
@@ -49,7 +49,7 @@ pub enum Error {
     },
 }
 
-/// Finds a tool that tests/bin/tools has installed, or that is installed on the system.
+/// Finds a tool that scripts/tools has installed, or that is installed on the system.
 ///
 /// # Errors
 /// [`Error::Missing`].

@@ -7,7 +7,7 @@
 //! loopback file systems. `KVS_FAULTS=full-disk,flood` runs only the named faults, for development.
 #![allow(clippy::unwrap_used, unreachable_pub, reason = "a panic fails the test and names the line")]
 
-#[path = "../../../../kvs-engine/tests/support/before_each.rs"]
+#[path = "../../../kvs-engine/tests/support/before_each.rs"]
 mod before_each;
 mod clients;
 mod effects;
@@ -477,7 +477,7 @@ fn operators_in_trouble_raise_their_alerts_and_no_other() {
 
 #[test]
 fn the_rules_pass_the_promtool_tests() {
-    let rules = Path::new(env!("CARGO_MANIFEST_DIR")).join("rules");
+    let rules = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/monitoring/rules");
     for arguments in [["check", "rules", "kvs.rules.yaml"], ["test", "rules", "kvs.test.yaml"]] {
         let output = Command::new(tool("promtool").unwrap()).current_dir(&rules).args(arguments).output().unwrap();
         let said = format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
