@@ -1,9 +1,11 @@
-# Each target runs a script in tests/bin. The comment at the top of the script describes it.
-.PHONY: help run up down test test-long torture torture-engine torture-operator torture-server torture-fuzz torture-zoo torture-alerts scale verify fix bench-engine bench-server bench-replication bench-metrics dashboards
+# Each target runs a script in scripts or tests/bin. The comment at the top of the script describes it.
+.PHONY: help run dist up down test test-long torture torture-engine torture-operator torture-server torture-fuzz torture-zoo torture-alerts scale verify fix bench-engine bench-server bench-replication bench-metrics dashboards
 help: ## lists the targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*##/ --/'
 run: ## builds and starts a store on this machine, without Kubernetes and without root
 	@scripts/run
+dist: ## writes packages, images, charts and manifests into dist/; optional: REGISTRY, DOWNLOAD_URL, SOURCE_URL
+	@scripts/dist
 up: ## starts a local Kubernetes cluster with a KvsStore; MONITORING=1 also starts Prometheus
 	@MONITORING=$(MONITORING) scripts/up
 down: ## deletes everything that `up` created

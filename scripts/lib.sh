@@ -9,12 +9,15 @@
 # Never call a step as `step ... || ...`, because bash disables `set -e` inside of such a call.
 set -euo pipefail
 
-self=$(realpath "$0")
-root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
+if [ "$(uname -s)" != Linux ]; then
+  echo "$0 needs Linux. On other systems, run the server in a container: docker compose up" >&2
+  exit 1
+fi
+root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 cd "$root"
 script=$(basename "$0")
 # The command for users, relative to the top of the checkout.
-self=${self#"$root"/}
+if [ -e "scripts/$script" ]; then self=scripts/$script; else self=tests/bin/$script; fi
 home=${HOME:-/root}
 # A new root shell does not have the installation directories of the two toolchains in its path.
 PATH="$PATH:$home/.cargo/bin:/usr/local/go/bin:/usr/local/sbin:/usr/sbin:/sbin"
@@ -24,8 +27,6 @@ export PATH HOME="$home" GOTOOLCHAIN=local GOFLAGS=
 TOOLS=${KVS_TOOLS:-${XDG_CACHE_HOME:-$home/.cache}/aryavarth-kvs/tools}
 export TOOLS
 # shellcheck disable=SC2034 # read by the scripts that source this file
-target=$(uname -m)-unknown-linux-gnu
-# shellcheck disable=SC2034
 version=$(sed -n '/^\[workspace.package\]/,/^\[/s/^version = "\(.*\)"/\1/p' Cargo.toml)
 
 # Prints the commit for the programs' --version: the last one that changed them, so that other commits build nothing
@@ -100,6 +101,18 @@ stop() { # message, suggested command
 need_root() { # why
   [ "$(id -u)" = 0 ] || stop "$1; run" "sudo --preserve-env=PATH,HOME $self"
 }
+# Stops the script with the names of all missing programs, so that none is missed after a long build.
+need_programs() { # PROGRAM=WHERE IT COMES FROM...
+  local need missing=""
+  for need in "$@"; do
+    command -v "${need%%=*}" >/dev/null || missing+=$'\n'"  ${need%%=*} (${need#*=})"
+  done
+  [ -z "$missing" ] || stop "install these programs first:$missing"
+}
+# shellcheck disable=SC2034
+compilers=("cargo=Rust 1.95, from rustup" "cc=Debian's gcc and libc6-dev")
+# Runs `tar --create` so that equal files give an equal archive on every machine.
+pack() { tar --create --sort name --owner 0 --group 0 --numeric-owner --mode u+rw,go=rX --mtime "@${SOURCE_DATE_EPOCH:-0}" "$@"; }
 clock() { if [ "$1" -lt 60 ]; then echo "$1 s"; else echo "$(($1 / 60)) min $(($1 % 60)) s"; fi; }
 
 # Runs a program that needs the network, with up to three attempts. Don't use it for shell functions, because bash would

@@ -7,10 +7,8 @@ appVersion: "0.3.0"
 # The CRD of KvsStore uses selectable fields, which Kubernetes enables by default since 1.31.
 kubeVersion: ">=1.31.0-0"
 keywords: [key-value, database, operator, log-structured, rust]
-home: https://kvs.aryavarth.io
-sources: [https://kvs.aryavarth.io]
 maintainers:
-  - {name: Aryavarth, url: https://kvs.aryavarth.io}
+  - {name: Aryavarth}
 # charts/check compares the annotations with the chart's resources.
 annotations:
   artifacthub.io/category: database
@@ -18,18 +16,6 @@ annotations:
   artifacthub.io/operator: "true"
   artifacthub.io/operatorCapabilities: Seamless Upgrades
   artifacthub.io/prerelease: "true"
-  artifacthub.io/changes: |
-    - kind: added
-      description: KvsStore with a storage engine, a thread pool, token authentication, TLS and an expandable volume
-    - kind: added
-      description: The chart installs and upgrades the CRDs, and keeps them when it is uninstalled
-    - kind: added
-      description: A ServiceMonitor for Prometheus, as an alternative to the PodMonitor
-    - kind: changed
-      description: A misspelled or invalid value fails the installation, also in affinity and tolerations
-  artifacthub.io/links: |
-    - name: Aryavarth KVS
-      url: https://kvs.aryavarth.io
   artifacthub.io/images: |
     - name: kvs-operator
       image: localhost/aryavarth/kvs-operator:0.3.0

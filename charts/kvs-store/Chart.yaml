@@ -6,23 +6,13 @@ version: 0.3.0
 appVersion: "0.3.0"
 kubeVersion: ">=1.31.0-0"
 keywords: [key-value, database, store]
-home: https://kvs.aryavarth.io
-sources: [https://kvs.aryavarth.io]
 maintainers:
-  - {name: Aryavarth, url: https://kvs.aryavarth.io}
+  - {name: Aryavarth}
 # charts/check compares the annotations with the chart's resources.
 annotations:
   artifacthub.io/category: database
   artifacthub.io/license: Apache-2.0
   artifacthub.io/prerelease: "true"
-  artifacthub.io/changes: |
-    - kind: added
-      description: The values are the fields of a KvsStore's spec
-    - kind: fixed
-      description: The notes show the port from service.port
-  artifacthub.io/links: |
-    - name: Aryavarth KVS
-      url: https://kvs.aryavarth.io
   artifacthub.io/images: |
     - name: kvs-server
       image: localhost/aryavarth/kvs-server:0.3.0

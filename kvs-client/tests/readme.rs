@@ -34,7 +34,7 @@ impl Checkout {
     /// Links the built programs into a temporary directory, and adds a fake `cargo` whose `build` does nothing.
     fn new() -> Self {
         let directory = tempfile::tempdir().unwrap();
-        for name in ["Makefile", "Cargo.toml", "tests"] {
+        for name in ["Makefile", "Cargo.toml", "scripts"] {
             symlink(Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(name), directory.path().join(name)).unwrap();
         }
         let (built, tools) = (directory.path().join("target/quick"), directory.path().join("tools"));

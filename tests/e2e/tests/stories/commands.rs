@@ -43,11 +43,7 @@ const PARENT: &str = "mkdir DIRECTORY/charts
     helm upgrade shop DIRECTORY --namespace NAMESPACE SECOND
     kubectl wait --for=condition=Ready kvsstore/orders --namespace NAMESPACE --timeout=90s";
 
-/// The flag in docs/install.md that names the user's registry. The test removes this flag, because the nodes already
-/// have the images.
-const REGISTRY: &str = " --set global.imageRegistry=registry.example";
-
-/// Installs the operator and prepares a store for production, as the documents describe it.
+/// Installs the operator and prepares a store for production, as docs/production.md describes it.
 pub(super) async fn of_documents(namespace: Namespace) -> TestResult {
     uninstall_operator_and_crds(&namespace, Helm::Four).await?;
     clean_up(&namespace, install_and_prepare(&namespace).await).await
@@ -87,8 +83,9 @@ async fn install_parent_chart(namespace: &Namespace) -> TestResult {
 }
 
 async fn install_and_prepare(namespace: &Namespace) -> TestResult {
-    let install = Page::read("docs/install.md")?.take_section("Kubernetes")?.with(REGISTRY, "");
-    run_all(namespace, &install.block_commands()).await?;
+    // tests/bin/dist runs the commands of docs/install.md.
+    let install = "helm install kvs-operator charts/kvs-operator --namespace kvs-system --create-namespace";
+    run_all(namespace, &[install.to_owned()]).await?;
     let count = run_all(namespace, &Page::read("docs/production.md")?.block_commands()).await?;
     assert!(count >= 15, "docs/production.md has only {count} commands");
     Ok(())

@@ -1,0 +1,41 @@
+# Runs `make test` for each change, and before each release.
+name: test
+on:
+  push:
+    branches: [main]
+  pull_request:
+  workflow_call:
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v5
+        with:
+          go-version: "1.26"
+          cache: false
+      - name: Install the toolchain of rust-toolchain.toml
+        run: rustup toolchain install
+      - name: Keep the tools and the compiled dependencies
+        uses: actions/cache@v4
+        with:
+          path: ~/.cache/aryavarth-kvs
+          key: tools-${{ hashFiles('scripts/tools', 'tests/cluster/**', 'Cargo.lock') }}
+          restore-keys: tools-
+      # The test cluster needs root.
+      - run: sudo env "PATH=$PATH" "HOME=$HOME" CI=1 .ci/run
+      - if: always()
+        run: sudo chown --recursive "$USER" ~/.cache/aryavarth-kvs .cluster/logs
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: logs
+          path: .cluster/logs
+          include-hidden-files: true

@@ -1,0 +1,25 @@
+# shellcheck shell=bash disable=SC2154 # tests/bin/dist sets the variables
+# Installs the images, the charts and the plain manifests on a new Kubernetes.
+
+state=.cluster/dist
+cluster() { "$TOOLS/cluster" "$1" --name dist --state $state "${@:2}"; }
+at_exit 'cluster down >/dev/null 2>&1'
+step "start Kubernetes" cluster up --tools "$TOOLS"
+step "load the images" cluster load --tools "$TOOLS" "$directory"/dist/*-image-*.tar
+on_cluster() { KUBECONFIG=$root/$state/kubeconfig as_user "PATH=$pages/bin:\$PATH
+$1"; }
+
+step "Kubernetes in README.md" on_cluster "$(block "$pages/README.md" sh "" 2)
+  kubectl exec orders-2 -- kvs-client get hello | grep -x world
+  helm uninstall kvs-operator --namespace kvs-system --wait"
+step "Kubernetes in docs/install.md" on_cluster "$(block "$install" sh "## Kubernetes")
+  kubectl kvs doctor quickstart
+  helm uninstall kvs-operator --namespace kvs-system --wait"
+step "plain manifests" on_cluster "
+  kubectl delete kvsstores --all
+  kubectl delete --filename dist/crds.yaml
+  $(grep -o 'kubectl apply --server-side [^`]*' "$install")
+  kubectl wait --for=condition=Established --filename dist/crds.yaml
+  kubectl apply --filename unpacked/deploy/examples/engine-sled.yaml
+  kubectl wait --for=condition=Ready --filename unpacked/deploy/examples/engine-sled.yaml --timeout=180s"
+step "stop Kubernetes" cluster down
