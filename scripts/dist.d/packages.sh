@@ -16,7 +16,8 @@ write_help() { # prefix
 write_tarball() {
   local top=$stage/$name
   install -D --target-directory "$top/bin" "$images"/bin/kvs-{server,client}
-  ln --symbolic kvs-client "$top/bin/kubectl-kvs"
+  # krew refuses an archive that contains a link.
+  cp "$top/bin/kvs-client" "$top/bin/kubectl-kvs"
   write_help "$top"
   pack --directory "$stage" "$name" | gzip --no-name >"$dist/$name-linux-$architecture.tar.gz"
 }
@@ -26,6 +27,7 @@ write_debian_package() {
   local documents=$package/usr/share/doc/aryavarth-kvs
   mkdir -p "$package/usr"
   mv "$top/bin" "$top/share" "$package/usr"
+  ln --symbolic --force kvs-client "$package/usr/bin/kubectl-kvs"
   mkdir "$package/usr/share/doc"
   mv "$top" "$documents"
   cp LICENSE "$documents/copyright"

@@ -83,7 +83,7 @@ async fn install_parent_chart(namespace: &Namespace) -> TestResult {
 }
 
 async fn install_and_prepare(namespace: &Namespace) -> TestResult {
-    // tests/bin/dist runs the commands of docs/install.md.
+    // tests/bin/install runs the commands of docs/install.md.
     let install = "helm install kvs-operator charts/kvs-operator --namespace kvs-system --create-namespace";
     run_all(namespace, &[install.to_owned()]).await?;
     let count = run_all(namespace, &Page::read("docs/production.md")?.block_commands()).await?;

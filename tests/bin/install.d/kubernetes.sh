@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2154 # tests/bin/dist sets the variables
+# shellcheck shell=bash disable=SC2154 # tests/bin/install sets the variables
 # Installs the images, the charts and the plain manifests on a new Kubernetes.
 
 state=.cluster/dist

@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2154 # tests/bin/dist sets the variables
+# shellcheck shell=bash disable=SC2154 # tests/bin/install sets the variables
 # Pushes the images and charts to a real registry, and checks that charts and manifests name images that it has.
 
 registry=127.0.0.1:5000

@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2154 # tests/bin/dist sets the variables
+# shellcheck shell=bash disable=SC2154 # tests/bin/install sets the variables
 # Runs the server's image, alone and from the compose files.
 
 image=localhost/aryavarth/kvs-server:$version
@@ -18,7 +18,7 @@ step "container of another user" isolated "
 
 # These commands wait for their input. As the first process of a container, they get only the signals that they handle.
 stops() { # arguments of `docker run`
-  isolated "docker run --detach --interactive --name waiting $1
+  isolated "docker run --detach --interactive --replace --name waiting $1
     sleep 1
     [ \$(docker inspect --format '{{.State.Running}}' waiting) = true ]
     docker stop --time 30 waiting

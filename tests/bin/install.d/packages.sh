@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2154 # tests/bin/dist sets the variables
+# shellcheck shell=bash disable=SC2154 # tests/bin/install sets the variables
 # Installs the tarball, the Debian package and the krew plugin.
 
 step "checksums" as_user 'cd dist; sha256sum --check --strict SHA256SUMS; [ "$(wc -l <SHA256SUMS)" = "$(($(ls | wc -l) - 1))" ]'
@@ -16,7 +16,7 @@ $(block "$install" sh "## Packages")"'
   eventually kvs-client check
   kubectl kvs --help
   for program in kvs-server kvs-client; do
-    groff -man -Tascii /usr/local/share/man/man1/$program-backup.1 | grep SYNOPSIS
+    groff -man -Tascii -P -cbu /usr/local/share/man/man1/$program-backup.1 | grep SYNOPSIS
     bash -n /usr/local/share/bash-completion/completions/$program
     test -s /usr/local/share/zsh/site-functions/_$program -a -s /usr/local/share/fish/vendor_completions.d/$program.fish
   done' unshare --mount --pid --fork --kill-child
@@ -33,6 +33,8 @@ cd /mnt
 $(declare -f eventually)
 sudo() { "\$@"; }
 eventually systemctl start dbus
+# On a machine, systemd does this itself. Credentials need it.
+mount --make-rshared /
 $(block "$install" sh "## Linux with systemd" | sed 's/^kvs-client/eventually &/')
 kvs-client set kept yes
 test -e /usr/share/doc/aryavarth-kvs/docs/runbooks.md

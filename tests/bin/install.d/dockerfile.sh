@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2154 # tests/bin/dist sets the variables
+# shellcheck shell=bash disable=SC2154 # tests/bin/install sets the variables
 # Builds both images with the Dockerfile alone, and runs them.
 
 # Makes an image like Rust's official one: Debian, a C compiler and this machine's toolchain. It also has the crates, so
