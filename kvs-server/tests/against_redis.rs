@@ -14,8 +14,12 @@ use support::resp::{Client, Reply};
 use support::{Process, say, until};
 use tempfile::tempdir;
 
-/// The commands to compare, one per line. `@name` is a placeholder for the text of the script `name`.
+/// The commands to compare, one per line. `@name` stands for the script `name` of a library, and `=release` for
+/// `RELEASE`.
 const COMMANDS: &str = include_str!("support/redis_commands.txt");
+const EFFECTS: &str = include_str!("support/script_effects.lua");
+/// The script of docs/redis-compatibility.md that releases a lock.
+const RELEASE: &str = r#"return redis.call("get", KEYS[1]) == ARGV[1] and redis.call("del", KEYS[1]) or 0"#;
 /// Debian's package redis-tools installs the `redis-server` binary under this name.
 const PROGRAM: &str = "/usr/bin/redis-check-rdb";
 /// The prefix of the commands that return a counter and a TTL in milliseconds.
@@ -42,13 +46,20 @@ fn start_redis(here: &Path) -> (Redis, SocketAddr) {
     (redis, addr)
 }
 
-fn words(line: &str) -> Vec<String> {
-    let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("../kvs-protocol/src/resp/scripts");
-    let word = |word: &str| match word.strip_prefix('@') {
-        Some(name) => std::fs::read_to_string(scripts.join(format!("{name}.lua"))).unwrap(),
-        None => word.to_owned(),
-    };
-    line.split(' ').map(word).collect()
+/// The words of a command for Redis, and for the server. In place of a library's script, Redis gets the script of
+/// `EFFECTS` with the same effect, and the server gets the digest of the library's text.
+fn words(line: &str) -> (Vec<String>, Vec<String>) {
+    let word = |word| if word == "=release" { RELEASE } else { word }.to_owned();
+    let mut redis: Vec<String> = line.split(' ').map(word).collect();
+    let mut ours = redis.clone();
+    if let Some(name) = line.strip_prefix("EVAL @").and_then(|rest| rest.split(' ').next()) {
+        let (shared, effects) = EFFECTS.split_once("\n\n").unwrap();
+        let (_, rest) = effects.split_once(&format!("-- {name} ")).unwrap();
+        let (digest, rest) = rest.split_once('\n').unwrap();
+        redis[1] = format!("{shared}\n{}", rest.split("\n\n").next().unwrap());
+        (ours[0], ours[1]) = ("EVALSHA".to_owned(), digest.to_owned());
+    }
+    (redis, ours)
 }
 
 /// By how much the time in the reply to `line` may differ, in the unit of that time. Returns 0 for other replies.
@@ -94,7 +105,8 @@ fn replies_match_those_of_redis() {
     let (mut redis, mut ours) = (Client::connect(addr), Client::connect(server.addr));
     let (began, mut queued, mut wrong) = (Instant::now(), Vec::new(), Vec::new());
     for line in COMMANDS.lines().filter(|line| !line.is_empty()) {
-        let (expected, found) = (redis.ask(&words(line)), ours.ask(&words(line)));
+        let (for_redis, for_us) = words(line);
+        let (expected, found) = (redis.ask(&for_redis), ours.ask(&for_us));
         match &expected {
             Reply::Word(_) if line == "MULTI" => queued.clear(),
             Reply::Word(word) if word == "QUEUED" => queued.push(line),

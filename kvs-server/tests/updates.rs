@@ -143,12 +143,13 @@ fn transactions_enforce_their_limits_and_release_their_memory() {
 
 #[test]
 fn a_failed_script_in_a_transaction_returns_one_error() {
-    let script = include_str!("../../kvs-protocol/src/resp/scripts/rate-limit-redis-increment-3.0.0.lua");
+    // The digest of the script with which rate-limit-redis 3 counts a request.
+    let script = "3f424a504987d231baa2e19159bb5def8ad32f87";
     let server = Embedded::start(MemoryEngine::new(), PoolStrategy::Inline);
     let mut client = Client::connect(server.addr);
     client.ask(&["MULTI"]);
     client.ask(&["SET", "k", "text"]);
-    client.ask(&["EVAL", script, "1", "k", "0", "1000"]);
+    client.ask(&["EVALSHA", script, "1", "k", "0", "1000"]);
     client.ask(&["GET", "k"]);
     let Reply::Array(replies) = client.ask(&["EXEC"]) else { panic!("no array") };
     assert_eq!((replies.len(), &replies[0], &replies[2]), (3, &ok(), &bulk("text")));

@@ -1,7 +1,7 @@
 //! Decodes EVAL, EVALSHA and SCRIPT without running Lua. The server recognizes the scripts of some libraries, and runs
 //! equivalent requests. `EVAL` and `SCRIPT LOAD` add to the process-wide cache in `loaded`.
 //!
-//! Invariant: a script is refused unless it matches a `.lua` file in the directory `scripts`.
+//! Invariant: a script is refused unless `known` lists its digest.
 
 mod known;
 mod loaded;
@@ -189,12 +189,15 @@ mod tests {
     /// Without `MAX_SHARED_TOKEN_BYTES`, a command of 6 MB could allocate gigabytes for the copies of its token.
     #[test]
     fn multi_key_lock_scripts_refuse_long_tokens() {
-        let script = include_str!("scripts/node-redlock-lock-4.2.0.lua");
         for (token_bytes, is_accepted) in [(MAX_SHARED_TOKEN_BYTES, true), (MAX_SHARED_TOKEN_BYTES + 1, false)] {
-            let words = [script, "1", "k", &"t".repeat(token_bytes), "1000"];
+            let words = ["1", "k", &"t".repeat(token_bytes), "1000"];
             let text: String = words.iter().map(|word| format!("${}\r\n{word}\r\n", word.len())).collect();
             let command = format!("*{}\r\n{text}", words.len());
-            assert_eq!(eval(Words::of(command.as_bytes())).is_ok(), is_accepted, "{token_bytes}");
+            assert_eq!(
+                run(Some(Script::LockAll), b"", Words::of(command.as_bytes())).is_ok(),
+                is_accepted,
+                "{token_bytes}"
+            );
         }
     }
 }

@@ -11,7 +11,7 @@ import java.util.concurrent.TimeUnit;
 /** Lettuce against kvs-server: CheckLettuce HOST PORT [PASSWORD]. Exits with an error if a check fails. */
 public class CheckLettuce {
     static final String RELEASE =
-            "if redis.call(\"get\", KEYS[1]) == ARGV[1] then return redis.call(\"del\", KEYS[1]) else return 0 end";
+            "return redis.call(\"get\", KEYS[1]) == ARGV[1] and redis.call(\"del\", KEYS[1]) or 0";
 
     static void check(Object found, Object wanted, String what) {
         if (!wanted.equals(found)) {

@@ -4,7 +4,7 @@
 require "redis"
 
 HOST, PORT, PASSWORD = ARGV
-RELEASE = 'if redis.call("get", KEYS[1]) == ARGV[1] then return redis.call("del", KEYS[1]) else return 0 end'
+RELEASE = 'return redis.call("get", KEYS[1]) == ARGV[1] and redis.call("del", KEYS[1]) or 0'
 
 def connect
   Redis.new(host: HOST, port: Integer(PORT), password: PASSWORD.to_s.empty? ? nil : PASSWORD)

@@ -21,7 +21,7 @@ const MAX_LOADED: usize = 1024;
 static LOADED: LazyLock<RwLock<HashMap<String, Script>>> = LazyLock::new(|| RwLock::new(of_libraries()));
 
 fn of_libraries() -> HashMap<String, Script> {
-    KNOWN.iter().map(|(text, script)| (sha1(text.as_bytes()), *script)).collect()
+    KNOWN.iter().map(|known| (known.exact.to_owned(), known.script)).collect()
 }
 
 /// The script with this SHA-1, if it is loaded.
@@ -38,21 +38,22 @@ pub(super) fn load(text: &[u8]) -> Option<(String, Script)> {
     if let Some(script) = by_digest(digest.as_bytes()) {
         return Some((digest, script));
     }
-    let (_, script) = KNOWN.iter().find(|(known, _)| normalized(known.as_bytes()).eq(normalized(text)))?;
+    let normalized = sha1(&normalized(text));
+    let script = KNOWN.iter().find(|known| known.normalized == normalized)?.script;
     let mut loaded = LOADED.write().unwrap_or_else(PoisonError::into_inner);
     if loaded.len() >= MAX_LOADED {
         // The cache is full, so reset it to the built-in scripts. A client whose script is evicted gets `NOSCRIPT`, and
         // resends the script.
         *loaded = of_libraries();
     }
-    loaded.insert(digest.clone(), *script);
-    Some((digest, *script))
+    loaded.insert(digest.clone(), script);
+    Some((digest, script))
 }
 
 /// Normalizes white space, semicolons, quotes and case.
-fn normalized(text: &[u8]) -> impl Iterator<Item = u8> {
+fn normalized(text: &[u8]) -> Vec<u8> {
     let normalized = text.iter().filter(|byte| !byte.is_ascii_whitespace() && **byte != b';');
-    normalized.map(|byte| if *byte == b'\'' { b'"' } else { byte.to_ascii_lowercase() })
+    normalized.map(|byte| if *byte == b'\'' { b'"' } else { byte.to_ascii_lowercase() }).collect()
 }
 
 fn sha1(text: &[u8]) -> String {
@@ -63,21 +64,16 @@ fn sha1(text: &[u8]) -> String {
 mod tests {
     use super::*;
 
+    const RELEASE: &str = r#"return redis.call("get", KEYS[1]) == ARGV[1] and redis.call("del", KEYS[1]) or 0"#;
+
     // All cases share one test, because the cache is global. A separate test of `MAX_LOADED` would evict this test's
     // scripts.
     #[test]
     fn reformatted_scripts_are_recognized_and_the_cache_is_bounded() {
         for (text, script) in [
+            ("return redis.call('GET',KEYS[1])==ARGV[1]\r\n\tand redis.call('DEL',KEYS[1]) or 0;", Script::Release),
             (
-                "if redis.call('GET',KEYS[1])==ARGV[1] then\n\treturn redis.call('DEL',KEYS[1])\nend\nreturn 0;",
-                Script::Release,
-            ),
-            (
-                "if redis.call(\"get\", KEYS[1]) == ARGV[1]\r\nthen return redis.call('del', KEYS[1]) else return 0 end",
-                Script::Release,
-            ),
-            (
-                "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('PEXPIRE', KEYS[1], ARGV[2]) else return 0 end",
+                "return redis.call('get', KEYS[1]) == ARGV[1] and redis.call('PEXPIRE', KEYS[1], ARGV[2]) or 0",
                 Script::Renew,
             ),
         ] {
@@ -86,19 +82,17 @@ mod tests {
             assert_eq!(load(text.as_bytes()), Some((digest.clone(), script)), "{text}");
             assert_eq!(by_digest(digest.to_uppercase().as_bytes()), Some(script), "{text}");
         }
-        for other in [
-            "",
-            "return 0",
-            "if redis.call('get', KEYS[2]) == ARGV[1] then return redis.call('del', KEYS[1]) else return 0 end",
-        ] {
+        for other in
+            ["", "return 0", "return redis.call('get', KEYS[2]) == ARGV[1] and redis.call('del', KEYS[1]) or 0"]
+        {
             assert_eq!(load(other.as_bytes()), None, "{other}");
         }
-        let text = |spaces: usize| format!("{}{}", " ".repeat(spaces), KNOWN[0].0);
+        let text = |spaces: usize| format!("{}{}", " ".repeat(spaces), RELEASE);
         for spaces in 1..2 * MAX_LOADED {
             assert!(load(text(spaces).as_bytes()).is_some());
         }
         assert!(LOADED.read().unwrap().len() <= MAX_LOADED);
-        assert!(by_digest(sha1(KNOWN[0].0.as_bytes()).as_bytes()).is_some());
+        assert!(by_digest(sha1(RELEASE.as_bytes()).as_bytes()).is_some());
         assert_eq!(load(text(MAX_SCRIPT_BYTES).as_bytes()), None);
     }
 }
