@@ -37,7 +37,6 @@ mod response;
 pub mod termination;
 mod text;
 pub mod version;
-mod words;
 
 pub use client::{Client, ClientError, RequestSender, ResponseReceiver};
 #[cfg(feature = "tls")]

@@ -3,9 +3,12 @@
 //!
 //! Invariants: each name has one spelling, in serde's `camelCase`, and `Display` and `FromStr` use the same spelling.
 
+#![expect(missing_docs, reason = "strum generates `into_str` without documentation")]
+
 use std::str::FromStr;
 
-use crate::words::words;
+use serde::{Deserialize, Serialize};
+use strum::{Display, IntoStaticStr, VariantArray};
 
 /// The error for an unknown name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -19,14 +22,18 @@ pub struct UnknownName {
     pub known: String,
 }
 
-/// Declares an enum whose variants can be parsed from configuration files, environment variables and arguments.
+/// Adds `ALL`, `as_str`, and a `FromStr` whose error lists the known names. `$what` is the kind of name.
 macro_rules! names {
-    ($(#[$outer:meta])* $type:ident, $what:literal, { $($variants:tt)+ }) => {
-        words! {
-            $(#[$outer])*
-            #[derive(Default)]
-            #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-            $type { $($variants)+ }
+    ($type:ident, $what:literal) => {
+        impl $type {
+            /// All variants, in the order of their declaration.
+            pub const ALL: &'static [Self] = Self::VARIANTS;
+
+            /// The name of this variant.
+            #[must_use]
+            pub const fn as_str(self) -> &'static str {
+                self.into_str()
+            }
         }
 
         impl FromStr for $type {
@@ -43,81 +50,111 @@ macro_rules! names {
     };
 }
 
-names! {
-    /// The storage engine.
-    EngineName, "engine", {
-        /// The engine of this project: a log of JSON records, an index in memory, and the values on disk.
-        #[default]
-        Kvs => "kvs",
-        /// The `sled` crate, with the same interface.
-        Sled => "sled",
-    }
+/// The storage engine.
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize, Display, IntoStaticStr, VariantArray,
+)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+#[strum(serialize_all = "camelCase", const_into_str)]
+pub enum EngineName {
+    /// The engine of this project: a log of JSON records, an index in memory, and the values on disk.
+    #[default]
+    Kvs,
+    /// The `sled` crate, with the same interface.
+    Sled,
 }
+names!(EngineName, "engine");
 
-names! {
-    /// How the server runs the pending requests of a connection.
-    PoolStrategy, "pool strategy", {
-        /// A new thread for each job.
-        Naive => "naive",
-        /// A bounded queue that a fixed number of workers share.
-        SharedQueue => "sharedQueue",
-        /// Rayon's work-stealing pool.
-        Rayon => "rayon",
-        /// Requests run on the thread that serves the connection.
-        #[default]
-        Inline => "inline",
-    }
+/// How the server runs the pending requests of a connection.
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize, Display, IntoStaticStr, VariantArray,
+)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+#[strum(serialize_all = "camelCase", const_into_str)]
+pub enum PoolStrategy {
+    /// A new thread for each job.
+    Naive,
+    /// A bounded queue that a fixed number of workers share.
+    SharedQueue,
+    /// Rayon's work-stealing pool.
+    Rayon,
+    /// Requests run on the thread that serves the connection.
+    #[default]
+    Inline,
 }
+names!(PoolStrategy, "pool strategy");
 
-names! {
-    /// When an acknowledged write is durable.
-    SyncMode, "sync mode", {
-        /// A write is durable before it is acknowledged, so a power failure loses no acknowledged write.
-        #[default]
-        Always => "always",
-        /// A write is durable within a fixed interval after it is acknowledged. A power failure can lose the writes of
-        /// the last interval.
-        Interval => "interval",
-        /// A write is durable when the operating system writes it to the disk. Writes survive a crash of the process,
-        /// but not a crash of the machine.
-        Os => "os",
-    }
+/// When an acknowledged write is durable.
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize, Display, IntoStaticStr, VariantArray,
+)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+#[strum(serialize_all = "camelCase", const_into_str)]
+pub enum SyncMode {
+    /// A write is durable before it is acknowledged, so a power failure loses no acknowledged write.
+    #[default]
+    Always,
+    /// A write is durable within a fixed interval after it is acknowledged. A power failure can lose the writes of
+    /// the last interval.
+    Interval,
+    /// A write is durable when the operating system writes it to the disk. Writes survive a crash of the process,
+    /// but not a crash of the machine.
+    Os,
 }
+names!(SyncMode, "sync mode");
 
-names! {
-    /// The format of the server's log.
-    LogFormat, "log format", {
-        /// Text on a terminal, else JSON.
-        #[default]
-        Auto => "auto",
-        /// Text for users.
-        Text => "text",
-        /// One JSON object per line.
-        Json => "json",
-    }
+/// The format of the server's log.
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize, Display, IntoStaticStr, VariantArray,
+)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+#[strum(serialize_all = "camelCase", const_into_str)]
+pub enum LogFormat {
+    /// Text on a terminal, else JSON.
+    #[default]
+    Auto,
+    /// Text for users.
+    Text,
+    /// One JSON object per line.
+    Json,
 }
+names!(LogFormat, "log format");
 
-names! {
-    /// The permissions of an authenticated client.
-    Role, "role", {
-        /// The client may send only requests that change nothing.
-        #[default]
-        Read => "read",
-        /// The client may send all requests.
-        Write => "write",
-    }
+/// The permissions of an authenticated client.
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize, Display, IntoStaticStr, VariantArray,
+)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+#[strum(serialize_all = "camelCase", const_into_str)]
+pub enum Role {
+    /// The client may send only requests that change nothing.
+    #[default]
+    Read,
+    /// The client may send all requests.
+    Write,
 }
+names!(Role, "role");
 
-names! {
-    /// Whether clients need a certificate.
-    ClientCertificates, "mode of client certificates", {
-        /// A client may send a certificate, which must be valid.
-        Optional => "optional",
-        /// Clients without a valid certificate are refused.
-        #[default]
-        Required => "required",
-    }
+/// Whether clients need a certificate.
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize, Display, IntoStaticStr, VariantArray,
+)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+#[strum(serialize_all = "camelCase", const_into_str)]
+pub enum ClientCertificates {
+    /// A client may send a certificate, which must be valid.
+    Optional,
+    /// Clients without a valid certificate are refused.
+    #[default]
+    Required,
 }
+names!(ClientCertificates, "mode of client certificates");
 
 #[cfg(test)]
 mod tests {

@@ -9,9 +9,12 @@
 //! corruption: /var/lib/kvs/data/00000001.log: corruption at byte 4096 (sequence 17): ...
 //! ```
 
+#![expect(missing_docs, reason = "strum generates `into_str` without documentation")]
+
 use std::fmt;
 
-use crate::words::words;
+use serde::{Deserialize, Serialize};
+use strum::{Display, IntoStaticStr, VariantArray};
 
 /// Maximum length of a termination message, in bytes. Kubernetes truncates longer messages. It also divides 12 KiB
 /// equally among a pod's containers, including init containers. The effective limit is therefore lower in a pod with
@@ -21,25 +24,37 @@ pub const TERMINATION_MESSAGE_LIMIT_BYTES: usize = 4096;
 /// Substrings of operating system error messages that indicate a full volume.
 const NO_SPACE: [&str; 3] = ["no space left", "os error 28", "disk quota exceeded"];
 
-words! {
-    /// The machine-readable reason why a server exited.
-    TerminationCause {
-        /// Acknowledged data is damaged. The administrator must restore a backup.
-        Corruption => "corruption",
-        /// An fsync failed, so no further write may be acknowledged. The administrator must check the disk; a restart
-        /// may help.
-        Poisoned => "poisoned",
-        /// The data directory belongs to another store. The administrator must give each store its own volume.
-        ForeignVolume => "foreignVolume",
-        /// The data directory was written by another engine. The administrator must configure the engine that wrote the
-        /// data.
-        WrongEngine => "wrongEngine",
-        /// The backup to restore is damaged. The administrator must choose another one.
-        BackupDamaged => "backupDamaged",
-        /// The configuration is invalid. The administrator must correct it.
-        Configuration => "configuration",
-        /// Any other cause: another process has locked the directory, a port is in use, or the disk can't be read.
-        Failure => "failure",
+/// The machine-readable reason why a server exited.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, Display, IntoStaticStr, VariantArray)]
+#[serde(rename_all = "camelCase")]
+#[strum(serialize_all = "camelCase", const_into_str)]
+pub enum TerminationCause {
+    /// Acknowledged data is damaged. The administrator must restore a backup.
+    Corruption,
+    /// An fsync failed, so no further write may be acknowledged. The administrator must check the disk; a restart
+    /// may help.
+    Poisoned,
+    /// The data directory belongs to another store. The administrator must give each store its own volume.
+    ForeignVolume,
+    /// The data directory was written by another engine. The administrator must configure the engine that wrote the
+    /// data.
+    WrongEngine,
+    /// The backup to restore is damaged. The administrator must choose another one.
+    BackupDamaged,
+    /// The configuration is invalid. The administrator must correct it.
+    Configuration,
+    /// Any other cause: another process has locked the directory, a port is in use, or the disk can't be read.
+    Failure,
+}
+
+impl TerminationCause {
+    /// All variants, in the order of their declaration.
+    pub const ALL: &'static [Self] = Self::VARIANTS;
+
+    /// The name of this variant.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        self.into_str()
     }
 }
 

@@ -27,7 +27,6 @@ mod diagnostics;
 mod digest;
 mod error;
 mod handler;
-mod labels;
 pub mod limits;
 mod listener;
 mod logging;

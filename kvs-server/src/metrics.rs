@@ -20,6 +20,7 @@ use kvs_engine::LogThrottle;
 use kvs_protocol::names::{EngineName, PoolStrategy, SyncMode};
 use prometheus::{Histogram, IntCounter, IntCounterVec, IntGauge, TextEncoder};
 use serde_json::json;
+use strum::VariantArray as _;
 
 use crate::connection::close_reason::CloseReason;
 use crate::limits::MAX_ADMIN_CONNECTIONS;
@@ -102,7 +103,7 @@ impl ListenerMetrics {
     /// Records that a connection was closed, and the reason.
     pub(crate) fn closed(&self, reason: CloseReason) {
         self.open.dec();
-        self.closed.with_label_values(&[self.name, reason.as_str()]).inc();
+        self.closed.with_label_values(&[self.name, reason.into_str()]).inc();
     }
 }
 
@@ -115,7 +116,7 @@ impl Metrics {
         let closed = builder.counters(&catalogue::CONNECTIONS_CLOSED);
         let listener = |name: &'static str, max: usize, reasons: &[CloseReason]| {
             // Create each series at zero in advance. Otherwise, Prometheus' `rate()` would miss the first increment.
-            reasons.iter().for_each(|reason| drop(closed.with_label_values(&[name, reason.as_str()])));
+            reasons.iter().for_each(|reason| drop(closed.with_label_values(&[name, reason.into_str()])));
             limit.with_label_values(&[name]).set(max.try_into().unwrap_or(i64::MAX));
             ListenerMetrics {
                 open: open.with_label_values(&[name]),
@@ -132,7 +133,7 @@ impl Metrics {
         builder.gauges(&catalogue::SERVER_INFO).with_label_values(&running_on).set(1);
         let metrics = Self {
             requests: RequestMetrics::new(&builder),
-            clients: listener("client", max_connections, CloseReason::ALL),
+            clients: listener("client", max_connections, CloseReason::VARIANTS),
             admin: listener("admin", MAX_ADMIN_CONNECTIONS, &ADMIN_CLOSE_REASONS),
             received_bytes: builder.counters(&catalogue::RECEIVED_BYTES).with_label_values(&["client"]),
             sent_bytes: builder.counters(&catalogue::SENT_BYTES).with_label_values(&["client"]),

@@ -1,39 +1,38 @@
 //! Classifies requests by their `OperationName`, which the metrics, the logs and the response queue use.
 
 use kvs_protocol::{Action, Change, Expected, Update, Verb};
+use strum::{IntoStaticStr, VariantArray};
 
-use crate::labels::labels;
-
-labels! {
-    /// The operation of a request, as the label `op` of the metrics.
-    OperationName {
-        Ping => "ping",
-        Auth => "auth",
-        Get => "get",
-        Exists => "exists",
-        Length => "length",
-        Set => "set",
-        /// A conditional set, or a set that returns the old value.
-        SetIf => "set_if",
-        Take => "take",
-        Remove => "remove",
-        /// Adds to a number, or appends to a value.
-        Add => "add",
-        /// Changes a key's expiry time.
-        Expire => "expire",
-        /// Reads a key's expiry time.
-        Ttl => "ttl",
-        Batch => "batch",
-        /// A transaction, which runs several operations atomically, or a `WATCH` command.
-        Transaction => "transaction",
-        Scan => "scan",
-        Count => "count",
-        Clear => "clear",
-        Info => "info",
-        Backup => "backup",
-        /// Input that is not a valid request.
-        Invalid => "invalid",
-    }
+/// The operation of a request, as the label `op` of the metrics.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, IntoStaticStr, VariantArray)]
+#[strum(serialize_all = "snake_case", const_into_str)]
+pub(crate) enum OperationName {
+    Ping,
+    Auth,
+    Get,
+    Exists,
+    Length,
+    Set,
+    /// A conditional set, or a set that returns the old value.
+    SetIf,
+    Take,
+    Remove,
+    /// Adds to a number, or appends to a value.
+    Add,
+    /// Changes a key's expiry time.
+    Expire,
+    /// Reads a key's expiry time.
+    Ttl,
+    Batch,
+    /// A transaction, which runs several operations atomically, or a `WATCH` command.
+    Transaction,
+    Scan,
+    Count,
+    Clear,
+    Info,
+    Backup,
+    /// Input that is not a valid request.
+    Invalid,
 }
 
 impl OperationName {
@@ -42,8 +41,8 @@ impl OperationName {
     pub(crate) const fn duration_label(self) -> &'static str {
         match self {
             Self::Ping | Self::Auth | Self::Count | Self::Clear | Self::Info | Self::Backup | Self::Invalid => "other",
-            Self::Ttl => Self::Expire.as_str(),
-            _ => self.as_str(),
+            Self::Ttl => Self::Expire.into_str(),
+            _ => self.into_str(),
         }
     }
 

@@ -395,3 +395,15 @@ fn the_client_ca_is_reloaded_and_an_invalid_file_keeps_the_old_one() {
     let log = server.stop();
     assert_names(&log, &["tls-client-ca", "ca.pem", "PEM"]);
 }
+
+#[test]
+fn the_validity_is_read_in_both_formats_of_time_and_never_from_a_part() {
+    use kvs_protocol::certificate::{Validity, validity};
+    let mut params = rcgen::CertificateParams::new(Vec::new()).unwrap();
+    // Certificates have two digits for the years before 2050, and four digits for later years.
+    (params.not_before, params.not_after) = (rcgen::date_time_ymd(1970, 1, 2), rcgen::date_time_ymd(2050, 1, 1));
+    let certificate = params.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap();
+    let der: &[u8] = certificate.der();
+    assert_eq!(validity(der), Some(Validity { not_before_s: 86_400, not_after_s: 2_524_608_000 }));
+    (0..der.len()).for_each(|end| assert_eq!(validity(&der[..end]), None));
+}

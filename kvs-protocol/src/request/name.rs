@@ -1,43 +1,60 @@
 //! Defines the names of the verbs, which access rules and metrics use.
 
-use crate::words::words;
+#![expect(missing_docs, reason = "strum generates `into_str` without documentation")]
 
-words! {
-    /// The name of a verb. `Set` names both the plain and the conditional `set`.
-    VerbName {
-        /// Checks that the server responds.
-        Ping => "ping",
-        /// Authenticates the client.
-        Auth => "auth",
-        /// Reads a value.
-        Get => "get",
-        /// Checks whether a key exists.
-        Exists => "exists",
-        /// Returns the length of a value.
-        Length => "length",
-        /// Stores a value.
-        Set => "set",
-        /// Reads and removes a value.
-        Take => "take",
-        /// Removes a key.
-        Remove => "rm",
-        /// Adds to a number.
-        Add => "add",
-        /// Changes when a key expires.
-        Expire => "expire",
-        /// Returns when a key expires.
-        Ttl => "ttl",
-        /// Applies several changes atomically.
-        Batch => "batch",
-        /// Reads entries.
-        Scan => "scan",
-        /// Counts keys.
-        Count => "count",
-        /// Removes all keys, or all keys with a prefix.
-        Clear => "clear",
-        /// Returns information about the server.
-        Info => "info",
-        /// Sends a backup of the store.
-        Backup => "backup",
+use serde::{Deserialize, Serialize};
+use strum::{Display, IntoStaticStr, VariantArray};
+
+/// The name of a verb. `Set` names both the plain and the conditional `set`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, Display, IntoStaticStr, VariantArray)]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case", const_into_str)]
+pub enum VerbName {
+    /// Checks that the server responds.
+    Ping,
+    /// Authenticates the client.
+    Auth,
+    /// Reads a value.
+    Get,
+    /// Checks whether a key exists.
+    Exists,
+    /// Returns the length of a value.
+    Length,
+    /// Stores a value.
+    Set,
+    /// Reads and removes a value.
+    Take,
+    /// Removes a key.
+    #[serde(rename = "rm")]
+    #[strum(serialize = "rm")]
+    Remove,
+    /// Adds to a number.
+    Add,
+    /// Changes when a key expires.
+    Expire,
+    /// Returns when a key expires.
+    Ttl,
+    /// Applies several changes atomically.
+    Batch,
+    /// Reads entries.
+    Scan,
+    /// Counts keys.
+    Count,
+    /// Removes all keys, or all keys with a prefix.
+    Clear,
+    /// Returns information about the server.
+    Info,
+    /// Sends a backup of the store.
+    Backup,
+}
+
+impl VerbName {
+    /// All variants, in the order of their declaration.
+    pub const ALL: &'static [Self] = Self::VARIANTS;
+
+    /// The name of this variant.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        self.into_str()
     }
 }

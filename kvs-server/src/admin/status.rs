@@ -55,7 +55,7 @@ impl AdminState {
             return Some(format!("missing_files: {}: {MISSING}", file.display()));
         }
         if state != State::Ready {
-            return Some(state.as_str().to_owned());
+            return Some(state.into_str().to_owned());
         }
         // A member is not ready while it is catching up, is leaving its group, or has no leader.
         let replication = self.open.get()?.opened.replication.as_ref()?;
@@ -70,7 +70,7 @@ impl AdminState {
         let identity = self.open.get().and_then(|open| open.opened.identity.as_ref());
         let mut status = json!({
             "version": env!("CARGO_PKG_VERSION"),
-            "state": if self.missing_file().is_none() { self.health.state().as_str() } else { "missing_files" },
+            "state": if self.missing_file().is_none() { self.health.state().into_str() } else { "missing_files" },
             "addr": self.addr,
             "engine": self.metrics.labels.engine,
             "pool": self.metrics.labels.pool,

@@ -34,7 +34,7 @@ impl FailedRequests {
         }
         let Some(failed) = self.0.get(error.code as usize).and_then(LogThrottle::count) else { return };
         let RequestName { connection, request, id } = name();
-        let (op, code, id) = (operation.as_str(), error.code.as_str(), id.as_ref().map(tracing::field::display));
+        let (op, code, id) = (operation.into_str(), error.code.as_str(), id.as_ref().map(tracing::field::display));
         // These errors end when the load decreases or space is freed.
         let is_temporary = matches!(error.code, ErrorCode::Busy | ErrorCode::NoSpace | ErrorCode::NoLeader);
         let error = error.message.as_str();

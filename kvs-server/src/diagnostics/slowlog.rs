@@ -109,7 +109,7 @@ impl SlowLog {
             tracing::warn!(
                 slow,
                 number,
-                op = request.operation.as_str(),
+                op = request.operation.into_str(),
                 took_us,
                 queue_us,
                 index_us,
@@ -140,7 +140,7 @@ impl SlowRequest {
         json!({
             "number": number,
             "atMs": micros(at.duration_since(UNIX_EPOCH).unwrap_or_default()) / 1_000,
-            "op": self.operation.as_str(),
+            "op": self.operation.into_str(),
             "outcome": self.error.map_or("ok", ErrorCode::as_str),
             "connection": self.name.connection,
             "request": self.name.request,

@@ -7,16 +7,16 @@ use std::time::Duration;
 
 use kvs_protocol::{Answer, ErrorCode, WireError};
 use prometheus::{Histogram, IntCounter};
+use strum::{IntoStaticStr, VariantArray};
 
 use super::catalogue;
 use super::registry::Builder;
 use crate::connection::protocol::Protocol;
-use crate::labels::labels;
 use crate::operation::OperationName;
 
 /// The metrics of requests.
 pub(crate) struct RequestMetrics {
-    /// The metrics of each operation, in the order of [`OperationName::ALL`].
+    /// The metrics of each operation, in the order of [`OperationName::VARIANTS`].
     operations: Vec<OperationMetrics>,
     /// One counter for each error code, in the order of [`ErrorCode::ALL`].
     errors: Vec<IntCounter>,
@@ -33,15 +33,15 @@ struct OperationMetrics {
     duration: Histogram,
 }
 
-labels! {
-    /// The result of a request, as the label `outcome`.
-    Outcome {
-        Ok => "ok",
-        /// A client error: the request is invalid, is not permitted, or refers to a missing key.
-        Refused => "refused",
-        /// A server error.
-        Failed => "failed",
-    }
+/// The result of a request, as the label `outcome`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, IntoStaticStr, VariantArray)]
+#[strum(serialize_all = "snake_case", const_into_str)]
+pub(crate) enum Outcome {
+    Ok,
+    /// A client error: the request is invalid, is not permitted, or refers to a missing key.
+    Refused,
+    /// A server error.
+    Failed,
 }
 
 /// Whether an error code is a server error.
@@ -76,12 +76,12 @@ impl RequestMetrics {
         let durations = builder.histograms(&catalogue::REQUEST_DURATION);
         let errors = builder.counters(&catalogue::REQUEST_ERRORS);
         let errors = ErrorCode::ALL.iter().map(|code| errors.with_label_values(&[code.as_str()])).collect();
-        let operations = OperationName::ALL
+        let operations = OperationName::VARIANTS
             .iter()
             .map(|name| OperationMetrics {
-                outcomes: Outcome::ALL
+                outcomes: Outcome::VARIANTS
                     .iter()
-                    .map(|outcome| requests.with_label_values(&[name.as_str(), outcome.as_str()]))
+                    .map(|outcome| requests.with_label_values(&[name.into_str(), outcome.into_str()]))
                     .collect(),
                 duration: durations.with_label_values(&[name.duration_label()]),
             })
@@ -142,8 +142,8 @@ impl RequestMetrics {
 
     /// The duration histograms, except the one labelled `other`. A histogram that operations share appears only once.
     pub(super) fn durations(&self) -> impl Iterator<Item = &Histogram> {
-        let of_keys = |(name, _): &(&OperationName, _)| name.duration_label() == name.as_str();
-        OperationName::ALL.iter().zip(&self.operations).filter(of_keys).map(|(_, operation)| &operation.duration)
+        let of_keys = |(name, _): &(&OperationName, _)| name.duration_label() == name.into_str();
+        OperationName::VARIANTS.iter().zip(&self.operations).filter(of_keys).map(|(_, operation)| &operation.duration)
     }
 
     /// Counts a request that exceeded the slow log's threshold.

@@ -2,20 +2,20 @@
 
 use std::sync::atomic::{AtomicU8, Ordering};
 
-use crate::labels::labels;
+use strum::{IntoStaticStr, VariantArray};
 
-labels! {
-    /// The state of the server.
-    State {
-        /// Opening the store.
-        Starting => "starting",
-        /// Accepting requests.
-        Ready => "ready",
-        /// Shutting down.
-        Draining => "draining",
-        /// Exiting because the engine failed.
-        Failed => "failed",
-    }
+/// The state of the server.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, IntoStaticStr, VariantArray)]
+#[strum(serialize_all = "snake_case", const_into_str)]
+pub(crate) enum State {
+    /// Opening the store.
+    Starting,
+    /// Accepting requests.
+    Ready,
+    /// Shutting down.
+    Draining,
+    /// Exiting because the engine failed.
+    Failed,
 }
 
 /// The current `State` of the server. The state only moves forward.
@@ -24,7 +24,7 @@ pub(crate) struct Health(AtomicU8);
 
 impl Health {
     pub(crate) fn state(&self) -> State {
-        State::ALL[usize::from(self.0.load(Ordering::SeqCst))]
+        State::VARIANTS[usize::from(self.0.load(Ordering::SeqCst))]
     }
 
     pub(crate) fn advance(&self, state: State) {
