@@ -8,7 +8,8 @@
 //! Invariants:
 //! * a command is decoded only when it is complete. Each byte is read a bounded number of times, no matter how the
 //!   network splits the input;
-//! * a command needs no memory beyond its bytes, and every length is checked against a limit before it is used;
+//! * a command in RESP needs no memory beyond its bytes, and every length is checked against a limit before it is
+//!   used. An inline command is copied, and has a lower limit;
 //! * after the first byte that is not valid RESP, nothing more is read.
 //!
 //! `docs/redis-compatibility.md` lists the differences from Redis.
@@ -23,6 +24,7 @@ mod expiry;
 mod frame;
 mod hello;
 mod info;
+mod inline;
 mod pattern;
 mod read;
 mod replies;
@@ -42,6 +44,8 @@ pub use decoded::What;
 pub use decoder::{Decoder, Step};
 pub use frame::{MAX_ARGUMENTS, ProtocolError};
 pub use hello::MAX_NAME_BYTES;
+#[doc(hidden)]
+pub use inline::begins_inline;
 pub use pattern::{MAX_PATTERN_BYTES, Matcher, Pattern};
 pub use replies::Replies;
 pub use reply::{Reply, Steps};

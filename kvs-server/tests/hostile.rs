@@ -61,7 +61,7 @@ fn other_protocols_get_one_error_and_are_disconnected() {
         (b"GET / HTTP/1.1\r\nHost: kvs\r\n\r\n".to_vec(), "HTTP"),
         (post.into_bytes(), "HTTP"),
         (b"\x16\x03\x01\x00\xa5\x01".to_vec(), "TLS"),
-        (b"\n".to_vec(), "`{`"),
+        (b"\r\nPROPFIND /a HTTP/1.1\r\n\r\nSET smuggled v\r\n".to_vec(), "HTTP"),
         (b"[1]\n".to_vec(), "`{`"),
         (vec![0xff; 100], "`{`"),
     ] {
@@ -70,14 +70,12 @@ fn other_protocols_get_one_error_and_are_disconnected() {
         client.send(smuggled);
         let line = client.line().unwrap();
         assert!(line.contains(name), "{:?}: {line}", String::from_utf8_lossy(&bytes));
-        if !line.starts_with('-') {
-            assert_eq!(code_of(&line), "wrong_protocol");
-        }
+        assert_eq!(code_of(&line), "wrong_protocol");
         assert_eq!(client.line(), None, "the connection is closed after one line");
     }
-    // A single `P` could begin a PING, but the client half-closes the connection before it sends a second byte.
+    // This byte could begin a byte order mark, but the client half-closes the connection before it sends a second one.
     let mut client = Wire::connect(server.addr);
-    client.send("P");
+    client.send([0xef]);
     client.stream.shutdown(Shutdown::Write).unwrap();
     assert_eq!(code_of(&client.line().unwrap()), "wrong_protocol");
     assert_eq!(client.line(), None);

@@ -313,6 +313,10 @@ fn hello_client_and_info_have_the_fields_that_libraries_read() {
     let Reply::Array(hello) = client.ask(&["HELLO", "2", "SETNAME", "me"]) else { panic!("no greeting") };
     let field = |name: &str| hello.chunks(2).find(|pair| pair[0] == bulk(name)).unwrap()[1].clone();
     assert_eq!((field("proto"), field("mode"), field("role")), (Reply::Number(2), bulk("standalone"), bulk("master")));
+    let (Reply::Bulk(version), Reply::Bulk(info)) = (field("version"), client.ask(&["INFO"])) else {
+        panic!("no text")
+    };
+    assert!(String::from_utf8(info).unwrap().contains(&format!("redis_version:{}\r\n", version.escape_ascii())));
     assert_eq!(client.ask(&["CLIENT", "GETNAME"]), bulk("me"));
     assert_eq!(client.ask(&["CLIENT", "ID"]), field("id"));
     assert_ne!(other.ask(&["CLIENT", "ID"]), field("id"));
@@ -450,20 +454,36 @@ fn a_protocol_error_closes_the_connection_and_drops_later_commands() {
 }
 
 #[test]
-fn inline_ping_is_accepted_and_inline_get_is_refused() {
+fn inline_commands_run_however_they_are_split() {
     let server = Embedded::start(MemoryEngine::new(), PoolStrategy::Inline);
-    for ping in ["PING\r\n", "PING\n", "ping\r\n"] {
-        let mut client = Client::connect(server.addr);
-        // The first byte, `P`, could also begin an HTTP POST request.
+    for beginning in ["", "\n", "\u{feff}", "\u{feff}\r\n "] {
         for piece in [1, 100] {
-            ping.repeat(3).as_bytes().chunks(piece).for_each(|bytes| client.send(bytes));
-            (0..3).for_each(|_| assert_eq!(client.reply(), Some(Reply::Word("PONG".into())), "{ping:?}"));
+            let mut client = Client::connect(server.addr);
+            let lines = format!("{beginning}set k \"a b\"\r\n\r\nSET k \"c\nMGET k missing\n");
+            lines.as_bytes().chunks(piece).for_each(|bytes| client.send(bytes));
+            assert_eq!(client.reply(), Some(ok()), "{beginning:?}");
+            assert!(is_error(&client.reply().unwrap(), "ERR Protocol error: unbalanced quotes"));
+            assert_eq!(client.reply(), Some(array([bulk("a b"), Reply::Nil])));
+            assert_eq!(client.ask(&["DEL", "k"]), Reply::Number(1));
         }
-        assert_eq!(client.ask(&["GET", "k"]), Reply::Nil, "the connection speaks RESP");
-        client.send("GET k\r\n");
-        assert!(is_error(&client.reply().unwrap(), "ERR Protocol error: expected '*', got 'G'"));
-        assert_eq!(client.reply(), None);
+        assert_eq!(Wire::connect(server.addr).ask(&format!(r#"{beginning}{{"ping":{{}}}}"#)), r#"{"ok":"pong"}"#);
     }
+    server.stop().unwrap();
+}
+
+#[test]
+fn errors_of_the_connection_are_resp() {
+    let here = tempdir().unwrap();
+    let server = Process::start(here.path(), &["--limits-frame-deadline-ms", "100"]);
+    for unfinished in ["P", "GET k", "*2\r\n"] {
+        let mut client = Client::connect(server.addr);
+        client.send(unfinished);
+        assert!(is_error(&client.reply().unwrap(), "ERR a line must end within"), "{unfinished}");
+    }
+    let server = Embedded::start(MemoryEngine::new(), PoolStrategy::Inline);
+    let mut client = Client::connect(server.addr);
+    client.send(format!("SET k {}\n", "v".repeat(64 * 1024)));
+    assert!(support::resp::is_error_with(&client.reply().unwrap(), &["65536 bytes", "plain text"]));
     server.stop().unwrap();
 }
 

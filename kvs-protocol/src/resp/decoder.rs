@@ -9,6 +9,7 @@ use std::sync::Arc;
 use super::clients::Client;
 use super::decoded::{Decoded, PerKey, What, invalid};
 use super::frame::{ProtocolError, Scanner, Words};
+use super::inline::{self, Encoded};
 use super::read;
 use super::reply::Reply;
 use super::transaction::Queue;
@@ -20,6 +21,8 @@ pub struct Decoder {
     scanner: Scanner,
     /// The multi-key command that is being split into requests, and its length in bytes.
     per_key: Option<(PerKey, usize)>,
+    /// The RESP encoding of that command, if it is an inline command.
+    encoded: Option<Encoded>,
     /// The commands after MULTI; `None` outside a transaction.
     transaction: Option<Queue>,
     client: Arc<Client>,
@@ -44,7 +47,7 @@ impl Decoder {
     /// A decoder for this client.
     #[must_use]
     pub fn of_client(client: Arc<Client>) -> Self {
-        Self { scanner: Scanner::default(), per_key: None, transaction: None, client }
+        Self { scanner: Scanner::default(), per_key: None, encoded: None, transaction: None, client }
     }
 
     /// The next request; `None` if more bytes must arrive. `bytes` is the unconsumed input. `limit_bytes` is the
@@ -55,12 +58,20 @@ impl Decoder {
     /// The input is not valid RESP. No further input can be decoded.
     pub fn next(&mut self, bytes: &[u8], limit_bytes: usize) -> Result<Option<Step>, ProtocolError> {
         if let Some((keys, end)) = self.per_key.take() {
-            return Ok(Some(self.take_key(keys, &bytes[..end])));
+            let encoded = self.encoded.take();
+            return Ok(Some(self.take_key(keys, &bytes[..end], encoded)));
         }
         let Some(end) = self.scanner.end(bytes, limit_bytes)? else { return Ok(None) };
         self.scanner = Scanner::default();
-        let command = &bytes[..end];
-        let what = match (read::command(Words::of(command), self.client.number), &mut self.transaction) {
+        let (received, is_inline) = (&bytes[..end], inline::begins_inline(bytes[0]));
+        let encoded = if is_inline { inline::encode(received) } else { None };
+        let command = encoded.as_ref().map_or(received, |encoded| encoded.as_slice());
+        let decoded = if is_inline && encoded.is_none() {
+            Decoded::Plain(What::Refuse(invalid("Protocol error: unbalanced quotes in request")))
+        } else {
+            read::command(Words::of(command), self.client.number)
+        };
+        let what = match (decoded, &mut self.transaction) {
             (Decoded::Plain(what), None) => what,
             (Decoded::Plain(reset @ What::Ask(_, Reply::Reset)), Some(_)) => {
                 self.transaction = None;
@@ -71,7 +82,7 @@ impl Decoder {
             (Decoded::InvalidArgument(error), Some(queue)) => {
                 queue.add(What::Ask(Verb::Ping, Reply::Refused(error)), end, limit_bytes)
             }
-            (Decoded::PerKey(keys), None) => return Ok(Some(self.take_key(keys, command))),
+            (Decoded::PerKey(keys), None) => return Ok(Some(self.take_key(keys, received, encoded))),
             (Decoded::PerKey(keys), Some(queue)) => queue.add_per_key(keys, command, limit_bytes),
             (Decoded::Library(name), _) => {
                 self.client.names().library = name;
@@ -113,10 +124,12 @@ impl Decoder {
         self.transaction.as_ref().map_or(0, Queue::bytes)
     }
 
-    fn take_key(&mut self, mut keys: PerKey, command: &[u8]) -> Step {
-        let (verb, reply) = keys.next_request(command);
-        let taken_bytes = if keys.left == 0 { command.len() } else { 0 };
-        self.per_key = (keys.left > 0).then_some((keys, command.len()));
+    fn take_key(&mut self, mut keys: PerKey, received: &[u8], encoded: Option<Encoded>) -> Step {
+        let (verb, reply) = keys.next_request(encoded.as_ref().map_or(received, |encoded| encoded.as_slice()));
+        let taken_bytes = if keys.left == 0 { received.len() } else { 0 };
+        if keys.left > 0 {
+            (self.per_key, self.encoded) = (Some((keys, received.len())), encoded);
+        }
         Step { taken_bytes, what: What::Ask(verb, reply) }
     }
 }
@@ -166,6 +179,13 @@ mod tests {
     }
 
     #[test]
+    fn inline_commands_are_decoded_like_those_in_resp() {
+        let lines = ["SET k v", "MGET a b c", "DEL a b", "MULTI", "EXISTS a b", "INCR n", "EXEC", "NONSENSE"];
+        assert_eq!(all(&(lines.join("\r\n") + "\n")), commands(&lines));
+        assert_eq!(all("MULTI\nSET k \"v\nEXEC\n")[2], What::Ask(Verb::Unwatch, Reply::Aborted));
+    }
+
+    #[test]
     fn a_refused_command_aborts_the_transaction() {
         for wrong in ["GET", "NONSENSE k", "SCAN 0", "MSETNX k", "HSET k f v"] {
             let found = commands(&["MULTI", wrong, "SET k v", "EXEC", "GET k"]);
@@ -191,15 +211,16 @@ mod tests {
 
     #[test]
     fn library_scripts_are_decoded_to_requests() {
-        let extend = include_str!("scripts/redis-py-extend-8.2.0.lua");
-        let reacquire = include_str!("scripts/redis-py-reacquire-8.2.0.lua");
-        let consume = include_str!("scripts/rate-limiter-flexible.lua");
+        // The digests of two scripts of redis-py 8.2, and of the script of rate-limiter-flexible.
+        let extend = "f335028e570b0f7f958d558097d9857b8dd9b09b";
+        let reacquire = "86adac77e1e4eac7090cbbe12386ad98a2b4124c";
+        let consume = "a1de965f42e177aa339706bd580f049065eca79a";
         for (script, arguments, steps) in [
             (extend, &["token", "100", "0"][..], 1),
             (reacquire, &["token", "100"], 1),
             (consume, &["2", "60", "5", "60"], 3),
         ] {
-            let words = [&["EVAL", script, "1", "k"], arguments].concat();
+            let words = [&["EVALSHA", script, "1", "k"], arguments].concat();
             let text: String = words.iter().map(|word| format!("${}\r\n{word}\r\n", word.len())).collect();
             match &all(&format!("*{}\r\n{text}", words.len()))[..] {
                 [What::Ask(Verb::Update(_), _)] => assert_eq!(steps, 1),

@@ -5,29 +5,16 @@
 //! | count | `*`, digits, CR LF | [`MAX_ARGUMENTS`]; zero and negative numbers are an empty command |
 //! | each word | `$`, digits, CR LF, that many bytes, CR LF | the whole command must fit into the maximum frame size |
 //!
-//! Only these inline commands (lines of plain text) are accepted:
-//! * an empty line, which `redis-cli --pipe` sends after its input;
-//! * `PING`, which `redis-benchmark` and load balancers send as a health check;
-//! * `INFO replication`, which load balancers send to find the server that accepts writes;
-//! * `QUIT`, which load balancers also send.
+//! The scanner also finds the end of an inline command, a line of plain text, which `inline` converts.
 //!
 //! Invariant: when more bytes of an incomplete command arrive, the scanner does not reread the words that it has
 //! finished.
 
+use super::inline::{MAX_INLINE_BYTES, begins_inline, is_http};
+
 /// Maximum number of words in a command, as in Redis. The high limit is safe: the frame size bounds the total bytes,
 /// and a word needs no additional memory.
 pub const MAX_ARGUMENTS: usize = 1024 * 1024;
-/// The accepted inline commands, each paired with its RESP encoding. Upper and lower case are both accepted.
-const TEXT_LINES: [(&[u8], &[u8]); 8] = [
-    (b"\r\n", b"*0\r\n"),
-    (b"\n", b"*0\r\n"),
-    (b"PING\r\n", b"*1\r\n$4\r\nPING\r\n"),
-    (b"PING\n", b"*1\r\n$4\r\nPING\r\n"),
-    (b"INFO REPLICATION\r\n", b"*2\r\n$4\r\nINFO\r\n$11\r\nREPLICATION\r\n"),
-    (b"INFO REPLICATION\n", b"*2\r\n$4\r\nINFO\r\n$11\r\nREPLICATION\r\n"),
-    (b"QUIT\r\n", b"*1\r\n$4\r\nQUIT\r\n"),
-    (b"QUIT\n", b"*1\r\n$4\r\nQUIT\r\n"),
-];
 /// Maximum number of digits in a word count or a word length. Every valid length has fewer digits.
 const MAX_DIGITS: usize = 10;
 
@@ -64,7 +51,7 @@ pub enum ProtocolError {
 pub(super) struct Scanner {
     /// Whether the scanner has read the command's word count.
     begun: bool,
-    /// The position of the next word.
+    /// The position of the next word. In an inline command, the first byte that was not searched for a line end.
     at: usize,
     /// The number of words that are not complete yet.
     left: usize,
@@ -73,14 +60,8 @@ pub(super) struct Scanner {
 impl Scanner {
     /// The position after the command; `None` if more bytes must arrive. `bytes` must begin with the command.
     pub(super) fn end(&mut self, bytes: &[u8], limit_bytes: usize) -> Result<Option<usize>, ProtocolError> {
-        if !self.begun && bytes.first().is_some_and(|first| *first != b'*') {
-            let is_begun = |line: &[u8]| {
-                let common = line.len().min(bytes.len());
-                bytes[..common].eq_ignore_ascii_case(&line[..common])
-            };
-            if let Some((line, _)) = TEXT_LINES.iter().find(|(line, _)| is_begun(line)) {
-                return Ok((line.len() <= bytes.len()).then_some(line.len()));
-            }
+        if bytes.first().is_some_and(|first| begins_inline(*first)) {
+            return self.line_end(bytes, limit_bytes.min(MAX_INLINE_BYTES));
         }
         if !self.begun {
             let Some((count, at)) = number(bytes, 0, '*', ProtocolError::Count)? else { return Ok(None) };
@@ -105,6 +86,20 @@ impl Scanner {
             (self.at, self.left) = (end, self.left - 1);
         }
         Ok(Some(self.at))
+    }
+
+    /// Like [`end`](Self::end), for an inline command.
+    fn line_end(&mut self, bytes: &[u8], limit_bytes: usize) -> Result<Option<usize>, ProtocolError> {
+        let allowed = &bytes[..bytes.len().min(limit_bytes)];
+        let Some(distance) = memchr::memchr(b'\n', allowed.get(self.at..).unwrap_or_default()) else {
+            self.at = allowed.len();
+            return if allowed.len() < limit_bytes { Ok(None) } else { Err(ProtocolError::TooLarge { limit_bytes }) };
+        };
+        let end = self.at + distance + 1;
+        if is_http(&bytes[..end]) {
+            return Err(ProtocolError::Expected { expected: '*', found: bytes[0] });
+        }
+        Ok(Some(end))
     }
 }
 
@@ -149,11 +144,8 @@ pub(super) struct Words<'a> {
 }
 
 impl<'a> Words<'a> {
-    /// The words of a complete command.
+    /// The words of a complete command in RESP.
     pub(super) fn of(command: &'a [u8]) -> Self {
-        let equivalent =
-            TEXT_LINES.iter().find_map(|(line, equivalent)| command.eq_ignore_ascii_case(line).then_some(*equivalent));
-        let command = equivalent.unwrap_or(command);
         let (count, at) = checked(number(command, 0, '*', ProtocolError::Count));
         Self { bytes: command, at, left: usize::try_from(count).unwrap_or(0) }
     }
@@ -216,45 +208,29 @@ mod tests {
         assert_eq!(scanner.end(&[&command[..], b"*1\r\n"].concat(), LIMIT), Ok(Some(command.len())));
         let words: Vec<&[u8]> = Words::of(command).collect();
         assert_eq!(words, [&b"SET"[..], b"k", b"\r\n$1"]);
-        for nothing in [&b"*0\r\n"[..], b"*-1\r\n", b"\r\n", b"\n"] {
+        for nothing in [&b"*0\r\n"[..], b"*-1\r\n"] {
             assert_eq!(Scanner::default().end(&[nothing, b"*1\r\n"].concat(), LIMIT), Ok(Some(nothing.len())));
             assert_eq!(Words::of(nothing).left(), 0);
         }
     }
 
     #[test]
-    fn a_ping_may_be_a_line_of_plain_text() {
-        for line in [&b"PING\r\n"[..], b"PING\n", b"ping\r\n"] {
+    fn an_inline_command_is_complete_after_its_line_end() {
+        for line in [&b"GET k\r\n"[..], b"ping\n", b"\r\n", b"\n"] {
             let mut scanner = Scanner::default();
             for end in 0..line.len() {
                 assert_eq!(scanner.end(&line[..end], LIMIT), Ok(None), "{end} bytes");
             }
             assert_eq!(scanner.end(&[line, b"*1\r\n"].concat(), LIMIT), Ok(Some(line.len())));
-            assert_eq!(Words::of(line).collect::<Vec<_>>(), [&b"PING"[..]]);
-        }
-    }
-
-    #[test]
-    fn inline_commands_accept_crlf_and_lf() {
-        for (line, equivalent) in TEXT_LINES {
-            assert_eq!(Scanner::default().end(equivalent, LIMIT), Ok(Some(equivalent.len())));
-            let text = Words::of(equivalent).collect::<Vec<_>>().join(&b' ');
-            assert_eq!(text, line.trim_ascii_end());
-            for end in [&b"\r\n"[..], b"\n"] {
-                let line = [&text[..], end].concat().to_ascii_lowercase();
-                assert_eq!(Scanner::default().end(&line, LIMIT), Ok(Some(line.len())), "{}", line.escape_ascii());
-                assert_eq!(Words::of(&line).collect::<Vec<_>>().join(&b' '), text);
-            }
         }
     }
 
     #[test]
     fn invalid_input_fails_at_the_first_bad_byte() {
         for (bytes, error) in [
-            (&b"GET k\r\n"[..], ProtocolError::Expected { expected: '*', found: b'G' }),
-            (b"\r*1", ProtocolError::Expected { expected: '*', found: b'\r' }),
-            (b"PING k\r\n", ProtocolError::Expected { expected: '*', found: b'P' }),
-            (b"INFO server\r\n", ProtocolError::Expected { expected: '*', found: b'I' }),
+            (&b"GET / HTTP/1.1\r\n"[..], ProtocolError::Expected { expected: '*', found: b'G' }),
+            (b"$3\r\n", ProtocolError::Expected { expected: '*', found: b'$' }),
+            (&[b'x'; LIMIT], ProtocolError::TooLarge { limit_bytes: LIMIT }),
             (b"*1\r\n:3\r\n", ProtocolError::Expected { expected: '$', found: b':' }),
             (b"*x\r\n", ProtocolError::Count),
             (b"*\r\n", ProtocolError::Count),

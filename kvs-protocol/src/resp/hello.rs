@@ -4,6 +4,7 @@
 use super::command::{COMMANDS, CommandInfo};
 use super::decoded::{DecodeResult, Decoded, ask, invalid, local, lower, number, quoted, signed, unsupported};
 use super::frame::Words;
+use super::info::REDIS_VERSION;
 use super::pattern::Pattern;
 use super::reply::Reply;
 use super::subcommands::{CLIENT, COMMAND, CONFIG};
@@ -169,7 +170,7 @@ pub(super) fn write_greeting(out: &mut Vec<u8>, version: Version, connection: u6
     let mut raw = Vec::new();
     write_map(&mut raw, 7);
     write_pair(&mut raw, "server", "aryavarth-kvs");
-    write_pair(&mut raw, "version", env!("CARGO_PKG_VERSION"));
+    write_pair(&mut raw, "version", REDIS_VERSION);
     for (field, value) in [("proto", version.number()), ("id", connection)] {
         write_bulk(&mut raw, field.as_bytes());
         write_integer(&mut raw, value);

@@ -4,6 +4,10 @@
 
 use crate::response::Info;
 
+/// The version that `INFO` and `HELLO` report: the Redis version whose commands are most similar. Clients use it to
+/// decide which commands to send.
+pub(super) const REDIS_VERSION: &str = "7.0.0";
+
 /// The Redis `INFO` sections whose text is constant.
 const FIXED_SECTIONS: [(&str, &str); 3] = [
     ("persistence", "# Persistence\r\nloading:0\r\naof_enabled:1\r\n\r\n"),
@@ -22,9 +26,7 @@ pub(super) fn info_text(info: &Info, sections: &[String]) -> String {
     for (name, fields) in info.sections.iter().filter(|(name, _)| wants(name)) {
         text += &format!("# {}\r\n", title(name));
         if name == "server" {
-            // Report the Redis version whose commands are most similar, because clients use the version to decide which
-            // commands to send.
-            text += "redis_version:7.0.0\r\nredis_mode:standalone\r\n";
+            text += &format!("redis_version:{REDIS_VERSION}\r\nredis_mode:standalone\r\n");
             let seconds = fields.get("uptimeSeconds").and_then(serde_json::Value::as_u64).unwrap_or(0);
             let days = seconds / (24 * 60 * 60);
             text += &format!("arch_bits:{}\r\nuptime_in_seconds:{seconds}\r\nuptime_in_days:{days}\r\n", usize::BITS);

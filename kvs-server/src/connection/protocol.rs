@@ -1,10 +1,11 @@
-//! Detects the protocol of a connection from its first byte. After a `P`, the second byte distinguishes `PING` from
-//! HTTP's `POST`.
+//! Detects the protocol of a connection from its first byte, after blanks and a byte order mark. HTTP begins like an
+//! inline command of Redis, so the reader recognizes it later, at the end of its first line.
 //!
 //! Invariant: a client of an unsupported protocol gets one line with an error, and the connection is closed. The rest
 //! of its input is never read as a request.
 
-use kvs_protocol::{ErrorCode, Response, WireError};
+use kvs_protocol::resp::begins_inline;
+use kvs_protocol::{ErrorCode, Response, WireError, without_byte_order_mark};
 
 /// The protocol of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -15,8 +16,6 @@ pub(crate) enum Protocol {
     Resp,
     /// The beginning of a TLS handshake.
     Tls,
-    /// Input that begins with an upper-case letter, which is HTTP or a Redis inline command other than `PING`.
-    Text,
     /// Input that matches no known protocol.
     Unknown,
 }
@@ -24,16 +23,30 @@ pub(crate) enum Protocol {
 /// The first byte of a TLS handshake record.
 pub(crate) const TLS_HANDSHAKE: u8 = 0x16;
 
+/// The message of the error `wrong_protocol` for an HTTP client.
+pub(super) const NO_HTTP: &str = "this port speaks JSON lines and RESP2, not HTTP; health and metrics are on the admin port; \
+                                  the connection is closed";
+
+/// Skips the blanks and byte order marks that editors and shells write before the first request.
+pub(super) fn without_preamble(mut input: &[u8]) -> &[u8] {
+    loop {
+        let rest = without_byte_order_mark(input.trim_ascii_start());
+        if rest.len() == input.len() {
+            return rest;
+        }
+        input = rest;
+    }
+}
+
 impl Protocol {
     /// Detects the protocol from the first bytes of a connection; `None` if more bytes are needed.
     pub(crate) const fn of(beginning: &[u8]) -> Option<Self> {
         match beginning {
-            [] | [b'P' | b'p'] => None,
+            // The last two patterns are parts of a byte order mark.
+            [] | [0xef] | [0xef, 0xbb] => None,
             [b'{', ..] => Some(Self::JsonLines),
-            // A RESP client may begin with a command, or with one of two lines of plain text: an empty line or `PING`.
-            [b'*' | b'\r', ..] | [b'P' | b'p', b'I' | b'i', ..] => Some(Self::Resp),
+            [first, ..] if *first == b'*' || begins_inline(*first) => Some(Self::Resp),
             [TLS_HANDSHAKE, ..] => Some(Self::Tls),
-            [b'A'..=b'Z', ..] => Some(Self::Text),
             _ => Some(Self::Unknown),
         }
     }
@@ -43,12 +56,8 @@ impl Protocol {
         let cause = match self {
             Self::JsonLines | Self::Resp => return None,
             Self::Tls => "this port speaks JSON lines and RESP2, without TLS",
-            Self::Text => {
-                "this port speaks JSON lines and RESP2, neither HTTP nor commands in plain text; health and metrics are on the \
-                 admin port"
-            }
             Self::Unknown => {
-                "this port speaks JSON lines and RESP2; each JSON line begins with `{`, and each RESP2 command with `*`"
+                "this port speaks JSON lines and RESP2; each JSON line begins with `{`, and each RESP2 command with `*` or its name"
             }
         };
         let mut line = Vec::new();

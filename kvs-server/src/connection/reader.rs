@@ -6,7 +6,7 @@
 use kvs_protocol::resp::{Decoder, Missing, ProtocolError, Reply as RespReply, Step, What};
 use kvs_protocol::{ErrorCode, FrameBuffer, Request, Verb, WireError};
 
-use super::protocol::Protocol;
+use super::protocol::{NO_HTTP, Protocol, without_preamble};
 use crate::limits::{CONNECTION_ALLOWANCE_BYTES, READ_AHEAD_BYTES, UNAUTHENTICATED_FRAME_BYTES};
 use crate::responses::pending::ResponseFormat;
 use crate::responses::reply::VALUE_LIMIT_ADVICE;
@@ -17,6 +17,9 @@ const LEADING_SPACE_BYTES: usize = 64;
 /// Advice that is appended to the error for a RESP command that is too long.
 const COMMAND_LIMIT_ADVICE: &str = "; send fewer keys at once, or raise the server's maxValueBytes";
 
+/// Advice that is appended to the error for an inline command that is too long.
+const INLINE_LIMIT_ADVICE: &str = " for a line of plain text; send the command in RESP, as client libraries do";
+
 /// Buffers the input of a client and decodes it into requests.
 pub(super) struct RequestReader {
     frames: FrameBuffer,
@@ -25,6 +28,8 @@ pub(super) struct RequestReader {
     pub(super) protocol: Option<Protocol>,
     /// The decoder, if the connection uses RESP.
     resp: Option<Box<Decoder>>,
+    /// Whether a RESP command has been decoded. Until then, the client may turn out to speak HTTP.
+    has_sent_command: bool,
     /// The memory that the commands queued after `MULTI` use, in bytes.
     pub(super) queued_bytes: usize,
     /// Whether the client has closed its side of the connection.
@@ -51,12 +56,22 @@ pub(super) enum Received {
 impl RequestReader {
     pub(super) fn new(frame_bytes: usize) -> Self {
         let frames = FrameBuffer::new(frame_bytes);
-        Self { frames, frame_bytes, protocol: None, resp: None, queued_bytes: 0, has_ended: false, received: 0 }
+        Self {
+            frames,
+            frame_bytes,
+            protocol: None,
+            resp: None,
+            has_sent_command: false,
+            queued_bytes: 0,
+            has_ended: false,
+            received: 0,
+        }
     }
 
     /// Detects the protocol, if enough input has arrived. For a RESP client, calls `decoder` to create the decoder.
     pub(super) fn choose_protocol(&mut self, decoder: impl FnOnce() -> Decoder) -> Option<Protocol> {
         if self.protocol.is_none() {
+            self.frames.consume(self.pending_bytes() - without_preamble(self.frames.pending()).len());
             self.protocol = Protocol::of(self.frames.pending());
             if self.protocol == Some(Protocol::Resp) {
                 self.resp = Some(Box::new(decoder()));
@@ -128,9 +143,17 @@ impl RequestReader {
                 return Some(self.unreadable(ErrorCode::Malformed, message.to_owned()));
             }
             Ok(None) => return None,
-            Err(error @ ProtocolError::TooLarge { .. }) => {
-                let advice =
-                    if is_authenticated { COMMAND_LIMIT_ADVICE } else { " for clients that have not authenticated" };
+            // The first byte has chosen this protocol, so the decoder refuses the first line only if it is HTTP.
+            Err(ProtocolError::Expected { expected: '*', .. }) if !self.has_sent_command => {
+                let error = WireError::new(ErrorCode::WrongProtocol, NO_HTTP);
+                return Some(Received::Unreadable(error, ResponseFormat::Json(None)));
+            }
+            Err(error @ ProtocolError::TooLarge { limit_bytes: exceeded }) => {
+                let advice = match is_authenticated {
+                    true if exceeded < limit_bytes => INLINE_LIMIT_ADVICE,
+                    true => COMMAND_LIMIT_ADVICE,
+                    false => " for clients that have not authenticated",
+                };
                 return Some(self.unreadable(ErrorCode::TooLarge, format!("{error}{advice}")));
             }
             Err(error) => return Some(self.unreadable(ErrorCode::Malformed, error.to_string())),
@@ -138,6 +161,7 @@ impl RequestReader {
         // A command with many keys is decoded into one request per key. Only the last of these requests consumes the
         // command's bytes, so the command is counted once.
         self.received += u64::from(taken_bytes > 0 && !matches!(what, What::Nothing));
+        self.has_sent_command = true;
         self.queued_bytes = decoder.queued_bytes();
         self.frames.consume(taken_bytes);
         let is_secret = matches!(what, What::Ask(Verb::Auth { .. }, _));
