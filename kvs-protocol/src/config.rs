@@ -3,6 +3,8 @@
 //! Invariants: fields have the same names as the flags and the fields of the KvsStore; unknown fields are refused;
 //! missing fields have the server's default, so a file from an older operator stays valid.
 
+mod values;
+
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
@@ -21,11 +23,11 @@ pub const ADMIN_PORT: u16 = 9090;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ServerConfig {
-    /// Address for client connections; default 127.0.0.1:4000.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// Address for client connections; default 127.0.0.1:4000. A host name is resolved when the file is parsed.
+    #[serde(default, deserialize_with = "values::address", skip_serializing_if = "Option::is_none")]
     pub addr: Option<SocketAddr>,
     /// Address for health checks and metrics; by default disabled.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "values::address", skip_serializing_if = "Option::is_none")]
     pub admin_addr: Option<SocketAddr>,
     /// Storage engine; by default the engine of the data in the directory, or `kvs`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -37,26 +39,26 @@ pub struct ServerConfig {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pool: Option<PoolStrategy>,
     /// Worker threads of the pool, 1 to 1,024; by default one per core. `inline` and `naive` ignore it.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
     pub threads: Option<u32>,
     /// When the log is fsynced.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sync: Option<SyncMode>,
     /// With `sync: interval`, the maximum time between a write and its fsync, in milliseconds.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
     pub sync_interval_ms: Option<u64>,
     /// A compaction starts only if the log has at least this many bytes of reclaimable space.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
     pub compaction_threshold_bytes: Option<u64>,
     /// A compaction starts only if at least this percentage of the log is reclaimable: 1 to 60, default 50.
     /// `compactionThresholdBytes` must be reached too. A lower value saves disk space but causes more writes.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
     pub compaction_dead_percent: Option<u32>,
     /// Size of the sled engine's page cache, in bytes. Other engines ignore this setting.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
     pub sled_cache_bytes: Option<u64>,
     /// Maximum size of a value in bytes, up to 64 MiB; default 1 MiB.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
     pub max_value_bytes: Option<u64>,
     /// `namespace/name` of the store that this server belongs to. The server saves this name in the data directory, and
     /// refuses to start with the data directory of another store.
@@ -68,7 +70,7 @@ pub struct ServerConfig {
     pub termination_log: Option<PathBuf>,
     /// Whether unauthenticated clients are allowed on addresses other than loopback. By default they are allowed only
     /// if [`store`](Self::store) is set.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
     pub allow_unauthenticated: Option<bool>,
     /// File of tokens and their roles. If it is set, clients must authenticate.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -119,11 +121,11 @@ pub struct ReplicationConfig {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub secret_file: Option<PathBuf>,
     /// Whether the store already exists. If true, members without data refuse to create an empty store.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
     pub founded: Option<bool>,
     /// The longest usual round trip between members in milliseconds, 1 to 1,000; default 50. The timeouts of heartbeats
     /// and elections grow with it.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
     pub round_trip_ms: Option<u64>,
 }
 
@@ -139,16 +141,7 @@ impl Serialize for MemberList {
 
 impl<'a> Deserialize<'a> for MemberList {
     fn deserialize<D: serde::Deserializer<'a>>(deserializer: D) -> Result<Self, D::Error> {
-        #[derive(Deserialize)]
-        #[serde(untagged, expecting = "a list of addresses, or a text with commas between them")]
-        enum Form {
-            Text(String),
-            List(Vec<String>),
-        }
-        Ok(Self(match Form::deserialize(deserializer)? {
-            Form::Text(text) => text.split(',').map(|address| address.trim().to_owned()).collect(),
-            Form::List(list) => list,
-        }))
+        values::list(deserializer).map(Self)
     }
 }
 
@@ -157,47 +150,47 @@ impl<'a> Deserialize<'a> for MemberList {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct LimitsConfig {
     /// Maximum number of client connections; further clients wait in the listen backlog.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
     pub connections: Option<u64>,
     /// Maximum number of pending requests per connection.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
     pub pipeline_requests: Option<u64>,
     /// Maximum size of the keys and values in a connection's pending requests, in bytes.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
     pub pipeline_bytes: Option<u64>,
     /// Maximum size of a connection's unread responses, in bytes. Above this size, the connection's further requests
     /// wait.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
     pub output_bytes: Option<u64>,
     /// Memory that all connections share for large requests and responses, in bytes. The default is 64 MiB, or room for
     /// two requests of the maximum size if that is more. One connection's unread responses can use a quarter of this
     /// memory.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
     pub in_flight_bytes: Option<u64>,
     /// Maximum number of jobs that wait for a worker of the pool. When the queue is full, requests fail with the error
     /// `busy`.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
     pub queue_jobs: Option<u64>,
     /// Maximum time between the first and the last byte of a request, in milliseconds.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
     pub frame_deadline_ms: Option<u64>,
     /// Maximum time for a client to read its responses, in milliseconds. Under memory pressure, it is capped at 10,000.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
     pub write_deadline_ms: Option<u64>,
     /// Time after which an idle client is disconnected, in milliseconds; 0, the default, disables the limit.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
     pub idle_deadline_ms: Option<u64>,
     /// Maximum time for a client to authenticate, in milliseconds.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
     pub auth_deadline_ms: Option<u64>,
     /// Maximum time for a TLS handshake, in milliseconds.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
     pub handshake_deadline_ms: Option<u64>,
     /// Maximum time that the server waits for pending requests at shutdown, in milliseconds.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
     pub drain_deadline_ms: Option<u64>,
     /// Duration above which a request is listed in the slow log, in milliseconds.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
     pub slow_request_ms: Option<u64>,
 }
 
@@ -249,6 +242,26 @@ mod tests {
         let text = config.to_yaml();
         assert!(text.contains("pool: sharedQueue"), "{text}");
         assert_eq!(ServerConfig::from_yaml(&text).unwrap(), config);
+    }
+
+    #[test]
+    fn values_are_read_as_users_write_them() {
+        let plain = "{addr: '127.0.0.1:1', adminAddr: '[::1]:2', threads: 4, replication: {members: 'a:1, b:1', founded: true}}";
+        let typed = "{addr: 'LocalHost:1', adminAddr: '[::1]:2', threads: '4', replication: {members: ['a:1', 'b:1'], founded: 'true'}}";
+        assert_eq!(ServerConfig::from_yaml(typed).unwrap(), ServerConfig::from_yaml(plain).unwrap());
+        assert_eq!(ServerConfig::from_yaml("addr:\nthreads:\n").unwrap(), ServerConfig::default());
+        for (text, cause) in [
+            ("addr: 4000", "HOST:PORT"),
+            ("addr: ':4000'", "0.0.0.0:4000"),
+            ("addr: http://localhost:4000", "HOST:PORT"),
+            ("threads: four", "expected a whole number"),
+            ("threads: -1", "expected a whole number"),
+            ("allowUnauthenticated: yes", "expected true or false"),
+            ("replication: {members: [[a]]}", "expected a string"),
+        ] {
+            let error = ServerConfig::from_yaml(text).unwrap_err().to_string();
+            assert!(error.contains(cause) && error.contains("line 1"), "{text}: {error}");
+        }
     }
 
     #[test]

@@ -88,11 +88,12 @@ fn configured(stream: TcpStream) -> io::Result<Stream> {
 pub(crate) struct Listener(TcpListener);
 
 impl Listener {
-    /// Listens on `address`. If `address` has a host name instead of an IP address, listens on all IPv4 interfaces,
+    /// Listens on `address`. If `address` has a host name other than `localhost`, listens on all IPv4 interfaces,
     /// because the name may not resolve yet.
     pub(crate) async fn bind(address: &str) -> io::Result<Self> {
-        let port = address.rsplit_once(':').and_then(|(_, port)| port.parse().ok()).unwrap_or_default();
-        let own = address.parse().unwrap_or_else(|_| SocketAddr::from((Ipv4Addr::UNSPECIFIED, port)));
+        let (host, port) = address.rsplit_once(':').unwrap_or_default();
+        let ip = if host.eq_ignore_ascii_case("localhost") { Ipv4Addr::LOCALHOST } else { Ipv4Addr::UNSPECIFIED };
+        let own = address.parse().unwrap_or_else(|_| SocketAddr::from((ip, port.parse().unwrap_or_default())));
         TcpListener::bind(own).await.map(Self)
     }
 

@@ -56,7 +56,10 @@ fn filter(config: &LogConfig) -> Result<EnvFilter, ServerError> {
     // Reject an empty filter. Also catch a misspelled level, such as `inof` for `info`: `EnvFilter` would treat it as a
     // module name, and all other modules would log nothing. So if a directive has only letters, at least one directive
     // must be a valid level.
-    if has_space || !has_level && (has_word || parts.is_empty()) {
+    // A level with a period after it, or in letters other than ASCII, would also count as a module name.
+    let has_stray =
+        parts.iter().any(|part| !part.contains(['=', '[']) && (!part.is_ascii() || part.contains(['.', ';'])));
+    if has_space || has_stray || !has_level && (has_word || parts.is_empty()) {
         let levels = "use one of: error, warn, info, debug, trace, or a filter such as kvs_engine=debug,info";
         return Err(ServerError::Configuration(format!("log level '{level}' is unknown; {levels}")));
     }
@@ -116,7 +119,8 @@ mod tests {
         }
         assert_eq!(of("info\n"), of("info"));
         let spaced = ["info debug", "info kvs_engine=debug", "kvs_engine =debug,info"];
-        for wrong in ["", ",", "warning", "warning,kvs_engine=debug"].into_iter().chain(spaced) {
+        for wrong in ["", ",", "info.", "\u{ff49}nfo", "warning", "warning,kvs_engine=debug"].into_iter().chain(spaced)
+        {
             let cause = of(wrong).unwrap_err();
             assert!(cause.contains(&format!("'{wrong}'")) && cause.contains("error, warn"), "{wrong:?}: {cause}");
         }

@@ -8,6 +8,7 @@ mod limits;
 pub(crate) mod reload;
 mod replication;
 mod tls;
+pub(crate) mod yaml;
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -144,8 +145,9 @@ impl Settings {
             Some(format!("admin-addr must differ from addr, and both are {addr}"))
         } else if !is_protected && !self.allow_unauthenticated {
             Some(format!(
-                "addr {addr} can be reached from other machines, and clients need not authenticate; set --auth-tokens FILE, \
-                 listen on 127.0.0.1, or set --allow-unauthenticated to let every client read and write"
+                "addr {addr} can be reached from other machines, and clients need not authenticate; set --auth-tokens \
+                 (KVS_AUTH_TOKENS) to a file with a token, listen on 127.0.0.1, or set --allow-unauthenticated \
+                 (KVS_ALLOW_UNAUTHENTICATED=true) to let every client read and write"
             ))
         } else if self.replication.is_some() && self.engine == Some(EngineName::Sled) {
             Some("replication-members needs the engine kvs, not sled".to_owned())
@@ -327,6 +329,7 @@ mod tests {
         for addr in ["0.0.0.0:4000", "[::]:4000", "192.168.0.1:4000"] {
             let error = Settings::from_config(at(addr)).unwrap_err().to_string();
             assert!(error.contains(addr) && error.contains("--allow-unauthenticated"), "{error}");
+            assert!(error.contains("KVS_AUTH_TOKENS") && error.contains("KVS_ALLOW_UNAUTHENTICATED=true"), "{error}");
             Settings::from_config(ServerConfig { allow_unauthenticated: Some(true), ..at(addr) }).unwrap();
             Settings::from_config(ServerConfig { auth_tokens: Some("tokens".into()), ..at(addr) }).unwrap();
             let member = ServerConfig { store: Some("shop/orders".into()), ..at(addr) };

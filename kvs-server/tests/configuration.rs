@@ -310,3 +310,33 @@ fn the_document_lists_every_setting_with_its_default_and_reloadability() {
     let (code, _, error) = config(here.path(), &["check", "kvs.yaml"]);
     assert_eq!((code, error.as_str()), (Some(0), ""));
 }
+
+#[test]
+fn files_are_read_as_editors_save_them_or_refused_with_the_cause() {
+    let here = tempdir().unwrap();
+    let print = |bytes: &[u8]| {
+        std::fs::write(here.path().join("kvs.yaml"), bytes).unwrap();
+        config(here.path(), &["print", "--config", "kvs.yaml"])
+    };
+    let marked = "\u{feff}threads: \"7\"\r\n";
+    let utf16 = |unit: fn(u16) -> [u8; 2]| marked.encode_utf16().flat_map(unit).collect::<Vec<_>>();
+    for bytes in [marked.into(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)] {
+        let (_, out, err) = print(&bytes);
+        assert!(out.contains("threads: 7 "), "{err}");
+    }
+    std::fs::write(here.path().join("tokens"), "[".repeat(100_000)).unwrap();
+    std::fs::write(here.path().join("kvs.yaml"), "authTokens: tokens").unwrap();
+    assert!(config(here.path(), &["check", "kvs.yaml"]).2.contains("limit of 128 levels"));
+    for (text, cause) in [
+        ("log:\n\tlevel: info\n".to_owned(), "line 2 is indented with a tab"),
+        ("```yaml\nthreads: 7\n```\n".to_owned(), "line 1 is a code fence"),
+        ("threads:\u{a0}7\n".to_owned(), "line 1 has a no-break space"),
+        (format!("terminationLog: {}", "[".repeat(100_000)), "limit of 128 levels"),
+        ("{a:\n".repeat(100_000), "limit of 128 levels at line 129"),
+        ("- ".repeat(100_000), "limit of 128 levels"),
+        (format!("replication:\n  members: [&a x{}]", ", *a".repeat(129)), "limit of 128 aliases"),
+    ] {
+        let (code, _, err) = print(text.as_bytes());
+        assert!(code == Some(2) && err.contains(cause), "{cause}: {err}");
+    }
+}

@@ -18,6 +18,7 @@ use crate::digest::{Digest, digest};
 use crate::error::ServerError;
 use crate::settings::Settings;
 use crate::settings::files::{file_error, read_file, text_of};
+use crate::settings::yaml;
 
 /// Maximum number of entries in the token file. A limit is needed because each authentication attempt scans them all.
 const MAX_ENTRIES: usize = 1024;
@@ -105,7 +106,7 @@ impl Credentials {
         let bytes = read_file("auth-tokens", path)?;
         text_of(&bytes)
             .map_err(str::to_owned)
-            .and_then(Self::parse)
+            .and_then(|text| Self::parse(&text))
             .map_err(|cause| file_error("auth-tokens", path, cause))
     }
 
@@ -118,17 +119,18 @@ impl Credentials {
         if word.is_empty() {
             return Err(format!("the file is empty; {FORM}"));
         }
+        yaml::check_limits(text)?;
         let mut credentials = Self::default();
-        if !word.contains(|character: char| character.is_whitespace() || character == ':') {
+        if !word.contains(char::is_whitespace) && !is_meant_as_yaml(word) {
             if is_empty_document(word) {
                 return Err(format!("the file has no entries; {FORM}"));
             }
             credentials.add_token(Some(word), None, Role::Write)?;
             return Ok(credentials);
         }
-        let file: File = serde_yaml::from_str(text).map_err(|error| match error.location() {
-            Some(place) => format!("not understood at line {} column {}; {FORM}", place.line(), place.column()),
-            None => format!("not understood; {FORM}"),
+        let file: File = serde_yaml::from_str(text).map_err(|error| {
+            let place = error.location().map(|place| format!(" at line {} column {}", place.line(), place.column()));
+            format!("not understood{}{}; {FORM}", place.unwrap_or_default(), yaml::advice(text))
         })?;
         if file.tokens.len() + file.certificates.len() > MAX_ENTRIES {
             return Err(format!("the file has more than the limit of {MAX_ENTRIES} entries; remove some"));
@@ -212,6 +214,13 @@ pub(super) const fn rank(role: Option<Role>) -> u8 {
 /// The inverse of [`rank`].
 pub(super) fn role_of_rank(rank: u8) -> Option<Role> {
     [None, Some(Role::Read), Some(Role::Write)][usize::from(rank)]
+}
+
+/// Whether a word is a token file without blanks, or the beginning of one, and not a token that contains a colon.
+fn is_meant_as_yaml(word: &str) -> bool {
+    word.split_once(':').is_some_and(|(before, after)| {
+        before.starts_with('{') || after.is_empty() || matches!(before, "tokens" | "certificates")
+    })
 }
 
 /// Whether `word` parses as an empty YAML document, such as `null` or `{}`. A configuration template with missing
@@ -304,6 +313,18 @@ mod tests {
             let cause =
                 Credentials::parse(nothing).err().unwrap_or_else(|| panic!("{nothing} was accepted as a token"));
             assert!(cause.contains("no entries"), "{cause}");
+        }
+    }
+
+    #[test]
+    fn a_token_may_contain_a_colon() {
+        for token in ["shop:0123456789abcdef", "v1:a:b"] {
+            assert_eq!(Credentials::parse(token).unwrap().of_token(&digest(token.as_bytes())), Some(Role::Write));
+        }
+        let json = Credentials::parse(r#"{"tokens":[{"name":"a","role":"read","token":"b:c"}]}"#).unwrap();
+        assert_eq!(json.of_token(&digest(b"b:c")), Some(Role::Read));
+        for yaml in ["tokens:[]", "token:", "{tokens:"] {
+            assert!(Credentials::parse(yaml).is_err(), "{yaml} was accepted as a token");
         }
     }
 

@@ -149,10 +149,12 @@ impl Arguments {
 
 /// Converts the text of a flag or environment variable to the YAML value that the configuration file would contain.
 fn value_of(field: &Field, text: &str) -> Result<Value, serde_yaml::Error> {
-    let check = |value: Value| {
+    let check = |value: Value| -> Result<Value, serde_yaml::Error> {
         let mut config = Value::Mapping(Mapping::new());
-        put(&mut config, field.path, value.clone());
-        serde_yaml::from_value::<ServerConfig>(config).map(|_| value)
+        put(&mut config, field.path, value);
+        // Return the parsed form, so that a host name is resolved only once.
+        let parsed = serde_yaml::to_value(serde_yaml::from_value::<ServerConfig>(config)?)?;
+        Ok(field.path.split('.').fold(&parsed, |value, name| &value[name]).clone())
     };
     // Try the text as a string first, because a value such as `1` can be a directory name.
     check(text.into()).or_else(|error| match serde_yaml::from_str(text) {

@@ -10,6 +10,7 @@ use std::sync::OnceLock;
 use kvs_protocol::config::ServerConfig;
 
 use super::files::{is_pipe, read_again, read_bounded, text_of};
+use super::yaml;
 use crate::error::ServerError;
 
 /// A configuration file.
@@ -34,7 +35,8 @@ impl ConfigFile {
             let cause = error.to_string().replace('\n', " ");
             // The parser's message omits the position if the error is at the beginning of the file.
             let is_at_start = error.location().is_some_and(|place| (place.line(), place.column()) == (1, 1));
-            self.error(if is_at_start { cause + " at line 1 column 1" } else { cause })
+            let place = if is_at_start { " at line 1 column 1" } else { "" };
+            self.error(format!("{cause}{place}{}", yaml::advice(&text)))
         })
     }
 
@@ -59,5 +61,7 @@ impl ConfigFile {
 }
 
 fn to_text(bytes: io::Result<impl AsRef<[u8]>>) -> Result<String, String> {
-    Ok(text_of(bytes.map_err(|error| error.to_string())?.as_ref())?.to_owned())
+    let text = text_of(bytes.map_err(|error| error.to_string())?.as_ref())?;
+    yaml::check_limits(&text)?;
+    Ok(text.as_str().to_owned())
 }

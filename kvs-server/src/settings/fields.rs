@@ -45,8 +45,8 @@ const fn reloads(path: &'static str, value_name: &'static str, usual: &'static s
 
 /// Every setting, in the order of the file. Settings without a group come first.
 pub const FIELDS: &[Field] = &[
-    fixed("addr", "IP:PORT", "127.0.0.1:4000", "address for client connections; port 0 selects a free port"),
-    fixed("adminAddr", "IP:PORT", "none", "address for health checks (/livez, /readyz, /status) and /metrics"),
+    fixed("addr", "HOST:PORT", "127.0.0.1:4000", "address for client connections; port 0 selects a free port"),
+    fixed("adminAddr", "HOST:PORT", "none", "address for health checks (/livez, /readyz, /status) and /metrics"),
     fixed("engine", "NAME", "the engine of the data in dataDir, else kvs", "storage engine: kvs or sled"),
     fixed("dataDir", "DIR", "./kvs or ./sled, depending on the engine", "data directory"),
     fixed("pool", "NAME", "inline", "thread pool for requests: naive, sharedQueue, rayon or inline"),
@@ -107,13 +107,13 @@ pub const FIELDS: &[Field] = &[
     fixed("tls.clientCertificates", "MODE", "required", "whether clients need a certificate if tls.clientCa is set: optional or required"),
     fixed(
         "replication.members",
-        "IP:PORT,...",
+        "HOST:PORT,...",
         "none",
         "comma-separated peer addresses of the three or five members of a replicated store",
     ),
     fixed(
         "replication.self",
-        "IP:PORT",
+        "HOST:PORT",
         "the member with this machine's host name",
         "the address of this server in replication.members",
     ),

@@ -60,10 +60,19 @@ pub(super) fn read_again(path: &Path) -> io::Result<Zeroizing<Vec<u8>>> {
     read_bounded(path)
 }
 
-/// Decodes a file as UTF-8, and strips the byte order mark that some editors add. The mark would cause an indentation
-/// error in YAML, or become part of the first token in a token file.
-pub(crate) fn text_of(bytes: &[u8]) -> Result<&str, &'static str> {
-    std::str::from_utf8(without_byte_order_mark(bytes)).map_err(|_| "is not UTF-8; save it as UTF-8 text")
+/// Decodes a file as UTF-8, or as UTF-16 if it begins with that byte order mark, as files from Windows PowerShell do.
+/// Strips the mark, which would cause an indentation error in YAML, or become part of the first token in a token file.
+pub(crate) fn text_of(bytes: &[u8]) -> Result<Zeroizing<String>, &'static str> {
+    let from_utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
+        let (pairs, []) = bytes.as_chunks() else { return None };
+        char::decode_utf16(pairs.iter().copied().map(unit)).collect::<Result<String, _>>().ok()
+    };
+    let text = match bytes {
+        [0xff, 0xfe, rest @ ..] => from_utf16(rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] => from_utf16(rest, u16::from_be_bytes),
+        _ => std::str::from_utf8(without_byte_order_mark(bytes)).ok().map(str::to_owned),
+    };
+    text.map(Zeroizing::new).ok_or("is not UTF-8; save it as UTF-8 text")
 }
 
 /// Whether a file can be read only once, such as the pipe of `--config <(envsubst < kvs.yaml)`. A second read would

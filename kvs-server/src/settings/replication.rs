@@ -70,7 +70,8 @@ pub(super) fn replication_settings(config: ReplicationConfig) -> Result<Option<R
         let Some((host, _)) = member.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok()) else {
             return Err(format!("replication-members: {member} is not a host and a port, such as 10.0.0.1:4001"));
         };
-        let is_loopback = host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
+        let is_loopback = host.eq_ignore_ascii_case("localhost")
+            || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
         if !is_loopback && secret_file.is_none() {
             return Err(format!(
                 "replication-members: {member} can be reached from other machines; give all members the same \
@@ -101,6 +102,17 @@ fn member_with_host_name(members: &[String], machine: &str) -> Result<String, St
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn members_on_localhost_need_no_secret() {
+        let group = |member: &str| ReplicationConfig {
+            members: Some(MemberList(vec![member.to_owned()])),
+            own: Some(member.to_owned()),
+            ..ReplicationConfig::default()
+        };
+        replication_settings(group("localhost:4001")).unwrap();
+        replication_settings(group("db-1:4001")).unwrap_err();
+    }
 
     #[test]
     fn own_address_is_found_by_host_name() {

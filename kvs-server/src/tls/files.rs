@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use kvs_protocol::certificate::{Validity, validity};
 use kvs_protocol::names::ClientCertificates;
+use kvs_protocol::without_byte_order_mark;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
@@ -24,7 +25,7 @@ use crate::settings::files::{file_error, read_file};
 pub(crate) fn load_files(settings: &TlsSettings) -> Result<(Arc<ServerConfig>, Option<Validity>), ServerError> {
     let TlsSettings { cert, key, clients } = settings;
     let chain = certificates("tls-cert", cert)?;
-    let private = PrivateKeyDer::from_pem_slice(&read_file("tls-key", key)?)
+    let private = PrivateKeyDer::from_pem_slice(without_byte_order_mark(&read_file("tls-key", key)?))
         .map_err(|_| file_error("tls-key", key, "holds no private key as PEM"))?;
     let validity =
         chain.iter().filter_map(|certificate| validity(certificate)).min_by_key(|validity| validity.not_after_s);
@@ -64,7 +65,7 @@ pub(crate) fn load_files(settings: &TlsSettings) -> Result<(Arc<ServerConfig>, O
 
 fn certificates(setting: &str, path: &Path) -> Result<Vec<CertificateDer<'static>>, ServerError> {
     let text = read_file(setting, path)?;
-    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&text).collect();
+    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(without_byte_order_mark(&text)).collect();
     match found {
         Ok(found) if !found.is_empty() => Ok(found),
         _ => Err(file_error(setting, path, "holds no certificate as PEM")),
