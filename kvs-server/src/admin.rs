@@ -19,6 +19,7 @@ use hyper::header::{ALLOW, CACHE_CONTROL, CONTENT_TYPE, HeaderValue};
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
+use kvs_protocol::version::commit;
 use prometheus::TEXT_FORMAT;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::{Builder, Runtime};
@@ -103,7 +104,6 @@ impl Drop for Client {
 fn respond(state: &AdminState, request: &Request<Incoming>) -> Response<Full<Bytes>> {
     const TEXT: &str = "text/plain; charset=utf-8";
     const JSON: &str = "application/json";
-    const VERSION: &str = concat!("{\"name\":\"kvs-server\",\"version\":\"", env!("CARGO_PKG_VERSION"), "\"}\n");
     if request.method() != Method::GET && request.method() != Method::HEAD {
         let mut refusal = response(StatusCode::METHOD_NOT_ALLOWED, TEXT, "only GET and HEAD\n");
         refusal.headers_mut().insert(ALLOW, HeaderValue::from_static("GET, HEAD"));
@@ -119,9 +119,15 @@ fn respond(state: &AdminState, request: &Request<Incoming>) -> Response<Full<Byt
         },
         "/metrics" => response(StatusCode::OK, TEXT_FORMAT, state.metrics.text(&state.figures(), &state.health)),
         "/status" => response(StatusCode::OK, JSON, format!("{}\n", state.status())),
-        "/version" => response(StatusCode::OK, JSON, VERSION),
+        "/version" => response(StatusCode::OK, JSON, version()),
         _ => response(StatusCode::NOT_FOUND, TEXT, "not found; use /livez, /readyz, /metrics, /status or /version\n"),
     }
+}
+
+/// The body of `/version`. `commit` is null if the build did not name one.
+fn version() -> String {
+    let (version, commit) = (env!("CARGO_PKG_VERSION"), serde_json::json!(commit()));
+    format!("{{\"name\":\"kvs-server\",\"version\":\"{version}\",\"commit\":{commit}}}\n")
 }
 
 fn response(code: StatusCode, content_type: &'static str, text: impl Into<Bytes>) -> Response<Full<Bytes>> {

@@ -54,6 +54,8 @@ pub use logging::{WrittenLog, for_commands as verb_logging, last_word, start as 
 pub use metrics::{catalogue, registered_metrics};
 pub use server::core_dumps::keep_secrets_out_of_core_dumps;
 pub use server::descriptors::raise_limit;
+#[doc(hidden)]
+pub use server::first_process::exit_on_signals;
 pub use server::stop::Stop;
 pub use server::{Server, run};
 pub use settings::arguments::Arguments;

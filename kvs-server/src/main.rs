@@ -1,17 +1,24 @@
 //! Starts the program `kvs-server`: parses the arguments, starts the log, adjusts the resource limits of the process,
 //! runs the server or a command, and sets the exit code. If the server fails, writes the termination log.
 
+use std::fs::{File, Permissions};
 use std::io;
+use std::os::fd::AsFd as _;
+use std::os::unix::fs::PermissionsExt as _;
 use std::process::ExitCode;
 
 use kvs_protocol::version::set_commit;
 use kvs_server::{
-    Arguments, Command, CommandLine, EXIT_DAMAGED, EXIT_USAGE, Source, Stop, Verdict, WrittenLog,
+    Arguments, Command, CommandLine, EXIT_DAMAGED, EXIT_USAGE, Source, Stop, Verdict, WrittenLog, exit_on_signals,
     keep_secrets_out_of_core_dumps, last_word, one_line, raise_limit, run, start_logging, verb_logging,
 };
 
 fn main() -> ExitCode {
     set_commit(option_env!("KVS_COMMIT"));
+    if let Err(error) = exit_on_signals() {
+        print_error(&format!("cannot listen to signals: {error}"));
+        return ExitCode::FAILURE;
+    }
     let _flush_log_on_exit = WrittenLog;
     match CommandLine::read() {
         Ok(CommandLine { verb: Some(command), .. }) => run_command(command),
@@ -45,6 +52,10 @@ fn serve(arguments: Arguments) -> ExitCode {
 
 fn run_command(command: Command) -> ExitCode {
     raise_limit();
+    if matches!(command, Command::Dump(_)) {
+        // Best effort: the file may belong to another user, or its file system may have no permissions.
+        let _ = make_output_private();
+    }
     let mut out = io::BufWriter::new(io::stdout().lock());
     match start_logging(&verb_logging()).and_then(|()| command.run(&mut out)) {
         Ok(Verdict::Sound) => ExitCode::SUCCESS,
@@ -55,6 +66,13 @@ fn run_command(command: Command) -> ExitCode {
             ExitCode::from(error.exit_code())
         }
     }
+}
+
+/// If standard output is an empty file, as after `> FILE`, lets only its owner access it, like a data file.
+fn make_output_private() -> io::Result<()> {
+    let output = File::from(io::stdout().as_fd().try_clone_to_owned()?);
+    let found = output.metadata()?;
+    if found.is_file() && found.len() == 0 { output.set_permissions(Permissions::from_mode(0o600)) } else { Ok(()) }
 }
 
 /// Prints the final error message to standard error. If standard error is closed, only the exit code reports the

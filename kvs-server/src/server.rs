@@ -14,6 +14,7 @@
 
 pub(crate) mod core_dumps;
 pub(crate) mod descriptors;
+pub(crate) mod first_process;
 pub(crate) mod health;
 mod observers;
 pub(crate) mod opening;
@@ -156,6 +157,7 @@ impl Server {
         let mut terminate = signal(SignalKind::terminate())?;
         let mut interrupt = signal(SignalKind::interrupt())?;
         let mut hangup = signal(SignalKind::hangup())?;
+        first_process::hand_over();
         let (stop, reload) = (stop.clone(), Arc::clone(&self.reloader.requested));
         self.runtime.spawn(async move {
             loop {

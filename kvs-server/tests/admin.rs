@@ -24,7 +24,9 @@ fn the_admin_port_serves_health_status_and_version_and_404_otherwise() {
     assert_eq!(server.admin("/readyz"), (200, "ready\n".into()));
     let (code, version) = server.admin("/version");
     assert_eq!(code, 200);
-    assert_eq!(version, format!("{{\"name\":\"kvs-server\",\"version\":\"{}\"}}\n", env!("CARGO_PKG_VERSION")));
+    let commit = option_env!("KVS_COMMIT").filter(|commit| !commit.is_empty());
+    let expected = serde_json::json!({"name": "kvs-server", "version": env!("CARGO_PKG_VERSION"), "commit": commit});
+    assert_eq!(serde_json::from_str::<serde_json::Value>(&version).unwrap(), expected);
     Wire::connect(server.addr).ask(r#"{"set":{"key":"k","value":"v"}}"#);
     let (code, status) = server.admin("/status");
     let status: serde_json::Value = serde_json::from_str(&status).unwrap();

@@ -41,10 +41,10 @@ fn invalid_arguments_print_a_one_line_error() {
         (&["stray"], &["'stray'"]),
         (&["verfy"], &["'verfy'", "'verify'"]),
         (&["--adr=1"], &["'--addr'"]),
-        (&["--addr"], &["--addr <IP:PORT>"]),
-        (&["--addr", "localhost"], &["'localhost'", "--addr <IP:PORT>"]),
+        (&["--addr"], &["--addr <HOST:PORT>"]),
+        (&["--addr", "localhost"], &["'localhost'", "--addr <HOST:PORT>"]),
         (&["--addr", "127.0.0.1:99999"], &["'127.0.0.1:99999'"]),
-        (&["--admin-addr", "9090"], &["'9090'", "--admin-addr <IP:PORT>"]),
+        (&["--admin-addr", "9090"], &["'9090'", "--admin-addr <HOST:PORT>"]),
         (&["--engine", "rocks"], &["`rocks`", "`kvs`", "`sled`"]),
         (&["--engine", "KVS"], &["`KVS`"]),
         (&["--pool", "shared"], &["`naive`", "`sharedQueue`", "`rayon`", "`inline`"]),
@@ -297,4 +297,47 @@ fn sigterm_and_sigint_shut_down_cleanly() {
         assert!(status.success(), "{status}: {log}");
         assert!(log.contains("shut down cleanly"), "{log}");
     }
+}
+
+#[test]
+fn an_address_may_have_a_host_name() {
+    let here = tempdir().unwrap();
+    let server = Process::spawn(
+        command().current_dir(here.path()).args(["--addr", "localhost:0"]).env("KVS_ADMIN_ADDR", "localhost:0"),
+    );
+    assert!(server.addr.ip().is_loopback());
+    assert_eq!(server.admin("/livez").0, 200);
+}
+
+#[test]
+fn signals_end_the_first_process_of_a_container() {
+    let unshare = || {
+        let mut unshare = std::process::Command::new("unshare");
+        unshare.args(["--user", "--map-root-user", "--pid", "--fork", "--kill-child"]);
+        unshare
+    };
+    if !unshare().arg("true").status().is_ok_and(|status| status.success()) {
+        return support::say("not tested as the first process: this user can't create namespaces");
+    }
+    let here = tempdir().unwrap();
+    let pipe = here.path().join("pipe");
+    assert!(std::process::Command::new("mkfifo").arg(&pipe).status().unwrap().success());
+    let signal_child = |parent: u32, signal| {
+        let child = std::fs::read_to_string(format!("/proc/{parent}/task/{parent}/children")).unwrap();
+        kill_process(Pid::from_raw(child.trim().parse().unwrap()).unwrap(), signal).unwrap();
+    };
+    let program = env!("CARGO_BIN_EXE_kvs-server");
+    for (arguments, signal, code) in [(&["--config"][..], Signal::TERM, 143), (&["config", "check"], Signal::INT, 130)]
+    {
+        let mut parent = unshare().arg(program).args(arguments).arg(&pipe).spawn().unwrap();
+        // Opening the pipe returns when the program has opened it too. The program then waits for its content.
+        let _open = std::fs::File::create(&pipe).unwrap();
+        signal_child(parent.id(), signal);
+        assert_eq!(until("the program exits", || parent.try_wait().unwrap()).code(), Some(code));
+        parent.wait().unwrap();
+    }
+    let server = Process::spawn(unshare().current_dir(here.path()).args([program, "--addr", "127.0.0.1:0"]));
+    signal_child(server.pid(), Signal::TERM);
+    let (status, log) = server.wait();
+    assert!(status.success() && support::reports_clean_shutdown(&log), "{status}: {log}");
 }
