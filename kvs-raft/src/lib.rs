@@ -48,6 +48,7 @@ mod store;
 mod tasks;
 mod timing;
 mod types;
+mod verify;
 mod wire_result;
 
 #[doc(hidden)]
@@ -56,3 +57,5 @@ pub use member::Group;
 pub use recover::leave_at_next_start;
 pub use replicated::ReplicatedStore;
 pub use status::{MemberStatus, Role, Status};
+#[doc(hidden)]
+pub use verify::verify_member;

@@ -30,7 +30,7 @@ pub use result::Verdict;
 /// A command for a data directory that no server has open.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Check every byte of a store or a backup without changing it
+    /// Check every byte of a store, a stopped member or a backup without changing it
     ///
     /// Prints one line for each problem, with its solution. Exit code 0: intact, 65: damaged, 74: the disk can't be
     /// read.
@@ -71,6 +71,8 @@ pub enum Command {
     )]
     Recover(recover::Recover),
     /// Print all entries as JSON lines, which `kvs-client import` reads
+    ///
+    /// If the output goes to a new file, only the file's owner can read it.
     #[command(
         after_help = "Examples:\n  kvs-server dump --data-dir kvs > all.jsonl\n  kvs-server dump --prefix user/ | kvs-client import -"
     )]

@@ -43,23 +43,39 @@ impl DataDir {
     /// * [`ServerError::Configuration`] if data of both engines exists and the settings do not select an engine;
     /// * [`ServerError::WrongEngine`], [`ServerError::ForeignVolume`] and [`ServerError::Io`].
     pub fn choose(settings: &Settings) -> Result<Self, ServerError> {
-        let directory = match &settings.data_dir {
-            Some(path) => Self::named(path.clone(), settings.engine)?,
-            None => Self::in_parent(Path::new("."), settings.engine)?,
-        };
+        let directory = Self::locate(settings)?;
         // A member of a replicated store must not be opened without replication. Its directory could lack the group's
         // newest writes, and new writes to it would never reach the group.
-        if settings.replication.is_none() && directory.path.join(MEMBER_FILE).exists() {
-            return Err(ServerError::Configuration(format!(
-                "{} belongs to a member of a replicated store; start it with --replication-members, and \
-                 send requests to the running store",
-                directory.path.display()
-            )));
+        if settings.replication.is_none() {
+            directory.refuse_member("start it with --replication-members, and send requests to the running store")?;
         }
+        replaced::refuse_interrupted(&directory.path)?;
         if let Some(identity) = Identity::read(&directory.path)? {
             identity.check_store(&directory.path, settings.store.as_deref())?;
         }
         Ok(directory)
+    }
+
+    /// Like [`choose`](Self::choose), but does not check whether the directory may be opened.
+    pub(crate) fn locate(settings: &Settings) -> Result<Self, ServerError> {
+        match &settings.data_dir {
+            Some(path) => Self::named(path.clone(), settings.engine),
+            None => Self::in_parent(Path::new("."), settings.engine),
+        }
+    }
+
+    /// Whether the directory belongs to a member of a replicated store.
+    pub(crate) fn is_member(&self) -> bool {
+        self.path.join(MEMBER_FILE).exists()
+    }
+
+    /// Fails with `advice` if the directory belongs to a member of a replicated store.
+    pub(crate) fn refuse_member(&self, advice: &str) -> Result<(), ServerError> {
+        if !self.is_member() {
+            return Ok(());
+        }
+        let place = self.path.display();
+        Err(ServerError::Configuration(format!("{place} belongs to a member of a replicated store; {advice}")))
     }
 
     /// Whether the directory contains data.

@@ -6,6 +6,7 @@ use crate::support;
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use kvs_engine::{KvStore, KvsEngine as _, Mutation};
@@ -236,7 +237,9 @@ fn repair_replace_swaps_in_the_repaired_store() {
     // Simulate the leftovers of a repair that was killed.
     fs::create_dir(here.path().join("kvs.repairing")).unwrap();
     fs::write(here.path().join("kvs.repairing/00000001.log"), "half").unwrap();
+    fs::write(here.path().join("kvs.repairing/UNFINISHED"), "").unwrap();
     let (code, out, err) = run(here.path(), &["repair", "--replace"]);
+    assert!(!here.path().join("kvs.damaged.1").exists(), "an unfinished copy is deleted");
     assert_eq!(code, Some(65), "the exit code reports lost data: {err}");
     assert!(out.contains("key-05") && support::has_line_with(&out, &["saved: ", "21 keys", "./kvs"]), "{out}");
     let kept = contents(&damaged);
@@ -254,6 +257,98 @@ fn repair_replace_swaps_in_the_repaired_store() {
     damage(&kvs, r#""key-06","value":"value 6"#);
     let (code, _, err) = run(here.path(), &["repair", "--replace"]);
     assert!(code == Some(2) && err.contains("kvs.damaged"), "{err}");
+}
+
+#[test]
+fn a_repair_that_loses_nothing_exits_with_0() {
+    let here = with_store();
+    damage(&here.path().join("kvs"), r#""key-00","value":"value 0"#);
+    assert_eq!(run(here.path(), &["verify"]).0, Some(65));
+    assert_names(&succeed(here.path(), &["dump", "--salvage"]), &["newer"]);
+    for arguments in [&["repair"][..], &["repair", "--replace"]] {
+        let out = succeed(here.path(), arguments);
+        assert!(out.starts_with("damaged: ") && out.contains("nothing is lost"), "{out}");
+    }
+    succeed(here.path(), &["verify"]);
+}
+
+#[test]
+fn a_second_repair_keeps_the_damaged_data_of_an_interrupted_one() {
+    let here = with_store();
+    let path = |name: &str| here.path().join(name);
+    let original = fs::read(damage(&path("kvs"), r#""key-05","value":"value 5"#)).unwrap();
+    run(here.path(), &["repair", "--replace"]);
+    // The repair was killed after the swap, and the repaired store is damaged too.
+    fs::rename(path("kvs.damaged"), path("kvs.repairing")).unwrap();
+    damage(&path("kvs"), "value 6");
+    let (code, _, err) = run(here.path(), &["repair", "--replace"]);
+    assert!(code == Some(65) && err.contains("kvs.damaged.1"), "{err}");
+    assert_eq!(fs::read(path("kvs.damaged.1/00000001.log")).unwrap(), original);
+}
+
+#[test]
+fn no_server_starts_between_the_two_renames_of_a_repair() {
+    let here = with_store();
+    fs::rename(here.path().join("kvs"), here.path().join("kvs.repairing")).unwrap();
+    fs::create_dir(here.path().join("kvs.damaged")).unwrap();
+    let (code, _, err) = run(here.path(), &["--addr", "127.0.0.1:0"]);
+    assert!(code == Some(2) && err.contains("repair --replace"), "{err}");
+    succeed(here.path(), &["repair", "--replace"]);
+    assert_eq!(report(here.path(), &["verify"])["records"], 25);
+}
+
+#[cfg(feature = "replication")]
+#[test]
+fn a_stopped_member_is_verified_and_gets_the_advice_for_members() {
+    let here = tempdir().unwrap();
+    let own = format!("localhost:{}", std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port());
+    let server = Process::start(here.path(), &["--replication-members", &own, "--replication-self", &own]);
+    let set = r#"{"set":{"key":"k","value":"marker"}}"#;
+    support::until("the member leads", || (Wire::connect(server.addr).ask(set) == r#"{"ok":null}"#).then_some(()));
+    assert_eq!(run(here.path(), &["verify"]).0, Some(1), "the member runs");
+    server.stop();
+    let out = succeed(here.path(), &["verify"]);
+    assert!(out.starts_with("sound: "), "{out}");
+
+    for (arguments, advice) in [(&["restore", "--from", "b"][..], "stop all members"), (&["repair"], "new copy")] {
+        let (code, _, err) = run(here.path(), arguments);
+        assert!(code == Some(2) && err.contains(advice), "{err}");
+    }
+    for (file, text) in [("00000001.log", "marker"), ("raft/log/00000001.log", "marker"), ("raft/member.json", "node")]
+    {
+        let path = here.path().join("kvs").join(file);
+        let intact = fs::read(&path).unwrap();
+        let mut bytes = intact.clone();
+        bytes[intact.windows(text.len()).position(|window| window == text.as_bytes()).unwrap()] ^= 1;
+        fs::write(&path, bytes).unwrap();
+        let (code, out, _) = run(here.path(), &["verify"]);
+        assert!(code == Some(65) && support::has_line_with(&out, &[file, "new copy"]), "{file}: {out}");
+        fs::write(&path, intact).unwrap();
+    }
+}
+
+#[test]
+fn repair_does_not_count_the_keys_of_the_replication() {
+    let here = tempdir().unwrap();
+    let store = KvStore::open(here.path().join("kvs")).unwrap();
+    for key in kvs_engine::backup::GROUP_KEYS.into_iter().chain([&b"own"[..]]) {
+        store.set(key.to_vec(), "1").unwrap();
+    }
+    store.close().unwrap();
+    let report = report(here.path(), &["repair", "--to", "saved"]);
+    assert_eq!((&report["savedKeys"], &report["repaired"]["keys"]), (&1.into(), &1.into()));
+}
+
+#[test]
+fn only_the_owner_can_read_a_backup_or_a_dump() {
+    let here = with_store();
+    succeed(here.path(), &["backup", "--to", "copy"]);
+    let dump = fs::File::create(here.path().join("copy/dump")).unwrap();
+    dump.set_permissions(fs::Permissions::from_mode(0o644)).unwrap();
+    assert!(command().current_dir(here.path()).arg("dump").stdout(dump).status().unwrap().success());
+    for path in contents(&here.path().join("copy")).keys() {
+        assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600, "{}", path.display());
+    }
 }
 
 const IDENTITY: &str = "{\"version\":1,\"engine\":\"kvs\",\"storeId\":\"00\",\"nodeId\":\"01\"}";

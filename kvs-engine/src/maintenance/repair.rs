@@ -50,6 +50,7 @@ use crate::error::Result;
 use crate::kvs::KvStore;
 use crate::limits::{HIGHEST_MAX_VALUE_BYTES, MAX_BATCH_BYTES, MAX_BATCH_OPERATIONS};
 use crate::log::format::id_of;
+use crate::log::format::manifest::Holds;
 use crate::log::segments::ballast;
 use crate::maintenance::verify::{self, Finding, FindingKind};
 use crate::operation::{Action, Expected, Expiry, Operation};
@@ -73,7 +74,7 @@ pub struct Plan {
     pub losses: Vec<Loss>,
     /// Number of damaged ranges that `losses` omits because of [`MAX_FINDINGS`](verify::MAX_FINDINGS).
     pub further_damage: u64,
-    /// Number of keys that are saved, with their newest intact values.
+    /// Number of keys that are saved, with their newest intact values. The keys of the replication are not counted.
     pub saved_keys: u64,
     /// Number of intact records.
     pub records: u64,
@@ -87,7 +88,7 @@ pub struct Plan {
 /// The result of a repair.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Repaired {
-    /// Number of keys in the new store.
+    /// Number of keys in the new store, without those of the replication.
     pub keys: u64,
 }
 
@@ -107,7 +108,7 @@ pub fn plan(dir: impl AsRef<Path>) -> Result<Plan> {
 pub fn plan_storage(storage: Arc<dyn Storage>) -> Result<Plan> {
     let lock = lock_store(storage.as_ref())?;
     let names = sorted_names(storage.as_ref())?;
-    let (report, manifest) = verify::check_directory(storage.as_ref(), &names)?;
+    let (report, manifest) = verify::check_directory(storage.as_ref(), &names, Holds::Records)?;
     // If a listed file is missing, the manifest may be outdated, and an unlisted file may have the records.
     let is_missing = |finding: &Finding| finding.kind == FindingKind::MissingFile;
     let reads_all = manifest.is_none() || report.findings.iter().any(is_missing);
@@ -154,6 +155,13 @@ impl Plan {
     #[must_use]
     pub fn is_sound(&self) -> bool {
         self.losses.is_empty() && self.further_damage == 0 && !self.without_manifest
+    }
+
+    /// Whether the repair may lose data. Damage loses no data if newer records have replaced all damaged ones.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn loses_data(&self) -> bool {
+        self.losses.iter().any(Loss::loses_data) || self.further_damage > 0 || self.without_manifest
     }
 
     /// Passes every saved entry to `show`, in arbitrary order.
@@ -203,7 +211,7 @@ impl Plan {
                 Ok(())
             })?;
             store.execute(Operation::all(batch))?;
-            Ok(store.stats().keys)
+            Ok(store.stats().keys - store.group_keys())
         })?;
         Ok(Repaired { keys })
     }
@@ -213,7 +221,7 @@ impl Plan {
 mod tests {
     use super::*;
     use crate::log::format::FORMAT_VERSION;
-    use crate::log::format::manifest::{Holds, Manifest, Sealed, SegmentEntry};
+    use crate::log::format::manifest::{Manifest, Sealed, SegmentEntry};
     use crate::maintenance::verify::MAX_FINDINGS;
     use crate::storage::MemoryStorage;
 

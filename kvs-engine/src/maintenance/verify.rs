@@ -49,15 +49,32 @@ pub fn verify(dir: impl AsRef<Path>) -> Result<Report> {
 /// # Errors
 /// As [`verify`].
 pub fn verify_storage(storage: &dyn Storage) -> Result<Report> {
+    lock_and_check(storage, Holds::Records)
+}
+
+/// As [`verify`], for the directory of a [`FramedLog`](crate::log::FramedLog).
+///
+/// # Errors
+/// As [`verify`].
+#[doc(hidden)]
+pub fn verify_log(dir: &Path) -> Result<Report> {
+    lock_and_check(&existing(dir)?, Holds::Entries)
+}
+
+fn lock_and_check(storage: &dyn Storage, holds: Holds) -> Result<Report> {
     let _lock = lock_store(storage)?;
-    check_directory(storage, &sorted_names(storage)?).map(|(report, _)| report)
+    check_directory(storage, &sorted_names(storage)?, holds).map(|(report, _)| report)
 }
 
 /// As [`verify_storage`], for a caller that has locked the directory. Also returns the manifest if it exists, is
 /// intact, and belongs to these files.
-pub(crate) fn check_directory(storage: &dyn Storage, names: &[String]) -> Result<(Report, Option<Manifest>)> {
+pub(crate) fn check_directory(
+    storage: &dyn Storage,
+    names: &[String],
+    holds: Holds,
+) -> Result<(Report, Option<Manifest>)> {
     let mut report = Report::default();
-    let mut manifest = read_manifest(storage, names, &mut report)?;
+    let mut manifest = read_manifest(storage, names, holds, &mut report)?;
     if let Some(found) = &mut manifest {
         let durable = found.durable;
         // As in recovery, every record that the checkpoint covers was durable.
@@ -70,7 +87,7 @@ pub(crate) fn check_directory(storage: &dyn Storage, names: &[String]) -> Result
         }
     }
     if manifest.is_none() {
-        segments::check_without_manifest(storage, names, &mut report)?;
+        segments::check_without_manifest(storage, names, holds, &mut report)?;
     }
     check_other_files(storage, names, manifest.as_ref(), &mut report)?;
     check_backup(storage, &mut report)?;
@@ -93,10 +110,15 @@ fn check_backup(storage: &dyn Storage, report: &mut Report) -> Result<()> {
 }
 
 /// Reads the manifest; `None` if it is missing or damaged.
-pub(crate) fn read_manifest(storage: &dyn Storage, names: &[String], report: &mut Report) -> Result<Option<Manifest>> {
+pub(crate) fn read_manifest(
+    storage: &dyn Storage,
+    names: &[String],
+    holds: Holds,
+    report: &mut Report,
+) -> Result<Option<Manifest>> {
     let Some(manifest) = report.catch(FindingKind::DamagedManifest, Manifest::read(storage))? else { return Ok(None) };
     if let Some(manifest) = &manifest {
-        manifest.check_holds(Holds::Records, storage)?;
+        manifest.check_holds(holds, storage)?;
         let length = storage.open_to_read(MANIFEST_NAME).and_then(|file| file.length());
         report.count_file(length.map_err(|error| Error::io("reading the manifest", error))?);
     } else if names.iter().any(|name| needs_manifest(name)) {
@@ -234,7 +256,7 @@ mod tests {
         let sealed = Sealed { bytes: bytes.len() as u64, records: 2, first: 1, last: 2, compacted_at: None };
         let mut report = Report::default();
         (0..MAX_FINDINGS).for_each(|_| report.add(found(FindingKind::LeftOver)));
-        check_sealed(Path::new("00000001.log"), &bytes, 0, sealed, &mut report);
+        check_sealed(Path::new("00000001.log"), &bytes, 0, sealed, Holds::Records, &mut report);
         assert_eq!((report.findings.len(), report.further_damage), (MAX_FINDINGS, 1));
     }
 }

@@ -17,6 +17,10 @@ use crate::error::ServerError;
 use crate::settings::Settings;
 use crate::store::{Store, open_sled};
 
+/// The remedy for a member of a replicated store whose data is damaged.
+pub(super) const MEMBER_REMEDY: &str = "if the other members are intact, move this member's data directory away and start \
+                                        the member, which gets a new copy; otherwise restore a backup";
+
 /// The flags that select the data directory of a command.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct DataDirArguments {
@@ -63,8 +67,17 @@ impl DataDirArguments {
 
     /// Like [`choose`](Self::choose), but the directory may be missing.
     pub(crate) fn choose_or_new(self) -> Result<DataDir, ServerError> {
-        let config = ServerConfig { data_dir: self.data_dir, engine: self.engine, ..ServerConfig::default() };
-        DataDir::choose(&Settings::from_config(config)?)
+        DataDir::choose(&self.settings()?)
+    }
+
+    /// Selects the data directory, without checking whether it exists or may be opened.
+    pub(crate) fn locate(&self) -> Result<DataDir, ServerError> {
+        DataDir::locate(&self.settings()?)
+    }
+
+    fn settings(&self) -> Result<Settings, ServerError> {
+        let (data_dir, engine) = (self.data_dir.clone(), self.engine);
+        Settings::from_config(ServerConfig { data_dir, engine, ..ServerConfig::default() })
     }
 
     /// Opens the store. With `Mode::Read`, the engine `kvs` does not create, change or remove any file. If a server has

@@ -36,7 +36,7 @@ impl Dump {
                 }
                 out.write_all(&dump::line_of(&entry)).map_err(|error| kvs_engine::Error::io("writing the dump", error))
             })?;
-            return Ok(if plan.is_sound() { Verdict::Sound } else { Verdict::Damaged });
+            return Ok(if plan.loses_data() { Verdict::Damaged } else { Verdict::Sound });
         }
         Scan { data_dir: self.data_dir, prefix: self.prefix, limit: None, values: true }.print("export", out)
     }

@@ -9,9 +9,9 @@ use clap::Args;
 use kvs_engine::repair::{Loss, Plan, Repaired, Then};
 use kvs_protocol::termination::TERMINATION_MESSAGE_LIMIT_BYTES;
 
-use super::data_dir::{DataDirArguments, require_kvs};
+use super::data_dir::{DataDirArguments, MEMBER_REMEDY, require_kvs};
 use super::result::{Verdict, stdout_error, to_json};
-use crate::data_dir::replaced::replace;
+use crate::data_dir::replaced::{finish_interrupted, replace};
 use crate::error::ServerError;
 
 /// See [`Command::Repair`](super::Command::Repair).
@@ -76,6 +76,11 @@ impl Report<'_> {
 
 impl Repair {
     pub(crate) fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
+        let located = self.data_dir.locate()?;
+        located.refuse_member(MEMBER_REMEDY)?;
+        if self.replace {
+            finish_interrupted(&located.path)?;
+        }
         let data_dir = require_kvs(self.data_dir.choose()?, "repair")?;
         let plan = kvs_engine::repair::plan(&data_dir)?;
         let repaired = match &self.to {
@@ -98,14 +103,15 @@ impl Repair {
             // A warning is enough, because the report is also printed to standard output.
             tracing::warn!(%error, path = %path.display(), "cannot write the termination log");
         }
-        Ok(if plan.is_sound() { Verdict::Sound } else { Verdict::Damaged })
+        Ok(if plan.loses_data() { Verdict::Damaged } else { Verdict::Sound })
     }
 }
 
 fn print(out: &mut dyn Write, plan: &Plan, to: Option<&Path>, repaired: Option<&Repaired>) -> io::Result<()> {
     for loss in &plan.losses {
         let finding = &loss.finding;
-        write!(out, "lost: {} at byte {}, {} bytes", finding.file.display(), finding.offset, finding.bytes)?;
+        let word = if loss.loses_data() { "lost" } else { "damaged" };
+        write!(out, "{word}: {} at byte {}, {} bytes", finding.file.display(), finding.offset, finding.bytes)?;
         if loss.last_sequence > 0 {
             write!(out, ", sequences {} to {}", loss.first_sequence, loss.last_sequence)?;
         }

@@ -44,6 +44,10 @@ pub struct Restore {
 
 impl Restore {
     pub(crate) fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
+        self.data_dir.locate()?.refuse_member(
+            "nothing was restored; stop all members and empty their data directories, restore into one of them, and \
+             start all members",
+        )?;
         let data_dir = require_kvs(self.data_dir.choose_or_new()?, "restore")?;
         let (sha256, store, name) = (self.sha256.as_deref(), self.store.as_deref(), data_dir.display());
         let restored = RestoreRequest { from: &self.from, to: &data_dir, sha256, store }.run()?;

@@ -7,7 +7,7 @@ use crate::error::ServerError;
 /// Whether a command found damaged data. It determines the exit code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
-    /// No problem was found.
+    /// No problem was found, or a repair loses no data.
     Sound,
     /// Data is damaged.
     Damaged,

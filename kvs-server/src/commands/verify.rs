@@ -5,10 +5,10 @@ use std::io::Write;
 
 use clap::Args;
 use kvs_engine::Scan;
-use kvs_engine::verify::Report;
+use kvs_engine::verify::{FindingKind, Report};
 use kvs_protocol::names::EngineName;
 
-use super::data_dir::{DataDirArguments, Mode};
+use super::data_dir::{DataDirArguments, MEMBER_REMEDY, Mode};
 use super::result::{Verdict, stdout_error, succeed, to_json};
 use crate::error::ServerError;
 use crate::store::Store;
@@ -26,11 +26,18 @@ pub struct Verify {
 
 impl Verify {
     pub(crate) fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
+        #[cfg(feature = "replication")]
+        if let Some(member) = Some(self.data_dir.locate()?).filter(crate::DataDir::is_member) {
+            return self.print(out, &kvs_raft::verify_member(&member.path)?, true);
+        }
         let data_dir = self.data_dir.clone().choose()?;
         if data_dir.engine == EngineName::Sled {
             return read_all(&*self.data_dir.open(Mode::Read, None)?, self.json, out);
         }
-        let report = kvs_engine::verify::verify(&data_dir.path)?;
+        self.print(out, &kvs_engine::verify::verify(&data_dir.path)?, false)
+    }
+
+    fn print(&self, out: &mut dyn Write, report: &Report, is_member: bool) -> Result<Verdict, ServerError> {
         if self.json {
             #[derive(serde::Serialize)]
             struct Verified<'a> {
@@ -38,18 +45,22 @@ impl Verify {
                 #[serde(flatten)]
                 report: &'a Report,
             }
-            writeln!(out, "{}", to_json(&Verified { sound: report.is_sound(), report: &report }))
-                .map_err(stdout_error)?;
+            writeln!(out, "{}", to_json(&Verified { sound: report.is_sound(), report })).map_err(stdout_error)?;
         } else {
-            print_report(out, &report).map_err(stdout_error)?;
+            print_report(out, report, is_member).map_err(stdout_error)?;
         }
         Ok(if report.is_sound() { Verdict::Sound } else { Verdict::Damaged })
     }
 }
 
-fn print_report(out: &mut dyn Write, report: &Report) -> std::io::Result<()> {
+fn print_report(out: &mut dyn Write, report: &Report, is_member: bool) -> std::io::Result<()> {
     for finding in &report.findings {
-        writeln!(out, "{finding}")?;
+        let line = finding.to_string();
+        // The engine recommends `repair` for damaged records, which does not work on a member.
+        match line.strip_suffix(FindingKind::DamagedRecord.remedy()).filter(|_| is_member) {
+            Some(damage) => writeln!(out, "{damage}{MEMBER_REMEDY}")?,
+            None => writeln!(out, "{line}")?,
+        }
     }
     if report.further_damage > 0 {
         writeln!(out, "damaged: {} more regions", report.further_damage)?;

@@ -7,9 +7,8 @@ use std::sync::LazyLock;
 
 /// The library that each member preloads. It simulates slow disks, wrong clocks and slow DNS.
 pub(crate) fn fault_library() -> &'static Path {
-    static BUILT: LazyLock<PathBuf> = LazyLock::new(|| {
-        compile("../kvs-monitoring/tests/support/disk.c", "disk.so", &["-shared", "-fPIC", "-ldl"])
-    });
+    static BUILT: LazyLock<PathBuf> =
+        LazyLock::new(|| compile("../kvs-monitoring/tests/support/disk.c", "disk.so", &["-shared", "-fPIC", "-ldl"]));
     &BUILT
 }
 

@@ -15,6 +15,7 @@ use crate::log::format::manifest::Manifest;
 use crate::log::format::{MAX_FILE_BYTES, absence, frame, group, id_of};
 use crate::log::recovery::scan::{self, Scan, Verdict};
 use crate::log::segments::used::read_used;
+use crate::maintenance::backup::GROUP_KEYS;
 use crate::maintenance::verify::{Finding, FindingKind};
 use crate::scan::Entry;
 use crate::storage::{Storage, read_exact_at};
@@ -117,7 +118,7 @@ impl Salvage {
     }
 
     pub(super) fn live_keys(&self) -> u64 {
-        self.keys.values().filter(|place| !place.removed).count() as u64
+        self.keys.iter().filter(|(key, place)| !place.removed && !GROUP_KEYS.contains(&key.as_slice())).count() as u64
     }
 
     /// Passes every saved entry to `show`.

@@ -10,14 +10,14 @@ use crate::directory::sorted_names;
 use crate::error::{Error, Result};
 use crate::log::Log;
 use crate::log::format::header::header_bytes_of;
-use crate::log::format::manifest::Sealed;
+use crate::log::format::manifest::{Holds, Sealed};
 use crate::log::segments::snapshot::{Part, Snapshot};
 use crate::storage::read_all;
 
 /// Checks the manifest and all segments. The caller holds the lock of the log's directory.
 pub(crate) fn verify<W>(log: &Log<W>) -> Result<Report> {
     let mut report = Report::default();
-    read_manifest(log.storage.as_ref(), &sorted_names(log.storage.as_ref())?, &mut report)?;
+    read_manifest(log.storage.as_ref(), &sorted_names(log.storage.as_ref())?, Holds::Records, &mut report)?;
     for part in Snapshot::of(&log.segments, 0).parts {
         read_checked(log, &part, &mut report)?;
     }
@@ -36,9 +36,9 @@ pub(crate) fn read_checked<W>(log: &Log<W>, part: &Part, report: &mut Report) ->
         report.add_damaged_header(&path);
     }
     let Some(sealed) = sealed else {
-        let found = check_durable_prefix(&path, &bytes, start, report);
+        let found = check_durable_prefix(&path, &bytes, start, Holds::Records, report);
         return Ok((bytes, Sealed { bytes: end, ..found }));
     };
-    check_sealed(&path, &bytes, start, sealed, report);
+    check_sealed(&path, &bytes, start, sealed, Holds::Records, report);
     Ok((bytes, sealed))
 }

@@ -8,7 +8,7 @@ use crate::error::{Error, Result};
 use crate::kvs::record;
 use crate::log::format::frame;
 use crate::log::format::header::{header_bytes_of, is_of_another, log_of};
-use crate::log::format::manifest::{MANIFEST_NAME, Manifest, Sealed};
+use crate::log::format::manifest::{Holds, MANIFEST_NAME, Manifest, Sealed};
 use crate::log::format::{MAX_FILE_BYTES, absence, id_of, name_of};
 use crate::log::recovery::scan::{self, Scan, Verdict};
 use crate::log::segments::used::read_used;
@@ -19,21 +19,27 @@ struct Open {
     path: PathBuf,
     bytes: Vec<u8>,
     scan: Scan,
+    holds: Holds,
 }
 
 impl Open {
     /// Checks the lines between two offsets.
     fn check(&self, start: usize, end: usize, report: &mut Report) {
-        check_durable_prefix(&self.path, &self.bytes[..end], start, report);
+        check_durable_prefix(&self.path, &self.bytes[..end], start, self.holds, report);
     }
 }
 
 /// Checks every line of every segment file in a directory that has no usable manifest.
-pub(super) fn check_without_manifest(storage: &dyn Storage, names: &[String], report: &mut Report) -> Result<()> {
+pub(super) fn check_without_manifest(
+    storage: &dyn Storage,
+    names: &[String],
+    holds: Holds,
+    report: &mut Report,
+) -> Result<()> {
     for name in names.iter().filter(|name| id_of(name).is_some()) {
         let bytes = read(storage, name, false, report)?.unwrap_or_default();
         let header = frame::read_line(&bytes).ok().filter(|line| line.sequence == 0 && log_of(&bytes).is_some());
-        check_lines(&storage.path(name), &bytes, header.map_or(0, |line| line.bytes()), None, report);
+        check_lines(&storage.path(name), &bytes, header.map_or(0, |line| line.bytes()), None, holds, report);
     }
     Ok(())
 }
@@ -65,11 +71,11 @@ pub(crate) fn check_segments(storage: &dyn Storage, manifest: &Manifest, report:
             scan::next_line(&bytes, 1).unwrap_or(bytes.len())
         });
         match entry.sealed {
-            Some(sealed) => check_sealed(&path, &bytes, start, sealed, report),
+            Some(sealed) => check_sealed(&path, &bytes, start, sealed, manifest.holds, report),
             None => {
                 let scan = scan::scan(&bytes, start, Some(expected));
                 expected = scan.expected;
-                open.push(Open { path, bytes, scan });
+                open.push(Open { path, bytes, scan, holds: manifest.holds });
             }
         }
     }
@@ -101,7 +107,7 @@ fn read(storage: &dyn Storage, name: &str, is_sealed: bool, report: &mut Report)
 }
 
 /// Checks a sealed segment: every damaged or missing record is a finding.
-pub(crate) fn check_sealed(path: &Path, bytes: &[u8], start: usize, sealed: Sealed, report: &mut Report) {
+pub(crate) fn check_sealed(path: &Path, bytes: &[u8], start: usize, sealed: Sealed, holds: Holds, report: &mut Report) {
     let count = |report: &Report| (report.findings.len(), report.further_damage);
     let before = count(report);
     let length = bytes.len() as u64;
@@ -112,7 +118,7 @@ pub(crate) fn check_sealed(path: &Path, bytes: &[u8], start: usize, sealed: Seal
         report.add(Finding { offset, bytes, sequence: sealed.last, ..found });
     }
     let expected = sealed.compacted_at.is_none().then_some(sealed.first);
-    let found = check_lines(path, bytes, start, expected, report);
+    let found = check_lines(path, bytes, start, expected, holds, report);
     let totals = Sealed { bytes: sealed.bytes, compacted_at: sealed.compacted_at, ..found };
     if totals != sealed && count(report) == before {
         let reason = format!(
@@ -125,14 +131,27 @@ pub(crate) fn check_sealed(path: &Path, bytes: &[u8], start: usize, sealed: Seal
 }
 
 /// Checks the durable part of a segment while the store appends to it; returns a summary of that part.
-pub(crate) fn check_durable_prefix(path: &Path, bytes: &[u8], start: usize, report: &mut Report) -> Sealed {
+pub(crate) fn check_durable_prefix(
+    path: &Path,
+    bytes: &[u8],
+    start: usize,
+    holds: Holds,
+    report: &mut Report,
+) -> Sealed {
     let first = bytes.get(start..).and_then(|bytes| frame::read_line(bytes).ok()).map(|line| line.sequence);
-    check_lines(path, bytes, start, first, report)
+    check_lines(path, bytes, start, first, holds, report)
 }
 
 /// Checks one line after another, and continues after damage; returns a summary of the records. `expected` is the first
 /// line's sequence, or `None` if the sequences may have gaps.
-fn check_lines(path: &Path, bytes: &[u8], start: usize, mut expected: Option<u64>, report: &mut Report) -> Sealed {
+fn check_lines(
+    path: &Path,
+    bytes: &[u8],
+    start: usize,
+    mut expected: Option<u64>,
+    holds: Holds,
+    report: &mut Report,
+) -> Sealed {
     let mut found = Sealed::default();
     let has_gaps = expected.is_none();
     let mut records = Vec::new();
@@ -157,7 +176,9 @@ fn check_lines(path: &Path, bytes: &[u8], start: usize, mut expected: Option<u64
             let reason = frame::out_of_order(line.sequence, wanted);
             report.add(finding(FindingKind::MissingRecords, &reason).at(offset..offset, wanted));
         }
-        if let Err(error) = record::check(line.payload) {
+        if holds == Holds::Records
+            && let Err(error) = record::check(line.payload)
+        {
             report.add(finding(FindingKind::DamagedRecord, &error.to_string()).at(offset..end, line.sequence));
         }
         if has_gaps {
@@ -190,7 +211,7 @@ fn check_open(storage: &dyn Storage, manifest: &Manifest, open: &[Open], report:
         return;
     };
     open[..=index].iter().for_each(|open| open.check(open.scan.start, open.scan.end_offset, report));
-    let Open { path, bytes, scan } = &open[index];
+    let Open { path, bytes, scan, .. } = &open[index];
     match verdict {
         // Recovery cuts off everything after a torn tail, so later bytes are not checked.
         Verdict::Torn { offset, expected } => {
