@@ -207,12 +207,12 @@ fn a_slow_sender_times_out_while_others_are_served() {
     let server = Process::start(here.path(), &["--limits-frame-deadline-ms", "700"]);
     let began = Instant::now();
     // The first client sends a byte now and then and never completes its line. The second client stops after half a
-    // line. The third client stops after a byte that could begin PING or POST.
+    // line. The third client stops after a byte that could begin a byte order mark.
     let mut trickling = Wire::connect(server.addr);
     let mut silent = Wire::connect(server.addr);
     let mut undecided = Wire::connect(server.addr);
     trickling.send("{");
-    undecided.send("P");
+    undecided.send([0xef]);
     silent.send("{\"ping\":{}}\n{\"get\":");
     assert_eq!(silent.line().unwrap(), r#"{"ok":"pong"}"#);
     let mut drip = trickling.stream.try_clone().unwrap();
