@@ -2,7 +2,10 @@
 //!
 //! Invariants: empty environment variables are ignored; an error message has one line.
 
+mod manual;
+
 use std::ffi::OsString;
+use std::io;
 
 use clap::error::{ContextKind, ContextValue};
 use clap::{ArgMatches, Command, CommandFactory as _, FromArgMatches as _, Parser};
@@ -40,13 +43,23 @@ impl CommandLine {
         Self::from_arg_matches_mut(&mut Self::matches()?).map_err(|error| error.format(&mut Self::command()))
     }
 
+    /// Runs `man` or `completion`, or returns `None` if the arguments of this process ask for something else.
+    #[doc(hidden)]
+    pub fn print_manual() -> Option<io::Result<()>> {
+        manual::run(Self::with_manual(), &Self::matches().ok()?, &mut io::stdout())
+    }
+
+    fn with_manual() -> Command {
+        Self::command().subcommands(manual::commands())
+    }
+
     fn matches() -> Result<ArgMatches, clap::Error> {
         // Subcommands ignore the environment variables of server settings, because `kvs-client` gives some of those
         // variables another meaning. For example, `KVS_ADDR` can be a host name for `kvs-client`.
-        let for_commands = Self::command().mut_args(|argument| argument.env(None::<&str>));
+        let for_commands = Self::with_manual().mut_args(|argument| argument.env(None::<&str>));
         match without_empty_variables(for_commands).try_get_matches() {
             Ok(matches) if matches.subcommand_name().is_some() => Ok(matches),
-            _ => without_empty_variables(Self::command()).try_get_matches(),
+            _ => without_empty_variables(Self::with_manual()).try_get_matches(),
         }
     }
 }
@@ -96,7 +109,7 @@ mod tests {
             let words: Vec<&str> =
                 example.split_whitespace().take_while(|word| !matches!(*word, "<" | ">" | "|" | "&&")).collect();
             assert!(words[0] == "kvs-server" && words[1..].starts_with(path), "{example}: belongs to another command");
-            if let Err(error) = CommandLine::try_parse_from(words) {
+            if let Err(error) = CommandLine::with_manual().try_get_matches_from(words) {
                 panic!("{example}: {error}");
             }
         }
@@ -107,6 +120,6 @@ mod tests {
 
     #[test]
     fn every_command_has_two_examples_that_parse() {
-        check_examples(&CommandLine::command(), &[]);
+        check_examples(&CommandLine::with_manual(), &[]);
     }
 }

@@ -20,6 +20,14 @@ fn main() -> ExitCode {
         return ExitCode::FAILURE;
     }
     let _flush_log_on_exit = WrittenLog;
+    match CommandLine::print_manual() {
+        Some(Err(error)) if error.kind() != io::ErrorKind::BrokenPipe => {
+            print_error(&format!("cannot write the output: {error}"));
+            return ExitCode::FAILURE;
+        }
+        Some(_) => return ExitCode::SUCCESS,
+        None => {}
+    }
     match CommandLine::read() {
         Ok(CommandLine { verb: Some(command), .. }) => run_command(command),
         Ok(CommandLine { verb: None, arguments }) => serve(arguments),

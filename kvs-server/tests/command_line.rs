@@ -34,6 +34,19 @@ fn version_and_help_go_to_standard_output() {
 }
 
 #[test]
+fn manual_pages_and_completions_describe_the_commands() {
+    let here = tempdir().unwrap();
+    assert_eq!(output(command().current_dir(&here).args(["man", "--dir", "man1"])).0, Some(0));
+    assert!(std::fs::read_to_string(here.path().join("man1/kvs-server-restore.1")).unwrap().contains("sha256"));
+
+    let (_, script, _) = output(command().args(["completion", "bash"]));
+    let complete = "COMP_WORDS=(kvs-server restore --fr) COMP_CWORD=2; _kvs__server kvs-server --fr restore";
+    let script = format!("{script}\n{complete}; echo $COMPREPLY");
+    std::fs::write(here.path().join("script"), script).unwrap();
+    assert_eq!(output(std::process::Command::new("bash").arg(here.path().join("script"))).1, "--from\n");
+}
+
+#[test]
 fn invalid_arguments_print_a_one_line_error() {
     let here = tempdir().unwrap();
     for (arguments, names) in [

@@ -17,7 +17,10 @@ $(block "$install" sh "## Packages")"'
   kubectl kvs --help
   for program in kvs-server kvs-client; do
     groff -man -Tascii -P -cbu /usr/local/share/man/man1/$program-backup.1 | grep SYNOPSIS
-    bash -n /usr/local/share/bash-completion/completions/$program
+    source /usr/local/share/bash-completion/completions/$program
+    COMP_WORDS=($program backup --he) COMP_CWORD=2
+    $(complete -p $program | grep -o "_kvs[^ ]*") $program --he backup || true
+    [ "${COMPREPLY[*]}" = --help ]
     test -s /usr/local/share/zsh/site-functions/_$program -a -s /usr/local/share/fish/vendor_completions.d/$program.fish
   done' unshare --mount --pid --fork --kill-child
 
