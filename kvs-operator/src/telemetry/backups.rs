@@ -1,4 +1,4 @@
-//! Counts backups and schedules by state, for the metrics.
+//! Counts backups and schedules by state, and finds each store's last backup, for the metrics.
 //!
 //! Invariants: each object is counted once. A failed backup counts as failed until a user deletes it, or until a newer
 //! backup of its store is complete. A schedule is late if two scheduled times have passed since its last success.
@@ -18,14 +18,8 @@ use crate::crd::{KvsBackup, KvsBackupSchedule};
 pub fn count_backups(backups: &[Arc<KvsBackup>]) -> [(&'static str, usize); 5] {
     let with = |condition| backups.iter().map(AsRef::as_ref).filter(|backup| backup.has(condition)).collect::<Vec<_>>();
     let (complete, failed) = (with("Complete"), with("Failed"));
-    let store = |backup: &KvsBackup| (backup.namespace(), backup.spec.store_ref.name.clone());
-    let ended = |backup: &KvsBackup| backup.status.as_ref()?.completed_at.as_deref()?.parse::<Timestamp>().ok();
-    let mut newest = HashMap::new();
-    for backup in &complete {
-        let of_store = newest.entry(store(backup)).or_insert(None);
-        *of_store = ended(backup).max(*of_store);
-    }
-    let superseded = failed.iter().filter(|old| newest.get(&store(old)).is_some_and(|new| *new > ended(old))).count();
+    let newest = last_backups(backups);
+    let superseded = failed.iter().filter(|old| newest.get(&store(old)).copied() > ended(old)).count();
     let former = former::count_of_former_stores(&complete);
     [
         ("running", backups.iter().filter(|backup| !backup.is_final()).count()),
@@ -34,6 +28,25 @@ pub fn count_backups(backups: &[Arc<KvsBackup>]) -> [(&'static str, usize); 5] {
         ("superseded", superseded),
         ("former_store", former),
     ]
+}
+
+/// The time when the newest complete backup of each store ended, by the store's namespace and name.
+pub(super) fn last_backups(backups: &[Arc<KvsBackup>]) -> HashMap<[String; 2], Timestamp> {
+    let mut newest = HashMap::new();
+    for backup in backups.iter().filter(|backup| backup.has("Complete")) {
+        let Some(time) = ended(backup) else { continue };
+        let of_store = newest.entry(store(backup)).or_insert(time);
+        *of_store = time.max(*of_store);
+    }
+    newest
+}
+
+fn store(backup: &KvsBackup) -> [String; 2] {
+    [backup.namespace().unwrap_or_default(), backup.spec.store_ref.name.clone()]
+}
+
+fn ended(backup: &KvsBackup) -> Option<Timestamp> {
+    backup.status.as_ref()?.completed_at.as_deref()?.parse().ok()
 }
 
 /// The number of schedules for each value of the label `state`.

@@ -1,7 +1,7 @@
 //! Registers the operator's Prometheus metrics, updates them, and renders them for a scrape.
 //!
-//! Invariants: only unavailable stores get a per-store series, and there are at most `MOST_NAMED` such series. Each
-//! write to the API server is counted. The registered metrics match the [`catalogue`].
+//! Invariants: a store has a series of its own only while it is unavailable (at most `MOST_NAMED` stores), and for the
+//! time of its last backup. Each write to the API server is counted. The registered metrics match the [`catalogue`].
 
 pub mod catalogue;
 
@@ -19,7 +19,7 @@ use prometheus::{
     exponential_buckets,
 };
 
-use super::backups::{count_backups, count_schedules};
+use super::backups::{count_backups, count_schedules, last_backups};
 use super::stores::{StoreCollector, StoreCounts, StoreState};
 use crate::crd::{KvsBackup, KvsBackupSchedule, KvsStore};
 use crate::error::Error;
@@ -47,6 +47,7 @@ pub struct Metrics {
     /// lock.
     store_collector: OnceLock<Mutex<StoreCollector>>,
     backups: IntGaugeVec,
+    last_backup: IntGaugeVec,
     schedules: IntGaugeVec,
     /// The caches of backups and schedules. Each scrape counts the objects in them.
     backup_caches: OnceLock<(Store<KvsBackup>, Store<KvsBackupSchedule>)>,
@@ -74,6 +75,7 @@ impl Metrics {
             store_not_ready: gauges(&registry, &catalogue::STORE_NOT_READY)?,
             store_collector: OnceLock::new(),
             backups: gauges(&registry, &catalogue::BACKUPS)?,
+            last_backup: gauges(&registry, &catalogue::LAST_BACKUP)?,
             schedules: gauges(&registry, &catalogue::BACKUP_SCHEDULES)?,
             backup_caches: OnceLock::new(),
             watch_errors: counters(&registry, &catalogue::WATCH_ERRORS)?,
@@ -149,7 +151,12 @@ impl Metrics {
             }
         }
         if let Some((backups, schedules)) = self.backup_caches.get() {
-            set_counts(&self.backups, &count_backups(&backups.state()));
+            let backups = backups.state();
+            set_counts(&self.backups, &count_backups(&backups));
+            self.last_backup.reset();
+            for (store, time) in last_backups(&backups) {
+                self.last_backup.with_label_values(&store).set(time.as_second());
+            }
             set_counts(&self.schedules, &count_schedules(&schedules.state(), Timestamp::now()));
         }
         let mut text = Vec::new();
@@ -168,6 +175,7 @@ pub fn registered() -> BTreeSet<String> {
     // `gather` omits a metric without any series.
     metrics.count_write("any", "any", Ok(()));
     metrics.expect_watch("any");
+    drop(metrics.last_backup.with_label_values(&NO_STORE));
     let families = metrics.registry.gather();
     families.iter().map(|family| family.name().to_owned()).filter(|name| !name.starts_with("process_")).collect()
 }
@@ -216,6 +224,7 @@ mod tests {
         metrics.count_reconcile(Duration::from_millis(1), Some(&timed_out));
         metrics.count_write("StatefulSet", "apply", Ok(()));
         metrics.count_watch_error("Pod");
+        metrics.last_backup.with_label_values(&["shop", "orders"]).set(1);
         let text = String::from_utf8(metrics.text().unwrap()).unwrap();
         for metric in catalogue::ALL {
             metric.check().unwrap();

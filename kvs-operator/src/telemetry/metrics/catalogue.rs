@@ -1,10 +1,10 @@
 //! Declares the name, type and help text of each metric of the operator. The registration, docs/metrics.md, the
 //! dashboards and the alert rules are generated from this list or checked against it.
 //!
-//! Invariants: all metrics pass [`Metric::check`]. Only unavailable stores get a per-store series, and there are at
-//! most `MOST_NAMED` such series.
+//! Invariants: all metrics pass [`Metric::check`]. A store has a series of its own only while it is unavailable (at
+//! most `MOST_NAMED` stores), and for the time of its last backup.
 
-use kvs_protocol::metric::Unit::{Count, Flag, Info, Seconds};
+use kvs_protocol::metric::Unit::{Count, Flag, Info, Seconds, Timestamp};
 use kvs_protocol::metric::{Kind, Metric, Unit};
 
 const fn metric(
@@ -54,6 +54,9 @@ catalogue! {
     BACKUPS = metric("kvs_operator_backups", Kind::Gauge, Count, &["state"],
         "Backups by state: running, complete, failed (without a newer complete backup of the store), superseded (failed, but a newer backup is complete) or former_store (complete, but its storeId differs from that of the schedule's newest backup).",
         "Have backups failed?");
+    LAST_BACKUP = metric("kvs_operator_last_backup_timestamp_seconds", Kind::Gauge, Timestamp, &["store_namespace", "store"],
+        "Time when the newest complete KvsBackup of a store ended, in seconds since 1970. A store without one has no series.",
+        "How old is the last backup of a store?");
     BACKUP_SCHEDULES = metric("kvs_operator_backup_schedules", Kind::Gauge, Count, &["state"],
         "Backup schedules by state: on_time, late (two scheduled times have passed since the last success), suspended or refused (invalid).",
         "Are there stores whose last backup is too old?");
