@@ -95,8 +95,9 @@ monitoring:
     enabled: false
     # Labels of the PrometheusRule, for the ruleSelector of your Prometheus.
     labels: {}
-    # URL of the runbooks. Each alert links to this URL with its name in lower case as the fragment.
-    runbooks: https://kvs.aryavarth.io/docs/runbooks.md
+    # URL of your copy of the runbooks. Each alert links to this URL with its name in lower case as the fragment. The
+    # default is the page's path in the sources, in the tarball, and below /usr/share/doc/aryavarth-kvs.
+    runbooks: docs/runbooks.md
   dashboards:
     # Create a ConfigMap for each dashboard, which Grafana's sidecar loads.
     enabled: false

@@ -21,9 +21,7 @@ pub use alerts::ALERTS;
 pub use recorded::RECORDED;
 pub use unit_tests::unit_tests;
 
-/// The project's site, which is the `home` of the chart kvs-operator. charts/check fails if the two differ.
-const HOME: &str = "https://kvs.aryavarth.io";
-/// The path of the runbooks, in the repository and on the project's site.
+/// The path of the runbooks in the repository, in the tarball, and below /usr/share/doc/aryavarth-kvs.
 pub const RUNBOOKS: &str = "docs/runbooks.md";
 
 /// How soon an administrator must react.
@@ -219,10 +217,11 @@ pub fn company(name: &str) -> BTreeSet<&'static str> {
     company
 }
 
-/// The URL of an alert's runbook. The chart value `monitoring.rules.runbooks` replaces the part before the fragment.
+/// The relative URL of an alert's runbook. The chart value `monitoring.rules.runbooks` replaces the part before the
+/// fragment.
 #[must_use]
 pub fn runbook(alert: &str) -> String {
-    format!("{HOME}/{RUNBOOKS}#{}", alert.to_ascii_lowercase())
+    format!("{RUNBOOKS}#{}", alert.to_ascii_lowercase())
 }
 
 /// Expands the placeholders in `expression` to plain PromQL, and divides its durations by `scale`.

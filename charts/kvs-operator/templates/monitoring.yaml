@@ -71,7 +71,7 @@ metadata:
   labels:
     {{- include "kvs-operator.labelsWith" (dict "labels" .rules.labels "root" $) | nindent 4 }}
 spec:
-  {{- $shipped := printf "%s/docs/runbooks.md" $.Chart.Home }}
+  {{- $shipped := "docs/runbooks.md" }}
   {{- $.Files.Get "files/kvs.rules.yaml" | replace $shipped (default $shipped .rules.runbooks) | nindent 2 }}
 ---
 {{- end }}
