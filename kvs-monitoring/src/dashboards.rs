@@ -3,19 +3,27 @@
 //! Invariants:
 //! * A query uses only metrics from the server's and the operator's catalogues.
 //! * A query filters by the dashboard's variables. Expressions abbreviate that filter as `{S}` or `{S,kind="dead"}`.
+//!   `{T}` selects whole stores, whichever pod is chosen, and `{O}` selects these stores in the operator's metrics.
+//! * A panel shows a limit as the share that is used. A line for the limit would flatten the other lines.
 //! * A query computes rates over `$__rate_interval`, which expressions abbreviate as `[R]`.
 //! * A panel has a unit, and its description is the question that the panel answers.
 
+mod all;
 mod engine;
+mod grafana;
+mod health;
+mod layout;
 mod operator;
 mod overview;
 mod panel;
 mod pool;
+mod tile;
 
+pub use all::ALL;
+pub(crate) use all::tiles_and_rows;
+pub(crate) use layout::Row;
 pub use panel::{Dashboard, Look, Panel, RATE_INTERVAL, Scale};
-
-/// Every dashboard.
-pub const ALL: &[&Dashboard] = &[&overview::OVERVIEW, &engine::ENGINE, &pool::POOL, &operator::OPERATOR];
+pub(crate) use tile::{Level, NO_DATA, TEXT_LABEL, Tile};
 
 #[cfg(test)]
 mod tests {
@@ -47,7 +55,8 @@ mod tests {
                         let rest =
                             metric.trim_start_matches(|letter: char| letter.is_ascii_alphanumeric() || letter == '_');
                         assert!(
-                            rest.starts_with("{job=~\"$job\""),
+                            rest.starts_with("{job=~\"$job\"")
+                                || dashboard.job == "kvs-server" && metric.starts_with("operator_"),
                             "{place}: {query} does not select by the variables"
                         );
                     }
@@ -76,10 +85,37 @@ mod tests {
             assert!(variables.starts_with(&["datasource", "job"]), "{variables:?}");
             let ids: BTreeSet<u64> =
                 file["panels"].as_array().unwrap().iter().filter_map(|one| one["id"].as_u64()).collect();
-            assert_eq!(ids.len(), dashboard.panels.len());
-            for panel in file["panels"].as_array().unwrap() {
+            assert_eq!(ids.len(), file["panels"].as_array().unwrap().len());
+            let panels = file["panels"].as_array().unwrap().iter().filter(|panel| panel["type"] != "row");
+            assert!(panels.clone().map(|panel| &panel["title"]).eq(dashboard.panels.iter().map(|panel| panel.title)));
+            for panel in panels {
                 assert_eq!(panel["datasource"]["uid"], "${datasource}");
                 assert!(!panel["fieldConfig"]["defaults"]["unit"].as_str().unwrap().is_empty());
+            }
+        }
+    }
+
+    #[test]
+    fn the_overview_opens_with_one_full_row_of_current_values() {
+        let file: Value = serde_json::from_str(&ALL[0].json()).unwrap();
+        let (tiles, rest): (Vec<&Value>, Vec<&Value>) =
+            file["panels"].as_array().unwrap().iter().partition(|panel| panel["gridPos"]["y"] == 0);
+        assert_eq!(tiles.iter().filter_map(|tile| tile["gridPos"]["w"].as_u64()).sum::<u64>(), 24);
+        for tile in tiles {
+            assert_eq!(tile["targets"][0]["instant"], true, "{}", tile["title"]);
+            assert!(tile["fieldConfig"]["defaults"]["thresholds"]["steps"].as_array().unwrap().len() > 2);
+        }
+        let rows = rest.iter().filter(|panel| panel["type"] == "row").map(|row| &row["title"]);
+        assert!(rows.take(4).eq(["Traffic", "Replication", "Compaction", "Pool load"]));
+    }
+
+    #[test]
+    fn limits_appear_only_as_the_divisor_of_a_share() {
+        for panel in ALL.iter().flat_map(|dashboard| dashboard.panels) {
+            for (expression, _) in panel.queries {
+                let dividend = expression.split(" / ").next().unwrap();
+                let limits = ["_limit", "_capacity", "kvs_pool_workers", "process_max_fds"];
+                assert!(!limits.iter().any(|limit| dividend.contains(limit)), "{}: {expression}", panel.title);
             }
         }
     }

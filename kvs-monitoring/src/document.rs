@@ -9,6 +9,32 @@ use crate::dashboards;
 use crate::metrics::{PROCESS, uses};
 use crate::rules::{ALERTS, RECORDED};
 
+/// The section of docs/dashboards.md on the first row of the overview.
+const TILES: &str = "
+## The first row of the overview
+
+![The first two rows of the overview](pictures/health.svg)
+
+With several stores selected, each tile shows the worst store, and the counts are sums. The tiles ignore the variable `pod`.
+
+| tile | shows | orange | red | grey |
+|---|---|---|---|---|
+| Members ready | ready members of the expected ones | a member is missing | a store has no majority, or no server is found | |
+| Leader | the leader's pod or address | | a store has no leader, or its single server is not ready | `not replicated` |
+| Failed requests | the share of requests with a server error | from 0.1 % | from 1.44 % | `idle` |
+| p99 of get, p99 of set | the time in the server | from 82 ms | from 500 ms | `idle` |
+| Disk used | the fullest volume | from 85 % | from 95 % | |
+| Last backup | the age of the newest complete KvsBackup | from 26 hours | from 50 hours | `no KvsBackup`; `not every store` has one |
+| Certificate days | whole days until the first certificate expires | below 14 | below 2 | `no TLS` |
+| Firing alerts | the alerts of the selected stores, and those that name no store | warnings | a critical alert | |
+
+* A grey `no data` means that Prometheus lacks the metrics. Last backup needs the operator's metrics, and Firing alerts needs the rules.
+* Backups that you make with `kvs-client backup` or `kvs-server backup` do not appear.
+* The thresholds suit daily backups and certificates that last for months. Otherwise, change them in Grafana.
+* Outside of Kubernetes, name the job `kvs-server`, and give each target the labels `namespace`, `kvsstore` and `pod`. Without
+  these labels, all servers count as one store and share one line in each panel.
+";
+
 /// The text of docs/metrics.md.
 #[must_use]
 pub fn metrics() -> String {
@@ -36,9 +62,11 @@ pub fn dashboards() -> String {
     let mut text = String::from(
         "# Dashboards\n\n<!-- Made by deploy/generate; change its source instead. -->\n\n\
          Watch stores and the operator in Grafana. Import the files in deploy/dashboards, or [let the \
-         chart](production.md#monitoring) create a\nConfigMap for each, which Grafana's sidecar loads. The pictures show a server \
-         under load, and an operator whose API server sometimes fails.\n",
+         chart](production.md#monitoring) create a\nConfigMap for each, which Grafana's sidecar loads. The pictures show a store \
+         of three members on one machine, in a debug\nbuild, under 500 requests/s. The operator in them runs against a simulated \
+         API server that\ndiscards writes, so it writes more often than in a cluster.\n",
     );
+    text.push_str(TILES);
     for dashboard in dashboards::ALL {
         let _ = write!(
             text,

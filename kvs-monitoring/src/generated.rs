@@ -16,10 +16,6 @@ pub fn files() -> Vec<(String, String)> {
         ("docs/dashboards.md".to_owned(), document::dashboards()),
         (format!("{CHART}/kvs.rules.yaml"), rules.clone()),
         ("deploy/monitoring/rules/kvs.rules.yaml".to_owned(), rules),
-        (
-            "deploy/monitoring/rules/kvs.test.yaml".to_owned(),
-            format!("{HEADER}{}", rules::unit_tests("kvs.rules.yaml")),
-        ),
     ];
     for dashboard in dashboards::ALL {
         for directory in ["deploy/dashboards", &format!("{CHART}/dashboards")] {

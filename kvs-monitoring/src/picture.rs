@@ -2,11 +2,15 @@
 //!
 //! Invariants: an image shows only the results of the queries. All text in the image is XML-escaped.
 
+mod text;
+mod tile;
+
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use crate::dashboards::{Dashboard, Look, Panel, Scale};
+use self::text::{escaped, short};
+use crate::dashboards::{Dashboard, Look, Panel, Row, Scale, Tile, tiles_and_rows};
 use crate::prometheus::{Api, Error, Series};
 
 /// Dimensions in pixels.
@@ -17,6 +21,8 @@ const TOP: f64 = 30.0;
 const FOOT: f64 = 60.0;
 const GAP: f64 = 12.0;
 const HEAD: f64 = 40.0;
+const HEADING: f64 = 24.0;
+const PAGE: f64 = 2.0 * WIDTH + 3.0 * GAP;
 /// The number of points in a line.
 const POINTS: u32 = 120;
 /// The maximum number of series names under a panel: two lines with up to three names each.
@@ -33,32 +39,102 @@ const COLOURS: [&str; 8] = ["#0072b2", "#e69f00", "#009e73", "#cc79a7", "#d55e00
 /// # Errors
 /// Every [`Error`].
 pub fn draw(dashboard: &Dashboard, api: &Api, seconds: u32) -> Result<String, Error> {
-    let rows = dashboard.panels.len().div_ceil(2) as f64;
-    let (width, height) = (2.0 * WIDTH + 3.0 * GAP, HEAD + rows * (HEIGHT + GAP));
-    let mut svg = format!(
-        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width} {height}\" font-family=\"sans-serif\" font-size=\"11\">\n\
-         <rect width=\"{width}\" height=\"{height}\" fill=\"#f4f5f5\"/>\n<text x=\"{GAP}\" y=\"26\" font-size=\"16\">{}</text>\n",
+    draw_part(dashboard, api, seconds, SystemTime::now(), usize::MAX)
+}
+
+/// Like [`draw`], for the time before `end`, and with only the tiles and the first `rows` rows.
+///
+/// # Errors
+/// Every [`Error`].
+#[doc(hidden)]
+pub fn draw_part(
+    dashboard: &Dashboard,
+    api: &Api,
+    seconds: u32,
+    end: SystemTime,
+    rows: usize,
+) -> Result<String, Error> {
+    let end_s = end.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64();
+    let source = Source {
+        dashboard,
+        api,
+        times: (end_s - f64::from(seconds), end_s),
+        range: format!("{}s", (seconds / 6).max(2)),
+    };
+    let (tiles, all_rows) = tiles_and_rows(dashboard);
+    let mut body = String::new();
+    let mut y = HEAD + draw_tiles(&mut body, tiles, &source)?;
+    for row in all_rows.iter().take(rows) {
+        y = draw_row(&mut body, row, y, &source)?;
+    }
+    Ok(format!(
+        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {PAGE} {y}\" font-family=\"sans-serif\" font-size=\"11\">\n\
+         <rect width=\"{PAGE}\" height=\"{y}\" fill=\"#f4f5f5\"/>\n<text x=\"{GAP}\" y=\"26\" font-size=\"16\">{}</text>\n\
+         {body}</svg>\n",
         escaped(dashboard.title)
-    );
-    let now_s = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64();
-    let from_s = now_s - f64::from(seconds);
-    let step_s = f64::from(seconds) / f64::from(POINTS);
-    let range = format!("{}s", (seconds / 12).max(2));
-    for (place, panel) in dashboard.panels.iter().enumerate() {
+    ))
+}
+
+/// Runs the queries of one picture.
+struct Source<'a> {
+    dashboard: &'a Dashboard,
+    api: &'a Api,
+    /// The start and the end of the picture's time range.
+    times: (f64, f64),
+    /// The duration over which rates are computed.
+    range: String,
+}
+
+impl Source<'_> {
+    /// The result of a tile's query at the end of the time range.
+    fn current(&self, tile: &Tile) -> Result<Option<Series>, Error> {
+        let query = self.dashboard.filled_in(tile.panel.queries[0].0, &self.range);
+        Ok(self.api.query_range(&query, self.times.1, self.times.1, 1.0)?.pop())
+    }
+
+    /// The series of a panel, each with its name.
+    fn series(&self, panel: &Panel) -> Result<Vec<(String, Series)>, Error> {
+        let (from_s, to_s) = self.times;
         let mut found = Vec::new();
         for (expression, legend) in panel.queries {
-            let query = dashboard.filled_in(expression, &range);
-            for series in api.query_range(&query, from_s, now_s, step_s)? {
+            let query = self.dashboard.filled_in(expression, &self.range);
+            for series in self.api.query_range(&query, from_s, to_s, (to_s - from_s) / f64::from(POINTS))? {
                 found.push((named(legend, &series), series));
             }
         }
-        let (x, y) = (GAP + (place % 2) as f64 * (WIDTH + GAP), HEAD + (place / 2) as f64 * (HEIGHT + GAP));
-        let _ = writeln!(svg, "<g transform=\"translate({x},{y})\">");
-        draw_panel(&mut svg, panel, &found, (from_s, now_s));
+        Ok(found)
+    }
+}
+
+/// Draws the tiles below the title, and returns the height that they take.
+fn draw_tiles(svg: &mut String, tiles: &[Tile], source: &Source<'_>) -> Result<f64, Error> {
+    if tiles.is_empty() {
+        return Ok(0.0);
+    }
+    let step = (PAGE - 2.0 * GAP + tile::GAP) / tiles.len() as f64;
+    for (place, one) in tiles.iter().enumerate() {
+        let _ = writeln!(svg, "<g transform=\"translate({:.1},{HEAD})\">", GAP + place as f64 * step);
+        tile::draw(svg, one, source.current(one)?.as_ref(), step - tile::GAP);
         svg.push_str("</g>\n");
     }
-    svg.push_str("</svg>\n");
-    Ok(svg)
+    Ok(tile::HEIGHT + GAP)
+}
+
+/// Draws a row from `y` down, and returns the y coordinate below it.
+fn draw_row(svg: &mut String, row: &Row, mut y: f64, source: &Source<'_>) -> Result<f64, Error> {
+    if !row.title.is_empty() {
+        let _ = writeln!(svg, "<text x=\"{GAP}\" y=\"{}\" font-size=\"14\">{}</text>", y + 14.0, escaped(row.title));
+        y += HEADING;
+    }
+    for pair in row.panels.chunks(2) {
+        for (place, panel) in pair.iter().enumerate() {
+            let _ = writeln!(svg, "<g transform=\"translate({},{y})\">", GAP + place as f64 * (WIDTH + GAP));
+            draw_panel(svg, panel, &source.series(panel)?, source.times);
+            svg.push_str("</g>\n");
+        }
+        y += HEIGHT + GAP;
+    }
+    Ok(y)
 }
 
 /// Replaces the placeholders in the template `legend` with the label values of `series`.
@@ -88,22 +164,9 @@ fn draw_panel(svg: &mut String, panel: &Panel, found: &[(String, Series)], times
         return;
     }
     match panel.look {
-        Look::Number => draw_number(svg, panel, found),
-        Look::Lines => draw_lines(svg, panel, found, times),
+        Look::Number | Look::Lines => draw_lines(svg, panel, found, times),
         Look::HeatMap => draw_heat_map(svg, panel, found, times),
     }
-}
-
-fn draw_number(svg: &mut String, panel: &Panel, found: &[(String, Series)]) {
-    let last = found.iter().find_map(|(_, series)| series.points.last()).map_or(0.0, |(_, value)| *value);
-    let _ = writeln!(
-        svg,
-        "<text x=\"{}\" y=\"{}\" font-size=\"48\" text-anchor=\"middle\" fill=\"{}\">{}</text>",
-        WIDTH / 2.0,
-        HEIGHT / 2.0 + 16.0,
-        COLOURS[2],
-        short(last, panel.scale)
-    );
 }
 
 /// The x coordinate of a time.
@@ -251,47 +314,6 @@ fn scale_line(svg: &mut String, y: f64, text: &str) {
         LEFT - 4.0,
         y + 3.0
     );
-}
-
-/// Formats a number with its unit in a few characters.
-fn short(value: f64, scale: Scale) -> String {
-    let with = |value: f64, unit: &str| {
-        let digits = if value == 0.0 || value.abs() >= 100.0 {
-            0
-        } else if value.abs() >= 10.0 {
-            1
-        } else {
-            2
-        };
-        let number = format!("{value:.digits$}");
-        let short = if digits > 0 { number.trim_end_matches('0').trim_end_matches('.') } else { &number };
-        format!("{short} {unit}").trim_end().to_owned()
-    };
-    let large = |value: f64, step: f64, unit: &str| {
-        let names = ["", "k", "M", "G", "T"];
-        let mut power = 0;
-        let mut value = value;
-        while value.abs() >= step && power + 1 < names.len() {
-            value /= step;
-            power += 1;
-        }
-        with(value, &format!("{}{unit}", names[power]))
-    };
-    match scale {
-        _ if value.is_infinite() => "∞".to_owned(),
-        Scale::Count => large(value, 1000.0, ""),
-        Scale::Rate => large(value, 1000.0, "/s"),
-        Scale::Bytes => large(value, 1024.0, "B"),
-        Scale::ByteRate => large(value, 1024.0, "B/s"),
-        Scale::Share => with(value * 100.0, "%"),
-        Scale::Seconds if value.abs() >= 1.0 || value == 0.0 => with(value, "s"),
-        Scale::Seconds if value.abs() >= 1e-3 => with(value * 1e3, "ms"),
-        Scale::Seconds => with(value * 1e6, "µs"),
-    }
-}
-
-fn escaped(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 # Series for the unit tests of the alert rules, a minute apart, in the notation of `promtool test rules`.
-# deploy/generate writes deploy/monitoring/rules/kvs.test.yaml from them; kvs-monitoring/src/rules/unit_tests.rs explains the fields.
+# The test the_rules_pass_the_promtool_tests writes promtool's file from them;
+# kvs-monitoring/src/rules/unit_tests.rs explains the fields.
 KvsDown:
 - at: 5m
   fires: {instance: '10.0.0.1:9090', kvsstore: orders, namespace: shop, pod: orders-0}

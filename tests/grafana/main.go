@@ -72,6 +72,10 @@ func problems(text []byte) []error {
 		note("dashboard", fmt.Errorf("has no panels"))
 	}
 	for _, panel := range ours.Panels {
+		if panel.Type == "row" {
+			// A row is only a heading, which the dashboard's schema covers.
+			continue
+		}
 		place := "panel " + panel.Title
 		kind, known := kinds[panel.Type]
 		if !known {

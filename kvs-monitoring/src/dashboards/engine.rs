@@ -14,6 +14,28 @@ pub(super) const ENGINE: Dashboard = Dashboard {
     panels: PANELS,
 };
 
+// The overview shows these two panels too.
+pub(super) const LOG_BYTES: Panel = lines(
+    "Live and dead bytes in the log",
+    Bytes,
+    &[
+        ("sum by (kind) (kvs_engine_log_bytes{S})", "{{kind}}"),
+        ("sum(kvs_compaction_backlog_bytes{S})", "dead, above the compaction threshold"),
+    ],
+    "How much of the log is current data, and does compaction keep up?",
+);
+
+pub(super) const COMPACTION_THROUGHPUT: Panel = lines(
+    "Compaction throughput",
+    ByteRate,
+    &[
+        ("sum(rate(kvs_compaction_read_bytes_total{S}[R]))", "read"),
+        ("sum(rate(kvs_compaction_written_bytes_total{S}[R]))", "written"),
+        ("sum(rate(kvs_compaction_reclaimed_bytes_total{S}[R]))", "reclaimed"),
+    ],
+    "How much does compaction read and write, and how much space does it free?",
+);
+
 const PANELS: &[Panel] = &[
     heat_map(
         "Log fsyncs",
@@ -66,15 +88,7 @@ const PANELS: &[Panel] = &[
         )],
         "How high is the write amplification?",
     ),
-    lines(
-        "Live and dead bytes in the log",
-        Bytes,
-        &[
-            ("sum by (kind) (kvs_engine_log_bytes{S})", "{{kind}}"),
-            ("sum(kvs_compaction_backlog_bytes{S})", "dead, above the compaction threshold"),
-        ],
-        "How much of the log is current data, and does compaction keep up?",
-    ),
+    LOG_BYTES,
     lines(
         "Compactions",
         Rate,
@@ -84,16 +98,7 @@ const PANELS: &[Panel] = &[
         ],
         "Does compaction run, and does it succeed?",
     ),
-    lines(
-        "Compaction throughput",
-        ByteRate,
-        &[
-            ("sum(rate(kvs_compaction_read_bytes_total{S}[R]))", "read"),
-            ("sum(rate(kvs_compaction_written_bytes_total{S}[R]))", "written"),
-            ("sum(rate(kvs_compaction_reclaimed_bytes_total{S}[R]))", "reclaimed"),
-        ],
-        "How much does compaction read and write, and how much space does it free?",
-    ),
+    COMPACTION_THROUGHPUT,
     lines(
         "Compaction duration",
         Seconds,
@@ -134,14 +139,19 @@ const PANELS: &[Panel] = &[
         "How much memory do the keys use?",
     ),
     lines(
-        "Volume",
-        Bytes,
-        &[
-            ("sum by (namespace, pod) (kvs_engine_disk_bytes{S})", "the store's files: {{namespace}}/{{pod}}"),
-            ("min by (namespace, pod) (kvs_engine_disk_available_bytes{S})", "free: {{namespace}}/{{pod}}"),
-            ("max by (namespace, pod) (kvs_engine_disk_capacity_bytes{S})", "size: {{namespace}}/{{pod}}"),
-        ],
+        "Volume used",
+        Share,
+        &[(
+            "max by (namespace, pod) (1 - kvs_engine_disk_available_bytes{S} / (kvs_engine_disk_capacity_bytes{S} > 0))",
+            "{{namespace}}/{{pod}}",
+        )],
         "How long until the volume is full?",
+    ),
+    lines(
+        "Size of the store's files",
+        Bytes,
+        &[("sum by (namespace, pod) (kvs_engine_disk_bytes{S})", "{{namespace}}/{{pod}}")],
+        "How much of the volume does the store use?",
     ),
     lines(
         "Files and checkpoints",

@@ -1,7 +1,10 @@
 //! The Operator dashboard: leadership, reconciles, the state of stores and backups.
 
+use super::layout::{Layout, Row};
 use super::panel::Scale::{Bytes, Count, Rate, Seconds, Share};
-use super::panel::{Dashboard, Panel, lines, number};
+use super::panel::{Dashboard, Panel, lines};
+use super::tile::Level::{Critical, Good, Warning};
+use super::tile::Tile;
 
 /// The dashboard for the operator.
 pub(super) const OPERATOR: Dashboard = Dashboard {
@@ -11,17 +14,35 @@ pub(super) const OPERATOR: Dashboard = Dashboard {
     job: "kvs-operator",
     labels: &["namespace", "pod"],
     lists: "kvs_operator_build_info",
-    panels: PANELS,
+    panels: &LAYOUT.panels::<{ LAYOUT.count() }>(),
 };
 
+pub(super) const LAYOUT: Layout = Layout { tiles: TILES, rows: &[Row { title: "", panels: PANELS }] };
+
+const TILES: &[Tile] = &[
+    Tile {
+        columns: 12,
+        ..Tile::new(
+            "Leaders",
+            Count,
+            &[("sum(kvs_operator_leader{S})", "leaders")],
+            &[(0.0, Critical), (1.0, Good), (2.0, Critical)],
+            "Is there exactly one leader?",
+        )
+    },
+    Tile {
+        columns: 12,
+        ..Tile::new(
+            "Objects waiting for a retry",
+            Count,
+            &[("max(kvs_operator_objects_in_backoff{S})", "objects")],
+            &[(0.0, Good), (1.0, Warning)],
+            "How many stores, backups and schedules can the operator not reconcile?",
+        )
+    },
+];
+
 const PANELS: &[Panel] = &[
-    number("Leaders", Count, &[("sum(kvs_operator_leader{S})", "leaders")], "Is there exactly one leader?"),
-    number(
-        "Objects waiting for a retry",
-        Count,
-        &[("max(kvs_operator_objects_in_backoff{S})", "objects")],
-        "How many stores, backups and schedules can the operator not reconcile?",
-    ),
     lines(
         "Stores",
         Count,

@@ -1,7 +1,9 @@
-//! The Overview dashboard: health, requests, errors, connections and resources of the servers.
+//! The Overview dashboard: the health tiles, then traffic, replication, compaction and pool load, then details.
 
+use super::layout::{Layout, Row};
 use super::panel::Scale::{ByteRate, Bytes, Count, Rate, Seconds, Share};
-use super::panel::{Dashboard, Panel, lines, number};
+use super::panel::{Dashboard, Panel, lines};
+use super::{engine, health, pool};
 
 /// The dashboard to start with.
 pub(super) const OVERVIEW: Dashboard = Dashboard {
@@ -11,35 +13,28 @@ pub(super) const OVERVIEW: Dashboard = Dashboard {
     job: "kvs-server",
     labels: &["namespace", "kvsstore", "pod"],
     lists: "kvs_build_info",
-    panels: PANELS,
+    panels: &LAYOUT.panels::<{ LAYOUT.count() }>(),
 };
 
-const PANELS: &[Panel] = &[
-    number("Servers ready", Count, &[("sum(kvs_ready{S})", "ready")], "How many servers accept requests?"),
-    number(
-        "Requests that failed",
-        Share,
-        &[(
-            "(sum(rate(kvs_requests_total{S,outcome=\"failed\"}[R])) or vector(0)) / sum(rate(kvs_requests_total{S}[R]))",
-            "failed",
-        )],
-        "What share of requests failed because of a server error?",
-    ),
+pub(super) const LAYOUT: Layout = Layout {
+    tiles: health::TILES,
+    rows: &[
+        Row { title: "Traffic", panels: TRAFFIC },
+        Row { title: "Replication", panels: REPLICATION },
+        Row { title: "Compaction", panels: &[engine::LOG_BYTES, engine::COMPACTION_THROUGHPUT] },
+        Row { title: "Pool load", panels: &[pool::UTILISATION, pool::QUEUEING_TIME] },
+        Row { title: "Requests in detail", panels: REQUESTS },
+        Row { title: "Clients", panels: CLIENTS },
+        Row { title: "Servers", panels: SERVERS },
+    ],
+};
+
+const TRAFFIC: &[Panel] = &[
     lines(
         "Requests",
         Rate,
         &[("sum by (op) (rate(kvs_requests_total{S}[R])) > 0", "{{op}}")],
         "How many requests do the stores serve, by operation?",
-    ),
-    lines(
-        "Latency of requests",
-        Seconds,
-        &[
-            ("histogram_quantile(0.5, sum by (le) (rate(kvs_request_duration_seconds_bucket{S}[R])))", "p50"),
-            ("histogram_quantile(0.99, sum by (le) (rate(kvs_request_duration_seconds_bucket{S}[R])))", "p99"),
-            ("histogram_quantile(0.999, sum by (le) (rate(kvs_request_duration_seconds_bucket{S}[R])))", "p99.9"),
-        ],
-        "How long does the server take for a request?",
     ),
     lines(
         "Latency by operation, p99",
@@ -50,55 +45,18 @@ const PANELS: &[Panel] = &[
         )],
         "Which operations are slow?",
     ),
-    lines(
-        "Oldest pending request",
-        Seconds,
-        &[("max by (namespace, pod) (kvs_request_longest_wait_seconds{S})", "{{namespace}}/{{pod}}")],
-        "Does a request hang that the latency panels do not show yet?",
-    ),
     Panel {
         may_be_empty: true,
         ..lines(
             "Errors",
             Rate,
-            &[("sum by (code) (rate(kvs_request_errors_total{S}[R])) > 0", "{{code}}")],
+            &[
+                ("sum(rate(kvs_request_errors_total{S}[R]))", "all"),
+                ("sum by (code) (rate(kvs_request_errors_total{S}[R])) > 0", "{{code}}"),
+            ],
             "Which error codes do clients receive?",
         )
     },
-    lines(
-        "Slow requests",
-        Rate,
-        &[("sum by (namespace, pod) (rate(kvs_slow_requests_total{S}[R]))", "{{namespace}}/{{pod}}")],
-        "Are there slow requests to look up in the slow log?",
-    ),
-    lines(
-        "Reads",
-        Rate,
-        &[("sum by (result) (rate(kvs_reads_total{S}[R]))", "{{result}}")],
-        "How many reads find a value?",
-    ),
-    lines(
-        "Connections",
-        Count,
-        &[
-            ("sum by (namespace, pod) (kvs_connections{S,listener=\"client\"})", "{{namespace}}/{{pod}}"),
-            ("max(kvs_connection_limit{S,listener=\"client\"})", "limit of one server"),
-        ],
-        "How many clients are connected, and how many more can connect?",
-    ),
-    lines(
-        "Connections opened and closed",
-        Rate,
-        &[
-            ("sum(rate(kvs_connections_accepted_total{S,listener=\"client\"}[R]))", "opened"),
-            (
-                "sum by (reason) (rate(kvs_connections_closed_total{S,listener=\"client\"}[R])) > 0",
-                "closed: {{reason}}",
-            ),
-            ("sum(rate(kvs_accept_errors_total{S}[R]))", "not accepted"),
-        ],
-        "Do clients keep reconnecting, and why are connections closed?",
-    ),
     lines(
         "Network",
         ByteRate,
@@ -108,54 +66,14 @@ const PANELS: &[Panel] = &[
         ],
         "How many bytes do clients send and receive?",
     ),
-    lines(
-        "Frames by protocol",
-        Rate,
-        &[("sum by (protocol) (rate(kvs_frames_received_total{S}[R]))", "{{protocol}}")],
-        "Which protocol do clients use?",
-    ),
-    lines(
-        "Memory of large requests",
-        Bytes,
-        &[
-            ("sum by (namespace, pod) (kvs_in_flight_bytes{S})", "{{namespace}}/{{pod}}"),
-            ("max(kvs_in_flight_limit_bytes{S})", "limit of one server"),
-        ],
-        "How close is the memory of large requests and responses to its limit?",
-    ),
-    lines(
-        "TLS and tokens",
-        Rate,
-        &[
-            ("sum by (result) (rate(kvs_tls_handshakes_total{S}[R]))", "handshakes: {{result}}"),
-            ("sum(rate(kvs_auth_failures_total{S}[R]))", "unknown tokens"),
-            ("sum(rate(kvs_auth_refused_requests_total{S}[R]))", "requests without permission"),
-        ],
-        "Can clients connect and authenticate, and does a client try unknown tokens?",
-    ),
-    lines(
-        "CPU",
-        Share,
-        &[("sum by (namespace, pod) (rate(process_cpu_seconds_total{S}[R]))", "{{namespace}}/{{pod}}")],
-        "How many cores does each server use?",
-    ),
-    lines(
-        "Resident memory",
-        Bytes,
-        &[("sum by (namespace, pod) (process_resident_memory_bytes{S})", "{{namespace}}/{{pod}}")],
-        "How much memory does each server use?",
-    ),
-    lines(
-        "Versions",
-        Count,
-        &[("count by (version) (kvs_build_info{S})", "{{version}}"), ("sum(kvs_draining{S})", "shutting down")],
-        "Which versions are running, and is a server shutting down?",
-    ),
-    // The remaining panels are empty for a store with only one member.
+];
+
+/// These panels are empty for a store with only one member.
+const REPLICATION: &[Panel] = &[
     Panel {
         may_be_empty: true,
         ..lines(
-            "Replication: members and leader",
+            "Members and leader",
             Count,
             &[
                 ("max by (namespace, kvsstore) (kvs_replication_members{S})", "members: {{namespace}}/{{kvsstore}}"),
@@ -171,7 +89,7 @@ const PANELS: &[Panel] = &[
     Panel {
         may_be_empty: true,
         ..lines(
-            "Replication: missing log entries",
+            "Missing log entries",
             Count,
             &[(
                 "max by (namespace, kvsstore, member) (kvs_replication_missing_entries{S})",
@@ -183,7 +101,7 @@ const PANELS: &[Panel] = &[
     Panel {
         may_be_empty: true,
         ..lines(
-            "Replication: elections and failed proposals",
+            "Elections and failed proposals",
             Rate,
             &[
                 (
@@ -201,7 +119,7 @@ const PANELS: &[Panel] = &[
     Panel {
         may_be_empty: true,
         ..lines(
-            "Replication: commit latency",
+            "Commit latency",
             Seconds,
             &[
                 (
@@ -219,7 +137,7 @@ const PANELS: &[Panel] = &[
     Panel {
         may_be_empty: true,
         ..lines(
-            "Replication: round trips",
+            "Round trips",
             Seconds,
             &[(
                 "max by (namespace, pod, member) (kvs_replication_round_trip_seconds{S})",
@@ -231,7 +149,7 @@ const PANELS: &[Panel] = &[
     Panel {
         may_be_empty: true,
         ..lines(
-            "Replication: difference between clocks",
+            "Difference between clocks",
             Seconds,
             &[(
                 "max by (namespace, pod, member) (abs(kvs_replication_clock_offset_seconds{S}))",
@@ -240,4 +158,106 @@ const PANELS: &[Panel] = &[
             "Are the clocks of the members synchronized?",
         )
     },
+];
+
+const REQUESTS: &[Panel] = &[
+    lines(
+        "Latency of requests",
+        Seconds,
+        &[
+            ("histogram_quantile(0.5, sum by (le) (rate(kvs_request_duration_seconds_bucket{S}[R])))", "p50"),
+            ("histogram_quantile(0.99, sum by (le) (rate(kvs_request_duration_seconds_bucket{S}[R])))", "p99"),
+            ("histogram_quantile(0.999, sum by (le) (rate(kvs_request_duration_seconds_bucket{S}[R])))", "p99.9"),
+        ],
+        "How long does the server take for a request?",
+    ),
+    lines(
+        "Oldest pending request",
+        Seconds,
+        &[("max by (namespace, pod) (kvs_request_longest_wait_seconds{S})", "{{namespace}}/{{pod}}")],
+        "Does a request hang that the latency panels do not show yet?",
+    ),
+    lines(
+        "Slow requests",
+        Rate,
+        &[("sum by (namespace, pod) (rate(kvs_slow_requests_total{S}[R]))", "{{namespace}}/{{pod}}")],
+        "Are there slow requests to look up in the slow log?",
+    ),
+    lines(
+        "Reads",
+        Rate,
+        &[("sum by (result) (rate(kvs_reads_total{S}[R]))", "{{result}}")],
+        "How many reads find a value?",
+    ),
+];
+
+const CLIENTS: &[Panel] = &[
+    lines(
+        "Connections",
+        Count,
+        &[("sum by (namespace, pod) (kvs_connections{S,listener=\"client\"})", "{{namespace}}/{{pod}}")],
+        "How many clients are connected?",
+    ),
+    lines(
+        "Connections opened and closed",
+        Rate,
+        &[
+            ("sum(rate(kvs_connections_accepted_total{S,listener=\"client\"}[R]))", "opened"),
+            (
+                "sum by (reason) (rate(kvs_connections_closed_total{S,listener=\"client\"}[R])) > 0",
+                "closed: {{reason}}",
+            ),
+            ("sum(rate(kvs_accept_errors_total{S}[R]))", "not accepted"),
+        ],
+        "Do clients keep reconnecting, and why are connections closed?",
+    ),
+    lines(
+        "Frames by protocol",
+        Rate,
+        &[("sum by (protocol) (rate(kvs_frames_received_total{S}[R]))", "{{protocol}}")],
+        "Which protocol do clients use?",
+    ),
+    lines(
+        "TLS and tokens",
+        Rate,
+        &[
+            ("sum by (result) (rate(kvs_tls_handshakes_total{S}[R]))", "handshakes: {{result}}"),
+            ("sum(rate(kvs_auth_failures_total{S}[R]))", "unknown tokens"),
+            ("sum(rate(kvs_auth_refused_requests_total{S}[R]))", "requests without permission"),
+        ],
+        "Can clients connect and authenticate, and does a client try unknown tokens?",
+    ),
+];
+
+const SERVERS: &[Panel] = &[
+    lines(
+        "CPU",
+        Share,
+        &[("sum by (namespace, pod) (rate(process_cpu_seconds_total{S}[R]))", "{{namespace}}/{{pod}}")],
+        "How many cores does each server use?",
+    ),
+    lines(
+        "Resident memory",
+        Bytes,
+        &[("sum by (namespace, pod) (process_resident_memory_bytes{S})", "{{namespace}}/{{pod}}")],
+        "How much memory does each server use?",
+    ),
+    lines(
+        "Limits used",
+        Share,
+        &[
+            (
+                "max(kvs_connections{S,listener=\"client\"} / kvs_connection_limit{S,listener=\"client\"})",
+                "connections",
+            ),
+            ("max(kvs_in_flight_bytes{S} / (kvs_in_flight_limit_bytes{S} > 0))", "memory of large requests"),
+        ],
+        "How close is the busiest server to its limits of connections and of memory for large requests?",
+    ),
+    lines(
+        "Versions",
+        Count,
+        &[("count by (version) (kvs_build_info{S})", "{{version}}"), ("sum(kvs_draining{S})", "shutting down")],
+        "Which versions are running, and is a server shutting down?",
+    ),
 ];

@@ -1,6 +1,4 @@
-//! Defines `Dashboard` and `Panel`, and converts them to Grafana's JSON format.
-
-use serde_json::{Value, json};
+//! Defines `Dashboard` and `Panel`, and expands the abbreviations in their queries.
 
 /// A dashboard.
 #[derive(Debug, Clone, Copy)]
@@ -18,7 +16,7 @@ pub struct Dashboard {
     /// A metric that every target exports. Grafana reads this metric's labels to list the choices for each dashboard
     /// variable.
     pub lists: &'static str,
-    /// The panels, which are laid out two per row.
+    /// All panels, in reading order.
     pub panels: &'static [Panel],
 }
 
@@ -111,18 +109,19 @@ pub(super) const fn heat_map(
     Panel { look: Look::HeatMap, ..lines(title, Scale::Seconds, queries, description) }
 }
 
-/// The Prometheus jobs that have dashboards.
-const JOBS: [&str; 2] = ["kvs-operator", "kvs-server"];
-
 /// The Grafana variable for the time window of `rate()`. Grafana replaces the variable with a duration.
 pub const RATE_INTERVAL: &str = "$__rate_interval";
 
 impl Dashboard {
-    /// Expands `{S}` and `[R]` in `expression`. The result is the query for the dashboard's JSON file.
+    /// Expands `{S}`, `{T}`, `{O}` and `[R]` in `expression`. The result is the query for the dashboard's JSON file.
     #[must_use]
     pub fn query(&self, expression: &str) -> String {
         let labels: String = self.labels.iter().map(|label| format!(",{label}=~\"${label}\"")).collect();
-        expression.replace("{S", &format!("{{job=~\"$job\"{labels}")).replace("[R]", &format!("[{RATE_INTERVAL}]"))
+        expression
+            .replace("{S", &format!("{{job=~\"$job\"{labels}"))
+            .replace("{T", r#"{job=~"$job",namespace=~"$namespace",kvsstore=~"$kvsstore""#)
+            .replace("{O", r#"{store_namespace=~"$namespace",store=~"$kvsstore""#)
+            .replace("[R]", &format!("[{RATE_INTERVAL}]"))
     }
 
     /// Expands `expression` into a query that Prometheus can run without Grafana. The query selects all targets and
@@ -135,162 +134,4 @@ impl Dashboard {
             .fold(self.query(expression), |query, label| query.replace(&format!("\"${label}\""), "\".*\""));
         labels.replace("\"$job\"", &format!("\"{}\"", self.job)).replace(RATE_INTERVAL, range)
     }
-
-    /// The dashboard as a JSON file for Grafana.
-    #[must_use]
-    pub fn json(&self) -> String {
-        let panels: Vec<Value> =
-            self.panels.iter().enumerate().map(|(place, panel)| self.panel(place, panel)).collect();
-        let mut variables = vec![
-            json!({ "name": "datasource", "label": "Data source", "type": "datasource", "query": "prometheus" }),
-            self.variable("job", &format!("label_values({}, job)", self.lists), Some(self.job)),
-        ];
-        let mut chosen = "job=~\"$job\"".to_owned();
-        for label in self.labels {
-            let query = format!("label_values({}{{{chosen}}}, {label})", self.lists);
-            variables.push(self.variable(label, &query, None));
-            chosen.push_str(&format!(",{label}=~\"${label}\""));
-        }
-        let file = json!({
-            "title": self.title,
-            "description": self.description,
-            "uid": format!("kvs-{}", self.name),
-            "tags": ["aryavarth-kvs", self.job],
-            "schemaVersion": 39,
-            "editable": true,
-            "graphTooltip": 1,
-            "refresh": "30s",
-            "time": { "from": "now-1h", "to": "now" },
-            "templating": { "list": variables },
-            "annotations": { "list": [self.restarts()] },
-            "links": self.links(),
-            "panels": panels,
-        });
-        serde_json::to_string_pretty(&file).expect("texts have a JSON form") + "\n"
-    }
-
-    /// Links to the other dashboards, which Grafana finds by the tag of their job. A link keeps the selected variable
-    /// values only if both dashboards have the same job, because the targets of another job have different labels.
-    fn links(&self) -> Vec<Value> {
-        let link = |job: &str| {
-            json!({
-                "title": job,
-                "type": "dashboards",
-                "icon": "external link",
-                "tooltip": "",
-                "tags": [job],
-                "asDropdown": false,
-                "targetBlank": false,
-                "includeVars": job == self.job,
-                "keepTime": true,
-            })
-        };
-        // Dashboards of the same job come first.
-        let others = JOBS.into_iter().filter(|job| *job != self.job);
-        [self.job].into_iter().chain(others).map(link).collect()
-    }
-
-    fn variable(&self, name: &str, query: &str, only: Option<&str>) -> Value {
-        let (text, value) = only.map_or(("All", "$__all"), |only| (only, only));
-        json!({
-            "name": name,
-            "label": name,
-            "type": "query",
-            "datasource": datasource(),
-            "query": { "query": query, "refId": "Variables" },
-            "refresh": 2,
-            "sort": 1,
-            "multi": true,
-            "includeAll": true,
-            "allValue": ".*",
-            "current": { "text": [text], "value": [value] },
-        })
-    }
-
-    fn restarts(&self) -> Value {
-        json!({
-            "name": "Starts",
-            "enable": true,
-            "iconColor": "orange",
-            "datasource": datasource(),
-            "expr": self.query("changes(process_start_time_seconds{S}[R]) > 0"),
-            "titleFormat": "a start",
-        })
-    }
-
-    fn panel(&self, place: usize, panel: &Panel) -> Value {
-        const WIDTH: usize = 12;
-        const HEIGHT: usize = 8;
-        let targets: Vec<Value> = panel
-            .queries
-            .iter()
-            .enumerate()
-            .map(|(number, (expression, legend))| {
-                json!({
-                    "refId": char::from(b'A' + u8::try_from(number).expect("a panel has few queries")).to_string(),
-                    "datasource": datasource(),
-                    "expr": self.query(expression),
-                    "legendFormat": legend,
-                    "format": if panel.look == Look::HeatMap { "heatmap" } else { "time_series" },
-                })
-            })
-            .collect();
-        let kind = match panel.look {
-            Look::Lines => "timeseries",
-            Look::Number => "stat",
-            Look::HeatMap => "heatmap",
-        };
-        json!({
-            "id": place + 1,
-            "title": panel.title,
-            "description": panel.description,
-            "type": kind,
-            "datasource": datasource(),
-            "gridPos": { "x": place % 2 * WIDTH, "y": place / 2 * HEIGHT, "w": WIDTH, "h": HEIGHT },
-            "fieldConfig": { "defaults": { "unit": panel.scale.as_str(), "min": 0 }, "overrides": [] },
-            "options": options(panel),
-            "targets": targets,
-        })
-    }
-}
-
-/// The Grafana options of a panel. Options with default values are included, because strict validators require them.
-fn options(panel: &Panel) -> Value {
-    match panel.look {
-        Look::HeatMap => json!({
-            "calculate": false,
-            "color": {
-                "mode": "scheme",
-                "scheme": "Oranges",
-                "fill": "dark-orange",
-                "exponent": 0.5,
-                "steps": 64,
-                "reverse": false,
-            },
-            "exemplars": { "color": "rgba(255,0,255,0.7)" },
-            "legend": { "show": true },
-            "showValue": "never",
-            "tooltip": { "mode": "single", "yHistogram": false },
-            "yAxis": { "unit": panel.scale.as_str() },
-        }),
-        Look::Number => json!({
-            "colorMode": "value",
-            "graphMode": "area",
-            "justifyMode": "auto",
-            "orientation": "auto",
-            "percentChangeColorMode": "standard",
-            "reduceOptions": { "calcs": ["lastNotNull"], "fields": "", "values": false },
-            "showPercentChange": false,
-            "textMode": "auto",
-            "wideLayout": true,
-        }),
-        Look::Lines => json!({
-            "legend": { "displayMode": "list", "placement": "bottom", "showLegend": true, "calcs": [] },
-            "tooltip": { "mode": "multi", "sort": "desc" },
-        }),
-    }
-}
-
-fn datasource() -> Value {
-    json!({ "type": "prometheus", "uid": "${datasource}" })
 }

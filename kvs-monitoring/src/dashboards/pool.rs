@@ -14,17 +14,37 @@ pub(super) const POOL: Dashboard = Dashboard {
     panels: PANELS,
 };
 
-const PANELS: &[Panel] = &[
-    lines(
-        "Utilisation",
-        Share,
-        &[(
-            "sum by (namespace, pod, pool) (rate(kvs_pool_busy_seconds_total{S}[R])) / (sum by (namespace, pod, pool) \
+// The overview shows these two panels too.
+pub(super) const UTILISATION: Panel = lines(
+    "Utilisation",
+    Share,
+    &[(
+        "sum by (namespace, pod, pool) (rate(kvs_pool_busy_seconds_total{S}[R])) / (sum by (namespace, pod, pool) \
              (kvs_pool_workers{S}) > 0) or sum by (namespace, pod, pool) (rate(kvs_pool_busy_seconds_total{S}[R]))",
-            "{{namespace}}/{{pod}} {{pool}}",
-        )],
-        "How busy are the workers of each pool (for the pool inline: the share of one core)?",
-    ),
+        "{{namespace}}/{{pod}} {{pool}}",
+    )],
+    "How busy are the workers of each pool (for the pool inline: the share of one core)?",
+);
+
+pub(super) const QUEUEING_TIME: Panel = lines(
+    "Queueing and running time, p99",
+    Seconds,
+    &[
+        (
+            "histogram_quantile(0.99, sum by (pool, le) (rate(kvs_pool_wait_duration_seconds_bucket{S}[R])))",
+            "wait: {{pool}}",
+        ),
+        (
+            "histogram_quantile(0.99, sum by (pool, le) (rate(kvs_pool_job_duration_seconds_bucket{S}[R])))",
+            "run: {{pool}}",
+        ),
+        ("histogram_quantile(0.99, sum by (le) (rate(kvs_timer_delay_seconds_bucket{S}[R])))", "wait before reading"),
+    ],
+    "Do requests wait because there are too many, or because each one is slow?",
+);
+
+const PANELS: &[Panel] = &[
+    UTILISATION,
     lines(
         "Running jobs",
         Count,
@@ -34,44 +54,23 @@ const PANELS: &[Panel] = &[
                 "average: {{namespace}}/{{pod}} {{pool}}",
             ),
             ("sum by (namespace, pod, pool) (kvs_pool_busy_workers{S})", "current: {{namespace}}/{{pod}} {{pool}}"),
-            ("sum by (namespace, pod, pool) (kvs_pool_workers{S})", "workers: {{namespace}}/{{pod}} {{pool}}"),
         ],
-        "How many jobs run at once, and how many workers are there?",
+        "How many jobs run at once?",
     ),
     heat_map(
         "Time in the queue",
         &[("sum by (le) (increase(kvs_pool_wait_duration_seconds_bucket{S}[R]))", "{{le}}")],
         "How long do requests wait for a worker, and how much does that vary?",
     ),
+    QUEUEING_TIME,
     lines(
-        "Queueing and running time, p99",
-        Seconds,
-        &[
-            (
-                "histogram_quantile(0.99, sum by (pool, le) (rate(kvs_pool_wait_duration_seconds_bucket{S}[R])))",
-                "wait: {{pool}}",
-            ),
-            (
-                "histogram_quantile(0.99, sum by (pool, le) (rate(kvs_pool_job_duration_seconds_bucket{S}[R])))",
-                "run: {{pool}}",
-            ),
-            (
-                "histogram_quantile(0.99, sum by (le) (rate(kvs_timer_delay_seconds_bucket{S}[R])))",
-                "wait before reading",
-            ),
-        ],
-        "Do requests wait because there are too many, or because each one is slow?",
-    ),
-    lines(
-        "Queue",
-        Count,
-        &[
-            ("sum by (namespace, pod, pool) (kvs_pool_queued_jobs{S})", "waiting: {{namespace}}/{{pod}} {{pool}}"),
-            (
-                "sum by (namespace, pod, pool) (kvs_pool_queue_capacity_jobs{S})",
-                "capacity: {{namespace}}/{{pod}} {{pool}}",
-            ),
-        ],
+        "Queue used",
+        Share,
+        &[(
+            "sum by (namespace, pod, pool) (kvs_pool_queued_jobs{S}) / clamp_min(sum by (namespace, pod, pool) \
+             (kvs_pool_queue_capacity_jobs{S}), 1)",
+            "{{namespace}}/{{pod}} {{pool}}",
+        )],
         "How close is the queue to its limit, beyond which the pool refuses work?",
     ),
     lines(

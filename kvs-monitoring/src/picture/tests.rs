@@ -1,9 +1,10 @@
 //! Tests the content and the number formats of the SVG images.
 
 use super::*;
+use crate::dashboards::Level;
 
 #[test]
-fn each_picture_in_docs_shows_every_panel() {
+fn each_picture_in_docs_shows_every_panel_of_a_healthy_store() {
     for dashboard in crate::dashboards::ALL {
         let path = format!("{}/../docs/pictures/{}.svg", env!("CARGO_MANIFEST_DIR"), dashboard.name);
         let picture = std::fs::read_to_string(path).unwrap();
@@ -11,7 +12,12 @@ fn each_picture_in_docs_shows_every_panel() {
             let title = format!(">{}<title>", escaped(panel.title));
             assert!(picture.contains(&title), "{}: make dashboards draws {}", dashboard.name, panel.title);
         }
-        assert!(!picture.contains("nothing to show"), "{} has a panel without data", dashboard.name);
+        // A healthy store has no outage to list.
+        let empty = usize::from(dashboard.name == "operator");
+        assert_eq!(picture.matches("nothing to show").count(), empty, "panels of {} without data", dashboard.name);
+        for level in [Level::Neutral, Level::Warning, Level::Critical] {
+            assert!(!picture.contains(tile::colour(level)), "{} has a tile that is {level:?}", dashboard.name);
+        }
     }
 }
 
@@ -26,11 +32,31 @@ fn a_full_legend_lists_the_largest_series() {
     };
     let found: Vec<_> = (0..9).map(series).collect();
     let mut svg = String::new();
-    let panel = &crate::dashboards::ALL[0].panels[2];
+    let panel = &crate::dashboards::ALL[1].panels[2];
     draw_lines(&mut svg, panel, &found, (1.0, 2.0));
     assert!(svg.contains(">the number 8 with a name that…<"), "{svg}");
     assert!(svg.contains(">and 3 more<") && !svg.contains("number 7 with"), "{svg}");
     assert_eq!(in_order(&found[..3])[0].0, found[0].0);
+}
+
+#[test]
+fn a_tile_has_the_text_and_the_colour_of_its_value() {
+    let (tiles, _) = tiles_and_rows(crate::dashboards::ALL[0]);
+    for (title, value, text, level) in [
+        ("Certificate days", Some(14.0), ">14<", Level::Good),
+        ("Certificate days", Some(13.0), ">13<", Level::Warning),
+        ("Certificate days", Some(0.0), ">0<", Level::Critical),
+        ("Certificate days", Some(-1.0), ">no TLS<", Level::Neutral),
+        ("Certificate days", None, ">no data<", Level::Neutral),
+        ("Members ready", Some(2.0 / 3.0), ">the label<", Level::Warning),
+        ("Members ready", Some(0.5), ">the label<", Level::Critical),
+    ] {
+        let labels = serde_json::Map::from_iter([("text".to_owned(), "the label".into())]);
+        let series = value.map(|value| Series { labels, points: vec![(0.0, value)] });
+        let mut svg = String::new();
+        tile::draw(&mut svg, tiles.iter().find(|tile| tile.panel.title == title).unwrap(), series.as_ref(), 100.0);
+        assert!(svg.contains(text) && svg.contains(tile::colour(level)), "{svg}");
+    }
 }
 
 #[test]

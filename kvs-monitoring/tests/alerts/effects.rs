@@ -1,5 +1,5 @@
 //! The building blocks of faults: threads that send requests, suspend a process or fill a volume, and functions that
-//! corrupt a data file or write a certificate.
+//! corrupt a data file.
 //!
 //! Invariant: dropping an effect stops its background work.
 
@@ -8,7 +8,6 @@ use std::io::Write as _;
 use std::net::TcpStream;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
@@ -143,22 +142,4 @@ pub fn flip_a_bit(directory: &Path, bytes: &[u8]) {
         }
     }
     panic!("no file in {} contains the bytes", directory.display());
-}
-
-/// Creates a certificate and its key. The certificate expires at midnight on the day `until`, given in `date -d`
-/// syntax.
-pub fn certificate(directory: &Path, until: &str) -> (PathBuf, PathBuf) {
-    let output = Command::new("date").args(["-u", "-d", until, "+%Y %m %d"]).output().unwrap();
-    let text = String::from_utf8(output.stdout).unwrap();
-    let numbers: Vec<i32> = text.split_whitespace().map(|word| word.parse().unwrap()).collect();
-    let mut params = rcgen::CertificateParams::new(vec!["localhost".to_owned()]).unwrap();
-    params.not_after =
-        rcgen::date_time_ymd(numbers[0], u8::try_from(numbers[1]).unwrap(), u8::try_from(numbers[2]).unwrap());
-    let key = rcgen::KeyPair::generate().unwrap();
-    let certificate = params.self_signed(&key).unwrap();
-    let name = until.replace(' ', "-");
-    let (cert, key_file) = (directory.join(format!("{name}.pem")), directory.join(format!("{name}-key.pem")));
-    fs::write(&cert, certificate.pem()).unwrap();
-    fs::write(&key_file, key.serialize_pem()).unwrap();
-    (cert, key_file)
 }

@@ -14,9 +14,9 @@ use kvs_torture::LoopMount;
 use rustix::process::Signal;
 
 use crate::clients::CLIENTS;
-use crate::effects::{Filling, Hiccups, certificate, fill_volume, flip_a_bit, overwrite, paced_sets};
+use crate::effects::{Filling, Hiccups, fill_volume, flip_a_bit, overwrite, paced_sets};
 use crate::panicking;
-use crate::support::{Background, Server};
+use crate::support::{Background, Server, certificate};
 
 /// The background work of a fault.
 pub type Effect = Box<dyn std::any::Any + Send>;

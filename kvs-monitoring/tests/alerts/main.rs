@@ -21,17 +21,14 @@ mod targets;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::path::Path;
-use std::process::Command;
 use std::time::{Duration, Instant};
 
 use faults::{Effect, Fault, Scene};
-use kvs_monitoring::prometheus::{Prometheus, Series, tool};
-use kvs_monitoring::rules::{ALERTS, Severity, company, milliseconds, rule_file};
-use kvs_monitoring::{dashboards, picture};
+use kvs_monitoring::prometheus::{Prometheus, Series};
+use kvs_monitoring::rules::{ALERTS, Severity, company, milliseconds, rule_file, unit_tests};
 use kvs_torture::{FileSystem, LoopMount, is_full};
 use support::kubernetes::{Kubernetes, OperatorProcess};
-use support::{Operator, Server, WAIT_LIMIT, disk_library, say, until};
+use support::{Operator, Server, WAIT_LIMIT, disk_library, promtool, say, until};
 use tempfile::tempdir;
 
 /// The divisor for all times in the rules.
@@ -360,13 +357,8 @@ fn every_alert_has_a_fault() {
     }
 }
 
-/// The time range shown in the SVG image of the operator's dashboard, in seconds.
-const DRAWN_S: u32 = 150;
-
 /// Tests the operator's alerts with real operators and a failing fake API server. tests/e2e tests the same faults on a
 /// real Kubernetes.
-///
-/// With `KVS_PICTURES=DIRECTORY`, the long version draws the operator's dashboard into this directory.
 #[test]
 fn operators_in_trouble_raise_their_alerts_and_no_other() {
     let directory = tempdir().unwrap();
@@ -445,13 +437,6 @@ fn operators_in_trouble_raise_their_alerts_and_no_other() {
         expect(&["KvsOperatorWatchErrors"]);
         kubernetes.lets_watch(true);
         expect(&[]);
-
-        if let Some(directory) = std::env::var_os("KVS_PICTURES") {
-            for dashboard in dashboards::ALL.iter().filter(|dashboard| dashboard.job == "kvs-operator") {
-                let text = picture::draw(dashboard, &prometheus.api, DRAWN_S).unwrap();
-                fs::write(Path::new(&directory).join(format!("{}.svg", dashboard.name)), text).unwrap();
-            }
-        }
     }
 
     // An operator that can't renew the Lease exits, and its successor can't acquire the Lease.
@@ -477,10 +462,10 @@ fn operators_in_trouble_raise_their_alerts_and_no_other() {
 
 #[test]
 fn the_rules_pass_the_promtool_tests() {
-    let rules = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/monitoring/rules");
-    for arguments in [["check", "rules", "kvs.rules.yaml"], ["test", "rules", "kvs.test.yaml"]] {
-        let output = Command::new(tool("promtool").unwrap()).current_dir(&rules).args(arguments).output().unwrap();
-        let said = format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-        assert!(output.status.success(), "promtool {arguments:?}: {said}");
-    }
+    const RULES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/monitoring/rules/kvs.rules.yaml");
+    let directory = tempdir().unwrap();
+    fs::copy(RULES, directory.path().join("kvs.rules.yaml")).unwrap();
+    fs::write(directory.path().join("kvs.test.yaml"), unit_tests("kvs.rules.yaml")).unwrap();
+    promtool(directory.path(), &["check", "rules", "kvs.rules.yaml"]);
+    promtool(directory.path(), &["test", "rules", "kvs.test.yaml"]);
 }

@@ -13,7 +13,7 @@ use crate::{REPLICATION_ALERTS, SCALE};
 #[test]
 fn failed_members_raise_the_replication_alerts() {
     let directory = tempdir().unwrap();
-    let mut group = Server::group("member", Some(&disk_library(directory.path())));
+    let mut group = Server::group("member", Some(&disk_library(directory.path())), &[]);
     let prometheus =
         Prometheus::start(directory.path(), &group.each_ref().map(Server::target), &rule_file(SCALE)).unwrap();
     let is_firing = |name: &str| prometheus.api.firing().unwrap().iter().any(|alert| alert.label("alertname") == name);

@@ -3,7 +3,7 @@
 //!
 //! Invariants: the API server accepts Leases unless the test disables them. The test sets the stores, backups and
 //! schedules, and watches report the changes to these objects. No other objects exist, and all other writes fail with
-//! an internal error.
+//! an internal error, unless the test has them acknowledged; they are never stored.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -16,7 +16,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use kvs_monitoring::prometheus::Target;
 use serde_json::{Value, json};
 
-use super::{get, own_address, program, until};
+use super::{get, own_address, program, time_of, until};
 
 /// The namespace of stores and of the Lease.
 const NAMESPACE: &str = "shop";
@@ -38,6 +38,7 @@ struct State {
     /// The open watches, each with the resource type that it watches.
     watches: Vec<(String, TcpStream)>,
     refuses_watches: bool,
+    acknowledges_writes: bool,
 }
 
 impl Kubernetes {
@@ -72,6 +73,15 @@ impl Kubernetes {
         }
     }
 
+    /// Adds the ready store `orders` with three members and a recent backup, and acknowledges all writes.
+    pub fn has_healthy_store(&self) {
+        lock(&self.state).acknowledges_writes = true;
+        let conditions = ["Available", "Ready"].map(|kind| condition(kind, "True", "AsAsked"));
+        let store = object("KvsStore", "orders", &json!({ "replicas": 3 }), &json!({ "conditions": conditions }));
+        self.has("kvsstores", [store].into_iter());
+        self.has("kvsbackups", [complete_backup("nightly", &time_of("3 hours ago"))].into_iter());
+    }
+
     /// Replaces all stores with stores of the given names.
     pub fn has_stores(&self, names: &[&str]) {
         self.has("kvsstores", names.iter().map(|name| object("KvsStore", name, &json!({}), &json!({}))));
@@ -79,12 +89,6 @@ impl Kubernetes {
 
     /// Replaces all stores with one store that serves requests although its spec is invalid.
     pub fn has_degraded_store(&self, name: &str) {
-        let condition = |kind, status, reason| {
-            json!({
-                "type": kind, "status": status, "reason": reason, "message": "set by the test",
-                "lastTransitionTime": "2026-01-01T00:05:00Z",
-            })
-        };
         let conditions = [condition("Available", "True", "Serving"), condition("Ready", "False", "SpecRefused")];
         let status = json!({ "conditions": conditions });
         self.has("kvsstores", [object("KvsStore", name, &json!({}), &status)].into_iter());
@@ -159,6 +163,19 @@ fn object(kind: &str, name: &str, spec: &Value, status: &Value) -> Value {
     })
 }
 
+fn condition(kind: &str, status: &str, reason: &str) -> Value {
+    json!({
+        "type": kind, "status": status, "reason": reason, "message": "set by the test",
+        "lastTransitionTime": "2026-01-01T00:05:00Z",
+    })
+}
+
+/// A backup of the store `orders` that completed at the time `ended`.
+pub fn complete_backup(name: &str, ended: &str) -> Value {
+    let status = json!({ "conditions": [condition("Complete", "True", "Complete")], "completedAt": ended });
+    object("KvsBackup", name, &backup(), &status)
+}
+
 /// The spec fields that backups and schedules share: the store and the target volume.
 fn backup() -> Value {
     json!({ "storeRef": { "name": "orders" }, "target": { "persistentVolumeClaim": { "claimName": "backups" } } })
@@ -214,7 +231,7 @@ fn respond(mut stream: TcpStream, state: &Mutex<State>) -> std::io::Result<()> {
     } else if path.contains("/leases") {
         state.lease(&method, &serde_json::from_slice(&body).unwrap_or_default())
     } else {
-        state.other(&method, path)
+        state.other(&method, path, &serde_json::from_slice(&body).unwrap_or_default())
     };
     drop(state);
     let text = body.to_string();
@@ -259,18 +276,22 @@ impl State {
     }
 
     /// The response to a request that is neither a watch nor about the Lease.
-    fn other(&self, method: &str, path: &str) -> (u16, Value) {
+    fn other(&self, method: &str, path: &str, written: &Value) -> (u16, Value) {
         let kind = kind_of(path);
-        // A path that ends with "s" names a resource type, so the request is a list. A path that ends with an API
-        // version asks for an API group that this cluster lacks, and gets a 404.
+        let mut parts = path.split('/').skip_while(|part| *part != NAMESPACE).skip(1);
+        let named = parts.next().zip(parts.next());
+        let stored = named.and_then(|(kind, name)| self.objects.get(kind)?.get(name));
+        // Without an object's name, a path that ends with "s" names a resource type, so the request is a list. A path
+        // that ends with an API version asks for an API group that this cluster lacks, and gets a 404.
         match (method, kind) {
-            ("GET", kind) if kind.ends_with('s') => {
+            ("GET", kind) if named.is_none() && kind.ends_with('s') => {
                 let objects = self.objects.get(kind).into_iter().flat_map(|objects| objects.values());
                 let items: Vec<Value> = objects.map(|object| at(object, self.version)).collect();
                 let metadata = json!({ "resourceVersion": self.version.to_string() });
                 (200, json!({ "kind": "List", "apiVersion": "v1", "metadata": metadata, "items": items }))
             }
-            ("GET", _) => refusal(404, "NotFound"),
+            ("GET", _) => stored.map_or_else(|| refusal(404, "NotFound"), |object| (200, at(object, self.version))),
+            _ if self.acknowledges_writes => (200, at(stored.unwrap_or(written), self.version)),
             _ => refusal(500, "InternalError"),
         }
     }

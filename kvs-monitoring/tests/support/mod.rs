@@ -23,7 +23,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use kvs_load::{Group, Load, Wire};
-use kvs_monitoring::prometheus::Target;
+use kvs_monitoring::prometheus::{Target, tool};
 use kvs_operator::metrics::Metrics;
 use rustix::process::{Pid, Resource, Rlimit, Signal, kill_process, prlimit};
 use tempfile::TempDir;
@@ -51,8 +51,15 @@ pub fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
     }
 }
 
+/// Runs promtool in `directory`. Fails the test with promtool's output if promtool fails.
+pub fn promtool(directory: &Path, arguments: &[&str]) {
+    let output = Command::new(tool("promtool").unwrap()).current_dir(directory).args(arguments).output().unwrap();
+    let said = format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    assert!(output.status.success(), "promtool {arguments:?}: {said}");
+}
+
 /// The path of one of the project's binaries, located relative to the test binary.
-fn program(name: &str) -> PathBuf {
+pub fn program(name: &str) -> PathBuf {
     let test = std::env::current_exe().unwrap();
     let program = test.parent().unwrap().with_file_name(name);
     assert!(program.exists(), "{} is missing; build it first: cargo build -p {name}", program.display());
@@ -77,6 +84,30 @@ pub fn disk_library(directory: &Path) -> PathBuf {
     let built = built.expect("cc is installed; if not, run: apt-get install gcc libc6-dev");
     assert!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
     library
+}
+
+/// Creates a certificate and its key. The certificate expires at midnight on the day `until`, given in `date -d`
+/// syntax.
+pub fn certificate(directory: &Path, until: &str) -> (PathBuf, PathBuf) {
+    let output = Command::new("date").args(["-u", "-d", until, "+%Y %m %d"]).output().unwrap();
+    let text = String::from_utf8(output.stdout).unwrap();
+    let numbers: Vec<i32> = text.split_whitespace().map(|word| word.parse().unwrap()).collect();
+    let mut params = rcgen::CertificateParams::new(vec!["localhost".to_owned()]).unwrap();
+    params.not_after =
+        rcgen::date_time_ymd(numbers[0], u8::try_from(numbers[1]).unwrap(), u8::try_from(numbers[2]).unwrap());
+    let key = rcgen::KeyPair::generate().unwrap();
+    let certificate = params.self_signed(&key).unwrap();
+    let name = until.replace(' ', "-");
+    let (cert, key_file) = (directory.join(format!("{name}.pem")), directory.join(format!("{name}-key.pem")));
+    fs::write(&cert, certificate.pem()).unwrap();
+    fs::write(&key_file, key.serialize_pem()).unwrap();
+    (cert, key_file)
+}
+
+/// A time in `date -d` syntax, such as `1 hour ago`, in the format of Kubernetes.
+pub fn time_of(when: &str) -> String {
+    let output = Command::new("date").args(["-u", "-d", when, "+%FT%TZ"]).output().unwrap();
+    String::from_utf8(output.stdout).unwrap().trim().to_owned()
 }
 
 /// A server process that can be restarted.
@@ -146,9 +177,12 @@ impl Server {
     }
 
     /// Starts the members of a replicated store, and waits until they serve requests.
-    pub fn group(name: &'static str, library: Option<&Path>) -> [Self; 3] {
-        let mut first = Self::start(name, None, library, &[]);
+    pub fn group(name: &'static str, library: Option<&Path>, arguments: &[&str]) -> [Self; 3] {
+        let mut first = Self::start(name, None, library, arguments);
         first.add_peers();
+        for peer in &mut first.peers {
+            peer.arguments.extend(arguments.iter().map(ToString::to_string));
+        }
         first.run();
         let (second, third) = (first.peers.remove(0), first.peers.remove(0));
         [first, second, third]
@@ -291,13 +325,7 @@ impl Server {
 
     /// Sends request lines, and reads one response line for each request.
     pub fn ask(&self, lines: &str) -> std::io::Result<String> {
-        let mut stream = TcpStream::connect(self.addr)?;
-        stream.set_read_timeout(Some(Duration::from_secs(20)))?;
-        stream.write_all(lines.as_bytes())?;
-        stream.shutdown(std::net::Shutdown::Write)?;
-        let mut text = String::new();
-        stream.read_to_string(&mut text)?;
-        Ok(text)
+        ask(self.addr, lines)
     }
 }
 
@@ -310,6 +338,17 @@ impl Drop for Server {
             eprintln!("{}:\n{}", self.name, lines[lines.len().saturating_sub(LOG_LINES)..].join("\n"));
         }
     }
+}
+
+/// Like [`Server::ask`], for a thread that has only the address.
+pub fn ask(addr: SocketAddr, lines: &str) -> std::io::Result<String> {
+    let mut stream = TcpStream::connect(addr)?;
+    stream.set_read_timeout(Some(Duration::from_secs(20)))?;
+    stream.write_all(lines.as_bytes())?;
+    stream.shutdown(std::net::Shutdown::Write)?;
+    let mut text = String::new();
+    stream.read_to_string(&mut text)?;
+    Ok(text)
 }
 
 /// The body of a response from an admin port; `None` if there is no response.

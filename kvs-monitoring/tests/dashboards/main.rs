@@ -2,17 +2,17 @@
 //! operator's code and from real servers under load. A query without a result fails the test. The exceptions are the
 //! queries of panels with `may_be_empty`, and the complete expressions of alerts. The test also checks the metrics with
 //! promtool, counts the series and measures the duration of scrapes.
-//!
-//! With `KVS_PICTURES=DIRECTORY`, the test draws the last 30 s of the servers' dashboards into that directory. The
-//! alert tests draw the operator's dashboard, because they run a real operator.
 #![allow(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
+mod pictures;
+#[path = "../support/mod.rs"]
 mod support;
+mod tiles;
 
 use std::io::Write as _;
-use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::sync::{Arc, mpsc};
+use std::time::{Duration, Instant, SystemTime};
 
 use kube::runtime::{reflector, watcher};
 use kvs_load::load::Pace;
@@ -23,9 +23,10 @@ use kvs_monitoring::metrics::all;
 use kvs_monitoring::picture;
 use kvs_monitoring::prometheus::{Prometheus, tool};
 use kvs_monitoring::rules::rule_file;
-use kvs_operator::resource::KvsStore;
+use kvs_operator::resource::{KvsBackup, KvsStore};
 use serde_json::json;
-use support::{Background, Operator, Server, WAIT_LIMIT, get, say, until};
+use support::kubernetes::complete_backup;
+use support::{Background, Operator, Server, WAIT_LIMIT, get, say, time_of, until};
 use tempfile::tempdir;
 
 /// The maximum number of series that one server may export.
@@ -66,7 +67,7 @@ fn stores() -> reflector::Store<KvsStore> {
                 "apiVersion": "kvs.aryavarth.io/v1alpha1",
                 "kind": "KvsStore",
                 "metadata": {"name": format!("store-{state}-{number}"), "namespace": "shop"},
-                "spec": {},
+                "spec": if state == 3 { json!({"desiredState": "Hibernated"}) } else { json!({}) },
                 "status": {"conditions": conditions},
             });
             writer.apply_watcher_event(&watcher::Event::Apply(serde_json::from_value(store).unwrap()));
@@ -75,10 +76,41 @@ fn stores() -> reflector::Store<KvsStore> {
     reader
 }
 
+/// A reflector cache in which the store `orders` has a recent backup and an old one.
+fn backups() -> reflector::Store<KvsBackup> {
+    let (reader, mut writer) = reflector::store();
+    for (name, ended) in [("recent", "1 hour ago"), ("old", "9 days ago")] {
+        let backup = serde_json::from_value(complete_backup(name, &time_of(ended))).unwrap();
+        writer.apply_watcher_event(&watcher::Event::Apply(backup));
+    }
+    reader
+}
+
+/// Sends failing requests and counts work of the operator, until the result is dropped. A thread does that, so that no
+/// rate falls to zero while a slow machine runs the queries.
+fn make_trouble(server: &Server, operator: &Operator) -> mpsc::Sender<()> {
+    const WRONG: &str =
+        "{\"rm\":{\"key\":\"nobody\"}}\n{\"frob\":{}}\n{\"scan\":{\"limit\":10}}\n{\"exists\":{\"key\":\"k\"}}\n";
+    let (addr, metrics) = (server.addr, Arc::clone(&operator.metrics));
+    let (running, stopped) = mpsc::channel();
+    std::thread::spawn(move || {
+        let error = kvs_operator::error::Error::TimedOut { action: "a test".into() };
+        let mut turn = 0_u64;
+        while stopped.recv_timeout(Duration::from_millis(100)) == Err(mpsc::RecvTimeoutError::Timeout) {
+            // If these requests never arrive, the test reports the queries without a result.
+            let _ = support::ask(addr, WRONG);
+            metrics.count_reconcile(Duration::from_millis(2 + turn % 7), (turn % 20 == 19).then_some(&error));
+            metrics.count_write("StatefulSet", "apply", Ok(()));
+            metrics.count_watch_error("Pod");
+            turn += 1;
+        }
+    });
+    running
+}
+
 #[test]
 fn every_query_has_a_result_and_the_metrics_are_well_formed_under_load() {
     let directory = tempdir().unwrap();
-    let drawn = std::env::var_os("KVS_PICTURES");
     let arguments = [
         "--pool",
         "sharedQueue",
@@ -91,26 +123,13 @@ fn every_query_has_a_result_and_the_metrics_are_well_formed_under_load() {
     ];
     let mut server = Server::start("orders", None, None, &arguments);
     server.run();
-    // The dashboard images need a server that replayed data at startup, and a server that refuses clients with wrong
-    // tokens.
-    let carts = drawn.is_some().then(|| {
-        let load = Background::start(server.addr, Wire::JsonLines, vec![Group::sets(4, 8, 2_000)]);
-        std::thread::sleep(Duration::from_secs(2));
-        drop(load);
-        server.kill();
-        server.run();
-        let mut carts = Server::start("carts", None, None, &["--auth-tokens", "{directory}/tokens"]);
-        std::fs::write(carts.directory().join("tokens"), "0123456789abcdef0123456789abcdef\n").unwrap();
-        carts.run();
-        carts
-    });
     // A group of three members provides the replication metrics.
-    let group = Server::group("users", None);
+    let group = Server::group("users", None, &[]);
     let operator = Operator::start();
     operator.metrics.count_stores_of(stores());
+    operator.metrics.count_backups_of(backups(), reflector::store().0);
     let mut targets = vec![server.target(), operator.target()];
     targets.extend(group.iter().map(Server::target));
-    targets.extend(carts.as_ref().map(Server::target));
     let prometheus = Prometheus::start(directory.path(), &targets, &rule_file(60)).unwrap();
 
     // Generate four kinds of load: reads, overwrites (to trigger compaction), replicated writes and failing requests.
@@ -119,35 +138,15 @@ fn every_query_has_a_result_and_the_metrics_are_well_formed_under_load() {
         Background::start(server.addr, Wire::Resp, vec![Group::sets(4, 8, 2_000).at(Pace::PerSecond(1_000.0))]),
         Background::start(group[0].addr, Wire::Resp, vec![Group::sets(1, 1, 10).at(Pace::PerSecond(20.0))]),
     ];
-    let wrong =
-        "{\"rm\":{\"key\":\"nobody\"}}\n{\"frob\":{}}\n{\"scan\":{\"limit\":10}}\n{\"exists\":{\"key\":\"k\"}}\n";
-    let error = kvs_operator::error::Error::TimedOut { action: "a test".into() };
-    let work = |begin: Instant, time: Duration| {
-        let mut turn = 0_u64;
-        while begin.elapsed() < time {
-            server.ask(wrong).unwrap();
-            if let Some(carts) = &carts {
-                let token = if turn.is_multiple_of(8) { "{\"auth\":{\"token\":\"guess\"}}\n" } else { "" };
-                carts.ask(&format!("{{\"get\":{{\"key\":\"k\"}}}}\n{token}")).unwrap();
-            }
-            operator.metrics.count_reconcile(Duration::from_millis(2 + turn % 7), (turn % 20 == 19).then_some(&error));
-            operator.metrics.count_write("StatefulSet", "apply", Ok(()));
-            operator.metrics.count_watch_error("Pod");
-            turn += 1;
-            std::thread::sleep(Duration::from_millis(100));
-        }
-    };
-    let seconds = if drawn.is_some() { 40 } else { 6 };
-    work(Instant::now(), Duration::from_secs(seconds));
+    let _trouble = make_trouble(&server, &operator);
     until("a compaction has run", || {
-        work(Instant::now(), Duration::from_millis(500));
         let runs = prometheus.api.query("kvs_compaction_runs_total{result=\"ok\"} > 0").unwrap();
         (!runs.is_empty()).then_some(())
     });
     // Retry, because a scrape or a rule may be late.
     let deadline = Instant::now() + WAIT_LIMIT;
     let questions = loop {
-        work(Instant::now(), Duration::from_secs(1));
+        std::thread::sleep(Duration::from_millis(500));
         let mut asked = ask::everything(&prometheus.api, 60, "5s").unwrap();
         for metric in all() {
             let name = if matches!(metric.kind, kvs_protocol::metric::Kind::Histogram { .. }) {
@@ -159,9 +158,9 @@ fn every_query_has_a_result_and_the_metrics_are_well_formed_under_load() {
                 asked.silent.push(format!("{name}, which every scrape should have"));
             }
         }
-        // These panels may be empty, but not with a group.
+        // These panels may be empty, but not with a group and failing requests.
         let overview = dashboards::ALL[0];
-        let panels = overview.panels.iter().filter(|panel| panel.title.starts_with("Replication"));
+        let panels = overview.panels.iter().filter(|panel| panel.may_be_empty);
         for query in panels.flat_map(|panel| panel.queries).map(|(query, _)| overview.filled_in(query, "5s")) {
             if !prometheus.api.query(&query).unwrap().iter().any(|series| series.points[0].1.is_finite()) {
                 asked.silent.push(query);
@@ -173,15 +172,14 @@ fn every_query_has_a_result_and_the_metrics_are_well_formed_under_load() {
         assert!(Instant::now() < deadline, "queries without a result:\n{}", asked.silent.join("\n"));
     };
 
-    if let Some(directory) = drawn {
-        for dashboard in dashboards::ALL.iter().filter(|dashboard| dashboard.job == "kvs-server") {
-            let text = picture::draw(dashboard, &prometheus.api, 30).unwrap();
-            std::fs::write(Path::new(&directory).join(format!("{}.svg", dashboard.name)), text).unwrap();
-        }
-    } else {
-        let text = picture::draw(dashboards::ALL[0], &prometheus.api, 5).unwrap();
-        assert!(text.matches("<path ").count() > 10 && text.ends_with("</svg>\n"), "{text}");
-    }
+    until("the tiles show the real servers", || {
+        let text = picture::draw_part(dashboards::ALL[0], &prometheus.api, 5, SystemTime::now(), 1).unwrap();
+        // The operator reports one more store, which has no pod.
+        let has_tiles =
+            [">4 of 5<", ">none in store-1-0<", ">no TLS<", ">not every store<"].iter().all(|tile| text.contains(tile));
+        let has_lines = text.matches("<path ").count() > 5 && text.ends_with("</svg>\n");
+        (has_tiles && has_lines && !text.contains(">idle<") && !text.contains(">no data<")).then_some(())
+    });
 
     let mut took = Vec::new();
     let mut text = String::new();
