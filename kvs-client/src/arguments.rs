@@ -24,13 +24,13 @@ use crate::output::Output;
 
 pub(crate) use commands::{BackupFlags, BenchFlags, Command};
 pub(crate) use connection::ConnectionFlags;
-pub(crate) use data::{DataCommand, SetOptions};
+pub(crate) use data::{DataCommand, ScanFlags, SetOptions};
 pub(crate) use expiry::time_left;
 pub(crate) use kubectl::{
-    ChangeFlags, KubectlBackupFlags, KubectlCommand, LogsFlags, RepairFlags, ReportFlags, RestoreFlags, StoreFlags,
+    ChangeFlags, KubectlBackupFlags, KubectlCommand, LogsFlags, RepairFlags, ReportFlags, RestoreFlags,
 };
 pub(crate) use prompt_line::PromptLine;
-pub(crate) use transfer::{ExportFlags, FileFormat, ImportFlags, RedisFlags};
+pub(crate) use transfer::{ExportFlags, FileFormat, FileName, ImportFlags, RedisFlags};
 
 /// The command line of `kvs-client`.
 pub(crate) type Arguments = CommandLine<Command>;
@@ -81,7 +81,7 @@ const SERVER_FLAGS: [&str; 7] = ["addr", "store", "tls_ca", "tls_cert", "tls_key
 /// The command line of `kubectl kvs`.
 fn plugin_command() -> clap::Command {
     let hide = |flag: Arg| if SERVER_FLAGS.contains(&flag.get_id().as_str()) { flag.hide(true) } else { flag };
-    let command = CommandLine::<KubectlCommand>::command().mut_args(hide);
+    let command = CommandLine::<KubectlCommand>::command().mut_args(hide).arg(kubectl::namespace_flag());
     command.name(PLUGIN).bin_name("kubectl kvs").about("Manage KvsStores")
 }
 
@@ -175,6 +175,17 @@ mod tests {
         }
         assert_eq!(error_format(&["bench".into(), "--json".into()], |_| None), Output::Json);
         assert_eq!(error_format(&["get".into()], |_| None), Output::Text);
+    }
+
+    #[test]
+    fn the_namespace_can_precede_or_follow_the_command() {
+        for program in ["kubectl-kvs", "kvs-client kubectl"] {
+            for line in ["-n shop logs orders", "logs orders -n shop", "--namespace=shop -o json LOGS orders"] {
+                let arguments = Arguments::parse(format!("{program} {line}").split(' ').map(OsString::from));
+                let Command::Kubectl { command } = arguments.unwrap().unwrap().command else { panic!("{line}") };
+                assert_eq!(command.store(), (Some("shop"), Some("orders")), "{program} {line}");
+            }
+        }
     }
 
     #[test]

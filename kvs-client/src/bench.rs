@@ -105,7 +105,7 @@ async fn draw_live_line(stats: &RefCell<Stats>) {
     }
 }
 
-/// A guard that clears the progress line, even if the benchmark is interrupted.
+/// A guard that clears the progress line, even if the benchmark fails.
 struct EndOfLine;
 
 impl Drop for EndOfLine {

@@ -137,6 +137,12 @@ impl Cluster {
         Api::namespaced(self.client.clone(), &self.namespace)
     }
 
+    /// Lists the KvsStores of the namespace.
+    pub(crate) async fn stores(&self) -> Result<Vec<Value>, ClusterError> {
+        let (api, permission) = (self.objects(STORE).0, Permission::namespaced("list", STORE.1, GROUP));
+        Ok(self.call(permission, api.list(&ListParams::default())).await?.items.iter().map(json).collect())
+    }
+
     /// Lists objects as JSON. `api` determines whether the list covers one namespace or the whole cluster.
     pub(crate) async fn list<K>(&self, api: Api<K>, parameters: ListParams) -> Result<Vec<Value>, ClusterError>
     where

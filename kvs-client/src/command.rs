@@ -10,10 +10,11 @@ use kvs_protocol::limits::MAX_BATCH_CHANGES;
 use kvs_protocol::{Answer, BatchInput, Change, Verb};
 use serde_json::json;
 
-use crate::arguments::DataCommand;
+use crate::arguments::{DataCommand, ScanFlags};
 use crate::error::Error;
+use crate::escape;
 use crate::input::{self, Input};
-use crate::output::{self, Output, about};
+use crate::output::{self, Output, about, print_info};
 use crate::scan::Scan;
 use crate::session::Session;
 use crate::status;
@@ -37,8 +38,9 @@ pub(crate) async fn run(
         DataCommand::Add { key, by } => change::add(session, key.into_vec(), by, output).await,
         DataCommand::Clear { prefix, yes } => change::clear(session, prefix.into_vec(), yes, output).await,
         DataCommand::Exists { key } => exists(session, key.into_vec(), output).await,
-        DataCommand::Scan { prefix, limit, values } => {
-            scan(session, Scan::new(prefix.into_vec(), values), limit, output).await
+        DataCommand::Scan(flags) => scan(session, flags, output).await,
+        DataCommand::Keys(flags) => {
+            scan(session, ScanFlags { prefix: prefix_of(flags.prefix)?, ..flags }, output).await
         }
         DataCommand::Count { prefix } => {
             let count = Scan::new(prefix.into_vec(), false).count(session).await?;
@@ -79,8 +81,19 @@ async fn exists(session: &mut Session, key: Vec<u8>, output: Output) -> Result<(
     if exists { Ok(()) } else { Err(Error::Reported(1)) }
 }
 
-async fn scan(session: &mut Session, mut scan: Scan, limit: Option<u64>, output: Output) -> Result<(), Error> {
-    let mut left = limit.unwrap_or(u64::MAX);
+/// The prefix that a pattern of `keys` stands for.
+fn prefix_of(pattern: OsString) -> Result<OsString, Error> {
+    let prefix = pattern.as_bytes().strip_suffix(b"*").unwrap_or(pattern.as_bytes());
+    if prefix.iter().any(|byte| matches!(byte, b'*' | b'?' | b'[')) {
+        let advice = "filter the output with grep, or use `scan` for a prefix with these characters";
+        return Err(Error::Usage(format!("'{}' has a wildcard other than a final `*`; {advice}", pattern.display())));
+    }
+    Ok(OsString::from_vec(prefix.to_vec()))
+}
+
+async fn scan(session: &mut Session, flags: ScanFlags, output: Output) -> Result<(), Error> {
+    let mut scan = Scan::new(flags.prefix.into_vec(), flags.values);
+    let (mut left, mut escaped) = (flags.limit.unwrap_or(u64::MAX), None);
     while left > 0
         && let Some(page) = scan.next_page(session, left).await?
     {
@@ -88,8 +101,18 @@ async fn scan(session: &mut Session, mut scan: Scan, limit: Option<u64>, output:
         for entry in page.iter().take(usize::try_from(left).unwrap_or(usize::MAX)) {
             output.entry(&mut text, entry);
             left -= 1;
+            if output == Output::Text && escaped.is_none() {
+                let is_escaped = |bytes: &&Vec<u8>| escape::bytes(bytes).as_bytes() != *bytes;
+                escaped =
+                    std::iter::once(&entry.key).chain(&entry.value).find(is_escaped).map(|bytes| escape::bytes(bytes));
+            }
         }
         output::write(&[&text])?;
+    }
+    if let Some(first) = escaped.map(|text| escape::excerpt(text.as_bytes())) {
+        print_info(&format!(
+            "backslashes and unprintable bytes are shown escaped, as in {first}; `-o json` prints exact keys and values"
+        ));
     }
     Ok(())
 }
@@ -102,12 +125,12 @@ async fn changes_of_words(words: Vec<OsString>, literal: bool, mut input: Input)
     while let Some(verb) = words.next() {
         let verb = verb.to_string_lossy();
         let mut next = |what: &str| words.next().ok_or_else(|| Error::Usage(format!("batch: `{verb}` has no {what}")));
-        changes.push(match &*verb {
+        changes.push(match verb.to_ascii_lowercase().as_str() {
             "set" => {
                 let key = next("KEY")?.into_vec();
                 Change::Set { key, value: input::value(next("VALUE")?, literal, &mut input).await? }
             }
-            "rm" => Change::Remove { key: next("KEY")?.into_vec() },
+            "rm" | "del" => Change::Remove { key: next("KEY")?.into_vec() },
             _ => return Err(Error::Usage(format!("batch: expected `set KEY VALUE` or `rm KEY`, found '{verb}'"))),
         });
     }
@@ -116,9 +139,9 @@ async fn changes_of_words(words: Vec<OsString>, literal: bool, mut input: Input)
 
 /// Parses the changes on standard input: one JSON object per line, in the wire protocol's format.
 async fn changes_of_input(input: Input) -> Result<Vec<Change>, Error> {
-    let (mut lines, mut batch) = (input.lines()?, BatchInput::default());
+    let (mut lines, mut batch) = (input.lines().await?, BatchInput::default());
     while let Some((_, line)) = lines.next().await? {
-        if lines.position.bytes >= BatchInput::MAX_BYTES {
+        if lines.position().bytes >= BatchInput::MAX_BYTES {
             return Err(Error::Data(BatchInput::too_long()));
         }
         batch.read_line(&line).map_err(Error::Data)?;

@@ -20,7 +20,7 @@ Exit codes:
   6  the server refused (busy, no space, closing)
   7  wrong data: bad input, over a limit, or damaged on the server's disk
   8  Kubernetes: no access, no such store, no ready pod; doctor: something is wrong
-  130  interrupted (Ctrl-C)";
+  130  interrupted (Ctrl-C); 143 after SIGTERM";
 
 /// Why a command failed.
 #[derive(Debug, thiserror::Error)]

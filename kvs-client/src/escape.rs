@@ -9,6 +9,8 @@ use std::fmt::Write as _;
 /// The maximum length of an error text, in characters: longer than any message of an Aryavarth KVS server, and shorter
 /// than a screen.
 const LONGEST_LINE_CHARACTERS: usize = 2_000;
+/// The maximum length of an excerpt, in bytes: enough to recognize a line.
+const EXCERPT_BYTES: usize = 60;
 
 /// Whether this character can control a terminal or reorder the characters around it.
 fn is_dangerous(character: char) -> bool {
@@ -26,6 +28,12 @@ pub(crate) fn line(text: &str) -> String {
     let mut characters = text.chars();
     characters.by_ref().take(LONGEST_LINE_CHARACTERS).for_each(|character| push(&mut shown, character));
     if characters.next().is_some() { shown + "..." } else { shown }
+}
+
+/// The beginning of a piece of input, for a message. The caller escapes the message with [`line`].
+pub(crate) fn excerpt(bytes: &[u8]) -> String {
+    let start = String::from_utf8_lossy(&bytes[..bytes.len().min(EXCERPT_BYTES)]);
+    if bytes.len() > EXCERPT_BYTES { format!("{}...", start.trim_end_matches('\u{fffd}')) } else { start.into() }
 }
 
 /// Escapes each text with [`line`], and joins the lines.

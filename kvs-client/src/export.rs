@@ -5,6 +5,7 @@
 //! the scan cursor. An export into a file then starts again. An export into a pipe fails, because the reader has
 //! already consumed the output.
 
+mod encode;
 mod partial;
 
 use std::io::{self, IsTerminal as _};
@@ -12,12 +13,10 @@ use std::os::fd::AsFd as _;
 use std::os::unix::ffi::OsStringExt as _;
 use std::path::Path;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-use kvs_protocol::{Entry, ErrorCode};
+use kvs_protocol::ErrorCode;
 use tokio::io::AsyncWriteExt as _;
 
-use crate::arguments::{ExportFlags, FileFormat};
+use crate::arguments::ExportFlags;
 use crate::error::Error;
 use crate::escape;
 use crate::output::{Output, print_info};
@@ -26,20 +25,19 @@ use crate::resume::Checkpoint;
 use crate::scan::Scan;
 use crate::session::Session;
 
+use encode::Encoder;
 use partial::PartialFile;
 
 /// The maximum number of attempts of an export into a file. Each restart of the server causes another attempt.
 const MAX_ATTEMPTS: u32 = 5;
-/// The first record of a CSV file.
-const COLUMNS: [&str; 3] = ["key", "value", "encoding"];
 
 /// Exports into a file, or to standard output if the name is `-`.
 pub(crate) async fn run(session: &mut Session, flags: ExportFlags, output: Output) -> Result<(), Error> {
-    let (format, prefix) = (FileFormat::of(flags.format, &flags.file), flags.prefix.into_vec());
+    let (encoder, prefix) = (Encoder::new(&flags)?, flags.prefix.into_vec());
     let mut file = (flags.file != Path::new("-")).then(|| PartialFile::open(&flags.file)).transpose()?;
     let (keys, cursor) = match (&mut file, flags.resume) {
         (Some(file), true) => {
-            let what = format!("export {} of '{}'", format.name(), escape::bytes(&prefix));
+            let what = format!("export {} of '{}'", encoder.description(), escape::bytes(&prefix));
             file.resume(Checkpoint::open(&flags.file, what, session.target_name(), session.store_id().await?)?)?
         }
         (Some(file), false) => file.restart().map(|()| (0, None))?,
@@ -51,28 +49,22 @@ pub(crate) async fn run(session: &mut Session, flags: ExportFlags, output: Outpu
     let total = if prefix.is_empty() { Some(Scan::new(Vec::new(), false).count(session).await?) } else { None };
     let (mut scan, progress) = (Scan::new(prefix, true), Progress::new("exported", keys, total));
     scan.cursor = cursor;
-    let mut export = Export { scan, format, progress, expiring: 0 };
+    let mut export = Export { scan, encoder, progress };
     let result = match &mut file {
         Some(file) => export.write_file(session, file).await,
         None => export.write_output(session).await,
     };
     export.progress.finish();
     result?;
-    if let (FileFormat::Csv, expiring @ 1..) = (format, export.expiring) {
-        print_info(&format!(
-            "{expiring} of these keys expire, but CSV does not store expiry times; use --format jsonl to keep them"
-        ));
-    }
+    export.encoder.warnings().for_each(|warning| print_info(&warning));
     if file.is_some() { export.progress.report(output) } else { Ok(()) }
 }
 
 /// An export in progress.
 struct Export {
     scan: Scan,
-    format: FileFormat,
+    encoder: Encoder,
     progress: Progress,
-    /// The number of exported keys that have a TTL.
-    expiring: u64,
 }
 
 impl Export {
@@ -89,7 +81,7 @@ impl Export {
                 return Err(error);
             }
             print_info("the server was restarted during the export; starting again");
-            (self.scan.cursor, self.expiring) = (None, 0);
+            self.scan.cursor = None;
             self.progress.restart();
             file.restart()?;
         }
@@ -97,7 +89,7 @@ impl Export {
     }
 
     async fn write_output(&mut self, session: &mut Session) -> Result<(), Error> {
-        // Write through a tokio `File`, which uses a blocking thread, so that Ctrl-C works while a write is blocked.
+        // Write through a tokio `File`, which uses a blocking thread, so that a blocked write does not stop a forwarded port.
         let duplicate = io::stdout().as_fd().try_clone_to_owned().map_err(Error::Output)?;
         let (mut output, is_terminal) = (tokio::fs::File::from_std(duplicate.into()), io::stdout().is_terminal());
         // A progress bar would overwrite the entries on the terminal.
@@ -109,7 +101,7 @@ impl Export {
             false => error,
         };
         while let Some(page) = self.next_page(session).await.map_err(explain)? {
-            let page = if is_terminal { harmless(self.format, &String::from_utf8_lossy(&page)).into() } else { page };
+            let page = if is_terminal { self.encoder.harmless(&String::from_utf8_lossy(&page)).into() } else { page };
             output.write_all(&page).await.map_err(Error::Output)?;
             output.flush().await.map_err(Error::Output)?;
         }
@@ -120,49 +112,12 @@ impl Export {
     async fn next_page(&mut self, session: &mut Session) -> Result<Option<Vec<u8>>, Error> {
         let is_first = self.scan.cursor.is_none();
         let Some(page) = self.scan.next_page(session, u64::MAX).await? else { return Ok(None) };
-        self.expiring += page.iter().filter(|entry| entry.expires_at_ms.is_some()).count() as u64;
         self.progress.count(page.len() as u64, self.progress.done + page.len() as u64);
-        Ok(Some(encode(self.format, &page, is_first)))
+        Ok(Some(self.encoder.page(&page, is_first)))
     }
 }
 
 /// Whether the server rejected the scan cursor because the server has restarted.
 fn is_stale_cursor(error: &Error) -> bool {
     matches!(error, Error::Refused { error, .. } if error.code == ErrorCode::InvalidRequest)
-}
-
-/// Encodes a page of entries in the format of `import`.
-fn encode(format: FileFormat, entries: &[Entry], is_first: bool) -> Vec<u8> {
-    let mut written = Vec::new();
-    match format {
-        FileFormat::Jsonl => entries.iter().for_each(|entry| {
-            entry.encode(&mut written);
-            written.push(b'\n');
-        }),
-        FileFormat::Csv => {
-            let mut writer = csv::Writer::from_writer(&mut written);
-            let mut write = |record: [&str; 3]| writer.write_record(record).expect("each record has three fields");
-            if is_first {
-                write(COLUMNS);
-            }
-            for Entry { key, value, .. } in entries {
-                let value = value.as_deref().unwrap_or_default();
-                match (std::str::from_utf8(key), std::str::from_utf8(value)) {
-                    (Ok(key), Ok(value)) => write([key, value, ""]),
-                    _ => write([&STANDARD.encode(key), &STANDARD.encode(value), "base64"]),
-                }
-            }
-            writer.flush().expect("writing to memory can't fail");
-        }
-    }
-    written
-}
-
-/// Escapes the control characters in encoded entries for a terminal. Escaped JSON lines still decode to the same
-/// entries.
-fn harmless(format: FileFormat, entries: &str) -> String {
-    match format {
-        FileFormat::Jsonl => entries.lines().map(|line| escape::json(line) + "\n").collect(),
-        FileFormat::Csv => escape::lines(entries),
-    }
 }

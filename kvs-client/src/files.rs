@@ -2,8 +2,9 @@
 //! either complete or absent, even after a crash.
 
 use std::ffi::OsString;
-use std::fs::{self, File};
+use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Read as _, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{CWD, RenameFlags, renameat_with};
@@ -11,6 +12,15 @@ use rustix::io::Errno;
 
 /// The maximum length of a file name on Linux, in bytes.
 const MAX_NAME_BYTES: usize = 255;
+/// The mode of new files: only the owner can read them, like the data files of a server.
+pub(crate) const FILE_MODE: u32 = 0o600;
+
+/// The options that open a file for writing, and create it with [`FILE_MODE`] if it is missing.
+pub(crate) fn private() -> OpenOptions {
+    let mut options = File::options();
+    options.write(true).create(true).mode(FILE_MODE);
+    options
+}
 
 /// Whether a name is a plain file name, so that it can't refer to a path outside the directory.
 pub(crate) fn is_plain_name(name: &str) -> bool {
@@ -45,7 +55,7 @@ pub(crate) fn read_at_most(path: &Path, max_bytes: u64) -> io::Result<Vec<u8>> {
 /// Writes a file under a temporary name, and renames it once it is durable.
 pub(crate) fn write_atomically(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let new = with_suffix(path, ".new");
-    let mut file = File::create(&new)?;
+    let mut file = private().truncate(true).open(&new)?;
     file.write_all(bytes)?;
     file.sync_all()?;
     fs::rename(&new, path)

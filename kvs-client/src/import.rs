@@ -10,6 +10,7 @@
 
 mod csv;
 mod file;
+mod json;
 mod queue;
 mod redis;
 
@@ -18,7 +19,7 @@ use std::path::Path;
 use kvs_protocol::{Answer, Expected, Request, Verb, WireError};
 use tokio::task::JoinHandle;
 
-use crate::arguments::{FileFormat, ImportFlags};
+use crate::arguments::{FileFormat, FileName, ImportFlags};
 use crate::error::{Error, is_about_data};
 use crate::escape;
 use crate::idempotency::Idempotency;
@@ -89,8 +90,8 @@ impl Import {
         let path = flags.file.as_deref().unwrap_or(Path::new("-"));
         let (file, name) = input::open(path).await?;
         let total = file.metadata().await.ok().filter(std::fs::Metadata::is_file).map(|metadata| metadata.len());
-        let format = FileFormat::of(flags.format, path);
-        let mut source = FileSource::new(Lines::new(file, name.clone()), format);
+        let named = FileName::of(path).format();
+        let mut source = FileSource::new(Lines::new(file.into_std().await, name.clone()), flags.format, named);
         let checkpoint = if !flags.resume {
             // Report an unreachable server at once, even if no input arrives.
             session.call(Verb::Ping).await?;
@@ -98,12 +99,13 @@ impl Import {
         } else if total.is_none() || path == Path::new("-") {
             return Err(Error::Usage(format!("--resume needs a regular file that can be read again, not {name}")));
         } else {
+            let format = flags.format.or(named).unwrap_or(FileFormat::Jsonl);
             let (what, store_id) = (format!("import {}", format.name()), session.store_id().await?);
             let checkpoint = Checkpoint::open(path, what, session.target_name(), store_id)?;
             skip_imported(&mut source, &name, &checkpoint).await?;
             Some(checkpoint)
         };
-        let progress = Progress::new("imported", checkpoint.as_ref().map_or(0, |found| found.state.bytes), total);
+        let progress = Progress::new("imported", source.progress(), total);
         Ok(Self { reader: tokio::spawn(source.read(queue)), name: Some(name), checkpoint, kept: 0, progress })
     }
 
@@ -116,7 +118,7 @@ impl Import {
             let stored = results.len();
             self.kept += results.iter().filter(|result| **result == Answer::Bool(false)).count() as u64;
             if let Some(last) = origins[..stored].last() {
-                self.progress.count(stored as u64, last.end.bytes);
+                self.progress.count(stored as u64, last.done);
                 self.update_checkpoint(last.end)?;
             }
             result.map_err(|error| self.about_entry(error, &requests[stored], origins[stored]))?;

@@ -2,12 +2,14 @@
 //! lines of text (see `lines`).
 //!
 //! Invariants: the bytes of a value are not changed, and a final newline is kept. Reading never blocks the runtime's
-//! thread, so Ctrl-C keeps working. If a value exceeds the largest size that a server can accept, the client stops
-//! reading and refuses the value.
+//! thread. If a value exceeds the largest size that a server can accept, the client stops reading and refuses the
+//! value. A notice reports each value that is not its argument, because a script may have meant `-` or `@name` as text.
 
+mod decode;
 mod lines;
 
 use std::ffi::{OsStr, OsString};
+use std::io::IsTerminal as _;
 use std::os::fd::AsFd as _;
 use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 use std::path::Path;
@@ -17,7 +19,9 @@ use tokio::fs::File;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
 use crate::error::{Error, cannot_read};
+use crate::output::print_info;
 
+pub(crate) use decode::decoded;
 pub(crate) use lines::{Lines, MAX_LINE_BYTES, Position};
 
 /// Whether a command can read standard input.
@@ -41,25 +45,35 @@ impl Input {
     }
 
     /// Reads standard input line by line.
-    pub(crate) fn lines(mut self) -> Result<Lines, Error> {
-        Ok(Lines::new(self.take()?, INPUT_NAME.to_owned()))
+    pub(crate) async fn lines(mut self) -> Result<Lines, Error> {
+        Ok(Lines::new(self.take()?.into_std().await, INPUT_NAME.to_owned()))
     }
 }
 
 /// Reads the value that an argument names. With `literal`, the argument is always the value itself.
 pub(crate) async fn value(argument: OsString, literal: bool, input: &mut Input) -> Result<Vec<u8>, Error> {
-    match argument.as_bytes() {
-        b"-" if !literal => read_bounded(input.take()?, INPUT_NAME).await,
+    let (file, name) = match argument.as_bytes() {
+        b"-" if !literal => {
+            let file = input.take()?;
+            if std::io::stdin().is_terminal() {
+                print_info("type the value, then Ctrl-D");
+            }
+            (file, INPUT_NAME.into())
+        }
         [b'@', path @ ..] if !literal => {
             let path = OsStr::from_bytes(path);
             let name = path.to_string_lossy();
             // The user may have meant `@name` as literal text, so the error mentions `--literal`.
             let hint = "@FILE reads the value from a file, so add --literal to store the text itself";
             let file = File::open(path).await.map_err(|error| format!("cannot read '{name}': {error}; {hint}"));
-            read_bounded(file.map_err(Error::Data)?, &name).await
+            (file.map_err(Error::Data)?, name)
         }
-        _ => Ok(argument.into_vec()),
-    }
+        _ => return Ok(argument.into_vec()),
+    };
+    let value = read_bounded(file, &name).await?;
+    let (bytes, argument) = (value.len(), argument.display());
+    print_info(&format!("read the value from {name} ({bytes} bytes); --literal stores '{argument}' itself"));
+    Ok(value)
 }
 
 /// The name that error messages use for standard input.

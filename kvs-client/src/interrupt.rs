@@ -1,14 +1,81 @@
-//! Handles Ctrl-C. An interrupted command stops at once, reports the interruption, and exits with code 130.
+//! Handles SIGINT (Ctrl-C) and SIGTERM. Either signal ends the program at once, with exit code 130 or 143. Only at the
+//! prompt on a terminal, SIGINT cancels the current line instead.
+//!
+//! Invariants: both signals have a handler, because the kernel ignores a signal without one for process 1 of a
+//! container. A separate thread waits for them, so they work while the command is blocked, for example on a full pipe.
+//! After a signal, the server may still apply a request that was already sent.
+
+use std::io;
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use rustix::termios::{OptionalActions, Termios, tcgetattr, tcsetattr};
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::Notify;
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
 
 use crate::error::Error;
+use crate::output::{self, Output};
 
-/// Runs `work` until it completes or the user presses Ctrl-C.
-/// After Ctrl-C, the server may still apply a request that was already sent.
+/// The exit code after SIGTERM, as a shell reports it for a process without a handler.
+const TERMINATED: u8 = 143;
+/// The time limit for the last output, which can block.
+const LAST_OUTPUT_TIMEOUT: Duration = Duration::from_millis(500);
+/// Turns off the bracketed paste mode of the line editor, and ends the line.
+const LEAVE_EDITOR: &[u8] = b"\x1b[?2004l\n";
+
+/// The mode of the terminal before the prompt opened; unset if there is no prompt on a terminal.
+static PROMPT_TERMINAL: OnceLock<Termios> = OnceLock::new();
+/// Announces Ctrl-C to the prompt.
+static CANCELLED: Notify = Notify::const_new();
+
+/// Installs the handlers. `format` is the format of the message after SIGINT.
+pub(crate) fn handle_signals(format: Output) -> io::Result<()> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let (mut terminate, mut interrupt) = {
+        let _context = runtime.enter();
+        (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?)
+    };
+    let wait = async move {
+        let code = loop {
+            tokio::select! {
+                _ = terminate.recv() => break TERMINATED,
+                _ = interrupt.recv() => match PROMPT_TERMINAL.get() {
+                    Some(_) => CANCELLED.notify_waiters(),
+                    None => break Error::Interrupted.exit_code(),
+                },
+            }
+        };
+        let _ = timeout(LAST_OUTPUT_TIMEOUT, spawn_blocking(move || finish_output(code, format))).await;
+        std::process::exit(code.into())
+    };
+    std::thread::Builder::new().name("signals".into()).spawn(move || runtime.block_on(wait)).map(drop)
+}
+
+/// Reports an interruption, and leaves the terminal usable for the shell.
+fn finish_output(code: u8, format: Output) {
+    output::clear_redrawn();
+    if let Some(mode) = PROMPT_TERMINAL.get() {
+        // The program is about to exit, so a failure can't be handled.
+        let _ = tcsetattr(io::stdin(), OptionalActions::Now, mode);
+        let _ = output::is_redrawable(&io::stdout()).then(|| output::write(&[LEAVE_EDITOR]));
+    } else if code != TERMINATED {
+        output::print_error(&Error::Interrupted, format);
+    }
+}
+
+/// Declares that the prompt uses the terminal from now on, so Ctrl-C only cancels [`interruptible`] work.
+pub(crate) fn enter_prompt() -> io::Result<()> {
+    let mode = tcgetattr(io::stdin())?;
+    PROMPT_TERMINAL.get_or_init(|| mode);
+    Ok(())
+}
+
+/// Runs `work` until it completes or the user presses Ctrl-C at the prompt.
 pub(crate) async fn interruptible<T>(work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
     tokio::select! {
-        // Poll `work` first, so that it starts without waiting for the signal handler to be installed.
-        biased;
         result = work => result,
-        Ok(()) = tokio::signal::ctrl_c() => Err(Error::Interrupted),
+        () = CANCELLED.notified() => Err(Error::Interrupted),
     }
 }

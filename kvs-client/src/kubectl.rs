@@ -19,7 +19,7 @@ mod status;
 
 use std::time::Duration;
 
-use crate::arguments::{KubectlCommand, StoreFlags};
+use crate::arguments::KubectlCommand;
 use crate::cluster::Cluster;
 use crate::error::Error;
 use crate::kubernetes::{ClusterAccess, StoreName};
@@ -32,9 +32,10 @@ pub(crate) async fn run(
     timeout: Duration,
     output: Output,
 ) -> Result<(), Error> {
-    let StoreFlags { name, namespace } = command.store();
-    let cluster = &Cluster::connect(access, namespace.clone(), timeout).await?;
-    let id = &StoreName { namespace: cluster.namespace.clone(), name: name.clone() };
+    let (namespace, name) = command.store();
+    let cluster = &Cluster::connect(access, namespace.map(str::to_owned), timeout).await?;
+    let Some(name) = name else { return status::run_all(cluster, output).await };
+    let id = &StoreName { namespace: cluster.namespace.clone(), name: name.to_owned() };
     match &command {
         KubectlCommand::Status { .. } => status::run(cluster, id, output).await,
         KubectlCommand::Doctor { .. } => doctor::run(cluster, id, output).await,

@@ -61,7 +61,6 @@ use std::process::ExitCode;
 use arguments::{Arguments, Command, error_format};
 use error::Error;
 use input::Input;
-use interrupt::interruptible;
 use output::Output;
 use session::Session;
 
@@ -95,13 +94,10 @@ fn prompt_of(mut words: Vec<OsString>) -> Option<Arguments> {
 }
 
 fn run_command(arguments: Arguments) -> Result<(), Error> {
+    interrupt::handle_signals(arguments.format()).map_err(Error::Runtime)?;
     // A single-threaded runtime is enough for one connection, and starts faster than a thread pool.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Error::Runtime)?;
-    let result = match arguments.command {
-        // At the prompt, Ctrl-C cancels a line and not the program.
-        Command::Repl { .. } => runtime.block_on(dispatch(arguments)),
-        _ => runtime.block_on(interruptible(dispatch(arguments))),
-    };
+    let result = runtime.block_on(dispatch(arguments));
     // Don't wait for blocking tasks, such as a DNS lookup or a read from standard input.
     runtime.shutdown_background();
     result

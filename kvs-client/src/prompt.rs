@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::ValueEnum as _;
-use kvs_protocol::{Verb, without_byte_order_mark};
+use kvs_protocol::Verb;
 use tokio::runtime::Handle;
 use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
@@ -28,8 +28,8 @@ use crate::command;
 use crate::error::Error;
 use crate::escape;
 use crate::input::{Input, Lines};
-use crate::interrupt::interruptible;
-use crate::output::{self, Output, print_error};
+use crate::interrupt::{enter_prompt, interruptible};
+use crate::output::{self, Output, print_error, print_info};
 use crate::session::Session;
 
 use completion::{Suggester, find_keys};
@@ -38,7 +38,7 @@ use editor::{Editor, Read};
 /// The commands that end the prompt.
 const QUIT_COMMANDS: [&str; 2] = ["quit", "exit"];
 /// The commands that change the store.
-const CHANGES: [&str; 6] = ["set", "rm", "expire", "add", "clear", "batch"];
+const CHANGES: [&str; 7] = ["set", "rm", "del", "expire", "add", "clear", "batch"];
 /// How long to search the remaining input for commands that change the store. If the prompt stops because it can't
 /// write a result, it must report that these commands were not run. The search needs a time limit, because the input
 /// may pause or never end.
@@ -50,11 +50,11 @@ pub(crate) async fn run(mut session: Session, history: Option<PathBuf>, output: 
     let mut prompt = Prompt { output, exit: None, is_drawn: is_terminal && std::io::stdout().is_terminal() };
     if is_terminal {
         // Report an unreachable server at once, not with the first command.
-        interruptible(session.call(Verb::Ping)).await?;
+        session.call(Verb::Ping).await?;
+        enter_prompt().map_err(Error::Runtime)?;
         prompt.edit(session, history).await
     } else {
-        // Ctrl-C ends the whole input, not only the current line.
-        interruptible(prompt.read(session)).await
+        prompt.read(session).await
     }
 }
 
@@ -109,7 +109,7 @@ impl Prompt {
 
     /// Reads lines from a pipe or a file.
     async fn read(&mut self, mut session: Session) -> Result<(), Error> {
-        let mut lines = Input::Available.lines()?;
+        let mut lines = Input::Available.lines().await?;
         while let Some((number, line)) = lines.next().await? {
             let Some(line) = text_of(&line) else {
                 self.fail(&no_text(""), self.output);
@@ -138,7 +138,10 @@ impl Prompt {
         let parsed = match words::split(line) {
             Ok(words) if words.is_empty() => Ok(None),
             Ok(words) if is_quit(&words) => return Ok(Break(())),
-            Ok(words) => PromptLine::parse(words),
+            Ok(words) => {
+                words::notice(&words).inspect(|notice| print_info(notice));
+                PromptLine::parse(words)
+            }
             Err(cause) => Err(Error::Usage(cause)),
         };
         let parsed = parsed.inspect_err(|error| self.fail(error, self.output));
@@ -146,7 +149,8 @@ impl Prompt {
         let output = output.unwrap_or(self.output);
         // Raw output has no final newline. Add one on a terminal, because the editor would otherwise erase the last
         // line of the output.
-        let is_raw = output == Output::Raw && matches!(command, DataCommand::Get { .. } | DataCommand::Scan { .. });
+        let is_raw = output == Output::Raw
+            && matches!(command, DataCommand::Get { .. } | DataCommand::Scan(_) | DataCommand::Keys(_));
         match command::run(command, session, Input::Prompt, output).await {
             Ok(()) if is_raw && self.is_drawn => output::write(&[b"\n"])?,
             Ok(()) => {}
@@ -162,20 +166,20 @@ impl Prompt {
     }
 }
 
-/// A line as text, without a byte order mark or a line ending; `None` if the line is not UTF-8.
+/// A line as text, without its line ending; `None` if the line is not UTF-8.
 fn text_of(line: &[u8]) -> Option<&str> {
-    std::str::from_utf8(without_byte_order_mark(line)).ok().map(|text| text.lines().next().unwrap_or_default())
+    std::str::from_utf8(line).ok().map(|text| text.lines().next().unwrap_or_default())
 }
 
 /// The error for a line that is not UTF-8. `others` is added to the message to say what happened to the other pasted
 /// lines.
 fn no_text(others: &str) -> Error {
-    Error::Usage(format!("the line is not UTF-8{others}; write each invalid byte as \\xNN"))
+    Error::Usage(format!("the line is not UTF-8{others}; write each invalid byte as \\xNN within double quotes"))
 }
 
 /// Whether a line ends the prompt.
 fn is_quit(words: &[(OsString, bool)]) -> bool {
-    matches!(words, [(word, _)] if QUIT_COMMANDS.iter().any(|last| word == last))
+    matches!(words, [(word, _)] if QUIT_COMMANDS.iter().any(|last| word.eq_ignore_ascii_case(last)))
 }
 
 /// Whether one of the remaining lines may change the store.
@@ -188,7 +192,7 @@ async fn has_change(lines: &mut Lines) -> bool {
         // The only flag that can precede the command's name is the output format.
         let mut words = words.iter().filter_map(|(word, _)| word.to_str());
         let name = words.find(|word| !word.starts_with('-') && Output::from_str(word, false).is_err());
-        if name.is_some_and(|name| CHANGES.contains(&name)) {
+        if name.is_some_and(|name| CHANGES.contains(&name.to_ascii_lowercase().as_str())) {
             return true;
         }
     }

@@ -3,6 +3,7 @@
 //!
 //! Invariants: a flag takes precedence over a Secret. No error or output contains any part of a token or a private key.
 
+use std::io::{self, Cursor};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -12,6 +13,7 @@ use rustls::pki_types::pem::PemObject as _;
 use serde::Deserialize;
 
 use crate::error::{Error, cannot_read};
+use crate::input::decoded;
 
 /// The maximum length of a token, in bytes. It must fit into the small request that a server accepts before
 /// authentication.
@@ -122,10 +124,10 @@ pub(crate) fn parse_token_file(bytes: &[u8]) -> Result<Token, &'static str> {
     parse_token(token.as_bytes())
 }
 
-/// Reads a file that contains only a password. Any bytes are allowed. One trailing newline is removed.
+/// Reads a file that contains only a password. Any bytes are allowed. One trailing line end is removed.
 pub(crate) fn read_password(file: &Path) -> Result<Token, Error> {
     let bytes = read(file)?;
-    match bytes.strip_suffix(b"\n").unwrap_or(&bytes) {
+    match bytes.strip_suffix(b"\r\n").or_else(|| bytes.strip_suffix(b"\n")).unwrap_or(&bytes) {
         b"" => Err(Error::Security(format!("{} holds no password", file.display()))),
         password => Ok(Token::new(password)),
     }
@@ -136,8 +138,16 @@ fn read_token(file: &Path) -> Result<Token, Error> {
     parse_token_file(&read(file)?).map_err(|cause| Error::Security(format!("{} {cause}", file.display())))
 }
 
+/// Reads a file without the byte order mark that some editors add. If the mark is that of UTF-16, converts the text.
 fn read(file: &Path) -> Result<Vec<u8>, Error> {
-    std::fs::read(file).map_err(|error| Error::Security(cannot_read(file, &error).to_string()))
+    let bytes = std::fs::read(file).and_then(|bytes| match bytes[..] {
+        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => {
+            io::read_to_string(decoded(Box::new(Cursor::new(bytes)))?).map(Vec::from)
+        }
+        _ => Ok(bytes),
+    });
+    let bytes = bytes.map_err(|error| Error::Security(cannot_read(file, &error).to_string()))?;
+    Ok(without_byte_order_mark(&bytes).to_vec())
 }
 
 /// Reads a file that must contain a certificate. The content is checked here, because a later TLS error could not name
@@ -175,6 +185,19 @@ mod tests {
                      - {name: c, role: write, token: writer}\n";
         assert_eq!(parse_token_file(file), Ok(Token::new("writer")));
         assert!(parse_token_file(b"tokens: [{name: b, role: write, sha256: 00}]").is_err());
+    }
+
+    #[test]
+    fn tokens_and_passwords_are_read_as_editors_save_them() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for token in ["secret", "ann:secret", "secret:", ":a:b"] {
+            let text = format!("\u{feff}{token}\r\n");
+            for bytes in [text.encode_utf16().flat_map(u16::to_le_bytes).collect(), text.into_bytes()] {
+                std::fs::write(&file, bytes).unwrap();
+                assert_eq!(read_token(file.path()).unwrap(), Token::new(token));
+                assert_eq!(read_password(file.path()).unwrap(), Token::new(token));
+            }
+        }
     }
 
     #[test]

@@ -107,3 +107,27 @@ fn an_interruption_skips_the_remaining_input_lines() {
     stream.read_to_string(&mut sent).unwrap();
     assert!(!sent.contains("second") && accepted.try_recv().is_err(), "{sent}");
 }
+
+/// An exit code shows that a handler ran. Without a handler, process 1 of a container would ignore the signal.
+#[test]
+fn signals_end_a_command_that_is_blocked_on_its_output() {
+    let (server, _data_dir) = support::server();
+    assert_eq!(support::with_input(&server, &["set", "k", "-"], &vec![b'v'; 1 << 20]).code, Some(0));
+    for (signal, code) in [(Signal::TERM, 143), (Signal::INT, 130)] {
+        let mut child = server.client(["get", "k"]).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+        child.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+        kill_process(Pid::from_child(&child), signal).unwrap();
+        assert_eq!(until("the command ends", || child.try_wait().unwrap()).code(), Some(code));
+    }
+}
+
+#[test]
+fn sigterm_ends_the_prompt_and_restores_the_terminal() {
+    let (server, _data_dir) = support::server();
+    let mut terminal = support::terminal::Terminal::start(&mut server.client(["repl", "--history", ""]));
+    terminal.wait_for("> ", 1);
+    assert!(!terminal.echoes());
+    terminal.signal(Signal::TERM);
+    assert_eq!(terminal.wait().code(), Some(143));
+    assert!(terminal.echoes());
+}

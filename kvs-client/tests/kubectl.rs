@@ -398,3 +398,13 @@ fn backup_and_restore_create_resources_and_report_the_result() {
     let outcome = setup.run("restore copy --from monday");
     outcome.assert_fails_naming(8, &["shop/monday", "get kvsbackups"]);
 }
+
+#[test]
+fn status_without_a_name_shows_each_store_of_the_namespace() {
+    let setup = Setup::new();
+    let stores = json!([setup.cluster.state().store]);
+    setup.cluster.state().objects.push(("/shop/kvsstores?", 200, list("KvsStoreList", &stores)));
+    setup.run("status").assert_prints(setup.run("status orders").text());
+    setup.cluster.state().objects.insert(0, ("/shop/kvsstores?", 200, list("KvsStoreList", &json!([]))));
+    setup.run("status").assert_notes("", "shop has no KvsStores");
+}

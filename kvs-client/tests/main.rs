@@ -6,6 +6,7 @@ mod changes;
 mod command_line;
 mod document;
 mod exit_codes;
+mod file_forms;
 mod from_redis;
 mod import;
 #[cfg(feature = "kubernetes")]
@@ -18,3 +19,4 @@ mod security;
 mod store;
 mod support;
 mod terminal;
+mod typed;

@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use support::{client, run};
 
 /// Every command that `--help` lists.
-const COMMANDS: [&str; 22] = [
+const COMMANDS: [&str; 23] = [
     "set",
     "get",
     "rm",
@@ -18,6 +18,7 @@ const COMMANDS: [&str; 22] = [
     "clear",
     "exists",
     "scan",
+    "keys",
     "count",
     "batch",
     "status",

@@ -6,21 +6,10 @@ use crate::support;
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
-use std::io::Write as _;
 use std::process::Stdio;
 
 use serde_json::{Value, json};
-use support::{Outcome, Server, client, run, server};
-
-fn with_input(server: &Server, arguments: &[&str], input: &[u8]) -> Outcome {
-    let mut command = server.client(arguments);
-    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    // Ignore the error: a command that fails early does not read its whole input.
-    let _ = child.stdin.take().unwrap().write_all(input);
-    let output = child.wait_with_output().unwrap();
-    let errors = String::from_utf8(output.stderr).unwrap();
-    Outcome { code: output.status.code(), output: output.stdout, errors }
-}
+use support::{Outcome, Server, client, run, server, with_input};
 
 /// Parses the output, which has one JSON object per line.
 fn objects(outcome: &Outcome) -> Vec<Value> {
@@ -64,13 +53,13 @@ fn binary_values_are_base64_in_json_and_unchanged_in_raw() {
     let file = directory.path().join("value");
     fs::write(&file, [0xff, 0, b'\n']).unwrap();
     let value = format!("@{}", file.display());
-    server.run(["set", "k", &value]).assert_prints("");
+    server.run(["set", "k", &value]).assert_notes("", "(3 bytes)");
     assert_eq!(server.run(["get", "k", "-o", "raw"]).output, [0xff, 0, b'\n']);
     assert_eq!(server.run(["get", "k"]).output, [0xff, 0, b'\n', b'\n']);
     let found = objects(&server.run(["get", "k", "-o", "json"]));
     assert_eq!(found, [json!({"key": "k", "found": true, "value64": "/wAK"})]);
     assert_eq!(server.run(["scan", "--values", "-o", "raw"]).output, b"k\0\xff\0\n\0");
-    server.run(["scan", "--values"]).assert_prints("k\t\\xff\\u{0}\\n\n");
+    server.run(["scan", "--values"]).assert_notes("k\t\\xff\\u{0}\\n\n", "`-o json`");
     // The raw format prints nothing for a missing key. The `exists` command distinguishes a missing key from an empty
     // value.
     server.run(["get", "nobody", "-o", "raw"]).assert_prints("");
@@ -79,11 +68,11 @@ fn binary_values_are_base64_in_json_and_unchanged_in_raw() {
 #[test]
 fn values_come_from_files_and_standard_input() {
     let (server, directory) = server();
-    assert_eq!(with_input(&server, &["set", "k", "-"], b"from a pipe\n").code, Some(0));
+    with_input(&server, &["set", "k", "-"], b"from a pipe\n").assert_notes("", "standard input");
     server.run(["get", "k"]).assert_prints("from a pipe\n\n");
     let file = directory.path().join("value");
     fs::write(&file, "from a file").unwrap();
-    server.run(["set", "k", &format!("@{}", file.display())]).assert_prints("");
+    server.run(["set", "k", &format!("@{}", file.display())]).assert_notes("", "--literal");
     server.run(["get", "k"]).assert_prints("from a file\n");
     for literal in ["-", "@nothing"] {
         server.run(["set", "--literal", "k", literal]).assert_prints("");
@@ -127,7 +116,7 @@ fn the_slow_log_shows_the_duration_of_each_step() {
     let server = Server::start_with(&directory.path().join("data"), &["--limits-slow-request-ms", "1"]);
     // The value is so large that its write takes at least a millisecond, even on a fast disk.
     let value = "v".repeat(1_000_000);
-    with_input(&server, &["set", "secret-key", "-"], value.as_bytes()).assert_prints("");
+    with_input(&server, &["set", "secret-key", "-"], value.as_bytes()).assert_notes("", "standard input");
     let slow_log = objects(&server.run(["status", "--slow", "-o", "json"])).remove(0);
     let request = slow_log["requests"].as_array().unwrap().iter().find(|one| one["op"] == "set").unwrap();
     let times = ["queueUs", "indexUs", "logUs", "syncUs", "answerUs"].map(|part| request[part].as_u64().unwrap());
@@ -166,7 +155,7 @@ fn scan_and_count_see_every_key_once() {
     assert_eq!(server.run(["scan", "user/", "--limit", "1200"]).text().lines().count(), 1_200);
     server.run(["scan", "--limit", "0"]).assert_prints("");
     server.run(["scan", "nobody"]).assert_prints("");
-    server.run(["scan", "other"]).assert_prints("other\\n\n");
+    server.run(["scan", "other"]).assert_notes("other\\n\n", "escaped, as in other\\n;");
     server.run(["count", "user/"]).assert_prints("2500\n");
     server.run(["count"]).assert_prints("2501\n");
     server.run(["count", "nobody"]).assert_prints("0\n");
@@ -195,7 +184,7 @@ fn a_batch_is_all_or_nothing() {
     server.run(["get", "a"]).assert_prints("@nobody\n");
     server.run(["get", "b"]).assert_prints("-\n");
     let twice = server.run(["batch", "set", "a", "-", "set", "b", "-"]);
-    twice.assert_fails_naming(2, &["`-`", "standard input"]);
+    assert!(twice.code == Some(2) && twice.errors.contains("only one value can be `-`"), "{}", twice.errors);
     let missing = server.run(["batch", "rm", "a", "set", "b", "@/nonexistent"]);
     missing.assert_fails_naming(7, &["'/nonexistent'"]);
     server.run(["get", "a"]).assert_prints("@nobody\n");

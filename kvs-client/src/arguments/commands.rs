@@ -10,7 +10,7 @@ use clap::{Args, Subcommand};
 use clap_complete::Shell;
 
 use super::data::DataCommand;
-use super::kubectl::KubectlCommand;
+use super::kubectl::{KubectlCommand, namespace_flag};
 use super::transfer::{ExportFlags, ImportFlags};
 
 /// The commands of `kvs-client`.
@@ -21,7 +21,7 @@ pub(crate) enum Command {
     /// Test a server: set, read, compare and remove a key
     #[command(after_help = "Examples:\n  kvs-client check\n  kvs-client check --store default/quickstart")]
     Check,
-    /// Store the entries of a file (JSON lines such as {"key":"k","value":"v"}, or CSV) or of a Redis server
+    /// Store the entries of a file (JSON such as {"key":"k","value":"v"}, or CSV) or of a Redis server
     #[command(
         after_help = "Examples:\n  kvs-client import users.csv --resume\n  kvs-client import --from-redis 127.0.0.1:6379"
     )]
@@ -49,6 +49,7 @@ pub(crate) enum Command {
     #[command(
         after_help = "Examples:\n  kvs-client kubectl status quickstart\n  kvs-client kubectl doctor quickstart --namespace default"
     )]
+    #[command(arg = namespace_flag())]
     Kubectl {
         #[command(subcommand)]
         command: KubectlCommand,

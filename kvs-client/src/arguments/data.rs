@@ -30,7 +30,15 @@ pub(crate) enum DataCommand {
         options: SetOptions,
     },
     /// Print the value of a key, or `Key not found`; the exit code is 0 in both cases
-    #[command(after_help = "Examples:\n  kvs-client get greeting\n  kvs-client get photo -o raw > photo.jpg")]
+    #[command(after_help = "\
+A script can tell a missing key from the value `Key not found` by the field `found` of `-o json`, or by the exit code \
+of `exists`.
+
+Examples:
+  kvs-client get greeting
+  kvs-client get photo -o raw > photo.jpg
+  kvs-client get greeting -o json | jq -e .found
+  kvs-client exists greeting && kvs-client get greeting")]
     Get {
         /// The key; any bytes
         #[arg(value_name = "KEY", allow_negative_numbers = true)]
@@ -38,6 +46,7 @@ pub(crate) enum DataCommand {
     },
     /// Remove keys; if one does not exist, remove the others and fail with `Key not found`
     #[command(after_help = "Examples:\n  kvs-client rm greeting photo\n  kvs-client rm lock --if-value ann-17")]
+    #[command(visible_alias = "del")]
     Rm {
         /// The keys; any bytes
         #[arg(value_name = "KEY", required = true, allow_negative_numbers = true)]
@@ -94,17 +103,10 @@ pub(crate) enum DataCommand {
     },
     /// Print the keys that begin with a prefix, in no particular order
     #[command(after_help = "Examples:\n  kvs-client scan user/ --limit 10\n  kvs-client scan --values -o json")]
-    Scan {
-        /// The prefix of the keys; by default all keys
-        #[arg(value_name = "PREFIX", default_value = "", hide_default_value = true, allow_negative_numbers = true)]
-        prefix: OsString,
-        /// The maximum number of keys to print
-        #[arg(long, value_name = "NUMBER", env = "KVS_SCAN_LIMIT")]
-        limit: Option<u64>,
-        /// Print the values, too
-        #[arg(long, env = "KVS_SCAN_VALUES", value_parser = BoolishValueParser::new())]
-        values: bool,
-    },
+    Scan(ScanFlags),
+    /// Like `scan`, but the prefix can end with `*`, as in Redis
+    #[command(visible_alias = "ls", after_help = "Examples:\n  kvs-client keys 'user/*'\n  kvs-client keys --limit 10")]
+    Keys(ScanFlags),
     /// Print the number of keys that begin with a prefix
     #[command(after_help = "Examples:\n  kvs-client count\n  kvs-client count user/")]
     Count {
@@ -141,6 +143,20 @@ pub(crate) enum DataCommand {
         #[arg(long, env = "KVS_STATUS_SLOW", value_parser = BoolishValueParser::new(), conflicts_with = "watch")]
         slow: bool,
     },
+}
+
+/// The arguments of `scan` and `keys`.
+#[derive(Debug, Args)]
+pub(crate) struct ScanFlags {
+    /// The prefix of the keys; by default all keys
+    #[arg(value_name = "PREFIX", default_value = "", hide_default_value = true, allow_negative_numbers = true)]
+    pub(crate) prefix: OsString,
+    /// The maximum number of keys to print
+    #[arg(long, value_name = "NUMBER", env = "KVS_SCAN_LIMIT")]
+    pub(crate) limit: Option<u64>,
+    /// Print the values, too
+    #[arg(long, env = "KVS_SCAN_VALUES", value_parser = BoolishValueParser::new())]
+    pub(crate) values: bool,
 }
 
 /// The condition and the expiry of a `set`.

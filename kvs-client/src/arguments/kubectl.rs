@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::builder::BoolishValueParser;
-use clap::{Args, Subcommand};
+use clap::{Arg, Args, Subcommand};
 
 /// The commands of `kubectl kvs`.
 #[derive(Debug, Subcommand)]
@@ -14,8 +14,10 @@ pub(crate) enum KubectlCommand {
     /// Print the state of a store and the next command to type
     #[command(after_help = "Examples:\n  kubectl kvs status quickstart\n  kubectl kvs status quickstart -o json")]
     Status {
-        #[command(flatten)]
-        store: StoreFlags,
+        /// The store's name; by default all stores of the namespace
+        name: Option<String>,
+        #[arg(from_global)]
+        namespace: Option<String>,
     },
     /// Find out why a store does not work, and print the next command to type
     #[command(
@@ -80,18 +82,26 @@ pub(crate) enum KubectlCommand {
 }
 
 impl KubectlCommand {
-    /// The store that the command applies to.
-    pub(crate) fn store(&self) -> &StoreFlags {
-        match self {
-            Self::Status { store } | Self::Doctor { store } | Self::Recover { store, .. } => store,
+    /// The namespace and the name of the store that the command applies to. Only `status` can lack the name.
+    pub(crate) fn store(&self) -> (Option<&str>, Option<&str>) {
+        let StoreFlags { name, namespace } = match self {
+            Self::Status { name, namespace } => return (namespace.as_deref(), name.as_deref()),
+            Self::Doctor { store } | Self::Recover { store, .. } => store,
             Self::Logs(flags) => &flags.store,
             Self::Report(flags) => &flags.store,
             Self::Hibernate(flags) | Self::Resume(flags) | Self::Pause(flags) | Self::Unpause(flags) => &flags.store,
             Self::Backup(flags) => &flags.store,
             Self::Restore(flags) => &flags.store,
             Self::Repair(flags) => &flags.store,
-        }
+        };
+        (namespace.as_deref(), Some(name))
     }
+}
+
+/// The flag `--namespace`, which can precede or follow the command, as for kubectl.
+pub(super) fn namespace_flag() -> Arg {
+    let flag = Arg::new("namespace").long("namespace").short('n').value_name("NAME").env("KVS_NAMESPACE").global(true);
+    flag.help("The namespace; by default the namespace of the kubeconfig's context")
 }
 
 /// The name and namespace of a store.
@@ -99,8 +109,7 @@ impl KubectlCommand {
 pub(crate) struct StoreFlags {
     /// The store's name
     pub(crate) name: String,
-    /// The namespace; by default the namespace of the kubeconfig's context
-    #[arg(long, short, value_name = "NAME", env = "KVS_NAMESPACE")]
+    #[arg(from_global)]
     pub(crate) namespace: Option<String>,
 }
 

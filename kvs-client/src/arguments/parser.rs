@@ -20,6 +20,9 @@ pub(super) fn parse<P: Parser>(command: impl Fn() -> clap::Command, words: &[OsS
         Ok(parsed) => return Ok(Some(parsed)),
         Err(error) => error,
     };
+    if let Some(words) = with_lowercase_command(&error, words) {
+        return parse(command, &words);
+    }
     let mut command = command();
     let (line, names) = (one_line(&error.render().to_string()), command_names(&command, words));
     let line = match error.kind() {
@@ -32,7 +35,7 @@ pub(super) fn parse<P: Parser>(command: impl Fn() -> clap::Command, words: &[OsS
         ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand | ErrorKind::MissingSubcommand => {
             format!("name a command: {names}")
         }
-        // A user who types `delete` or `put` needs the list of commands.
+        // A user who types `put` needs the list of commands.
         ErrorKind::InvalidSubcommand if error.get(ContextKind::SuggestedSubcommand).is_none() => {
             format!("{}; the commands are {names}", line.split("; usage: ").next().unwrap_or_default())
         }
@@ -43,6 +46,15 @@ pub(super) fn parse<P: Parser>(command: impl Fn() -> clap::Command, words: &[OsS
         }
     };
     Err(Error::Usage(format!("{line} (see --help)")))
+}
+
+/// If clap refused a command that has capital letters, such as `SET`, returns the words with that command in lower case.
+fn with_lowercase_command(error: &clap::Error, words: &[OsString]) -> Option<Vec<OsString>> {
+    let Some(ContextValue::String(name)) = error.get(ContextKind::InvalidSubcommand) else { return None };
+    let index = words.iter().position(|word| word == name.as_str())?;
+    let mut changed = words.to_vec();
+    changed[index].make_ascii_lowercase();
+    (error.kind() == ErrorKind::InvalidSubcommand && changed != words).then_some(changed)
 }
 
 /// Finds an argument that clap mistook for `-h` or `-V`. For example, clap parses the value `-hello` as `-h` followed
@@ -67,8 +79,8 @@ fn without_empty_variables(command: clap::Command) -> clap::Command {
     command.mut_subcommands(without_empty_variables)
 }
 
-/// Lists the valid commands at the level where a command is unknown or missing. For example, `delete get` lists the
-/// top-level commands, because `delete` is unknown.
+/// Lists the valid commands at the level where a command is unknown or missing. For example, `put get` lists the
+/// top-level commands, because `put` is unknown.
 fn command_names(command: &clap::Command, words: &[OsString]) -> String {
     let innermost = words.iter().fold(command, |command, word| {
         command.find_subcommand(word).filter(|found| found.has_subcommands()).unwrap_or(command)
@@ -149,10 +161,10 @@ mod tests {
     #[test]
     fn an_unknown_command_error_lists_or_suggests_commands() {
         for (line, words) in
-            [("delete k", "set, get, rm, "), ("delete get", "set, get, rm, "), ("kubectl delete k", "status, doctor, ")]
+            [("put k", "set, get, rm, "), ("put get", "set, get, rm, "), ("kubectl put k", "status, doctor, ")]
         {
             let error = parse(line).expect_err(line).to_string();
-            assert!(error.contains("'delete'") && error.contains(words), "{error}");
+            assert!(error.contains("'put'") && error.contains(words), "{error}");
         }
         let error = parse("imprt f").expect_err("nearly right").to_string();
         assert!(error.contains("'import'") && !error.contains("set, get"), "{error}");

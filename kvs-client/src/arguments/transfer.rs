@@ -9,7 +9,7 @@ use clap::{Args, ValueEnum};
 /// The format of a file with entries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum FileFormat {
-    /// One JSON object a line
+    /// One JSON object a line; `import` also reads arrays and indented objects
     Jsonl,
     /// A line `key,value,encoding`, then one entry a line; the encoding is empty for text, `base64` for other bytes
     Csv,
@@ -23,21 +23,41 @@ impl FileFormat {
             Self::Csv => "csv",
         }
     }
+}
 
-    /// The format from the flag, else from the file's extension, else JSON lines.
-    pub(crate) fn of(flag: Option<Self>, file: &Path) -> Self {
-        let is_csv = file.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("csv"));
-        flag.unwrap_or(if is_csv { Self::Csv } else { Self::Jsonl })
+/// What the name of a file says about its content.
+pub(crate) struct FileName {
+    /// The extension in lower case; of a compressed file, the extension before `.gz`.
+    pub(crate) extension: String,
+    pub(crate) is_gzip: bool,
+}
+
+impl FileName {
+    /// Reads the extensions of a path.
+    pub(crate) fn of(file: &Path) -> Self {
+        let name = file.to_string_lossy().to_lowercase();
+        let plain = name.strip_suffix(".gz");
+        let extension = Path::new(plain.unwrap_or(&name)).extension().unwrap_or_default();
+        Self { extension: extension.to_string_lossy().into_owned(), is_gzip: plain.is_some() }
+    }
+
+    /// The format that the extension stands for, if any.
+    pub(crate) fn format(&self) -> Option<FileFormat> {
+        match self.extension.as_str() {
+            "csv" | "tsv" => Some(FileFormat::Csv),
+            "json" | "jsonl" | "ndjson" => Some(FileFormat::Jsonl),
+            _ => None,
+        }
     }
 }
 
 /// The arguments of `import`.
 #[derive(Debug, Default, Args)]
 pub(crate) struct ImportFlags {
-    /// The file, or `-` for standard input
+    /// The file, or `-` for standard input; can be compressed with gzip
     #[arg(value_name = "FILE", required_unless_present = "from_redis", conflicts_with = "from_redis")]
     pub(crate) file: Option<PathBuf>,
-    /// The format of the file; by default csv if its name ends with .csv, else jsonl
+    /// The format of the file; by default its name and its content decide
     #[arg(long, value_name = "FORMAT", env = "KVS_IMPORT_FORMAT")]
     pub(crate) format: Option<FileFormat>,
     /// Save the progress in FILE.resume, and continue from there if that file exists
@@ -77,16 +97,19 @@ pub(crate) struct RedisFlags {
 /// The arguments of `export`.
 #[derive(Debug, Args)]
 pub(crate) struct ExportFlags {
-    /// The new file, or `-` for standard output
+    /// The new file, or `-` for standard output; a name that ends with .gz compresses it
     #[arg(value_name = "FILE", default_value = "-")]
     pub(crate) file: PathBuf,
     /// The prefix of the keys; by default all keys
     #[arg(long, value_name = "PREFIX", default_value = "", hide_default_value = true, env = "KVS_EXPORT_PREFIX")]
     pub(crate) prefix: OsString,
-    /// The format; by default csv if the name ends with .csv, else jsonl
+    /// The format; by default csv if the name ends with .csv or .tsv, else jsonl
     #[arg(long, value_name = "FORMAT", env = "KVS_EXPORT_FORMAT")]
     pub(crate) format: Option<FileFormat>,
     /// Save the progress in FILE.resume, and continue from there if that file exists
     #[arg(long, env = "KVS_EXPORT_RESUME", value_parser = BoolishValueParser::new())]
     pub(crate) resume: bool,
+    /// In CSV, write an apostrophe before text that a spreadsheet would run, such as =1+1; `import` removes it
+    #[arg(long, env = "KVS_EXPORT_ESCAPE_FORMULAS", value_parser = BoolishValueParser::new())]
+    pub(crate) escape_formulas: bool,
 }

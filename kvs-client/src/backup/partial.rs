@@ -15,7 +15,7 @@ use kvs_protocol::backup_record::{BackupReport, CHECKSUMS_SUFFIX, Checksums, to_
 use ring::digest::{Context, SHA256, digest};
 
 use crate::error::{Error, cannot_write};
-use crate::files::{fsync, is_plain_name, parent_of, with_suffix, write_atomically};
+use crate::files::{fsync, is_plain_name, parent_of, private, with_suffix, write_atomically};
 
 /// The name of the empty lock file in DIR.partial. The engine uses the same name for its own lock file.
 const LOCK_NAME: &str = "LOCK";
@@ -64,7 +64,7 @@ impl PartialBackup {
             return Err(Error::Data(format!("the server sent the invalid file name '{name}'; no backup was made")));
         }
         let path = self.partial.join(name);
-        let file = BufWriter::new(File::create_new(&path).map_err(|error| cannot_write(&path, &error))?);
+        let file = BufWriter::new(private().create_new(true).open(&path).map_err(|error| cannot_write(&path, &error))?);
         self.file = Some(ReceivedFile { name: name.to_owned(), path, file, checksum: Context::new(&SHA256) });
         Ok(())
     }
@@ -128,7 +128,7 @@ impl PartialBackup {
 fn lock_and_clear(partial: &Path) -> Result<File, Error> {
     let failed = |error| cannot_write(partial, &error);
     let path = partial.join(LOCK_NAME);
-    let lock = File::options().create(true).truncate(false).write(true).open(&path).map_err(failed)?;
+    let lock = private().open(&path).map_err(failed)?;
     match lock.try_lock() {
         Ok(()) => {}
         Err(TryLockError::WouldBlock) => {

@@ -3,9 +3,9 @@
 //! Invariants: the export is written to FILE.partial, and renamed to FILE only when it is complete and durable. No
 //! existing file is replaced. The data is durable before a checkpoint refers to it.
 
-use std::fs::{self, File};
+use std::fs::{self, File, Permissions};
 use std::io::{self, Seek as _, SeekFrom, Write as _};
-use std::os::unix::fs::MetadataExt as _;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
 use crate::error::{Error, cannot_write};
@@ -32,7 +32,10 @@ impl PartialFile {
             return Err(Error::Data(format!("{name} exists; name a new file, or `-` for standard output")));
         }
         let partial = with_suffix(path, ".partial");
-        Ok(Self { file: lock(&partial)?, partial, path: path.to_owned(), checkpoint: None })
+        let file = lock(&partial)?;
+        // A file that an earlier export left behind can have another mode. Some file systems have no modes.
+        let _ = file.set_permissions(Permissions::from_mode(files::FILE_MODE));
+        Ok(Self { file, partial, path: path.to_owned(), checkpoint: None })
     }
 
     /// Truncates the file to the length that the checkpoint records. Returns the number of keys that the file still
@@ -98,7 +101,7 @@ impl PartialFile {
 fn lock(partial: &Path) -> Result<File, Error> {
     let failed = |error| cannot_write(partial, &error);
     loop {
-        let file = File::options().write(true).create(true).truncate(false).open(partial).map_err(failed)?;
+        let file = files::private().open(partial).map_err(failed)?;
         if let Err(fs::TryLockError::WouldBlock) = file.try_lock() {
             let name = partial.display();
             return Err(Error::Data(format!("another export into {name} is in progress; wait until it ends")));

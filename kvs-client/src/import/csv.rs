@@ -1,154 +1,244 @@
-//! Parses keys and values from CSV (RFC 4180).
+//! `Rows`: reads keys and values from CSV (RFC 4180), in the layout that its header shows (see `header`).
 //!
 //! ```text
 //! key,value,encoding
 //! greeting,"hello, world",
 //! AP8=,/wA=,base64
+//! sum,'=1+1,escaped
 //! ```
-//! The first record names the columns, in any order: `key`, `value` and, if some values are binary, `encoding`. The
-//! encoding of a record applies to both key and value: `base64` or `text`. An empty encoding means `text`. Text is
-//! UTF-8.
+//! The encoding of a row applies to both key and value. An empty encoding means `text`, which is UTF-8. `escaped` is
+//! text from which one leading apostrophe is removed.
+//!
+//! Invariants: empty rows are skipped. A row that can be read in two ways is an error or causes a notice. The crate
+//! `csv` can't read the rows, because it accepts text after a closing quote, which is the only sign of a stray quote.
+
+mod header;
 
 use std::mem::take;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use csv_core::ReadFieldResult;
-use kvs_protocol::{Expiry, without_byte_order_mark};
+use kvs_protocol::Expiry;
+use memchr::{memchr, memchr2, memchr3};
 
 use super::queue::Entry;
-use crate::input::MAX_LINE_BYTES;
+use crate::error::Error;
+use crate::escape::excerpt;
+use crate::input::{Lines, MAX_LINE_BYTES};
 
-/// The valid column names.
-const COLUMNS: [&str; 3] = ["key", "value", "encoding"];
-/// The maximum number of fields in a record.
-const MAX_FIELDS: usize = 16;
+use header::Header;
 
-/// The index of each of [`COLUMNS`] in a record.
-type Columns = [Option<usize>; 3];
+/// The maximum number of fields in a row, which is the width of an Excel sheet.
+const MAX_FIELDS: usize = 16_384;
+/// The advice for a quote that is not closed where it should be.
+const QUOTE_ADVICE: &str = "close the quote, and write a quote within quotes twice, as in \"5\"\" disk\"";
 
-/// Parses records from the lines of a file.
-pub(super) struct Records {
-    reader: csv_core::Reader,
-    /// The complete fields of the current record.
-    fields: Vec<Vec<u8>>,
-    /// The beginning of a quoted field that continues on the next line.
-    field: Vec<u8>,
-    /// `None` before the first record.
-    columns: Option<Columns>,
+/// The rows below the header.
+pub(super) struct Rows {
+    header: Header,
+    /// The notice for the first key or value with a space at its edge.
+    spaces: Option<String>,
+    /// The notice for the first key or value that may have swallowed rows.
+    swallowed: Option<String>,
 }
 
-impl Records {
-    pub(super) fn new() -> Self {
-        Self { reader: csv_core::Reader::new(), fields: Vec::new(), field: Vec::new(), columns: None }
+impl Rows {
+    /// Reads the header. Returns `None` if the input is empty.
+    pub(super) async fn open(lines: &mut Lines) -> Result<Option<Self>, Error> {
+        Ok(Header::read(lines).await?.map(|header| Self { header, spaces: None, swallowed: None }))
     }
 
-    pub(super) fn needs_header(&self) -> bool {
-        self.columns.is_none()
-    }
-
-    /// Whether the last line ended within a quoted field. In that case `self.field` is not empty, because it holds at
-    /// least the newline.
-    pub(super) fn is_within_record(&self) -> bool {
-        !self.field.is_empty()
-    }
-
-    /// Returns the entries whose records end on this line.
-    pub(super) fn parse(&mut self, mut line: Vec<u8>) -> Result<Vec<Entry>, String> {
-        if !line.ends_with(b"\n") {
-            line.push(b'\n');
-        }
-        let (mut rest, mut unquoted, mut entries) = (&line[..], vec![0; line.len()], Vec::new());
-        while !rest.is_empty() {
-            let (result, read, written) = self.reader.read_field(rest, &mut unquoted);
-            rest = &rest[read..];
-            self.field.extend_from_slice(&unquoted[..written]);
-            if self.fields.len() == MAX_FIELDS || self.field.len() as u64 > MAX_LINE_BYTES {
-                return Err(format!("more than {MAX_FIELDS} fields, or a field of more than {MAX_LINE_BYTES} bytes"));
-            }
-            let ReadFieldResult::Field { record_end } = result else { continue };
-            self.fields.push(take(&mut self.field));
-            if record_end {
-                let fields = take(&mut self.fields);
-                match self.columns {
-                    Some(columns) => entries.push(entry(columns, fields)?),
-                    None => self.columns = Some(columns(&fields)?),
+    /// Returns the next entry and its line number; `None` at the end of the input.
+    pub(super) async fn next(&mut self, lines: &mut Lines) -> Result<Option<(u64, Entry)>, Error> {
+        lines.set_limit(MAX_LINE_BYTES);
+        while lines.skip_while(|byte| matches!(byte, b'\r' | b'\n')).await?.is_some() {
+            let (number, mut fields) = (lines.begin_record().await?, Vec::new());
+            while self.read_field(lines, number, &mut fields).await? {
+                if fields.len() == MAX_FIELDS {
+                    return Err(lines.error(&format!("more than {MAX_FIELDS} fields; check the line ends")));
                 }
             }
+            if !fields.iter().all(|field| is_blank(field)) {
+                let entry = entry(&self.header, fields).map_err(|cause| lines.error(&cause))?;
+                return Ok(Some((number, entry)));
+            }
         }
-        Ok(entries)
+        Ok(None)
+    }
+
+    /// Messages about text that was skipped, or that may have been meant otherwise.
+    pub(super) fn notices(self) -> Vec<String> {
+        self.header.notices.into_iter().chain(self.spaces).chain(self.swallowed).collect()
+    }
+
+    /// Appends the next field of the row on line `number` to `fields`. Returns whether the row has more fields.
+    async fn read_field(&mut self, lines: &mut Lines, number: u64, fields: &mut Vec<Vec<u8>>) -> Result<bool, Error> {
+        let Header { separator, is_padded, is_of_export, key, value, .. } = self.header;
+        let is_checked = !is_of_export && [key, value].contains(&fields.len());
+        let is_quoted = lines.skip_while(|byte| is_padded && byte == b' ').await? == Some(b'"');
+        let (mut field, mut rest) = (if is_quoted { read_quoted(lines).await? } else { Vec::new() }, Vec::new());
+        let end = lines.read_until(|text| memchr3(separator, b'\r', b'\n', text), &mut rest).await?;
+        if !is_quoted {
+            field = rest;
+            while is_padded && field.pop_if(|byte| *byte == b' ').is_some() {}
+            if is_checked && self.spaces.is_none() && !is_blank(&field) && field.trim_ascii().len() < field.len() {
+                let (text, separator) = (excerpt(&field), char::from(separator));
+                self.spaces = Some(format!(
+                    "spaces around keys and values were stored, first in '{text}' on line {number}; to remove them, \
+                     write the header as `key{separator} value`"
+                ));
+            }
+        } else if !is_blank(&rest) {
+            let (field, rest, last) = (excerpt(&field), excerpt(&rest), lines.position().lines);
+            let cause = format!("the quoted field '{field}' is followed by '{rest}' on line {last}");
+            return Err(lines.error(&format!("{cause}; {QUOTE_ADVICE}")));
+        } else if is_checked && self.swallowed.is_none() && may_hold_rows(&field, separator) {
+            let text = excerpt(&field);
+            self.swallowed = Some(format!(
+                "several lines were stored as one field, first '{text}' on line {number}; if they are rows, remove \
+                 the stray quotes and import again"
+            ));
+        }
+        fields.push(field);
+        Ok(end == Some(separator))
     }
 }
 
-/// Converts the fields of a record to an `Entry`.
-fn entry(columns: Columns, mut fields: Vec<Vec<u8>>) -> Result<Entry, String> {
-    let count = columns.iter().flatten().count();
-    if fields.len() != count {
-        return Err(format!("{} fields; expected {count} as in the first line", fields.len()));
+/// Reads a field from its opening quote to its closing quote.
+async fn read_quoted(lines: &mut Lines) -> Result<Vec<u8>, Error> {
+    let mut field = Vec::new();
+    lines.byte().await?;
+    while lines.read_until(|text| memchr(b'"', text), &mut field).await?.is_some() {
+        if lines.peek().await? != Some(b'"') {
+            return Ok(field);
+        }
+        field.extend(lines.byte().await?);
+        lines.exempt(1);
     }
-    let [key, value, encoding] = columns.map(|index| index.map(|index| take(&mut fields[index])).unwrap_or_default());
-    let decode = |name: &str, field: Vec<u8>| match &encoding[..] {
-        b"" | b"text" if std::str::from_utf8(&field).is_ok() => Ok(field),
+    Err(lines.error(&format!("the quoted field '{}' is not closed; {QUOTE_ADVICE}", excerpt(&field))))
+}
+
+/// Whether a quoted field looks like the rows between two stray quotes.
+fn may_hold_rows(field: &[u8], separator: u8) -> bool {
+    memchr2(b'\r', b'\n', field).is_some_and(|end| field[end..].contains(&separator))
+}
+
+fn is_blank(field: &[u8]) -> bool {
+    field.trim_ascii().is_empty()
+}
+
+/// Converts the fields of a row to an `Entry`.
+fn entry(header: &Header, mut fields: Vec<Vec<u8>>) -> Result<Entry, String> {
+    let Header { key, value, encoding, columns, .. } = *header;
+    let separator = char::from(header.separator);
+    if fields.len() <= key.max(value).max(encoding.unwrap_or(0)) {
+        let (row, count) = (excerpt(&fields.join(&header.separator)), fields.len());
+        return Err(format!(
+            "'{row}' has {count} fields, but the header has {columns}, separated by '{separator}'; complete or remove \
+             the line"
+        ));
+    }
+    if let Some(extra) = fields.iter().skip(columns).find(|field| !is_blank(field)) {
+        let extra = excerpt(extra);
+        return Err(format!(
+            "'{extra}' is beyond the {columns} fields of the header; put a value that contains '{separator}' in quotes"
+        ));
+    }
+    let [key, value, encoding] =
+        [Some(key), Some(value), encoding].map(|index| index.map(|index| take(&mut fields[index])).unwrap_or_default());
+    let encoding = encoding.trim_ascii().to_ascii_lowercase();
+    if is_blank(&key) && encoding.is_empty() {
+        let advice = "add one, or write `text` in a column `encoding` to store a blank key";
+        return Err(format!("the row with the value '{}' has no key; {advice}", excerpt(&value)));
+    }
+    Ok(Entry { key: decode("key", key, &encoding)?, value: decode("value", value, &encoding)?, expiry: Expiry::Never })
+}
+
+/// Decodes the field of the column `name`.
+fn decode(name: &str, field: Vec<u8>, encoding: &[u8]) -> Result<Vec<u8>, String> {
+    let unescaped = field.strip_prefix(b"'").unwrap_or(&field);
+    match encoding {
         // Refuse text in other encodings, because users could not type such a key to read its value.
-        b"" | b"text" => Err("not UTF-8; convert the file (`iconv -f latin1 -t utf-8`) or use base64".into()),
-        b"base64" => STANDARD.decode(field).map_err(|error| format!("the {name} is not base64: {error}")),
-        other => Err(format!("encoding '{}'; expected base64, text or nothing", String::from_utf8_lossy(other))),
-    };
-    Ok(Entry { key: decode("key", key)?, value: decode("value", value)?, expiry: Expiry::Never })
-}
-
-/// Parses the header record, and returns the index of each column.
-fn columns(fields: &[Vec<u8>]) -> Result<Columns, String> {
-    let names: Vec<&[u8]> = fields.iter().map(|field| without_byte_order_mark(field).trim_ascii()).collect();
-    let places = COLUMNS.map(|column| names.iter().position(|name| *name == column.as_bytes()));
-    let is_complete = places[0].is_some() && places[1].is_some() && places.iter().flatten().count() == names.len();
-    is_complete.then_some(places).ok_or_else(|| {
-        let found = String::from_utf8_lossy(&names.join(&b',')).into_owned();
-        format!(
-            "the first line is '{found}'; expected the columns key, value and optionally encoding, separated by commas"
-        )
-    })
+        b"" | b"text" | b"escaped" if std::str::from_utf8(&field).is_err() => Err(format!(
+            "the {name} '{}' is not UTF-8; save the file as \"CSV UTF-8\", or convert it (`iconv -f cp1252 -t utf-8`)",
+            excerpt(&field)
+        )),
+        b"" | b"text" => Ok(field),
+        b"escaped" => Ok(unescaped.to_vec()),
+        b"base64" => STANDARD.decode(unescaped).map_err(|error| format!("the {name} is not base64: {error}")),
+        other => Err(format!("encoding '{}'; expected base64, escaped, text or nothing", excerpt(other))),
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::io::Cursor;
+
     use super::*;
 
-    /// A key and its value.
-    type Pair = (Vec<u8>, Vec<u8>);
-
-    fn read(text: &[u8]) -> Result<Vec<Pair>, String> {
-        let (mut records, mut found) = (Records::new(), Vec::new());
-        for line in text.split_inclusive(|byte| *byte == b'\n') {
-            found.extend(records.parse(line.to_vec())?.into_iter().map(|entry| (entry.key, entry.value)));
+    /// Returns each entry as `KEY=VALUE`, and the notices.
+    async fn read(text: impl Into<Vec<u8>>) -> Result<(Vec<String>, String), Error> {
+        let mut lines = Lines::new(Cursor::new(text.into()), "input".into());
+        let (mut rows, mut found) = (Rows::open(&mut lines).await?.expect("a header"), Vec::new());
+        while let Some((_, Entry { key, value, .. })) = rows.next(&mut lines).await? {
+            found.push(format!("{}={}", key.escape_ascii(), value.escape_ascii()));
         }
-        Ok(found)
+        Ok((found, rows.notices().join("\n")))
     }
 
-    #[test]
-    fn columns_can_be_in_any_order() {
-        let found = read(b"encoding,\"value\",key\nbase64,/wA=,AP8=\n,v,k\n").unwrap();
-        assert_eq!(found, [(vec![0, 0xff], vec![0xff, 0]), (b"k".to_vec(), b"v".to_vec())]);
-        assert_eq!(read(b"key,value\n\"a\"\"b\",\n").unwrap(), [(b"a\"b".to_vec(), Vec::new())]);
+    #[tokio::test]
+    async fn the_header_shows_the_layout() {
+        for (text, notice) in [
+            ("encoding,\"value\",key\nbase64,eCx5,YQ==\n,2,b", ""),
+            ("\u{feff}Key;VALUE\r\na;x,y\r\n;\r\n \r\nb;2\r\n\"\";\"\"\r\n", ""),
+            ("\tkey\tvalue\r0\ta\tx,y\r1\tb\t2\r", ""),
+            ("key, \"value\"\na , \"x,y\" \nb,  2\n", ""),
+            ("key,value,\na,\"x,y\",\nb,2\n,,\n", ""),
+            ("key,value,encoding\n'a,\"x,y\",escaped\n'Yg==,Mg==,base64\n", ""),
+            ("key,value,\"TTL, in s\"\na,\"x,y\",5\nb,2\n", "these columns were ignored: ttl, in s"),
+            (
+                "Stock \"list\n\n;\nkey;value\na;x,y\nb;2\n",
+                "the text above the header on line 4 was skipped: 'Stock \"list'",
+            ),
+        ] {
+            assert_eq!(read(text).await.unwrap(), (vec!["a=x,y".into(), "b=2".into()], notice.into()), "{text}");
+        }
     }
 
-    #[test]
-    fn invalid_headers_and_records_report_the_cause() {
-        for header in ["key", "key,value,ttl", "key,value,key", "\"key\";\"value\"", "key\tvalue"] {
-            let error = read(format!("{header}\n").as_bytes()).unwrap_err();
-            assert!(COLUMNS.iter().all(|column| error.contains(column)) && error.contains("commas"), "{error}");
+    #[tokio::test]
+    async fn doubtful_fields_are_stored_unchanged_with_a_notice() {
+        for (row, entry, notice) in [
+            ("a, 1", "a= 1", "' 1' on line 2"),
+            ("a,\"1\nb,2\"", "a=1\\nb,2", "stray quotes"),
+            ("a,\" 1\n2\"", "a= 1\\n2", ""),
+            ("a,5\" disk", "a=5\\\" disk", ""),
+        ] {
+            let (found, notices) = read(format!("key,value\n{row}\n")).await.unwrap();
+            assert_eq!(found, [entry]);
+            assert!(notices.contains(notice) && notices.is_empty() == notice.is_empty(), "{row}: {notices}");
         }
-        for (record, words) in [
-            (&b"a"[..], "1 fields"),
-            (b"a,b,c,d", "4 fields"),
-            (&b",".repeat(MAX_FIELDS), "16 fields"),
+    }
+
+    #[tokio::test]
+    async fn invalid_headers_and_rows_report_line_value_and_cause() {
+        for (header, words) in [("key", "'key'"), ("name,city\nann,Pune", "'name,city'"), ("key,value,Key", "two")] {
+            let error = read(header).await.unwrap_err().to_string();
+            assert!(error.starts_with("input:1: ") && error.contains(words), "{error}");
+        }
+        for (row, words) in [
+            (&b"a"[..], "'a' has 1 fields"),
+            (b"a,b,,d", "'d' is beyond"),
+            (&b",".repeat(MAX_FIELDS), "16384 fields"),
             (b"a,b,hex", "'hex'"),
             (b"\xe4,b,", "UTF-8"),
             (b"a,\xe4,text", "UTF-8"),
             (b"!,b,base64", "the key"),
+            (b",b,", "'b' has no key"),
+            (b"a,\"open,\nb,2,\nc,\"3\",", "followed by '3\"' on line 4"),
+            (b"a,\"5,\nb,1,", "not closed"),
         ] {
-            let error = read(&[b"key,value,encoding\n", record, b"\n"].concat()).unwrap_err();
-            assert!(error.contains(words), "{error}");
+            let error = read([b"key,value,encoding\n", row, b"\n"].concat()).await.unwrap_err().to_string();
+            assert!(error.starts_with("input:2: ") && error.contains(words), "{error}");
         }
     }
 }

@@ -1,15 +1,13 @@
-//! `FileSource`: reads entries from JSON lines or from CSV (see `csv`).
+//! `FileSource`: reads the entries of a file or of standard input, as JSON (see `json`) or as CSV (see `csv`).
 //!
-//! ```text
-//! {"key":"k","value":"v"}    {"key64":"/w==","value64":"AAE="}    {"key":"k","value":"v","expiresAtMs":1767225600000}
-//! ```
-//! Empty lines and a byte order mark at the beginning are skipped. Any other text is an error that names the line.
+//! Invariant: the position that is queued with an entry is directly after that entry, so an import can resume there.
 
 use std::time::UNIX_EPOCH;
 
-use kvs_protocol::{Expiry, without_byte_order_mark};
+use kvs_protocol::Expiry;
 
-use super::csv::Records;
+use super::csv::Rows;
+use super::json::Objects;
 use super::queue::{Entry, Origin, Queue};
 use crate::arguments::FileFormat;
 use crate::error::Error;
@@ -18,76 +16,75 @@ use crate::input::{Lines, Position};
 /// The entries of a file or of standard input.
 pub(super) struct FileSource {
     lines: Lines,
-    /// The parser for CSV; `None` for JSON lines.
-    records: Option<Records>,
-    /// The number of the line on which the last record began.
-    first_line: u64,
+    /// The format that `--format` demands, and the format that the file's name suggests.
+    flag: Option<FileFormat>,
+    named: Option<FileFormat>,
+    /// `None` before the first read, and for an empty CSV file.
+    parser: Option<Parser>,
+}
+
+enum Parser {
+    Json(Objects),
+    Csv(Rows),
 }
 
 impl FileSource {
-    pub(super) fn new(lines: Lines, format: FileFormat) -> Self {
-        Self { lines, records: (format == FileFormat::Csv).then(Records::new), first_line: 0 }
+    pub(super) fn new(lines: Lines, flag: Option<FileFormat>, named: Option<FileFormat>) -> Self {
+        Self { lines, flag, named, parser: None }
     }
 
     /// Skips the entries that an earlier run has imported. Returns `false` if that part of the input has changed.
     pub(super) async fn skip_to(&mut self, end: Position) -> Result<bool, Error> {
-        while self.records.as_ref().is_some_and(Records::needs_header) && self.read_line().await?.is_some() {}
+        // The parser learns the layout of the file from the text up to the first entry.
+        self.next().await?;
         self.lines.skip_to(end).await
     }
 
-    /// Adds all entries to the queue. Returns messages about skipped entries.
+    /// How many bytes of the file were read.
+    pub(super) fn progress(&mut self) -> u64 {
+        self.lines.progress()
+    }
+
+    /// Adds all entries to the queue. Returns messages about skipped entries and doubtful text.
     pub(super) async fn read(mut self, queue: Queue) -> Result<Vec<String>, Error> {
-        let (mut end, mut expired) = (self.lines.position, 0_u64);
-        while let Some(entries) = self.read_line().await? {
-            let count = entries.len();
-            for (index, entry) in entries.into_iter().enumerate() {
-                // If records end with a bare carriage return, one CSV line holds several records. Advance `end` only
-                // with the last record, so that a resumed import skips none of them.
-                if index + 1 == count && !self.is_within_record() {
-                    end = self.lines.position;
-                }
-                if has_expired(entry.expiry) {
-                    expired += 1;
-                } else {
-                    queue.push(entry, Origin { line: self.first_line, end }).await;
-                }
+        let mut expired = 0_u64;
+        while let Some((line, entry)) = self.next().await? {
+            if has_expired(entry.expiry) {
+                expired += 1;
+            } else {
+                queue.push(entry, Origin { line, end: self.lines.position(), done: self.progress() }).await;
             }
         }
-        if self.is_within_record() {
-            return Err(self.lines.error(self.first_line, "a quoted field is not closed"));
+        let mut notices = if let Some(Parser::Csv(rows)) = self.parser { rows.notices() } else { Vec::new() };
+        notices.extend((expired > 0).then(|| format!("{expired} entries were skipped, because they have expired")));
+        Ok(notices)
+    }
+
+    /// Returns the next entry and its line number; `None` at the end of the input.
+    async fn next(&mut self) -> Result<Option<(u64, Entry)>, Error> {
+        if self.parser.is_none() {
+            self.parser = match self.format().await? {
+                FileFormat::Jsonl => Some(Parser::Json(Objects::default())),
+                FileFormat::Csv => Rows::open(&mut self.lines).await?.map(Parser::Csv),
+            };
         }
-        Ok(Vec::from_iter((expired > 0).then(|| format!("{expired} entries were skipped, because they have expired"))))
-    }
-
-    /// Returns the entries that end on the next line, or `None` at the end of the input.
-    async fn read_line(&mut self) -> Result<Option<Vec<Entry>>, Error> {
-        let Some((number, line)) = self.lines.next().await? else { return Ok(None) };
-        if !self.is_within_record() {
-            self.first_line = number;
+        match &mut self.parser {
+            Some(Parser::Json(objects)) => objects.next(&mut self.lines).await,
+            Some(Parser::Csv(rows)) => rows.next(&mut self.lines).await,
+            None => Ok(None),
         }
-        let entries = match &mut self.records {
-            Some(records) => records.parse(line),
-            None => parse_json(&line).map(Vec::from_iter),
-        };
-        entries.map(Some).map_err(|cause| self.lines.error(self.first_line, &cause))
     }
 
-    fn is_within_record(&self) -> bool {
-        self.records.as_ref().is_some_and(Records::is_within_record)
+    /// Selects the format from the flag, the first character and the name.
+    async fn format(&mut self) -> Result<FileFormat, Error> {
+        // Skip a byte order mark and empty lines. A tab can be a separator.
+        let first = self.lines.skip_while(|byte| matches!(byte, 0xef | 0xbb | 0xbf | b' ' | b'\r' | b'\n')).await?;
+        Ok(match (self.flag, first, self.named) {
+            (Some(format), ..) => format,
+            (None, Some(b'{'), _) | (None, Some(b'['), None) => FileFormat::Jsonl,
+            (None, _, named) => named.unwrap_or(FileFormat::Csv),
+        })
     }
-}
-
-/// Parses the entry of a line; `None` if the line is empty.
-fn parse_json(line: &[u8]) -> Result<Option<Entry>, String> {
-    let line = without_byte_order_mark(line).trim_ascii();
-    if line.is_empty() {
-        return Ok(None);
-    }
-    let entry = kvs_protocol::Entry::decode(line);
-    let entry =
-        entry.map_err(|cause| format!("{cause}; expected {{\"key\":\"..\",\"value\":\"..\"}}, or --format csv"))?;
-    let expiry = entry.expires_at_ms.map_or(Expiry::Never, Expiry::At);
-    Ok(Some(Entry { key: entry.key, value: entry.value.unwrap_or_default(), expiry }))
 }
 
 fn has_expired(expiry: Expiry) -> bool {
@@ -96,7 +93,7 @@ fn has_expired(expiry: Expiry) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::io::Cursor;
+    use std::io::{self, Cursor, Read as _};
 
     use kvs_protocol::{Action, Expected, Verb};
 
@@ -107,7 +104,7 @@ mod tests {
     type Seen = (u64, Vec<u8>, Vec<u8>);
 
     fn source(format: FileFormat, text: &[u8]) -> FileSource {
-        FileSource::new(Lines::new(Cursor::new(text.to_vec()), "input".into()), format)
+        FileSource::new(Lines::new(Cursor::new(text.to_vec()), "input".into()), Some(format), None)
     }
 
     /// Reads all entries of `source`. Also returns the input position after each entry.
@@ -115,7 +112,7 @@ mod tests {
         let (queue, mut batches) = queue::new(Expected::Anything);
         source.read(queue).await.map_err(|error| error.to_string())?;
         let (requests, origins) = batches.next().await.unwrap_or_default();
-        let entries = requests.into_iter().zip(origins).map(|(request, Origin { line, end })| {
+        let entries = requests.into_iter().zip(origins).map(|(request, Origin { line, end, .. })| {
             let Verb::Update(update) = request.verb else { panic!("an update") };
             let Action::Set { value, expiry: Expiry::Never } = update.action else { panic!("a set without expiry") };
             ((line, update.key, value), end)
@@ -140,10 +137,43 @@ mod tests {
         assert_eq!(read(FileFormat::Jsonl, b"").await.unwrap(), []);
     }
 
-    #[test]
-    fn an_entry_can_expire() {
-        let entry = parse_json(b"{\"key\":\"k\",\"value\":\"v\",\"expiresAtMs\":7}").unwrap().unwrap();
-        assert_eq!(entry.expiry, Expiry::At(7));
+    #[tokio::test]
+    async fn json_can_be_indented_and_in_arrays() {
+        let object = "{\r\n  \"key\": \"{\\\"\",\r\n  \"value\": \"]}\\\\\"\r\n}";
+        let expected = [1, 5].map(|line| (line, b"{\"".to_vec(), b"]}\\".to_vec()));
+        for text in [format!("{object}\n{object}"), format!("[{object},\n{object}]"), format!("[{object}]\n[{object}]")]
+        {
+            assert_eq!(read(FileFormat::Jsonl, text.as_bytes()).await.unwrap(), expected, "{text}");
+        }
+        let error = read(FileFormat::Jsonl, format!("[{object},").as_bytes()).await.unwrap_err();
+        assert!(error.contains("`]`"), "{error}");
+    }
+
+    #[tokio::test]
+    async fn without_the_flag_the_content_selects_the_format() {
+        let object = r#"{"key":"a","value":"1"}"#;
+        for (text, named) in [
+            ("key,value\na,1".to_owned(), None),
+            ("[title]\nkey,value\na,1".to_owned(), Some(FileFormat::Csv)),
+            (format!("\u{feff}\n [{object}]"), None),
+            (object.to_owned(), Some(FileFormat::Csv)),
+        ] {
+            let source = FileSource::new(Lines::new(Cursor::new(text), "input".into()), None, named);
+            assert_eq!(read_source(source).await.unwrap().0[0].2, b"1");
+        }
+    }
+
+    #[tokio::test]
+    async fn an_endless_line_is_refused_at_the_limit() {
+        for (start, words) in [
+            ("", "input:1: longer than the limit of 1048576 bytes"),
+            ("key,value\na,", "input:2: longer than the limit of 90177536 bytes"),
+            ("{\"key\":\"", "input:1: longer than the limit of 90177536 bytes"),
+        ] {
+            let lines = Lines::new(start.as_bytes().chain(io::repeat(b'x')), "input".into());
+            let error = read_source(FileSource::new(lines, None, None)).await.unwrap_err();
+            assert!(error.starts_with(words), "{error}");
+        }
     }
 
     #[tokio::test]
@@ -157,7 +187,9 @@ mod tests {
             ("{\"key\":\"a\",\"value\":\"b\",\"old\":true}", "`if`"),
             ("{\"key\":\"a\",\"value\":\"b\",\"ttlMs\":5}", "`if`"),
             ("{\"key64\":\"?\",\"value\":\"b\"}", "base64"),
-            ("{\"key\":\"a\",\"value\":\"b\"} x", "trailing"),
+            ("{\"key\":\"a\",\"value\":\"b\"} x", "'x'"),
+            ("{\"key\":\"a\",\"value\":\"b\"\n{}", "`}`"),
+            ("{\"key\":\"a\",\"value\":\"b\n\"}", "string"),
             ("key,value", "--format csv"),
             ("[]", "object"),
             ("[\"k\",null,\"v\",null]", "object"),
@@ -174,7 +206,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_csv_record_can_span_lines() {
-        let text = b"\xef\xbb\xbfkey,value,encoding\r\na,\"two\nlines\",\r\n\n/w==,AAE=,base64\n\"\",\"\",";
+        let text = b"\xef\xbb\xbfkey,value,encoding\r\na,\"two\nlines\",\r\n\n/w==,AAE=,base64\n\"\",\"\",text";
         let expected =
             vec![(2, b"a".to_vec(), b"two\nlines".to_vec()), (5, vec![0xff], vec![0, 1]), (6, Vec::new(), Vec::new())];
         assert_eq!(read(FileFormat::Csv, text).await.unwrap(), expected);
@@ -192,17 +224,17 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_line_of_several_records_is_complete_only_after_its_last_one() {
-        let text = b"key,value\na,1\rb,2\nc,3\rd,\"4\n\"\n";
-        let (entries, ends) = read_source(source(FileFormat::Csv, text)).await.unwrap();
-        assert_eq!(entries.iter().map(|(_, key, _)| key[0]).collect::<Vec<_>>(), b"abcd");
-        assert_eq!(ends.iter().map(|end| end.lines).collect::<Vec<_>>(), [0, 2, 2, 4]);
+    async fn each_kind_of_line_end_counts_once() {
+        let entries = read(FileFormat::Csv, b"key,value\na,1\rb,2\r\nc,\"3\n\"\nd,4").await.unwrap();
+        assert_eq!(entries.iter().map(|(line, ..)| *line).collect::<Vec<_>>(), [2, 3, 4, 6]);
     }
 
     #[tokio::test]
     async fn reading_resumes_at_a_position_unless_the_input_changed() {
         for (format, text) in [
             (FileFormat::Jsonl, "{\"key\":\"a\",\"value\":\"1\"}\n\n{\"key\":\"b\",\"value\":\"2\"}\n"),
+            (FileFormat::Jsonl, r#"[{"key":"a","value":"1"},{"key":"b","value":"2"}]"#),
+            (FileFormat::Csv, "title\rvalue;key\r1;a\r2;b"),
             (FileFormat::Csv, "\nvalue,key\n\"1\n\",a\n2,b\n"),
         ] {
             let (entries, ends) = read_source(source(format, text.as_bytes())).await.unwrap();
@@ -212,7 +244,7 @@ mod tests {
             // The first input has a different value. The second input ends in the middle of the imported line.
             let end = usize::try_from(ends[0].bytes).unwrap();
             for other in [text.replacen('1', "2", 1), text[..end - 1].to_owned()] {
-                assert!(!source(format, other.as_bytes()).skip_to(ends[0]).await.unwrap());
+                assert!(!source(format, other.as_bytes()).skip_to(ends[0]).await.unwrap_or(false));
             }
         }
     }

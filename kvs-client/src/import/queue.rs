@@ -31,6 +31,8 @@ pub(super) struct Origin {
     pub(super) line: u64,
     /// The position at which a resumed import continues once this entry is stored.
     pub(super) end: Position,
+    /// The part of the source that is complete once this entry is stored, in the unit of the progress bar.
+    pub(super) done: u64,
 }
 
 type Queued = (Request, Origin, OwnedSemaphorePermit);
@@ -86,7 +88,7 @@ mod tests {
             let (queue, mut batches) = new(Expected::Anything);
             let push = || {
                 let entry = Entry { key: Vec::new(), value: vec![0; value_bytes], expiry: Expiry::Never };
-                unconstrained(queue.push(entry, Origin { line: 1, end: Position::default() })).now_or_never()
+                unconstrained(queue.push(entry, Origin { line: 1, end: Position::default(), done: 0 })).now_or_never()
             };
             assert_eq!(std::iter::from_fn(push).count(), expected);
             assert_eq!(batches.next().await.unwrap().0.len(), expected);

@@ -72,8 +72,8 @@ impl RedisSource {
                 for entry in read_strings(&mut self.connection, &group).await? {
                     copied += 1;
                     // For a Redis source, the field `bytes` counts keys, because progress is measured in keys.
-                    let end = Position { bytes: copied + self.skipped.values().sum::<u64>(), ..Position::default() };
-                    queue.push(entry, Origin { line: copied, end }).await;
+                    let done = copied + self.skipped.values().sum::<u64>();
+                    queue.push(entry, Origin { line: copied, end: Position::default(), done }).await;
                 }
             }
             if next == b"0" {

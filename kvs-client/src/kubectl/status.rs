@@ -3,18 +3,32 @@
 use serde_json::{Value, json};
 
 use super::doctor::from_status;
-use crate::cluster::{Cluster, Condition, STORE};
+use crate::cluster::{Cluster, Condition, STORE, name_of};
 use crate::error::Error;
 use crate::escape;
 use crate::kubernetes::StoreName;
-use crate::output::Output;
+use crate::output::{Output, print_info};
 
 /// Reads the store and prints its status. This needs only the permission `get` on the store.
 pub(super) async fn run(cluster: &Cluster, id: &StoreName, output: Output) -> Result<(), Error> {
-    let store = cluster.get(STORE, &id.name).await?;
-    let ready = Condition::ready(&store).is_ok();
-    let object = json!({"store": id.to_string(), "ready": ready, "next": next(&store, id), "status": store["status"]});
-    output.report(&text(&store, id), &object)
+    print(&cluster.get(STORE, &id.name).await?, id, output)
+}
+
+/// Prints the status of each store in the namespace. This needs the permission `list` on stores.
+pub(super) async fn run_all(cluster: &Cluster, output: Output) -> Result<(), Error> {
+    let (stores, namespace) = (cluster.stores().await?, &cluster.namespace);
+    if stores.is_empty() {
+        print_info(&format!("the namespace {namespace} has no KvsStores; --namespace names another one"));
+    }
+    stores.iter().try_for_each(|store| {
+        print(store, &StoreName { namespace: namespace.clone(), name: name_of(store).to_owned() }, output)
+    })
+}
+
+fn print(store: &Value, id: &StoreName, output: Output) -> Result<(), Error> {
+    let ready = Condition::ready(store).is_ok();
+    let object = json!({"store": id.to_string(), "ready": ready, "next": next(store, id), "status": store["status"]});
+    output.report(&text(store, id), &object)
 }
 
 /// The next command to type, in one line.

@@ -103,7 +103,8 @@ impl Suggester {
     fn of(&self, line: &str) -> (usize, Vec<Pair>) {
         let word = line.rsplit(char::is_whitespace).next().unwrap_or_default();
         let start = line.len() - word.len();
-        let Some(before) = without_flags(&line[..start]) else { return (start, Vec::new()) };
+        let typed = line[..start].to_ascii_lowercase();
+        let Some(before) = without_flags(&typed) else { return (start, Vec::new()) };
         let begins = |name: &String| name.starts_with(word);
         let suggestions: Vec<String> = match before.as_slice() {
             [] | ["help"] => self.commands.iter().map(|(name, _)| name.clone()).filter(begins).collect(),
@@ -113,7 +114,8 @@ impl Suggester {
                 let flags = self.commands.iter().find(|(name, _)| name == command).map(|(_, flags)| flags.as_slice());
                 flags.unwrap_or_default().iter().filter(|flag| flag.starts_with(word)).cloned().collect()
             }
-            ["set" | "get" | "expire" | "ttl" | "add" | "exists" | "scan" | "count"] | ["rm", ..] => {
+            ["set" | "get" | "expire" | "ttl" | "add" | "exists" | "scan" | "keys" | "ls" | "count"]
+            | ["rm" | "del", ..] => {
                 return (start, self.keys(word));
             }
             ["batch", changes @ ..] if is_key_next(changes) => return (start, self.keys(word)),
@@ -176,7 +178,7 @@ fn is_key_next(changes: &[&str]) -> bool {
     match changes {
         [_command] => true,
         ["set", _key, _value, rest @ ..] => is_key_next(rest),
-        ["rm", _key, rest @ ..] => is_key_next(rest),
+        ["rm" | "del", _key, rest @ ..] => is_key_next(rest),
         _ => false,
     }
 }

@@ -1,77 +1,139 @@
 //! Splits a line at the prompt into words, and quotes a word for the prompt.
 //!
 //! ```text
-//! set greeting "two\nlines"     set 'it is' \x00\xff     set "" empty
+//! set greeting "two\nlines"     set 'it is' \x00\xff     set "" empty     set C:\temp {"a": 1}
 //! ```
-//! Between single quotes all characters are literal. Elsewhere, the escape sequences are `\n`, `\r`, `\t`, `\0`, `\xNN`
-//! (a byte) and `\u{..}` (a character). A backslash before any other character makes that character literal. So a key
-//! can be typed as `scan` prints it. A word that begins with a quote or a backslash is not a flag.
+//! | a word that begins with | is read |
+//! |---|---|
+//! | `'` | literally, up to the next `'` |
+//! | `"` | up to the next `"`, with the escape sequences `\n`, `\r`, `\t`, `\0`, `\\`, `\"`, `\xNN` and `\u{..}` |
+//! | `\x`, `\u{` or `\-` | up to the next space, with the same escape sequences |
+//! | a JSON object or array | literally, with its spaces |
+//! | anything else | literally, up to the next space |
+//!
+//! Invariant: no character is dropped or changed unless the word begins as in the first three rows. Such a word is
+//! never a flag, but it can follow `--flag=`.
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;
 use std::str::Chars;
 
-use crate::escape;
+use serde::de::IgnoredAny;
 
-/// Splits a line into words. The `bool` of a word is true if the word begins with a quote or a backslash. Returns an
-/// error message if the line is invalid.
+use crate::escape::{self, excerpt};
+
+/// The advice for a backslash that may be part of a path.
+const BACKSLASH_ADVICE: &str = "single quotes keep each backslash, or write it twice within double quotes";
+
+/// Splits a line into words. The `bool` of a word is true if the word is quoted or escaped. Returns an error message if
+/// the line is invalid.
 pub(super) fn split(line: &str) -> Result<Vec<(OsString, bool)>, String> {
-    let mut words = Vec::new();
-    let mut word: Option<(Vec<u8>, bool)> = None;
-    let mut quote = None;
-    let mut characters = line.chars();
-    while let Some(character) = characters.next() {
-        match (quote, character) {
-            (None, character) if character.is_whitespace() => words.extend(word.take()),
-            (None, '\'' | '"') => {
-                quote = Some(character);
-                word.get_or_insert((Vec::new(), true));
-            }
-            (Some(open), character) if character == open => quote = None,
-            (None | Some('"'), '\\') => escaped(&mut characters, &mut word.get_or_insert((Vec::new(), true)).0)?,
-            (_, character) => push(&mut word.get_or_insert((Vec::new(), false)).0, character),
-        }
+    let (mut words, mut rest) = (Vec::new(), line.trim_start_matches('\u{feff}').trim_start());
+    while !rest.is_empty() {
+        let (flag, text) = rest.split_at(flag_length(rest));
+        let (typed, after) = text.split_at(word_length(text));
+        let (word, is_quoted) = read(typed, after)?;
+        words.push((OsString::from_vec([flag.as_bytes(), &word].concat()), is_quoted && flag.is_empty()));
+        rest = after.trim_start();
     }
-    if let Some(quote) = quote {
-        return Err(format!("the line has an unclosed {quote}; close the quote, or write \\{quote}"));
-    }
-    words.extend(word);
-    Ok(words.into_iter().map(|(word, is_quoted)| (OsString::from_vec(word), is_quoted)).collect())
+    Ok(words)
 }
 
-/// Splits a text into lines. A line can contain newlines within quotes.
+/// A notice if an unquoted word looks as if it had escape sequences, such as a key that `scan` has printed.
+pub(super) fn notice(words: &[(OsString, bool)]) -> Option<String> {
+    let unquoted = words.iter().filter(|(_, is_quoted)| !is_quoted).filter_map(|(word, _)| word.to_str());
+    let mut doubtful = unquoted.filter(|word| !word.starts_with(['{', '[', '-']) && after_drive(word).is_none());
+    let word = doubtful.find(|word| word.contains('\\') && unescaped(word).is_ok())?;
+    Some(format!("{} is taken as typed; escape sequences need double quotes", excerpt(word.as_bytes())))
+}
+
+/// Splits a text into lines. A line can contain newlines within quotes and within JSON.
 pub(super) fn lines(text: &str) -> Vec<&str> {
-    let (mut lines, mut rest) = (Vec::new(), text);
-    while let Some(end) = line_end(rest) {
-        lines.push(&rest[..end]);
-        rest = &rest[end + 1..];
+    let (mut lines, mut start, mut index) = (Vec::new(), 0, 0);
+    while let Some(character) = text[index..].chars().next() {
+        if character == '\n' {
+            lines.push(&text[start..index]);
+            start = index + 1;
+        }
+        if character.is_whitespace() {
+            index += character.len_utf8();
+        } else {
+            index += flag_length(&text[index..]);
+            index += word_length(&text[index..]);
+        }
     }
-    lines.push(rest);
+    lines.push(&text[start..]);
     lines
 }
 
-/// Finds the end of the first line in a text; `None` if there is only one line. A line continues past a newline only
-/// inside a quoted string. For this purpose, a quoted string must start at the beginning of a word and have a closing
-/// quote. Any other quote may be an apostrophe, as in `don't`.
-fn line_end(text: &str) -> Option<usize> {
-    // Inside quotes, `quote` is `(quote character, whether the quote began a word)`. `held` is the position of the
-    // first newline inside the quotes: the line ends there if the quote is never closed.
-    let (mut quote, mut held) = (None, None);
-    let (mut is_escaped, mut is_in_word) = (false, false);
-    for (index, character) in text.char_indices() {
-        let stands_for_itself = std::mem::take(&mut is_escaped);
-        match (quote, character) {
-            (None | Some((_, false)), '\n') => return Some(index),
-            (Some(_), '\n') => held = held.or(Some(index)),
-            _ if stands_for_itself => {}
-            (None | Some(('"', _)), '\\') => is_escaped = true,
-            (None, '\'' | '"') => quote = Some((character, !is_in_word)),
-            (Some((open, _)), _) if character == open => (quote, held) = (None, None),
-            _ => {}
-        }
-        is_in_word = stands_for_itself || !character.is_whitespace();
+/// The length of `--flag=` at the beginning of a text, or 0.
+fn flag_length(text: &str) -> usize {
+    let after = text.trim_start_matches(|character: char| character.is_ascii_lowercase() || character == '-');
+    if text.starts_with("--") && after.starts_with('=') { text.len() - after.len() + 1 } else { 0 }
+}
+
+/// The length of the word at the beginning of a text. A word whose quote is not closed ends at the next space.
+fn word_length(text: &str) -> usize {
+    let to_space = |start: usize| text[start..].find(char::is_whitespace).map_or(text.len(), |end| start + end);
+    if text.starts_with(['{', '[']) {
+        let mut values = serde_json::Deserializer::from_str(text).into_iter::<IgnoredAny>();
+        return to_space(values.next().and_then(Result::ok).map_or(0, |_| values.byte_offset()));
     }
-    held
+    to_space(closing_quote(text).unwrap_or(0))
+}
+
+/// If a text begins with a quote, the index of the matching quote.
+fn closing_quote(text: &str) -> Option<usize> {
+    let quote = text.bytes().next().filter(|byte| matches!(byte, b'\'' | b'"'))?;
+    let mut is_escaped = false;
+    let inside = text.bytes().skip(1).position(|byte| {
+        let is_closing = byte == quote && !is_escaped;
+        is_escaped = quote == b'"' && byte == b'\\' && !is_escaped;
+        is_closing
+    });
+    inside.map(|length| length + 1)
+}
+
+/// Returns the bytes of a word, and whether it is quoted or escaped. `after` is the rest of the line.
+fn read(typed: &str, after: &str) -> Result<(Vec<u8>, bool), String> {
+    let shown = || excerpt(typed.as_bytes());
+    let Some(quote) = typed.chars().next().filter(|first| matches!(first, '\'' | '"')) else {
+        if typed.ends_with('\\') && !after.trim().is_empty() && after_drive(typed).is_none() {
+            return Err(format!("a space follows the backslash of {}; put the whole word in quotes", shown()));
+        }
+        let is_escaped = ["\\x", "\\u{", "\\-"].iter().any(|start| typed.starts_with(start));
+        return Ok((if is_escaped { unescaped(typed)? } else { typed.into() }, is_escaped));
+    };
+    let advice = "put a word that contains one kind of quotes in the other kind";
+    let inside = match closing_quote(typed) {
+        None => return Err(format!("{} has an unclosed {quote}; close the quote, or {advice}", shown())),
+        Some(end) if end + 1 < typed.len() => return Err(format!("text follows the quotes in {}; {advice}", shown())),
+        Some(end) => &typed[1..end],
+    };
+    match quote {
+        '\'' => Ok((inside.into(), true)),
+        _ if is_mangled_path(inside) => Err(format!("{} looks like a Windows path; {BACKSLASH_ADVICE}", shown())),
+        _ => Ok((unescaped(inside)?, true)),
+    }
+}
+
+/// The text after a Windows drive, such as `C:\`.
+fn after_drive(text: &str) -> Option<&str> {
+    text.strip_prefix(|letter: char| letter.is_ascii_alphabetic())?.strip_prefix(":\\")
+}
+
+/// Whether the backslash of a drive would begin an escape sequence, as in `C:\temp`.
+fn is_mangled_path(text: &str) -> bool {
+    after_drive(text).is_some_and(|path| !path.starts_with('\\'))
+}
+
+/// Replaces the escape sequences of a text.
+fn unescaped(text: &str) -> Result<Vec<u8>, String> {
+    let (mut word, mut characters) = (Vec::new(), text.chars());
+    while let Some(character) = characters.next() {
+        if character == '\\' { escaped(&mut characters, &mut word)? } else { push(&mut word, character) }
+    }
+    Ok(word)
 }
 
 /// Parses hexadecimal digits without a sign.
@@ -81,7 +143,7 @@ fn hexadecimal(digits: &str) -> Option<u32> {
 
 /// Parses an escape sequence after its backslash.
 fn escaped(characters: &mut Chars<'_>, word: &mut Vec<u8>) -> Result<(), String> {
-    let character = characters.next().ok_or("the line ends with a backslash; write it twice")?;
+    let character = characters.next().ok_or("a word ends with a backslash; write it twice")?;
     match character {
         'n' => word.push(b'\n'),
         'r' => word.push(b'\r'),
@@ -100,7 +162,8 @@ fn escaped(characters: &mut Chars<'_>, word: &mut Vec<u8>) -> Result<(), String>
             let character = number.and_then(hexadecimal).and_then(char::from_u32);
             push(word, character.ok_or_else(|| format!("\\u{digits} is not a character; expected \\u{{NUMBER}}"))?);
         }
-        other => push(word, other),
+        '\\' | '"' | '\'' | ' ' | '-' => push(word, character),
+        other => return Err(format!("\\{other} is not an escape sequence; {BACKSLASH_ADVICE}")),
     }
     Ok(())
 }
@@ -111,11 +174,15 @@ fn push(word: &mut Vec<u8>, character: char) {
 
 /// Quotes a word so that [`split`] returns it unchanged.
 pub(super) fn quoted(word: &[u8]) -> String {
-    let escaped = escape::bytes(word);
-    let is_plain = !escaped.is_empty()
-        && !escaped.starts_with('-')
-        && !escaped.chars().any(|character| character.is_whitespace() || matches!(character, '\'' | '"'));
-    if is_plain { escaped } else { format!("\"{}\"", escaped.replace('"', "\\\"")) }
+    let is_special = |character: char| character.is_whitespace() || matches!(character, '\'' | '"');
+    let is_plain = |text: &&str| {
+        !text.is_empty() && !text.starts_with(['-', '\\']) && !text.ends_with('\\') && !text.contains(is_special)
+    };
+    if let Some(text) = std::str::from_utf8(word).ok().filter(|text| is_plain(text) && escape::is_harmless(word)) {
+        return text.to_owned();
+    }
+    let escaped = escape::bytes(word).replace('"', "\\\"");
+    format!("\"{}\"", if is_mangled_path(&escaped) { escaped.replacen(':', "\\x3a", 1) } else { escaped })
 }
 
 #[cfg(test)]
@@ -131,9 +198,32 @@ mod tests {
     #[test]
     fn words_are_split_and_unquoted() {
         assert_eq!(words("  set  a b "), [b"set", &b"a"[..], b"b"]);
-        assert_eq!(words(r#"a" b"'c "' "" "#), [&b"a bc \""[..], b""]);
-        assert_eq!(words(r#"two\ words "\n\x00\xff\u{e9}" '\n'"#), [&b"two words"[..], b"\n\x00\xff\xc3\xa9", b"\\n"]);
+        assert_eq!(words(r#"'a "b' "" --prefix="c d""#), [&b"a \"b"[..], b"", b"--prefix=c d"]);
+        assert_eq!(words(r#"\x00\xff "\n\"\\\u{e9}" '\n'"#), [&b"\x00\xff"[..], b"\n\"\\\xc3\xa9", b"\\n"]);
+        assert_eq!(words("\u{feff}get"), [b"get"]);
         assert!(words("").is_empty());
+    }
+
+    #[test]
+    fn an_unquoted_word_is_taken_as_typed() {
+        let json = [r#"{"a":1}"#, r#"{"a": ["x y\n", "\"", {}]}"#, "[1, 2]", "{'a':1}", "{user}:1"];
+        let other = [r"C:\temp\new", r"C:\", r"\\host\share", r"CORP\anna", r"^\d+$", "don't", r#"a="b""#];
+        for word in json.into_iter().chain(other) {
+            let line = format!("set {word} v");
+            assert_eq!(words(&line), [b"set", word.as_bytes(), b"v"]);
+            assert_eq!(notice(&split(&line).unwrap()), None);
+        }
+        for word in [r"a\tb", r"CORP\\anna"] {
+            assert_eq!(words(word), [word.as_bytes()]);
+            assert!(notice(&split(word).unwrap()).unwrap().contains("double quotes"));
+        }
+    }
+
+    #[test]
+    fn ambiguous_words_are_rejected() {
+        for line in [r#""{"a":1}""#, "'it's'", r#""C:\temp\new""#, r#""CORP\anna""#, r"two\ words"] {
+            assert!(split(line).unwrap_err().contains("quotes"), "{line}");
+        }
     }
 
     #[test]
@@ -142,6 +232,7 @@ mod tests {
             ("get a", &["get a"][..]),
             ("set a 'b\n\"c' \nrm a\n", &["set a 'b\n\"c' ", "rm a", ""]),
             ("set a \"\\\"\n\"\nrm \\'a\nrm \\\nrm b", &["set a \"\\\"\n\"", "rm \\'a", "rm \\", "rm b"]),
+            ("set a {\n\"b\": 1\n}\nget a", &["set a {\n\"b\": 1\n}", "get a"]),
             // After an apostrophe or an unclosed quote, a newline still ends the line.
             ("set a don't\nset b won't", &["set a don't", "set b won't"]),
             ("set a it's\n rm b", &["set a it's", " rm b"]),
@@ -153,16 +244,28 @@ mod tests {
 
     #[test]
     fn unclosed_quotes_and_invalid_escapes_are_rejected() {
-        for line in ["'a", "\"a", "a\\", "\\xg0", "\\x+1", "\\u{+41}", "\\x1", "\\u{110000}", "\\u41", "\\u{41"] {
+        for line in ["'a", "\"a", "\\x00\\", "\\xg0", "\\x+1", "\\u{+41}", "\\x1", "\\u{110000}", "\"\\u41\"", "\\u{41"]
+        {
             assert!(split(line).is_err(), "{line}");
         }
     }
 
     #[test]
     fn a_quoted_word_is_read_back() {
-        for word in
-            [&b"plain"[..], b"", b"two words", b"it's", b"\"", b"\\", b"\xff\x00\n", "\u{202e}ä".as_bytes(), b"-x"]
-        {
+        for word in [
+            &b"plain"[..],
+            b"",
+            b"two words",
+            b"it's",
+            b"\"",
+            b"\\",
+            b"a\\n",
+            b"C:\n",
+            b"C:\\ a",
+            b"\xff\x00\n",
+            "\u{202e}ä".as_bytes(),
+            b"-x",
+        ] {
             assert_eq!(words(&quoted(word)), [word], "{}", quoted(word));
         }
     }

@@ -88,6 +88,13 @@ impl Outcome {
         assert_eq!((self.code, self.text(), self.errors.as_str()), (Some(0), output, ""));
     }
 
+    /// Asserts that the command succeeded, printed `output`, and wrote one line with `words` to standard error.
+    #[track_caller]
+    pub fn assert_notes(&self, output: &str, words: &str) {
+        assert_eq!((self.code, self.text(), self.errors.lines().count()), (Some(0), output, 1), "{}", self.errors);
+        assert!(self.errors.contains(words), "want {words:?} in: {}", self.errors);
+    }
+
     /// Asserts that the command exited with `code`, printed `output`, and wrote nothing to standard error.
     #[track_caller]
     pub fn assert_exits(&self, code: i32, output: &str) {
@@ -128,6 +135,17 @@ pub fn client<A: AsRef<OsStr>>(arguments: impl IntoIterator<Item = A>) -> Comman
 /// Runs a command and waits for it to exit.
 pub fn run(command: &mut Command) -> Outcome {
     let output = command.output().unwrap();
+    let errors = String::from_utf8(output.stderr).unwrap();
+    Outcome { code: output.status.code(), output: output.stdout, errors }
+}
+
+/// Runs a command against `server`, with `input` on standard input.
+pub fn with_input(server: &Server, arguments: &[&str], input: &[u8]) -> Outcome {
+    let mut command = server.client(arguments);
+    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    // Ignore the error: a command that fails early does not read its whole input.
+    let _ = child.stdin.take().unwrap().write_all(input);
+    let output = child.wait_with_output().unwrap();
     let errors = String::from_utf8(output.stderr).unwrap();
     Outcome { code: output.status.code(), output: output.stdout, errors }
 }

@@ -1,0 +1,86 @@
+//! `Header`: finds the line that names the columns of a CSV file. That line also shows the separator, and whether
+//! spaces follow it. The names are `key`, `value` and optionally `encoding`, in any order and any letter case.
+
+use kvs_protocol::without_byte_order_mark;
+use memchr::memchr2;
+
+use crate::error::Error;
+use crate::escape::excerpt;
+use crate::input::Lines;
+
+/// The separators that a header can use.
+const SEPARATORS: [u8; 4] = *b",;\t|";
+/// The maximum number of lines up to the header, without empty lines: enough for a title and some notes.
+const MAX_LINES: usize = 20;
+/// The maximum length of those lines together, in bytes.
+const MAX_BYTES: usize = 1024 * 1024;
+
+/// The layout of a CSV file.
+pub(super) struct Header {
+    pub(super) separator: u8,
+    /// Whether a space follows the separator, as in `key, value`. Spaces around a field are then not part of it.
+    pub(super) is_padded: bool,
+    /// Whether this is the header that `export` writes.
+    pub(super) is_of_export: bool,
+    /// The indexes of the columns.
+    pub(super) key: usize,
+    pub(super) value: usize,
+    pub(super) encoding: Option<usize>,
+    /// The number of columns, up to the last one that has a name.
+    pub(super) columns: usize,
+    /// Messages about the parts of the file that are not imported.
+    pub(super) notices: Vec<String>,
+}
+
+impl Header {
+    /// Reads the input up to the end of the header. Returns `None` if the input is empty.
+    pub(super) async fn read(lines: &mut Lines) -> Result<Option<Self>, Error> {
+        lines.set_limit(MAX_BYTES);
+        let mut first = None;
+        for _ in 0..MAX_LINES {
+            if lines.skip_while(|byte| matches!(byte, b'\r' | b'\n')).await?.is_none() {
+                break;
+            }
+            let (number, mut line) = (lines.begin_record().await?, Vec::new());
+            lines.read_until(|text| memchr2(b'\r', b'\n', text), &mut line).await?;
+            let line = without_byte_order_mark(&line);
+            if let Some(header) = SEPARATORS.into_iter().find_map(|separator| Self::parse(line, separator)) {
+                let mut header = header.map_err(|cause| lines.error(&cause))?;
+                let skipped = |(_, text)| format!("the text above the header on line {number} was skipped: '{text}'");
+                header.notices.extend(first.map(skipped));
+                return Ok(Some(header));
+            }
+            first.get_or_insert_with(|| (number, excerpt(line)));
+        }
+        let Some((number, text)) = first else { return Ok(None) };
+        let advice = "name the columns key and value, or add a first line `key,value`";
+        Err(lines.error_at(number, &format!("found '{text}', but no CSV header in {MAX_LINES} lines; {advice}")))
+    }
+
+    /// Returns `None` if the line is not a header with this separator.
+    fn parse(line: &[u8], separator: u8) -> Option<Result<Self, String>> {
+        let mut reader = csv::ReaderBuilder::new().has_headers(false).delimiter(separator).from_reader(line);
+        let fields = reader.byte_records().next()?.ok()?;
+        let name = |field| String::from_utf8_lossy(field).trim().trim_matches('"').to_lowercase();
+        let names: Vec<String> = fields.iter().map(name).collect();
+        let index = |column| names.iter().position(|name| name == column);
+        let (key, value, encoding) = (index("key")?, index("value")?, index("encoding"));
+        let is_other = |(index, _): &(usize, &String)| ![Some(key), Some(value), encoding].contains(&Some(*index));
+        let others: Vec<&str> = names.iter().enumerate().filter(is_other).map(|(_, name)| name.as_str()).collect();
+        if let Some(name) = others.iter().find(|name| matches!(**name, "key" | "value" | "encoding")) {
+            return Some(Err(format!("two columns are called '{name}'; rename or remove one")));
+        }
+        let ignored: Vec<&str> = others.into_iter().filter(|name| !name.is_empty()).collect();
+        let notice = (!ignored.is_empty()).then(|| format!("these columns were ignored: {}", ignored.join(", ")));
+        Some(Ok(Self {
+            separator,
+            is_padded: fields.get(key.max(value))?.starts_with(b" "),
+            is_of_export: fields == ["key", "value", "encoding"][..],
+            key,
+            value,
+            encoding,
+            columns: names.iter().rposition(|name| !name.is_empty())? + 1,
+            notices: Vec::from_iter(notice),
+        }))
+    }
+}

@@ -1,0 +1,123 @@
+//! `Objects`: reads keys and values from JSON objects, which can be on a line each, indented, or in an array.
+//!
+//! ```text
+//! {"key":"k","value":"v"}    {"key64":"/w==","value64":"AAE="}    {"key":"k","value":"v","expiresAtMs":1767225600000}
+//! ```
+//! This module only finds the end of each object; the protocol's decoder parses it.
+//!
+//! Invariants: one object at a time is in memory. An array that is not closed is an error, because the file may be
+//! truncated. After each object, the state is the same as after the first one, so an import can resume there.
+
+use kvs_protocol::Expiry;
+use kvs_protocol::limits::HIGHEST_MAX_FRAME_BYTES;
+use memchr::{memchr2, memchr3};
+
+use super::queue::Entry;
+use crate::error::Error;
+use crate::escape::excerpt;
+use crate::input::{Lines, MAX_LINE_BYTES};
+
+/// The end of most error messages.
+const EXPECTED: &str = r#"expected an object such as {"key":"..","value":".."}"#;
+
+/// The objects of an input.
+#[derive(Default)]
+pub(super) struct Objects {
+    /// Whether the objects are in arrays; `None` before the first object or array.
+    has_arrays: Option<bool>,
+    is_within_array: bool,
+}
+
+impl Objects {
+    /// Returns the next entry and its line number; `None` at the end of the input.
+    pub(super) async fn next(&mut self, lines: &mut Lines) -> Result<Option<(u64, Entry)>, Error> {
+        lines.set_limit(MAX_LINE_BYTES);
+        // Files that were joined with `cat` can have a byte order mark between two objects.
+        let is_between = |byte: u8| byte.is_ascii_whitespace() || matches!(byte, b',' | 0xef | 0xbb | 0xbf);
+        while let Some(byte) = lines.skip_while(is_between).await? {
+            let number = lines.begin_record().await?;
+            match (byte, *self.has_arrays.get_or_insert(byte == b'['), self.is_within_array) {
+                (b'{', false, _) | (b'{', true, true) => {
+                    let object = read_object(lines).await?;
+                    return parse(&object).map(|entry| Some((number, entry))).map_err(|cause| lines.error(&cause));
+                }
+                (b'[', true, false) | (b']', true, true) => self.is_within_array = byte == b'[',
+                _ => return Err(unexpected(lines).await),
+            }
+            lines.byte().await?;
+        }
+        if self.is_within_array {
+            return Err(lines.error("the file ends without the `]` of its array; check that the file is complete"));
+        }
+        Ok(None)
+    }
+}
+
+/// The error for text that does not begin an object.
+async fn unexpected(lines: &mut Lines) -> Error {
+    let mut text = Vec::new();
+    // The message needs only the beginning of the line, so a failure to read all of it does not matter.
+    lines.set_limit(1024);
+    let _ = lines.read_until(|text| memchr2(b'\r', b'\n', text), &mut text).await;
+    lines.error(&format!("found '{}'; {EXPECTED}, or --format csv", excerpt(&text)))
+}
+
+/// Reads from an opening brace to the next brace outside of strings. An entry has no nested objects, so a missing
+/// brace does not swallow the following lines.
+async fn read_object(lines: &mut Lines) -> Result<Vec<u8>, Error> {
+    let mut object = Vec::from_iter(lines.byte().await?);
+    loop {
+        let start = object.len();
+        let end = lines.read_until(|text| memchr3(b'"', b'{', b'}', text), &mut object).await?;
+        // The decoder's errors count bytes within one line.
+        object[start..].iter_mut().filter(|byte| byte.is_ascii_whitespace()).for_each(|byte| *byte = b' ');
+        object.extend(end);
+        if end != Some(b'"') || !read_string(lines, &mut object).await? {
+            return Ok(object);
+        }
+    }
+}
+
+/// Appends the rest of a string to `object`. Returns `false` if the line ends before the string.
+async fn read_string(lines: &mut Lines, object: &mut Vec<u8>) -> Result<bool, Error> {
+    loop {
+        let end = lines.read_until(|text| memchr3(b'"', b'\\', b'\n', text), object).await?;
+        object.extend(end.filter(|byte| *byte != b'\n'));
+        if end != Some(b'\\') {
+            return Ok(end == Some(b'"'));
+        }
+        let escaped = lines.byte().await?;
+        object.extend(escaped);
+        // The longest value can consist of escape sequences only.
+        lines.exempt(if escaped == Some(b'u') { 5 } else { 1 });
+        if object.len() > HIGHEST_MAX_FRAME_BYTES {
+            return Err(lines.error(&format!("longer than the limit of {HIGHEST_MAX_FRAME_BYTES} bytes with escapes")));
+        }
+    }
+}
+
+fn parse(object: &[u8]) -> Result<Entry, String> {
+    let entry = kvs_protocol::Entry::decode(object).map_err(|cause| {
+        let advice = if cause.starts_with("unknown field") {
+            "remove other fields with `jq -c '{key, value}'`, or convert a map of keys with `jq -c 'to_entries[]'`"
+        } else if cause.starts_with("invalid type") {
+            "key and value must be strings; convert them with `jq -c '(.key, .value) |= tostring'`"
+        } else {
+            EXPECTED
+        };
+        format!("{cause} of '{}'; {advice}", excerpt(object))
+    })?;
+    let expiry = entry.expires_at_ms.map_or(Expiry::Never, Expiry::At);
+    Ok(Entry { key: entry.key, value: entry.value.unwrap_or_default(), expiry })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_entry_can_expire() {
+        let entry = parse(b"{\"key\":\"k\",\"value\":\"v\",\"expiresAtMs\":7}").unwrap();
+        assert_eq!(entry.expiry, Expiry::At(7));
+    }
+}
