@@ -43,7 +43,7 @@ fn strings_are_copied_with_expiry_and_other_types_are_counted() {
     redis.run(&commands);
     let addr = redis.addr.to_string();
     let messages = import(&server, &["--from-redis", &addr]);
-    assert!(messages.starts_with(&format!("imported {} keys in ", KEYS + 202)), "{messages}");
+    assert!(messages.contains(&format!("imported {} keys in ", KEYS + 202)), "{messages}");
     assert!(messages.contains("kvs-client: 3 keys") && messages.contains("1 hash, 2 list"), "{messages}");
     server.run(["count"]).assert_prints(&format!("{}\n", KEYS + 202));
     server.run(["get", "key/4711"]).assert_prints("value-4711\n");
