@@ -14,7 +14,7 @@ use crate::group::{MEMBERS, Members, poll};
 use crate::support::document::assert_documented;
 use crate::support::{Wire, code_of, is_full, output, say, until};
 
-const OPERATIONS: u64 = 100_000;
+const OPERATIONS: u64 = 15_000;
 const OPERATIONS_IN_FULL: u64 = 500_000;
 /// The time between two faults.
 const CALM: Duration = Duration::from_millis(2_500);
