@@ -1,4 +1,4 @@
-# shellcheck shell=bash
+# shellcheck shell=bash disable=SC2154 # lib.sh sets the variables
 # Builds a container image without a daemon or a registry. Its archive is both an OCI and a Docker archive.
 #
 # Invariants: the build is reproducible, because the archive contains no timestamps or host names. buildah's temporary
