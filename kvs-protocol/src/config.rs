@@ -21,7 +21,7 @@ pub const ADMIN_PORT: u16 = 9090;
 
 /// The settings of a configuration file. Flags and `KVS_*` environment variables override them.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "YAML lines such as `addr: 127.0.0.1:4000`")]
 pub struct ServerConfig {
     /// Address for client connections; default 127.0.0.1:4000. A host name is resolved when the file is parsed.
     #[serde(default, deserialize_with = "values::address", skip_serializing_if = "Option::is_none")]

@@ -11,6 +11,7 @@ write_help() { # prefix
     "$1/bin/$program" completion zsh >"$share/zsh/site-functions/_$program"
     "$1/bin/$program" completion fish >"$share/fish/vendor_completions.d/$program.fish"
   done
+  cp "$share"/man/man1/{kvs-client-kubectl,kubectl-kvs}.1
 }
 
 write_tarball() {

@@ -98,10 +98,13 @@ async fn read_string(lines: &mut Lines, object: &mut Vec<u8>) -> Result<bool, Er
 
 fn parse(object: &[u8]) -> Result<Entry, String> {
     let entry = kvs_protocol::Entry::decode(object).map_err(|cause| {
+        // `arrays[] // .` takes arrays as well as lines. `values` drops a missing field instead of converting its null.
         let advice = if cause.starts_with("unknown field") {
-            "remove other fields with `jq -c '{key, value}'`, or convert a map of keys with `jq -c 'to_entries[]'`"
+            "keep only key and value with `jq -c 'arrays[] // . | {key: (.key // .Key), value: (.value // .Value)}'`, \
+             or convert a map of keys with `jq -c 'to_entries[]'`"
         } else if cause.starts_with("invalid type") {
-            "key and value must be strings; convert them with `jq -c '(.key, .value) |= tostring'`"
+            "key and value must be strings; convert them with \
+             `jq -c 'arrays[] // . | (.key, .value | values) |= tostring'`"
         } else {
             EXPECTED
         };
@@ -119,5 +122,19 @@ mod tests {
     fn an_entry_can_expire() {
         let entry = parse(b"{\"key\":\"k\",\"value\":\"v\",\"expiresAtMs\":7}").unwrap();
         assert_eq!(entry.expiry, Expiry::At(7));
+    }
+
+    #[test]
+    fn the_advised_commands_convert_lines_and_arrays() {
+        for object in [r#"{"key":"k","value":"5","note":1}"#, r#"{"Key":"k","Value":"5"}"#, r#"{"key":"k","value":5}"#]
+        {
+            let message = parse(object.as_bytes()).err().expect("the object is refused");
+            let command = message.split('`').find(|part| part.starts_with("jq ")).unwrap();
+            for file in [object.to_owned(), format!("[{object}]")] {
+                let line = format!("echo '{file}' | {command}");
+                let converted = std::process::Command::new("sh").args(["-c", &line]).output().unwrap().stdout;
+                assert_eq!(String::from_utf8_lossy(&converted), "{\"key\":\"k\",\"value\":\"5\"}\n", "{line}");
+            }
+        }
     }
 }

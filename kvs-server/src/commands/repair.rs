@@ -96,6 +96,10 @@ impl Repair {
             writeln!(out, "{}", to_json(&report)).map_err(stdout_error)?;
         } else {
             print(out, &plan, to, repaired).map_err(stdout_error)?;
+            if self.replace && repaired.is_some() {
+                writeln!(out, "the damaged data is kept in {}.damaged", data_dir.components().as_path().display())
+                    .map_err(stdout_error)?;
+            }
         }
         if let Some(path) = &self.termination_log
             && let Err(error) = std::fs::write(path, report.within(TERMINATION_MESSAGE_LIMIT_BYTES))
