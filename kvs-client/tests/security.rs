@@ -257,6 +257,12 @@ fn credentials_come_from_the_secrets_of_a_store() {
         ask(&["set", "k", "v"]).assert_prints("");
         ask(&["get", "k"]).assert_prints("v\n");
     }
+    // Without a CA, the client trusts the certificate in the Secret, and no other certificate of its CA.
+    cluster.state().secrets.insert("orders-tls".into(), fields([("tls.crt", text("client.crt"))]));
+    assert!(ask(&["get", "k"]).assert_fails(4).contains("certificate"));
+    cluster.state().secrets.insert("orders-tls".into(), fields([("tls.crt", text("server.crt"))]));
+    ask(&["get", "k"]).assert_prints("v\n");
+    assert!(ask(&["get", "k", "--tls-server-name", "another.example"]).assert_fails(4).contains("certificate"));
     cluster.state().secrets.insert("orders-auth".into(), fields([("tokens.yaml", format!("{CANARY} twice"))]));
     let wrong = ask(&["get", "k"]);
     assert!(!wrong.assert_fails(8).contains(CANARY), "{}", wrong.errors);

@@ -1,9 +1,11 @@
 //! Opens a client connection over plain TCP or TLS, and authenticates it with a token. Reads the PEM files that the
 //! caller names.
 //!
-//! Invariants: with TLS, a server is accepted only if its certificate has the expected name and is signed by one of the
-//! caller's CAs, and the token is sent only after that check. Without TLS, the token is sent unencrypted. A token is
-//! never printed.
+//! Invariants: with TLS, a server is accepted only if its certificate has the expected name and is one of the caller's
+//! certificates or signed by one, and the token is sent only after that check. Without TLS, the token is sent
+//! unencrypted. A token is never printed.
+
+mod verifier;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -11,13 +13,15 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use rustls::ClientConfig;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use rustls::{ClientConfig, RootCertStore};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
+
+use verifier::Verifier;
 
 use crate::client::{Client, ClientError};
 use crate::request::Token;
@@ -83,13 +87,10 @@ impl ClientTls {
     /// # Errors
     /// Can return any [`TlsError`] except `File`.
     pub fn from_pem(ca_certificates: &[u8], identity: Option<(&[u8], &[u8])>) -> Result<Self, TlsError> {
-        let mut roots = RootCertStore::empty();
-        for certificate in certificates("the CA certificate", ca_certificates)? {
-            roots.add(certificate)?;
-        }
         let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let verifier = Verifier::new(certificates("the CA certificate", ca_certificates)?, Arc::clone(&provider))?;
         let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
-        let builder = builder.with_root_certificates(roots);
+        let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
         let config = match identity {
             None => builder.with_no_client_auth(),
             Some((certificate, key)) => {

@@ -47,7 +47,9 @@ pub(super) async fn read(cluster: &Cluster, store: &Value, flags: &Security) -> 
         let secret = get(cluster, &name).await?;
         let field = |key: &str| field(cluster, &name, &secret, key);
         secrets.identity = if is_mutual { Some((field("tls.crt")?, field("tls.key")?)) } else { None };
-        secrets.ca_certificates = Some(field("ca.crt")?);
+        // `kubectl create secret tls` and ACME issuers write no CA. The client then trusts the certificate itself.
+        let authorities = field("ca.crt").ok().filter(|pem| !pem.is_empty());
+        secrets.ca_certificates = Some(authorities.map_or_else(|| field("tls.crt"), Ok)?);
     }
     if let Some((name, key)) = token.filter(|_| flags.token_file.is_none()) {
         let token = field(cluster, &name, &get(cluster, &name).await?, &key)?;
