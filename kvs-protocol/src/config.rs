@@ -127,6 +127,9 @@ pub struct ReplicationConfig {
     /// and elections grow with it.
     #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
     pub round_trip_ms: Option<u64>,
+    /// The domain in which the members are looked up, in place of the domain in their addresses.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub domain: Option<String>,
 }
 
 /// A list of addresses. It is serialized as a comma-separated string.

@@ -59,12 +59,19 @@ impl Member {
     /// # Errors
     /// As [`KvStore::open_with`](kvs_engine::KvStore::open_with), and I/O errors if the address can't be used or the
     /// data can't be trusted.
-    pub(crate) async fn open(directory: &Path, options: &Options, group: Group, timing: Timing) -> Result<Self> {
+    pub(crate) async fn open(
+        directory: &Path,
+        options: &Options,
+        group: Group,
+        timing: Timing,
+        domain: Option<String>,
+    ) -> Result<Self> {
         let Group { members, own: address, secrets, is_founded } = group;
         let raft = directory.join(DIRECTORY);
         let security = Security::new(&secrets).map_err(failed("securing", &raft))?;
         let (clock, liveness, metrics) = (options.clock.clone(), Liveness::new(timing), OnceLock::new());
-        let own = Arc::new(LocalMember { address, security, members, is_founded, timing, clock, liveness, metrics });
+        let own =
+            Arc::new(LocalMember { address, security, members, is_founded, domain, timing, clock, liveness, metrics });
         let network = Network::open(&own);
         // Ask before listening. Otherwise members that start together would wait for each other's responses.
         let lead = if raft.exists() { rebuild::ask_leader(&network).await } else { None };

@@ -5,13 +5,13 @@
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use kvs_engine::log::FramedLog;
 use kvs_engine::{KvStore, KvsEngine as _, Result};
 use socket2::{SockRef, TcpKeepalive};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
 pub(crate) type Runtime = openraft::impls::TokioRuntime;
 pub(crate) type Stream = TcpStream;
@@ -22,6 +22,9 @@ pub(crate) type Endpoint = Vec<SocketAddr>;
 const KEEPALIVE: Duration = Duration::from_secs(10);
 /// A connection breaks if the other machine does not acknowledge a packet for this long.
 const TCP_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The maximum number of connections of other members that wait to be accepted.
+const BACKLOG: u32 = 128;
 
 /// A random number from 1 to 2^53 - 1. Every JSON parser represents numbers in this range exactly.
 pub(crate) fn random() -> u64 {
@@ -88,13 +91,26 @@ fn configured(stream: TcpStream) -> io::Result<Stream> {
 pub(crate) struct Listener(TcpListener);
 
 impl Listener {
-    /// Listens on `address`. If `address` has a host name other than `localhost`, listens on all IPv4 interfaces,
-    /// because the name may not resolve yet.
+    /// Listens on `address`. If `address` has a host name other than `localhost`, listens on all IPv4 and IPv6
+    /// interfaces, because the name may not resolve yet.
     pub(crate) async fn bind(address: &str) -> io::Result<Self> {
         let (host, port) = address.rsplit_once(':').unwrap_or_default();
-        let ip = if host.eq_ignore_ascii_case("localhost") { Ipv4Addr::LOCALHOST } else { Ipv4Addr::UNSPECIFIED };
-        let own = address.parse().unwrap_or_else(|_| SocketAddr::from((ip, port.parse().unwrap_or_default())));
-        TcpListener::bind(own).await.map(Self)
+        let port: u16 = port.parse().unwrap_or_default();
+        let listener = match address.parse::<SocketAddr>() {
+            Ok(own) => TcpListener::bind(own).await,
+            Err(_) if host.eq_ignore_ascii_case("localhost") => TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await,
+            Err(_) => match TcpSocket::new_v6() {
+                Ok(socket) => {
+                    SockRef::from(&socket).set_only_v6(false)?;
+                    socket.set_reuseaddr(true)?;
+                    socket.bind((Ipv6Addr::UNSPECIFIED, port).into())?;
+                    socket.listen(BACKLOG)
+                }
+                // The kernel has no IPv6.
+                Err(_) => TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await,
+            },
+        };
+        listener.map(Self)
     }
 
     pub(crate) async fn accept(&mut self) -> io::Result<Stream> {

@@ -61,10 +61,26 @@ impl ReplicatedStore {
         group: Group,
         round_trip: Duration,
     ) -> Result<Self> {
+        Self::open_in_domain(directory, options, group, round_trip, None)
+    }
+
+    /// Like [`open_with_round_trip`](Self::open_with_round_trip). The members are looked up in `domain`, in place of
+    /// the domain in their addresses.
+    ///
+    /// # Errors
+    /// As [`open`](Self::open).
+    #[doc(hidden)]
+    pub fn open_in_domain(
+        directory: &Path,
+        options: Options,
+        group: Group,
+        round_trip: Duration,
+        domain: Option<String>,
+    ) -> Result<Self> {
         let (sender, started) = mpsc::channel();
         let directory = directory.to_owned();
         let serve = async move {
-            match start(&directory, &options, group, Timing { round_trip }).await {
+            match start(&directory, &options, group, Timing { round_trip }, domain).await {
                 Ok((node, listener)) => {
                     let _ = sender.send(Ok(Arc::clone(&node)));
                     run(node, listener).await;
@@ -149,8 +165,14 @@ impl ReplicatedStore {
     }
 }
 
-async fn start(directory: &Path, options: &Options, group: Group, timing: Timing) -> Result<(Arc<Node>, Listener)> {
-    let Member { frontend, own, network, listener } = Member::open(directory, options, group, timing).await?;
+async fn start(
+    directory: &Path,
+    options: &Options,
+    group: Group,
+    timing: Timing,
+    domain: Option<String>,
+) -> Result<(Arc<Node>, Listener)> {
+    let Member { frontend, own, network, listener } = Member::open(directory, options, group, timing, domain).await?;
     fail_on_panic(&frontend.store.local);
     Ok((Node::start(frontend, own, network).await.map_err(not_started)?, listener))
 }

@@ -50,7 +50,7 @@ use crate::pool::{ChosenPool, PoolOptions};
 use crate::responses::commit_groups::CommitGroups;
 use crate::settings::Settings;
 use crate::settings::reload::{Reloader, Source};
-use crate::socket::listen;
+use crate::socket::{address_in_pod, listen};
 use crate::store::Store;
 
 use descriptors::connections_allowed;
@@ -110,7 +110,8 @@ impl Server {
             .enable_all()
             .build()
             .map_err(|source| ServerError::io("cannot start the threads for sockets", source))?;
-        let (listener, addr) = listen(&runtime, settings.addr, "--addr")?;
+        let in_pod = |addr| address_in_pod(addr, settings.store.as_deref());
+        let (listener, addr) = listen(&runtime, in_pod(settings.addr), "--addr")?;
         let labels = Labels { engine, pool: settings.pool, sync: settings.sync };
         let metrics = Arc::new(Metrics::new(labels, connections_allowed(settings.limits.connections)));
         let mut reloader = Reloader::default();
@@ -124,7 +125,7 @@ impl Server {
             started: Instant::now(),
             open: OnceLock::new(),
         });
-        let admin = settings.admin_addr.map(|addr| Admin::start(addr, Arc::clone(&state))).transpose()?;
+        let admin = settings.admin_addr.map(|addr| Admin::start(in_pod(addr), Arc::clone(&state))).transpose()?;
         let commit_groups = Arc::default();
         Ok(Self { settings, write_coalescer, commit_groups, runtime, listener, state, checks, reloader, admin })
     }

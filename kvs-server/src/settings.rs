@@ -201,12 +201,15 @@ impl Settings {
                 client_certificates: clients.as_ref().map(|(_, mode)| *mode),
             }),
             replication: self.replication.as_ref().map(
-                |ReplicationSettings { members, own, secret_file, is_founded, round_trip_ms }| ReplicationConfig {
-                    members: Some(MemberList(members.clone())),
-                    own: Some(own.clone()),
-                    secret_file: secret_file.as_ref().map(name),
-                    founded: Some(*is_founded),
-                    round_trip_ms: Some(round_trip_ms.unwrap_or(DEFAULT_ROUND_TRIP_MS)),
+                |ReplicationSettings { members, own, secret_file, is_founded, round_trip_ms, domain }| {
+                    ReplicationConfig {
+                        members: Some(MemberList(members.clone())),
+                        own: Some(own.clone()),
+                        secret_file: secret_file.as_ref().map(name),
+                        founded: Some(*is_founded),
+                        round_trip_ms: Some(round_trip_ms.unwrap_or(DEFAULT_ROUND_TRIP_MS)),
+                        domain: domain.clone(),
+                    }
                 },
             ),
             limits: Some(LimitsConfig {

@@ -1,6 +1,6 @@
 //! Listens on a TCP address and accepts connections, for the client port and the admin port.
 
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
@@ -12,6 +12,23 @@ use crate::limits::{
     RECEIVE_BUFFER_BYTES, SEND_BUFFER_BYTES, UNSENT_BYTES,
 };
 use crate::metrics::ListenerMetrics;
+
+/// Returns `[::]` in place of `0.0.0.0` for the server of a KvsStore, because its pod may have only an IPv6 address.
+/// The operator can't configure `[::]` itself: it does not know whether the node's kernel has IPv6.
+pub(crate) fn address_in_pod(addr: SocketAddr, store: Option<&str>) -> SocketAddr {
+    let is_widened = store.is_some() && addr.ip() == Ipv4Addr::UNSPECIFIED && accepts_both_families();
+    if is_widened { (Ipv6Addr::UNSPECIFIED, addr.port()).into() } else { addr }
+}
+
+/// Whether the kernel has IPv6 sockets, and lets them accept IPv4 connections too.
+fn accepts_both_families() -> bool {
+    TcpSocket::new_v6().and_then(|socket| SockRef::from(&socket).only_v6()).is_ok_and(|is_only_v6| !is_only_v6)
+}
+
+/// Converts the IPv6 form in which a socket for both families reports an IPv4 address.
+pub(crate) fn canonical(addr: SocketAddr) -> SocketAddr {
+    (addr.ip().to_canonical(), addr.port()).into()
+}
 
 /// Listens on an address. Returns the actual address, because port 0 selects a free port.
 pub(crate) fn listen(
@@ -57,6 +74,26 @@ pub(crate) async fn accept(listener: &TcpListener, metrics: &ListenerMetrics) ->
                 tokio::time::sleep(retry).await;
                 retry = (retry * 2).min(ACCEPT_RETRY_LAST);
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::{IpAddr, TcpStream};
+
+    use super::*;
+
+    #[test]
+    fn only_the_server_of_a_store_widens_its_address_to_ipv6() {
+        let (any, loopback) = ((Ipv4Addr::UNSPECIFIED, 0).into(), (Ipv4Addr::LOCALHOST, 0).into());
+        assert_eq!((address_in_pod(any, None), address_in_pod(loopback, Some("shop/orders"))), (any, loopback));
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build().unwrap();
+        let (_listener, addr) = listen(&runtime, address_in_pod(any, Some("shop/orders")), "--addr").unwrap();
+        // Check each family that this machine has.
+        for ip in [IpAddr::from(Ipv4Addr::LOCALHOST), Ipv6Addr::LOCALHOST.into()] {
+            let has_family = std::net::TcpListener::bind((ip, 0)).is_ok();
+            assert_eq!(TcpStream::connect((ip, addr.port())).is_ok(), has_family, "{ip}");
         }
     }
 }

@@ -4,6 +4,7 @@
 //! DNS is slow or down. At most one lookup is in progress for each member.
 
 use std::io;
+use std::net::SocketAddr;
 
 use futures::future::{BoxFuture, pending};
 use serde::Serialize;
@@ -74,7 +75,8 @@ impl Dialer {
             opened.map(|(connection, hello)| (connection, hello, endpoint))
         };
         let mut attempt = Box::pin(open(known.clone()));
-        let looking_up = lookup.get_or_insert_with(|| Box::pin(platform::resolve(address.clone())));
+        let looking_up =
+            lookup.get_or_insert_with(|| Box::pin(platform::resolve(in_domain(address, own.domain.as_deref()))));
         let found = tokio::select! {
             biased;
             found = timeout(own.timing.patience(), looking_up) => found,
@@ -90,5 +92,25 @@ impl Dialer {
             Err(error) if known.is_some() => attempt.await.map_err(|_| Unreachable::unresolved(address, &error)),
             Err(error) => Err(Unreachable::unresolved(address, &error)),
         }
+    }
+}
+
+/// Replaces the domain in the host name of `address`. An IP address has no domain.
+fn in_domain(address: &str, domain: Option<&str>) -> String {
+    match domain.zip(address.rsplit_once(':')).filter(|_| address.parse::<SocketAddr>().is_err()) {
+        Some((domain, (host, port))) => format!("{}.{domain}:{port}", host.split('.').next().unwrap_or_default()),
+        None => address.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_domain_replaces_that_of_a_host_name() {
+        assert_eq!(in_domain("db-1.old.example:4001", Some("new.example")), "db-1.new.example:4001");
+        assert_eq!(in_domain("db-1.old.example:4001", None), "db-1.old.example:4001");
+        assert_eq!(in_domain("10.0.0.1:4001", Some("new.example")), "10.0.0.1:4001");
     }
 }

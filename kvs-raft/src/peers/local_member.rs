@@ -19,6 +19,8 @@ pub(crate) struct LocalMember {
     pub(crate) members: Vec<String>,
     /// See [`Group::is_founded`](crate::Group::is_founded).
     pub(crate) is_founded: bool,
+    /// The domain in which the members are looked up, in place of the domain in their addresses.
+    pub(crate) domain: Option<String>,
     pub(crate) timing: Timing,
     /// The clock by which keys expire.
     pub(crate) clock: Clock,

@@ -97,7 +97,7 @@ impl Servers {
             Options { segment_bytes: 64 * 1024, compaction_threshold_bytes: u64::MAX, clock, ..Options::default() };
         let started = process.run(async {
             let Member { frontend, own, network, listener } =
-                Member::open(&self.data(machine), &options, group, timing).await?;
+                Member::open(&self.data(machine), &options, group, timing, None).await?;
             platform::sync_store(&frontend.store.get()).unwrap();
             process.synced_sequence.store(frontend.log.last_sequence(), Ordering::Relaxed);
             let node = Node::start(frontend, own, network).await.unwrap();

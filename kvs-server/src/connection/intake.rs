@@ -22,6 +22,7 @@ use super::close_reason::CloseReason;
 use super::reader::Received;
 use crate::operation::OperationName;
 use crate::responses::pending::ResponseFormat;
+use crate::socket::canonical;
 
 /// If the undecoded input exceeds this size in bytes, the thread first commits the writes that it has already enqueued
 /// in the engine. Decoding that much input would delay their commit for too long.
@@ -145,6 +146,7 @@ impl Intake {
     pub(super) fn accept_requests(&mut self, buffers: &mut Buffers, socket: Option<&TcpStream>, now: Instant) -> bool {
         let decoder = || {
             let addresses = socket.and_then(|socket| socket.peer_addr().ok().zip(socket.local_addr().ok()));
+            let addresses = addresses.map(|(peer, own)| (canonical(peer), canonical(own)));
             let resp_client = self.client.shared.resp_clients.add(addresses);
             buffers.writer.use_resp(Replies::of_client(Arc::clone(&resp_client)));
             Decoder::of_client(resp_client)

@@ -65,5 +65,5 @@ pub(super) fn abandon_responses(client: &Client, buffers: &Buffers, socket: Opti
 }
 
 fn address(socket: Option<&TcpStream>) -> Option<String> {
-    socket?.peer_addr().ok().map(|addr| addr.to_string())
+    socket?.peer_addr().ok().map(|addr| crate::socket::canonical(addr).to_string())
 }

@@ -102,10 +102,10 @@ fn open_member(path: &Path, options: Options, settings: &ReplicationSettings) ->
         #[serde(flatten)]
         health: kvs_raft::Health,
     }
-    let ReplicationSettings { members, own, is_founded, .. } = settings.clone();
+    let ReplicationSettings { members, own, is_founded, domain, .. } = settings.clone();
     let group = kvs_raft::Group { members, own, secrets: settings.secrets()?, is_founded };
     let round_trip = Duration::from_millis(settings.round_trip_ms.unwrap_or(crate::settings::DEFAULT_ROUND_TRIP_MS));
-    let member = kvs_raft::ReplicatedStore::open_with_round_trip(path, options, group, round_trip)?;
+    let member = kvs_raft::ReplicatedStore::open_in_domain(path, options, group, round_trip, domain)?;
     let store = Arc::new(member.clone());
     let source = move || {
         let identity = member.received_identity().and_then(|text| serde_json::from_slice::<Identity>(&text).ok());

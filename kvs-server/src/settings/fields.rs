@@ -136,6 +136,12 @@ pub const FIELDS: &[Field] = &[
         "the longest usual round trip between members; higher values make elections wait longer",
     )
     .within(1, 1_000),
+    fixed(
+        "replication.domain",
+        "DOMAIN",
+        "none",
+        "domain in which the members are looked up, in place of the domain in their addresses; for a group that has moved as a whole",
+    ),
     fixed("limits.connections", "N", "10000", "maximum number of client connections; further clients wait in the listen backlog").within(1, 1 << 20),
     reloads("limits.pipelineRequests", "N", "1024", "maximum number of pending requests per connection").within(1, 1 << 20),
     reloads(
@@ -296,6 +302,7 @@ mod tests {
                 members: Some(MemberList(vec!["127.0.0.1:1".into()])),
                 own: Some("127.0.0.1:1".into()),
                 secret_file: Some("s".into()),
+                domain: Some("example".into()),
                 ..ReplicationConfig::default()
             }),
             limits: Some(LimitsConfig::default()),

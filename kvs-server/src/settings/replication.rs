@@ -28,6 +28,8 @@ pub struct ReplicationSettings {
     pub is_founded: bool,
     /// The longest usual round trip between members, in milliseconds; `None` for the default.
     pub round_trip_ms: Option<u64>,
+    /// The domain in which the members are looked up, in place of the domain in their addresses.
+    pub domain: Option<String>,
 }
 
 #[cfg(feature = "replication")]
@@ -55,7 +57,7 @@ impl ReplicationSettings {
 
 /// Converts and validates the replication settings. The error describes the invalid setting.
 pub(super) fn replication_settings(config: ReplicationConfig) -> Result<Option<ReplicationSettings>, String> {
-    let ReplicationConfig { members, own, secret_file, founded, round_trip_ms } = config;
+    let ReplicationConfig { members, own, secret_file, founded, round_trip_ms, domain } = config;
     let Some(MemberList(members)) = members else {
         // The round trip is allowed alone, so that it can be set before a store has several members.
         if own.is_none() && secret_file.is_none() && founded.is_none() {
@@ -80,7 +82,14 @@ pub(super) fn replication_settings(config: ReplicationConfig) -> Result<Option<R
         }
     }
     let own = own.map_or_else(|| member_with_host_name(&members, &host_name()), Ok)?;
-    Ok(Some(ReplicationSettings { members, own, secret_file, is_founded: founded == Some(true), round_trip_ms }))
+    Ok(Some(ReplicationSettings {
+        members,
+        own,
+        secret_file,
+        is_founded: founded == Some(true),
+        round_trip_ms,
+        domain,
+    }))
 }
 
 /// The name of this machine, without its domain.
