@@ -58,6 +58,10 @@ spec:
             description: Desired state of the KvsStore. All fields are optional.
             properties:
               auth:
+                anyOf:
+                - required:
+                  - mode
+                - maxProperties: 0
                 description: 'Authentication of clients. Unset: every client that can reach the store can read and write all keys.'
                 properties:
                   mode:
@@ -89,12 +93,10 @@ spec:
                     - key
                     - name
                     type: object
-                required:
-                - mode
                 type: object
                 x-kubernetes-validations:
                 - message: 'auth.tokenSecretRef is required when auth.mode is Token: name a Secret of this namespace and a key of it'
-                  rule: self.mode != 'Token' || has(self.tokenSecretRef)
+                  rule: '!has(self.mode) || self.mode != ''Token'' || has(self.tokenSecretRef)'
               bootstrap:
                 description: Backup to restore into a new store. Immutable.
                 properties:
@@ -140,6 +142,22 @@ spec:
                 x-kubernetes-validations:
                 - message: bootstrap must have either backupRef or persistentVolumeClaim
                   rule: has(self.backupRef) != has(self.persistentVolumeClaim)
+              commonMetadata:
+                description: Labels and annotations of all objects that the operator creates for the store. A change restarts the server.
+                properties:
+                  annotations:
+                    additionalProperties:
+                      type: string
+                    description: Annotations of all objects.
+                    maxProperties: 64
+                    type: object
+                  labels:
+                    additionalProperties:
+                      type: string
+                    description: Labels of all objects. You can't set the operator's own labels.
+                    maxProperties: 64
+                    type: object
+                type: object
               desiredState:
                 default: Running
                 description: Running, or Hibernated to delete the pods and keep the data.
@@ -179,17 +197,17 @@ spec:
                   cacheCapacity:
                     description: Size of the page cache, for example 256Mi. Only for engine sled. Defaults to 64Mi.
                     maxLength: 20
-                    type: string
+                    x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: engineConfig.cacheCapacity must be a quantity of 1Mi to 1Ti, such as 256Mi
-                      rule: isQuantity(self) && quantity(self).compareTo(quantity('1Mi')) >= 0 && quantity(self).compareTo(quantity('1Ti')) <= 0
+                      rule: '(self != string(self) || isQuantity(self)) && (self == string(self) ? quantity(self) : quantity(''0'').add(self)).compareTo(quantity(''1Mi'')) >= 0 && (self == string(self) ? quantity(self) : quantity(''0'').add(self)).compareTo(quantity(''1Ti'')) <= 0'
                   compactionThreshold:
                     description: Reclaimable space in the log that triggers a compaction, for example 1Mi. Only for engine kvs.
                     maxLength: 20
-                    type: string
+                    x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: engineConfig.compactionThreshold must be a positive quantity of bytes, such as 1Mi
-                      rule: isQuantity(self) && quantity(self).isGreaterThan(quantity('0'))
+                      rule: '(self != string(self) || isQuantity(self)) && (self == string(self) ? quantity(self) : quantity(''0'').add(self)).isGreaterThan(quantity(''0''))'
                   syncPolicy:
                     description: Controls how soon writes become durable.
                     properties:
@@ -219,7 +237,6 @@ spec:
               image:
                 description: Server image with a tag or a digest. Defaults to the image of the operator's version.
                 maxLength: 512
-                minLength: 1
                 type: string
               imagePullPolicy:
                 description: Image pull policy. Defaults to Always for the tag `latest` or no tag, otherwise to IfNotPresent.
@@ -244,6 +261,91 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+              limits:
+                description: Limits for clients. Unset fields have the server's defaults. A change restarts the server.
+                properties:
+                  authDeadlineMs:
+                    description: Maximum time for a client to authenticate, in milliseconds.
+                    format: int32
+                    maximum: 3600000
+                    minimum: 100
+                    type: integer
+                  connections:
+                    description: Maximum number of client connections of each member.
+                    format: int32
+                    maximum: 1048576
+                    minimum: 1
+                    type: integer
+                  drainDeadlineMs:
+                    description: Maximum time to wait for pending requests at shutdown, in milliseconds. The pod's grace period is 60 s.
+                    format: int32
+                    maximum: 3600000
+                    minimum: 100
+                    type: integer
+                  frameDeadlineMs:
+                    description: Maximum time between the first and the last byte of a request, in milliseconds.
+                    format: int32
+                    maximum: 3600000
+                    minimum: 100
+                    type: integer
+                  handshakeDeadlineMs:
+                    description: Maximum time for a TLS handshake, in milliseconds.
+                    format: int32
+                    maximum: 3600000
+                    minimum: 100
+                    type: integer
+                  idleDeadlineMs:
+                    description: 'Time after which an idle client is disconnected, in milliseconds: at least 100, or 0 for no limit.'
+                    format: int32
+                    maximum: 604800000
+                    minimum: 0
+                    type: integer
+                  inFlightBytes:
+                    description: Memory for large requests and responses of all connections. The largest request must fit.
+                    maxLength: 20
+                    x-kubernetes-int-or-string: true
+                    x-kubernetes-validations:
+                    - message: limits.inFlightBytes must be a quantity of 1 to 1Ti, such as 256Mi
+                      rule: '(self != string(self) || isQuantity(self)) && (self == string(self) ? quantity(self) : quantity(''0'').add(self)).compareTo(quantity(''1'')) >= 0 && (self == string(self) ? quantity(self) : quantity(''0'').add(self)).compareTo(quantity(''1Ti'')) <= 0'
+                  outputBytes:
+                    description: Size of a connection's unread responses above which its further requests wait, 4Ki to 1Gi.
+                    maxLength: 20
+                    x-kubernetes-int-or-string: true
+                    x-kubernetes-validations:
+                    - message: limits.outputBytes must be a quantity of 4Ki to 1Gi, such as 4Mi
+                      rule: '(self != string(self) || isQuantity(self)) && (self == string(self) ? quantity(self) : quantity(''0'').add(self)).compareTo(quantity(''4Ki'')) >= 0 && (self == string(self) ? quantity(self) : quantity(''0'').add(self)).compareTo(quantity(''1Gi'')) <= 0'
+                  pipelineBytes:
+                    description: Maximum size of the keys and values in a connection's pending requests, 4Ki to 1Gi.
+                    maxLength: 20
+                    x-kubernetes-int-or-string: true
+                    x-kubernetes-validations:
+                    - message: limits.pipelineBytes must be a quantity of 4Ki to 1Gi, such as 4Mi
+                      rule: '(self != string(self) || isQuantity(self)) && (self == string(self) ? quantity(self) : quantity(''0'').add(self)).compareTo(quantity(''4Ki'')) >= 0 && (self == string(self) ? quantity(self) : quantity(''0'').add(self)).compareTo(quantity(''1Gi'')) <= 0'
+                  pipelineRequests:
+                    description: Maximum number of pending requests per connection.
+                    format: int32
+                    maximum: 1048576
+                    minimum: 1
+                    type: integer
+                  queueJobs:
+                    description: Maximum number of jobs that wait for a worker of the thread pool.
+                    format: int32
+                    maximum: 1048576
+                    minimum: 1
+                    type: integer
+                  slowRequestMs:
+                    description: Duration above which a request is listed in the slow log, in milliseconds.
+                    format: int32
+                    maximum: 3600000
+                    minimum: 1
+                    type: integer
+                  writeDeadlineMs:
+                    description: Maximum time for a client to read its responses, in milliseconds.
+                    format: int32
+                    maximum: 3600000
+                    minimum: 100
+                    type: integer
+                type: object
               logging:
                 default:
                   format: auto
@@ -269,6 +371,13 @@ spec:
                     - trace
                     type: string
                 type: object
+              maxValueBytes:
+                description: Maximum size of a value, up to 64Mi. Defaults to 1Mi. A change restarts the server.
+                maxLength: 20
+                x-kubernetes-int-or-string: true
+                x-kubernetes-validations:
+                - message: maxValueBytes must be a quantity of 1 to 64Mi, such as 8Mi
+                  rule: '(self != string(self) || isQuantity(self)) && (self == string(self) ? quantity(self) : quantity(''0'').add(self)).compareTo(quantity(''1'')) >= 0 && (self == string(self) ? quantity(self) : quantity(''0'').add(self)).compareTo(quantity(''64Mi'')) <= 0'
               monitoring:
                 default:
                   podMonitor: Auto
@@ -430,6 +539,11 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                 type: object
+              readyWhenHibernated:
+                description: |-
+                  Whether the condition Ready is True while the store is hibernated. Helm and Flux wait for that condition, so the
+                  default is true for a store with their labels, and false otherwise.
+                type: boolean
               reconcilePolicy:
                 default: Managed
                 description: Managed, or Paused to stop the operator from changing the store's objects. The status stays current.
@@ -467,16 +581,26 @@ spec:
                   limits:
                     additionalProperties:
                       maxLength: 32
-                      pattern: ^[0-9]+(\.[0-9]+)?(m|k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei|[eE][0-9]{1,2})?$
-                      x-kubernetes-int-or-string: true
+                      not:
+                        maxLength: 0
+                        maximum: 0
+                        minLength: 1
+                        minimum: 1
+                      pattern: ^([0-9]*\.)?[0-9]+(m|k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei|[eE][0-9]{1,2})?$
+                      x-kubernetes-preserve-unknown-fields: true
                     description: Resource limits.
                     maxProperties: 16
                     type: object
                   requests:
                     additionalProperties:
                       maxLength: 32
-                      pattern: ^[0-9]+(\.[0-9]+)?(m|k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei|[eE][0-9]{1,2})?$
-                      x-kubernetes-int-or-string: true
+                      not:
+                        maxLength: 0
+                        maximum: 0
+                        minLength: 1
+                        minimum: 1
+                      pattern: ^([0-9]*\.)?[0-9]+(m|k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei|[eE][0-9]{1,2})?$
+                      x-kubernetes-preserve-unknown-fields: true
                     description: 'Resource requests, for example {cpu: 500m, memory: 512Mi}.'
                     maxProperties: 16
                     type: object
@@ -500,7 +624,6 @@ spec:
                   priorityClassName:
                     description: Priority class of the pods.
                     maxLength: 253
-                    minLength: 1
                     type: string
                   spread:
                     default: Preferred
@@ -649,6 +772,24 @@ spec:
                     - Cluster
                     - Local
                     type: string
+                  ipFamilyPolicy:
+                    description: ipFamilyPolicy of the Service. Defaults to SingleStack.
+                    enum:
+                    - SingleStack
+                    - PreferDualStack
+                    - RequireDualStack
+                    type: string
+                  labels:
+                    additionalProperties:
+                      type: string
+                    description: Labels of the Service.
+                    maxProperties: 64
+                    type: object
+                  loadBalancerClass:
+                    description: loadBalancerClass of the Service. Kubernetes allows a change only together with a change of the type.
+                    maxLength: 317
+                    minLength: 1
+                    type: string
                   loadBalancerSourceRanges:
                     description: Client addresses that the load balancer accepts, for example 192.168.0.0/16. Defaults to all.
                     items:
@@ -657,6 +798,12 @@ spec:
                       type: string
                     maxItems: 64
                     type: array
+                  nodePort:
+                    description: Port of the store on each node. By default, Kubernetes chooses a free port.
+                    format: int32
+                    maximum: 65535
+                    minimum: 1
+                    type: integer
                   port:
                     description: Port of the Service. Defaults to 4000. The pods always listen on port 4000.
                     format: int32
@@ -677,6 +824,10 @@ spec:
                   rule: '!has(self.externalTrafficPolicy) || has(self.type) && self.type != ''ClusterIP'''
                 - message: service.loadBalancerSourceRanges needs service.type LoadBalancer
                   rule: '!has(self.loadBalancerSourceRanges) || has(self.type) && self.type == ''LoadBalancer'''
+                - message: service.loadBalancerClass needs service.type LoadBalancer
+                  rule: '!has(self.loadBalancerClass) || has(self.type) && self.type == ''LoadBalancer'''
+                - message: service.nodePort needs service.type NodePort or LoadBalancer
+                  rule: '!has(self.nodePort) || has(self.type) && self.type != ''ClusterIP'''
               storage:
                 default:
                   retentionPolicy:
@@ -684,6 +835,14 @@ spec:
                   size: 1Gi
                 description: Storage of the data.
                 properties:
+                  movedFromNamespace:
+                    description: |-
+                      The namespace in which the volumes were created, if they were moved or restored from there. Without this field,
+                      the servers refuse the volumes of another namespace. Keep it for as long as the store has this data.
+                    maxLength: 63
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                    type: string
                   retentionPolicy:
                     default:
                       whenDeleted: Retain
@@ -703,23 +862,19 @@ spec:
                     default: 1Gi
                     description: |-
                       Size of the volume, for example 1Gi. A larger value expands the PVC, if its storage class allows volume
-                      expansion.
+                      expansion. You can lower the value down to status.storage.capacity.
                     maxLength: 20
-                    type: string
+                    x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: storage.size must be a positive quantity, such as 1Gi
-                      rule: isQuantity(self) && quantity(self).isGreaterThan(quantity('0'))
+                      rule: '(self != string(self) || isQuantity(self)) && (self == string(self) ? quantity(self) : quantity(''0'').add(self)).isGreaterThan(quantity(''0''))'
                   storageClassName:
-                    description: Storage class of the PVC. Defaults to the default storage class of the cluster.
+                    description: |-
+                      Storage class of the PVC. Defaults to the default storage class of the cluster. As in a PVC, an empty name
+                      selects volumes without a class.
                     maxLength: 253
-                    minLength: 1
                     type: string
                 type: object
-                x-kubernetes-validations:
-                - message: storage.size can only grow, because a volume can't shrink
-                  rule: '!isQuantity(self.size) || !isQuantity(oldSelf.size) || quantity(self.size).compareTo(quantity(oldSelf.size)) >= 0'
-                - message: storage.storageClassName is immutable; set it when you create the store
-                  rule: has(self.storageClassName) == has(oldSelf.storageClassName) && (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)
               threadPool:
                 default:
                   strategy: inline
@@ -745,6 +900,10 @@ spec:
                 - message: threadPool.size has no meaning for naive (a thread for each job) or inline (the connection's own task); leave it out
                   rule: '!(self.strategy in [''naive'', ''inline'']) || !has(self.size)'
               tls:
+                anyOf:
+                - required:
+                  - mode
+                - maxProperties: 0
                 description: 'TLS for client connections. Unset: plain TCP.'
                 properties:
                   issuerRef:
@@ -780,18 +939,16 @@ spec:
                     type: string
                   secretName:
                     description: |-
-                      A Secret in the same namespace with tls.crt, tls.key and ca.crt. ca.crt is needed for mode Mutual and for
-                      kvs-client --store. The server reloads a changed Secret without a restart.
+                      A Secret in the same namespace with tls.crt and tls.key. Mode Mutual also needs ca.crt.
+                      The server reloads a changed Secret without a restart.
                     maxLength: 253
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                     type: string
-                required:
-                - mode
                 type: object
                 x-kubernetes-validations:
                 - message: tls needs exactly one of secretName (a Secret with tls.crt and tls.key) and issuerRef (of cert-manager) while tls.mode is not Disabled
-                  rule: self.mode == 'Disabled' || has(self.secretName) != has(self.issuerRef)
+                  rule: '!has(self.mode) || self.mode == ''Disabled'' || has(self.secretName) != has(self.issuerRef)'
               update:
                 default:
                   rollout: Active
@@ -813,6 +970,12 @@ spec:
                     - OnDelete
                     type: string
                 type: object
+              userIds:
+                description: The source of the user and group ids of the pods.
+                enum:
+                - Fixed
+                - Platform
+                type: string
             type: object
             x-kubernetes-validations:
             - message: engineConfig.compactionThreshold may be set only when engine is kvs; sled compacts by itself
@@ -828,6 +991,8 @@ spec:
             - message: bootstrap is immutable; set it when you create the store
               rule: has(self.bootstrap) == has(oldSelf.bootstrap) && (!has(self.bootstrap) || self.bootstrap == oldSelf.bootstrap)
           status:
+            default:
+              observedGeneration: 0
             description: Observed state of the KvsStore.
             properties:
               conditions:
@@ -1003,6 +1168,12 @@ spec:
           rule: size(self.metadata.name) <= 48
         - message: metadata.name must begin with a letter and hold only a-z, 0-9 and '-', because a Service has this name
           rule: self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
+        - fieldPath: .spec.storage.size
+          message: storage.size can only grow, because a volume can't shrink; to take back a growth, set at least status.storage.capacity
+          rule: '!(self.spec.storage.size != string(self.spec.storage.size) || isQuantity(self.spec.storage.size)) || (self.spec.storage.size == string(self.spec.storage.size) ? quantity(self.spec.storage.size) : quantity(''0'').add(self.spec.storage.size)).compareTo((oldSelf.spec.storage.size == string(oldSelf.spec.storage.size) ? quantity(oldSelf.spec.storage.size) : quantity(''0'').add(oldSelf.spec.storage.size))) >= 0 || has(oldSelf.status) && has(oldSelf.status.storage) && has(oldSelf.status.storage.capacity) && (self.spec.storage.size == string(self.spec.storage.size) ? quantity(self.spec.storage.size) : quantity(''0'').add(self.spec.storage.size)).compareTo(quantity(oldSelf.status.storage.capacity)) >= 0'
+        - fieldPath: .spec.storage.storageClassName
+          message: storage.storageClassName is immutable; set it when you create the store, or name the class in use
+          rule: has(self.spec.storage.storageClassName) == has(oldSelf.spec.storage.storageClassName) && (!has(self.spec.storage.storageClassName) || self.spec.storage.storageClassName == oldSelf.spec.storage.storageClassName) || has(oldSelf.status) && has(oldSelf.status.storage) && has(oldSelf.status.storage.storageClassName) && (!has(self.spec.storage.storageClassName) || self.spec.storage.storageClassName == oldSelf.status.storage.storageClassName)
     selectableFields:
     - jsonPath: .spec.engine
     served: true

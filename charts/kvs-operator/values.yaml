@@ -67,12 +67,16 @@ serviceAccount:
   # Annotations of the service account.
   annotations: {}
 
-# CPU and memory of the operator's container.
+# CPU and memory of the operator's container, and of `helm test`.
 resources:
   # Resource requests.
   requests: {cpu: 10m, memory: 32Mi}
   # Resource limits.
   limits: {memory: 128Mi}
+
+# Fixed: the pods of this chart run as user and group 65532. Platform: a platform such as OpenShift assigns them. Each store has
+# its own field `userIds`.
+userIds: Fixed
 
 # For Prometheus and Grafana. All of it is disabled by default, because the cluster may lack the CRDs.
 monitoring:

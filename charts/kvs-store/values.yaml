@@ -8,7 +8,7 @@ global:
   # Image pull secrets for the test's image: [{name: registry}] or [registry].
   imagePullSecrets: []
 
-# Name of the store. Defaults to the name of the release.
+# Name of the store. Defaults to the name of the release, or to RELEASE-ALIAS if a parent chart uses this chart several times.
 name: ""
 # Labels of the KvsStore and of the test's pod.
 labels: {}
@@ -21,6 +21,8 @@ engine: kvs
 engineConfig: {}
 # Thread pool of the server: {strategy: inline, size: 4}. A change restarts the server.
 threadPool: {}
+# Limits for clients: {connections: 2000, inFlightBytes: 256Mi}. A change restarts the server.
+limits: {}
 # Number of members with the same data: 1, 3 or 5.
 replicas: 1
 # Replication between the members: {roundTripMilliseconds: 50}. A change restarts the servers.
@@ -41,6 +43,8 @@ networkPolicy: {}
 disruption: {}
 # Placement of the pods on nodes: {spread: Preferred, nodeSelector: {}, tolerations: [], affinity: {}}.
 scheduling: {}
+# Labels and annotations of all objects of the store: {labels: {team: shop}, annotations: {}}. A change restarts the server.
+commonMetadata: {}
 # Overrides for the pod template: {metadata: {labels: {}, annotations: {}}, spec: {}}.
 podTemplate: {}
 # How pods are replaced after a change: {strategy: LeaderLast, rollout: Active}.
@@ -49,11 +53,12 @@ update: {}
 monitoring: {}
 # Log of the server: {level: info, format: auto}.
 logging: {}
-# These fields have no default here: image, imagePullPolicy, imagePullSecrets, desiredState (Running|Hibernated),
+# These fields have no default here: maxValueBytes, userIds (Fixed|Platform), readyWhenHibernated,
+# image, imagePullPolicy, imagePullSecrets, desiredState (Running|Hibernated),
 # reconcilePolicy (Managed|Paused), and bootstrap ({backupRef: {name: monday}} or {persistentVolumeClaim: {claimName: backups,
 # path: orders/monday-1a2b3c4d}}), which is only for the first installation.
 
-# `helm test` sets, reads and removes a key through the store's Service.
+# `helm test` sets, reads and removes a key through the store's Service. It retries for 3 minutes. A hibernated store has no test.
 test:
   # Image of the test. If the store has `image`, the test uses that one.
   image:
@@ -67,3 +72,9 @@ test:
     digest: ""
     # Image pull policy of the test's image.
     pullPolicy: IfNotPresent
+  # CPU and memory of the test's container.
+  resources:
+    # Resource requests of the test.
+    requests: {cpu: 100m, memory: 64Mi}
+    # Resource limits of the test.
+    limits: {cpu: 100m, memory: 64Mi}

@@ -1,7 +1,7 @@
 //! Defines the command line of the operator: the commands `run`, `crd` and `selftest`, and their flags. `run.rs`
 //! executes the commands.
 
-use std::net::SocketAddr;
+use std::net::{Ipv6Addr, SocketAddr};
 
 use clap::{Parser, Subcommand};
 use kvs_protocol::config::ADMIN_PORT;
@@ -53,8 +53,8 @@ pub struct RunArguments {
     /// The namespace to manage; by default all namespaces
     #[arg(long, env = "KVS_WATCH_NAMESPACE", value_name = "NAMESPACE")]
     pub watch_namespace: Option<String>,
-    /// The address for /livez, /readyz and /metrics
-    #[arg(long, env = "KVS_ADMIN_ADDR", default_value_t = SocketAddr::from(([0, 0, 0, 0], ADMIN_PORT)), value_name = "IP:PORT")]
+    /// The address for /livez, /readyz and /metrics; the default covers all IPv4 and IPv6 addresses
+    #[arg(long, env = "KVS_ADMIN_ADDR", default_value_t = SocketAddr::from((Ipv6Addr::UNSPECIFIED, ADMIN_PORT)), value_name = "IP:PORT")]
     pub admin_addr: SocketAddr,
     /// The maximum number of concurrent reconciles, 1 to 256
     #[arg(long, env = "KVS_CONCURRENCY", default_value_t = 16, value_parser = clap::value_parser!(u16).range(1..=256))]

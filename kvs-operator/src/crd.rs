@@ -9,10 +9,12 @@
 mod auth;
 mod backup;
 mod bootstrap;
+mod common_metadata;
 mod definition;
 mod disruption;
 mod engine_config;
 mod lifecycle;
+mod limits;
 mod logging;
 mod monitoring;
 mod network_policy;
@@ -27,9 +29,11 @@ mod storage;
 mod thread_pool;
 mod tls;
 mod update;
+mod values;
 mod values_schema;
 
 use k8s_openapi::api::core::v1::LocalObjectReference;
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{CustomResource, KubeSchema, ResourceExt};
 use kvs_protocol::names::EngineName;
@@ -39,19 +43,21 @@ use serde::{Deserialize, Serialize};
 pub use auth::{Auth, AuthMode, SecretKeyRef};
 pub use backup::{BackupTarget, BackupVolume, KvsBackup, KvsBackupSpec, KvsBackupStatus, StoreRef};
 pub use bootstrap::{BackupDirectory, BackupRef, Bootstrap};
+pub use common_metadata::CommonMetadata;
 pub use definition::definitions_yaml;
 pub use disruption::{Disruption, DisruptionBudget};
 pub use engine_config::{EngineConfig, SyncPolicy};
 pub use lifecycle::{DesiredState, ReconcilePolicy};
+pub use limits::Limits;
 pub use logging::{LogLevel, Logging};
 pub use monitoring::{Monitoring, PodMonitorMode};
 pub use network_policy::{AddressBlock, NetworkPeer, NetworkPolicyMode, NetworkPolicyOptions};
-pub use pod_template::{OverlayMetadata, PodTemplateOverlay};
+pub use pod_template::{OverlayMetadata, PodTemplateOverlay, UserIds};
 pub use replication::Replication;
 pub use resources::Resources;
 pub use schedule::{ConcurrencyPolicy, Keep, KvsBackupSchedule, KvsBackupScheduleSpec, KvsBackupScheduleStatus};
 pub use scheduling::{Scheduling, Spread};
-pub use service::{ServiceOptions, ServiceType, TrafficPolicy};
+pub use service::{IpFamilyPolicy, ServiceOptions, ServiceType, TrafficPolicy};
 pub use status::{
     ConditionType, Endpoints, KvsStoreStatus, Member, MemberRole, Restored, StorageStatus, TlsStatus, find_condition,
 };
@@ -101,7 +107,9 @@ pub use values_schema::store_values_schema;
     ),
     validation = Rule::new("self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')").message(
         "metadata.name must begin with a letter and hold only a-z, 0-9 and '-', because a Service has this name"
-    )
+    ),
+    validation = storage::size_rule(),
+    validation = storage::class_rule()
 )]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
@@ -142,6 +150,15 @@ pub struct KvsStoreSpec {
     #[serde(default)]
     pub thread_pool: ThreadPool,
 
+    /// Maximum size of a value, up to 64Mi. Defaults to 1Mi. A change restarts the server.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "limits::max_value_bytes_schema")]
+    pub max_value_bytes: Option<Quantity>,
+
+    /// Limits for clients. Unset fields have the server's defaults. A change restarts the server.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limits: Option<Limits>,
+
     /// Number of members, each with a full copy of the data: 1, 3 or 5. Three members tolerate the loss of one member,
     /// five members the loss of two.
     #[serde(default = "one_member")]
@@ -158,8 +175,8 @@ pub struct KvsStoreSpec {
     pub replication: Option<Replication>,
 
     /// Server image with a tag or a digest. Defaults to the image of the operator's version.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = 512))]
+    #[serde(default, deserialize_with = "values::optional_name", skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 512))]
     pub image: Option<String>,
 
     /// Image pull policy. Defaults to Always for the tag `latest` or no tag, otherwise to IfNotPresent.
@@ -207,6 +224,15 @@ pub struct KvsStoreSpec {
     #[serde(default)]
     pub scheduling: Scheduling,
 
+    /// Fixed: the pods run as user and group 65532. Platform: the pods name no user and no group, so that a platform
+    /// such as OpenShift can assign them. Defaults to Fixed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user_ids: Option<UserIds>,
+
+    /// Labels and annotations of all objects that the operator creates for the store. A change restarts the server.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub common_metadata: Option<CommonMetadata>,
+
     /// Overrides for the pod template.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_template: Option<PodTemplateOverlay>,
@@ -226,6 +252,11 @@ pub struct KvsStoreSpec {
     /// Running, or Hibernated to delete the pods and keep the data.
     #[serde(default)]
     pub desired_state: DesiredState,
+
+    /// Whether the condition Ready is True while the store is hibernated. Helm and Flux wait for that condition, so the
+    /// default is true for a store with their labels, and false otherwise.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ready_when_hibernated: Option<bool>,
 
     /// Managed, or Paused to stop the operator from changing the store's objects. The status stays current.
     #[serde(default)]
@@ -248,6 +279,23 @@ impl KvsStore {
     #[must_use]
     pub fn is_available(&self) -> bool {
         self.spec.desired_state == DesiredState::Running && self.has(ConditionType::Available)
+    }
+
+    /// `spec.readyWhenHibernated`, or its default.
+    pub(crate) fn is_ready_when_hibernated(&self) -> bool {
+        let is_of_helm = self.labels().get("app.kubernetes.io/managed-by").is_some_and(|tool| tool == "Helm");
+        let is_of_flux = self.labels().contains_key("kustomize.toolkit.fluxcd.io/name");
+        self.spec.ready_when_hibernated.unwrap_or(is_of_helm || is_of_flux)
+    }
+
+    /// The namespace that the store's volumes were created in.
+    pub(crate) fn first_namespace(&self) -> String {
+        self.spec.storage.moved_from_namespace.clone().or_else(|| self.namespace()).unwrap_or_default()
+    }
+
+    /// The store's name as its volumes record it and its servers report it: `namespace/name`.
+    pub(crate) fn name_on_volumes(&self) -> String {
+        format!("{}/{}", self.first_namespace(), self.name_any())
     }
 
     /// Whether the store names this backup or its directory in `spec.bootstrap`, and has not restored it yet.

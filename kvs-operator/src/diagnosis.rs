@@ -3,6 +3,7 @@
 //! Invariants: the text of a diagnosis does not change while a pod keeps restarting, because each change would cause a
 //! write and an event. A ready pod has no problem, even if it had one before.
 
+mod advice;
 #[cfg(test)]
 mod tests;
 
@@ -140,6 +141,13 @@ fn of_scheduling(pod: &Pod) -> Option<Problem> {
 fn of_claim(claim: &PersistentVolumeClaim) -> Option<Problem> {
     let (name, spec) = (claim.name_any(), claim.spec.as_ref()?);
     let class = spec.storage_class_name.as_deref().unwrap_or_default();
+    if spec.storage_class_name.as_deref() == Some("") && spec.volume_name.is_none() {
+        let message = format!(
+            "PVC {name} asks for a volume without a storage class, and none is free; create such a PersistentVolume, or delete \
+             the store and the PVC, and recreate the store with another spec.storage.storageClassName"
+        );
+        return Some(Problem::degrades("NoStorageClass", message));
+    }
     if class.is_empty() && spec.volume_name.is_none() {
         let message = format!(
             "PVC {name} has no storage class and the cluster has no default one; set a default storage class, or recreate the \
@@ -176,7 +184,8 @@ fn of_container(pod: &str, status: &ContainerStatus) -> Option<Problem> {
     if let Some(end) = end {
         let message = end.message.as_deref().filter(|_| is_ours).and_then(TerminationMessage::parse);
         if let Some(message) = message {
-            return Some(degrades(reason_of(&message), message.text));
+            let text = if name == BACKUP_CONTAINER { message.text.clone() } else { advice::for_store(&message) };
+            return Some(degrades(reason_of(&message), text));
         }
         if end.reason.as_deref() == Some("OOMKilled") {
             let limit = if is_ours { "spec.resources.limits.memory" } else { "it" };

@@ -70,7 +70,7 @@ pub const PRIVATE_KEY_KEY: &str = "tls.key";
 pub const CA_KEY: &str = "ca.crt";
 
 /// The user id and group id of all images of this project.
-const USER_ID: i64 = 65532;
+pub(crate) const USER_ID: i64 = 65532;
 /// The permissions of files that are mounted from a Secret. The server can read the files because it runs in the pod's
 /// group.
 const SECRET_FILE_MODE: i32 = 0o440;

@@ -16,7 +16,6 @@ use hyper::header::{HeaderValue, USER_AGENT};
 use kube::client::ClientBuilder;
 use kube::{Client, Config};
 use kvs_protocol::version::commit;
-use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use tracing_subscriber::EnvFilter;
@@ -102,7 +101,7 @@ async fn run_operator(mut arguments: RunArguments) -> Result<(), Error> {
     let metrics = Arc::new(Metrics::new().map_err(|error| Error::Start(error.into()))?);
     let is_ready = Arc::new(AtomicBool::new(false));
     let admin_port = |source| Error::AdminPort { address: arguments.admin_addr, source };
-    let listener = TcpListener::bind(arguments.admin_addr).await.map_err(admin_port)?;
+    let listener = health::listen(arguments.admin_addr).await.map_err(admin_port)?;
     let admin_addr = listener.local_addr().map_err(admin_port)?;
     tracing::info!(
         version = env!("CARGO_PKG_VERSION"),

@@ -6,6 +6,7 @@
 //! store's conditions.
 
 use std::hash::{BuildHasher, RandomState};
+use std::os::unix::fs::MetadataExt as _;
 use std::time::{Duration, Instant};
 
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
@@ -13,9 +14,12 @@ use kube::api::{DeleteParams, PostParams};
 use kube::{Api, Client};
 
 use crate::cli::SelftestArguments;
-use crate::crd::{ClaimRetention, ConditionType, KvsStore, KvsStoreSpec, RetentionPolicy, Storage, find_condition};
+use crate::crd::{
+    ClaimRetention, ConditionType, KvsStore, KvsStoreSpec, RetentionPolicy, Storage, UserIds, find_condition,
+};
 use crate::error::{Error as CallError, with_timeout};
 use crate::names;
+use crate::pod_layout::USER_ID;
 
 /// The polling interval.
 const POLL: Duration = Duration::from_millis(250);
@@ -46,8 +50,10 @@ pub async fn run(client: Client, arguments: SelftestArguments, print: impl Fn(&s
         size: arguments.storage_size,
         storage_class_name: arguments.storage_class.filter(|class| !class.is_empty()),
         retention_policy: RetentionPolicy { when_deleted: ClaimRetention::Delete },
+        ..Storage::default()
     };
-    let store = KvsStore::new(&name, KvsStoreSpec { replicas: 1, storage, ..KvsStoreSpec::default() });
+    let store =
+        KvsStore::new(&name, KvsStoreSpec { replicas: 1, storage, user_ids: user_ids(), ..KvsStoreSpec::default() });
     let parameters = DeleteParams::default();
     let delete = || with_timeout(format!("deleting KvsStore {name}"), stores.delete(&name, &parameters));
     let action = format!("creating KvsStore {namespace}/{name}");
@@ -72,6 +78,13 @@ pub async fn run(client: Client, arguments: SelftestArguments, print: impl Fn(&s
     wait_until_gone(&claims, &names::claim(&name, 0), limit).await?;
     print("deleted the KvsStore and its PVC");
     Ok(())
+}
+
+/// If this process runs in a pod whose user the platform has assigned, the test store needs an assigned user too.
+fn user_ids() -> Option<UserIds> {
+    std::env::var_os("KUBERNETES_SERVICE_HOST")?;
+    let user = std::fs::metadata("/proc/self").ok()?.uid();
+    (user != 0 && i64::from(user) != USER_ID).then_some(UserIds::Platform)
 }
 
 async fn wait_until_ready(stores: &Api<KvsStore>, namespace: &str, name: &str, limit: Duration) -> Result<(), Error> {

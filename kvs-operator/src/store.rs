@@ -4,6 +4,7 @@
 
 pub mod apply;
 pub mod build;
+mod claim_metadata;
 mod evidence;
 #[cfg(test)]
 mod fixture;

@@ -218,6 +218,41 @@ async fn objects_of_other_owners_are_not_changed() {
 }
 
 #[tokio::test]
+async fn an_orphaned_service_is_adopted_only_by_its_own_store() {
+    const PEERS: &str = "/api/v1/namespaces/shop/services/orders-peers";
+    let mut fixture = Fixture::applied("{}").await;
+    fixture.server.edit(PEERS, |service| service["metadata"]["ownerReferences"] = json!([]));
+    let mut other = store_with("{}");
+    (other.metadata.name, other.metadata.uid) = (Some("orders-peers".into()), Some("other".into()));
+    let outcome = apply(&fixture.cluster, &valid(&other), &mut Observed::default()).await;
+    assert_eq!(outcome.conflicts.iter().map(|conflict| conflict.name.as_str()).collect::<Vec<_>>(), ["orders-peers"]);
+    assert_eq!(fixture.server.writes(), [""; 0]);
+    assert_eq!(fixture.writes("{}").await, ["apply services/orders-peers"]);
+}
+
+#[tokio::test]
+async fn a_pvc_follows_the_common_metadata_and_keeps_other_keys() {
+    const CLAIM: &str = "/api/v1/namespaces/shop/persistentvolumeclaims/data-orders-0";
+    let first = "{commonMetadata: {labels: {team: shop, tier: gold}, annotations: {note: a}}}";
+    let mut fixture = Fixture::applied(first).await;
+    let template = |fixture: &Fixture| fixture.server.get(SET).unwrap()["spec"]["volumeClaimTemplates"][0].clone();
+    let (created, mut claim) = (template(&fixture), template(&fixture));
+    claim["metadata"]["name"] = json!("data-orders-0");
+    claim["metadata"]["labels"]["theirs"] = json!("kept");
+    fixture.observed.claims = vec![serde_json::from_value(claim.clone()).unwrap()];
+    fixture.server.put(CLAIM, claim);
+
+    fixture.writes("{commonMetadata: {labels: {team: night}}}").await;
+    let labels = fixture.server.get(CLAIM).unwrap()["metadata"]["labels"].take();
+    assert_eq!([&labels["team"], &labels["tier"], &labels["theirs"]], [&json!("night"), &Value::Null, &json!("kept")]);
+    fixture.writes("{}").await;
+    let metadata = fixture.server.get(CLAIM).unwrap()["metadata"].take();
+    assert_eq!((&metadata["labels"]["team"], &metadata["annotations"]), (&Value::Null, &json!({})));
+    assert_eq!(template(&fixture), created, "the template is immutable");
+    assert_eq!(fixture.writes("{}").await, [""; 0]);
+}
+
+#[tokio::test]
 async fn an_unusable_secret_blocks_the_creation_and_replacement_of_pods() {
     let mut fixture = Fixture::new();
     let missing = || Secrets { token: Some(Err(Problem::blocks("SecretMissing", "no"))), certificate: None };

@@ -7,6 +7,7 @@ mod apply;
 mod backup;
 mod cases;
 mod crd_document;
+mod fitting_in;
 mod golden;
 mod group;
 mod pods;

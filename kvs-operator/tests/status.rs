@@ -480,3 +480,36 @@ fn a_store_that_is_open_to_the_network_without_authentication_has_a_warning() {
         assert_eq!(reason(spec), expected, "{spec}");
     }
 }
+
+#[test]
+fn a_hibernated_store_is_ready_for_the_tools_that_wait_for_it() {
+    for (label, field, ready) in [
+        (("app.kubernetes.io/managed-by", "Helm"), "", "True"),
+        (("kustomize.toolkit.fluxcd.io/name", "shop"), "", "True"),
+        (("app.kubernetes.io/managed-by", "Helm"), "readyWhenHibernated: false", "False"),
+        (("team", "shop"), "readyWhenHibernated: true", "True"),
+    ] {
+        let mut store = store_with(&format!("{{desiredState: Hibernated, {field}}}"));
+        store.metadata.labels = Some([(label.0.to_owned(), label.1.to_owned())].into());
+        let status = |existing| reported(&store, &scaled(0, existing, 0, 0), &Outcome::default(), 1).status;
+        assert_eq!(condition(&status(0), "Ready"), (ready, "Hibernated", 1), "{label:?} {field}");
+        assert_eq!(condition(&status(1), "Ready"), ("False", "Hibernating", 1));
+    }
+}
+
+#[test]
+fn the_resize_error_of_a_pvc_is_the_cause_until_the_growth_is_taken_back() {
+    let mut failed = serde_json::json!(claim("1Gi", ""));
+    failed["spec"]["resources"] = serde_json::json!({"requests": {"storage": "9Ti"}});
+    failed["status"]["conditions"] =
+        serde_json::json!([{"type": "ControllerResizeError", "status": "True", "message": "the pool has 2Ti left"}]);
+    let observed = Observed { claims: vec![serde_json::from_value(failed).unwrap()], ..cluster(1, 1) };
+    let store = |size: &str| store_with(&format!("{{storage: {{size: {size}}}}}"));
+    let status = |size: &str| reported(&store(size), &observed, &Outcome::default(), 1).status;
+    assert_eq!(condition(&status("9Ti"), "StorageResized"), ("False", "GrowthRefused", 1));
+    assert!(message(&status("9Ti"), "StorageResized").contains("the pool has 2Ti left"));
+    assert_eq!(condition(&status("1Gi"), "StorageResized"), ("True", "AsRequested", 1));
+    let request = |size: &str| VolumeExpansion::find(&support::valid(&store(size)), &observed.claims[0]);
+    assert_eq!(request("1Ti").unwrap().to.0, "1Ti", "the driver gets the smaller request");
+    assert_eq!((request("9Ti"), request("1Gi")), (None, None));
+}

@@ -79,8 +79,10 @@ imagePullSecrets:
 {{/* Pod Security `restricted`, for every pod of this chart. */}}
 {{- define "kvs-operator.podSecurity" -}}
 runAsNonRoot: true
+{{- if ne (toString .Values.userIds) "Platform" }}
 runAsUser: 65532
 runAsGroup: 65532
+{{- end }}
 seccompProfile:
   type: RuntimeDefault
 {{- end }}

@@ -1,5 +1,27 @@
+{{/* The store's name: the value `name`, else the release's name, else RELEASE-ALIAS if several copies of this chart want the
+release's name. A store that the release already has keeps its name, because another name would start without its data. */}}
 {{- define "kvs-store.name" -}}
-{{- default .Release.Name .Values.name }}
+{{- $aliased := printf "%s-%s" .Release.Name .Chart.Name | lower | replace "_" "-" }}
+{{- if .Values.name }}
+{{- .Values.name }}
+{{- else if include "kvs-store.owns" (list . $aliased) }}
+{{- $aliased }}
+{{- else if or (le (len (default dict .Release.unnamedKvsStores)) 1) (include "kvs-store.owns" (list . .Release.Name)) }}
+{{- .Release.Name }}
+{{- else }}
+{{- $aliased }}
+{{- end }}
+{{- end }}
+
+{{/* Not empty if this copy of the chart has installed a store of this name: (list $ NAME). */}}
+{{- define "kvs-store.owns" -}}
+{{- $root := first . }}
+{{- if and $root.Release.IsUpgrade ($root.Capabilities.APIVersions.Has "kvs.aryavarth.io/v1alpha1") }}
+{{- $store := lookup "kvs.aryavarth.io/v1alpha1" "KvsStore" $root.Release.Namespace (last .) }}
+{{- $release := dig "metadata" "annotations" "meta.helm.sh/release-name" "" $store }}
+{{- $chart := dig "metadata" "labels" "helm.sh/chart" "" $store }}
+{{- if and (eq $release $root.Release.Name) (regexMatch (printf "^%s-[0-9]+[.]" $root.Chart.Name) $chart) }}true{{ end }}
+{{- end }}
 {{- end }}
 
 {{/* The chart's labels. A label in the values overrides the chart's label of the same key. */}}

@@ -16,5 +16,9 @@ metadata:
 {{- $_ := set $spec $field $value }}
 {{- end }}
 {{- end }}
+{{- /* In a KvsStore an empty class means "no class", but in this chart every empty value means "not set". */}}
+{{- if and $spec.storage (not $spec.storage.storageClassName) }}
+{{- $_ := set $spec "storage" (omit $spec.storage "storageClassName") }}
+{{- end }}
 spec:
   {{- toYaml $spec | nindent 2 }}

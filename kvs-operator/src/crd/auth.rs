@@ -7,12 +7,13 @@ use serde::{Deserialize, Serialize};
 /// Authentication of clients.
 #[derive(KubeSchema, Deserialize, Serialize, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = Rule::new("self.mode != 'Token' || has(self.tokenSecretRef)").message(
+#[x_kube(validation = Rule::new("!has(self.mode) || self.mode != 'Token' || has(self.tokenSecretRef)").message(
     "auth.tokenSecretRef is required when auth.mode is Token: name a Secret of this namespace and a key of it"
 ))]
 pub struct Auth {
     /// None: every client that can reach the store can read and write all keys. Token: clients authenticate with a
     /// token.
+    #[serde(default)]
     pub mode: AuthMode,
 
     /// The Secret with the token, or with the server's list of tokens and their roles. The server reloads a changed

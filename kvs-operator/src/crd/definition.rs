@@ -1,10 +1,10 @@
 //! Generates the CRDs as YAML from the Rust types.
 //!
-//! Invariants: no field is nullable, and the output is deterministic. The status has no defaults, because the API
-//! server would add the defaults to the writes of other field managers.
+//! Invariants: no field is nullable, and the output is deterministic. The fields of a status have no defaults,
+//! because the API server would add the defaults to the writes of other field managers.
 
 use kube::CustomResourceExt;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{KvsBackup, KvsBackupSchedule, KvsStore};
 
@@ -14,15 +14,32 @@ use super::{KvsBackup, KvsBackupSchedule, KvsStore};
 /// If a CRD can't be serialized, which a test rules out.
 #[must_use]
 pub fn definitions_yaml() -> String {
-    let definitions = [definition::<KvsStore>(), definition::<KvsBackup>(), definition::<KvsBackupSchedule>()];
+    let definitions = [store_definition(), definition::<KvsBackup>(), definition::<KvsBackupSchedule>()];
     let texts = definitions.map(|definition| serde_yaml::to_string(&definition).expect("JSON always has a YAML form"));
     texts.join("---\n")
 }
 
+/// The CRD of `KvsStore` as JSON.
+pub(super) fn store_definition() -> Value {
+    let mut value = definition::<KvsStore>();
+    let fields = &mut value["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"];
+    // Helm and Flux count an object without a status as ready. With this default, they wait for the operator.
+    fields["status"]["default"] = json!({"observedGeneration": 0});
+    for name in ["auth", "tls"] {
+        // Only an empty object may omit `mode`. With a default, a store that names a Secret but no mode would be open.
+        let schema = &mut fields["spec"]["properties"][name];
+        schema["anyOf"] = json!([{"required": ["mode"]}, {"maxProperties": 0}]);
+        if let Some(mode) = schema["properties"]["mode"].as_object_mut() {
+            mode.remove("default");
+        }
+    }
+    value
+}
+
 /// The CRD of a kind as JSON.
-pub(super) fn definition<K: CustomResourceExt>() -> Value {
+fn definition<K: CustomResourceExt>() -> Value {
     let mut value = serde_json::to_value(K::crd()).expect("a definition is made of maps and strings");
-    value["metadata"]["labels"] = serde_json::json!({
+    value["metadata"]["labels"] = json!({
         "app.kubernetes.io/name": "kvs-operator",
         "app.kubernetes.io/part-of": "aryavarth-kvs",
     });
@@ -55,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_status_has_a_default() {
+    fn no_field_of_a_status_has_a_default() {
         for crd in [definition::<KvsStore>(), definition::<KvsBackup>(), definition::<KvsBackupSchedule>()] {
             let status = crd.pointer("/spec/versions/0/schema/openAPIV3Schema/properties/status").unwrap().to_string();
             assert!(!status.contains("\"default\":"), "{status}");

@@ -3,26 +3,23 @@
 
 use kube::KubeSchema;
 use kvs_protocol::names::SyncMode;
+use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 
+use super::values;
+
 /// Settings of the storage engine. A change restarts the server.
-#[derive(KubeSchema, Deserialize, Serialize, Clone, Debug, Default, PartialEq, Eq)]
+#[derive(JsonSchema, Deserialize, Serialize, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct EngineConfig {
     /// Reclaimable space in the log that triggers a compaction, for example 1Mi. Only for engine kvs.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 20))]
-    #[x_kube(validation = Rule::new("isQuantity(self) && quantity(self).isGreaterThan(quantity('0'))").message(
-        "engineConfig.compactionThreshold must be a positive quantity of bytes, such as 1Mi"
-    ))]
+    #[serde(default, deserialize_with = "values::optional_quantity", skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "compaction_threshold_schema")]
     pub compaction_threshold: Option<String>,
 
     /// Size of the page cache, for example 256Mi. Only for engine sled. Defaults to 64Mi.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 20))]
-    #[x_kube(validation = Rule::new(
-        "isQuantity(self) && quantity(self).compareTo(quantity('1Mi')) >= 0 && quantity(self).compareTo(quantity('1Ti')) <= 0"
-    ).message("engineConfig.cacheCapacity must be a quantity of 1Mi to 1Ti, such as 256Mi"))]
+    #[serde(default, deserialize_with = "values::optional_quantity", skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "cache_capacity_schema")]
     pub cache_capacity: Option<String>,
 
     /// Controls how soon writes become durable.
@@ -47,4 +44,12 @@ pub struct SyncPolicy {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 60_000))]
     pub interval_milliseconds: Option<i32>,
+}
+
+fn compaction_threshold_schema(_generator: &mut SchemaGenerator) -> Schema {
+    values::positive_bytes_schema("engineConfig.compactionThreshold", " of bytes, such as 1Mi")
+}
+
+fn cache_capacity_schema(_generator: &mut SchemaGenerator) -> Schema {
+    values::bounded_bytes_schema("engineConfig.cacheCapacity", "1Mi", "1Ti", "256Mi")
 }

@@ -1,5 +1,5 @@
 //! Defines `spec.podTemplate`, which holds a user's overrides for the pod template. `store/pod_overrides.rs` validates
-//! and applies them.
+//! and applies them. Also defines `spec.userIds`.
 
 use std::collections::BTreeMap;
 
@@ -39,4 +39,14 @@ pub struct OverlayMetadata {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("maxProperties" = 64))]
     pub annotations: Option<BTreeMap<String, String>>,
+}
+
+/// The source of the user and group ids of the pods.
+#[derive(JsonSchema, Deserialize, Serialize, Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum UserIds {
+    /// The pods run as user and group 65532.
+    Fixed,
+    /// The platform assigns the user and the groups.
+    Platform,
 }

@@ -28,9 +28,12 @@ fn quantities_schema(_generator: &mut schemars::SchemaGenerator) -> schemars::Sc
         "type": "object",
         "maxProperties": 16,
         "additionalProperties": {
-            "x-kubernetes-int-or-string": true,
+            // A CRD has no type for "fraction or string". The bounds below `not` hold for no number and no string, and
+            // don't apply to other types. So `not` admits exactly numbers and strings.
+            "x-kubernetes-preserve-unknown-fields": true,
+            "not": {"minimum": 1, "maximum": 0, "minLength": 1, "maxLength": 0},
             "maxLength": 32,
-            "pattern": r"^[0-9]+(\.[0-9]+)?(m|k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei|[eE][0-9]{1,2})?$"
+            "pattern": r"^([0-9]*\.)?[0-9]+(m|k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei|[eE][0-9]{1,2})?$"
         }
     })
 }

@@ -43,8 +43,8 @@ pub struct Scheduling {
     pub topology_spread_constraints: Option<Vec<TopologySpreadConstraint>>,
 
     /// Priority class of the pods.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = 253))]
+    #[serde(deserialize_with = "super::values::optional_name", skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 253))]
     pub priority_class_name: Option<String>,
 }
 

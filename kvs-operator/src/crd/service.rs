@@ -16,6 +16,12 @@ use serde::{Deserialize, Serialize};
 #[x_kube(validation = Rule::new("!has(self.loadBalancerSourceRanges) || has(self.type) && self.type == 'LoadBalancer'").message(
     "service.loadBalancerSourceRanges needs service.type LoadBalancer"
 ))]
+#[x_kube(validation = Rule::new("!has(self.loadBalancerClass) || has(self.type) && self.type == 'LoadBalancer'").message(
+    "service.loadBalancerClass needs service.type LoadBalancer"
+))]
+#[x_kube(validation = Rule::new("!has(self.nodePort) || has(self.type) && self.type != 'ClusterIP'").message(
+    "service.nodePort needs service.type NodePort or LoadBalancer"
+))]
 pub struct ServiceOptions {
     /// Type of the Service.
     #[serde(rename = "type", default)]
@@ -25,6 +31,11 @@ pub struct ServiceOptions {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("maxProperties" = 64))]
     pub annotations: Option<BTreeMap<String, String>>,
+
+    /// Labels of the Service.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("maxProperties" = 64))]
+    pub labels: Option<BTreeMap<String, String>>,
 
     /// Port of the Service. Defaults to 4000. The pods always listen on port 4000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -43,6 +54,43 @@ pub struct ServiceOptions {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64), inner(length(min = 1, max = 64)))]
     pub load_balancer_source_ranges: Option<Vec<String>>,
+
+    /// loadBalancerClass of the Service. Kubernetes allows a change only together with a change of the type.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 317))]
+    pub load_balancer_class: Option<String>,
+
+    /// Port of the store on each node. By default, Kubernetes chooses a free port.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 65535))]
+    pub node_port: Option<i32>,
+
+    /// ipFamilyPolicy of the Service. Defaults to SingleStack.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ip_family_policy: Option<IpFamilyPolicy>,
+}
+
+/// ipFamilyPolicy of the Service. Defaults to SingleStack.
+#[derive(JsonSchema, Deserialize, Serialize, Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum IpFamilyPolicy {
+    /// The Service has an address of the cluster's first IP family.
+    SingleStack,
+    /// The Service has an IPv4 and an IPv6 address if the cluster has both families.
+    PreferDualStack,
+    /// The Service has an IPv4 and an IPv6 address.
+    RequireDualStack,
+}
+
+impl IpFamilyPolicy {
+    /// The name of this value in the spec of a Service.
+    pub(crate) const fn as_str(self) -> &'static str {
+        match self {
+            Self::SingleStack => "SingleStack",
+            Self::PreferDualStack => "PreferDualStack",
+            Self::RequireDualStack => "RequireDualStack",
+        }
+    }
 }
 
 /// Cluster: route traffic to every member. Local: route traffic only to members on the same node. Defaults to Cluster.

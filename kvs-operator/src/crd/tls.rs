@@ -8,15 +8,16 @@ use serde::{Deserialize, Serialize};
 /// TLS for client connections.
 #[derive(KubeSchema, Deserialize, Serialize, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = Rule::new("self.mode == 'Disabled' || has(self.secretName) != has(self.issuerRef)").message(
+#[x_kube(validation = Rule::new("!has(self.mode) || self.mode == 'Disabled' || has(self.secretName) != has(self.issuerRef)").message(
     "tls needs exactly one of secretName (a Secret with tls.crt and tls.key) and issuerRef (of cert-manager) while tls.mode is not Disabled"
 ))]
 pub struct Tls {
     /// Disabled: plain TCP. Server: TLS with a server certificate. Mutual: clients need a certificate, too.
+    #[serde(default)]
     pub mode: TlsMode,
 
-    /// A Secret in the same namespace with tls.crt, tls.key and ca.crt. ca.crt is needed for mode Mutual and for
-    /// kvs-client --store. The server reloads a changed Secret without a restart.
+    /// A Secret in the same namespace with tls.crt and tls.key. Mode Mutual also needs ca.crt.
+    /// The server reloads a changed Secret without a restart.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253), regex(pattern = r"^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$"))]
     pub secret_name: Option<String>,

@@ -6,8 +6,7 @@
 
 use serde_json::{Map, Value, json};
 
-use super::KvsStore;
-use super::definition::definition;
+use super::definition::store_definition;
 
 /// The schema of the chart kvs-operator. It contains the definitions that both charts share, such as labels and
 /// quantities.
@@ -15,7 +14,7 @@ const OPERATOR_CHART: &str = include_str!("../../../charts/kvs-operator/values.s
 
 /// Fields for which the chart uses a shared definition, because the CRD's schema does not check their format. Each
 /// entry pairs a suffix of the field's path with the name of the definition.
-const SHAPES: [(&str, &str); 26] = [
+const SHAPES: [(&str, &str); 31] = [
     ("affinity", "affinity"),
     ("tolerations", "tolerations"),
     ("nodeSelector", "labels"),
@@ -24,24 +23,29 @@ const SHAPES: [(&str, &str); 26] = [
     ("labelSelector", "labelSelector"),
     ("labels", "labels"),
     ("annotations", "annotations"),
+    ("loadBalancerClass", "labelKey"),
     ("topologyKey", "labelKey"),
     ("matchLabelKeys/items", "labelKey"),
     ("storage/size", "bytes"),
     ("compactionThreshold", "bytes"),
     ("cacheCapacity", "bytes"),
-    ("requests", "quantities"),
-    ("limits", "quantities"),
+    ("maxValueBytes", "bytes"),
+    ("pipelineBytes", "bytes"),
+    ("outputBytes", "bytes"),
+    ("inFlightBytes", "bytes"),
+    ("resources/requests", "quantities"),
+    ("resources/limits", "quantities"),
     ("cidr", "addressBlock"),
     ("except/items", "addressBlock"),
     ("loadBalancerSourceRanges/items", "addressBlock"),
-    ("spec/image", "imageName"),
+    ("spec/image", "maybeImageName"),
     ("imagePullSecrets", "pullSecrets"),
     ("secretName", "objectName"),
     ("tokenSecretRef/name", "objectName"),
     ("issuerRef/name", "objectName"),
     ("issuerRef/group", "objectName"),
-    ("storageClassName", "objectName"),
-    ("priorityClassName", "objectName"),
+    ("storageClassName", "maybeObjectName"),
+    ("priorityClassName", "maybeObjectName"),
 ];
 
 /// The schema as JSON, with a line break at its end.
@@ -50,7 +54,7 @@ const SHAPES: [(&str, &str); 26] = [
 /// If a CRD can't be serialized, which a test rules out.
 #[must_use]
 pub fn store_values_schema() -> String {
-    let mut definition = definition::<KvsStore>();
+    let mut definition = store_definition();
     let spec =
         definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]["properties"].take();
     let Value::Object(mut properties) = spec else { panic!("a spec has fields") };
@@ -59,11 +63,12 @@ pub fn store_values_schema() -> String {
         // The chart omits empty fields from the KvsStore. So the schema must accept an empty field, even if the CRD
         // lists required properties for it. The API server checks the fields that the chart renders.
         if let Some(property) = property.as_object_mut() {
-            property.remove("required");
+            property.retain(|keyword, _| keyword != "required" && keyword != "anyOf");
         }
     }
     // The CRD restricts `replicas` with a CEL rule, which JSON Schema does not support, so list the values here.
     properties["replicas"]["enum"] = json!([1, 3, 5]);
+    let test = json!({"image": shape("image"), "resources": shape("resources")});
     let own = [
         ("global", shape("global")),
         (
@@ -73,7 +78,7 @@ pub fn store_values_schema() -> String {
         ("name", json!({"type": "string", "maxLength": 48, "pattern": "^([a-z]([-a-z0-9]*[a-z0-9])?)?$"})),
         ("labels", shape("labels")),
         ("annotations", shape("annotations")),
-        ("test", json!({"type": "object", "additionalProperties": false, "properties": {"image": shape("image")}})),
+        ("test", json!({"type": "object", "additionalProperties": false, "properties": test})),
     ];
     properties.extend(own.map(|(name, schema)| (name.to_owned(), schema)));
     let operator_chart: Value = serde_json::from_str(OPERATOR_CHART).expect("the chart's schema is JSON");

@@ -26,7 +26,7 @@ use super::observe::Observed;
 use super::restarts::next_restart_with;
 use super::validate::ValidStore;
 use super::volumes::{self, VolumeExpansion};
-use super::{members_secret, restore_mark};
+use super::{claim_metadata, members_secret, restore_mark};
 use crate::crd::RolloutMode;
 use crate::error::Error;
 use crate::names;
@@ -186,6 +186,9 @@ impl Applier<'_> {
             if let Some(patch) = names::retained_label_patch(claim.labels()) {
                 *claim = objects.merge(&name, &patch).await?;
             }
+            if let Some(patch) = claim_metadata::patch(self.store, claim) {
+                *claim = objects.merge(&name, &patch).await?;
+            }
             if let Some(patch) = volumes::owner_patch(self.store, stateful_set.as_ref(), pods, claim) {
                 *claim = objects.merge(&name, &patch).await?;
             }
@@ -237,7 +240,8 @@ fn is_tolerable(kind: ManagedKind, error: &Error) -> bool {
 }
 
 /// The owner of an object that does not belong to the store; `None` for the store's own objects. An object without a
-/// controller belongs to the store if it has the store's labels or the `APPLIED_HASH` annotation.
+/// controller belongs to the store if it has the store's labels or the `APPLIED_HASH` annotation, unless another store
+/// left it behind.
 fn other_owner(store: &ValidStore, live: &DynamicObject) -> Option<Owner> {
     match live.owner_references().iter().find(|owner| owner.controller == Some(true)) {
         Some(owner) if owner.uid == store.owner.uid => None,
@@ -247,7 +251,14 @@ fn other_owner(store: &ValidStore, live: &DynamicObject) -> Option<Owner> {
             let has = |label: &str, value: &str| live.labels().get(label).is_some_and(|found| found == value);
             let is_ours = (has(names::MANAGED_BY, names::OPERATOR) && has(names::INSTANCE, &store.name))
                 || live.annotations().contains_key(names::APPLIED_HASH);
-            (!is_ours).then_some(Owner::Other)
+            (!is_ours || is_of_other_store(store, live)).then_some(Owner::Other)
         }
     }
+}
+
+/// Whether an object is the Service of another store. The name `a-peers` fits a Service of the store `a`, and one of
+/// the store `a-peers`.
+fn is_of_other_store(store: &ValidStore, live: &DynamicObject) -> bool {
+    let (selected, name) = (live.data["spec"]["selector"][names::INSTANCE].as_str(), live.name_any());
+    selected.is_some_and(|other| other != store.name && (name == other || name == names::peers_service(other)))
 }

@@ -88,6 +88,8 @@ struct Member {
     uid: String,
     pod: String,
     address: SocketAddr,
+    /// The name that the pod's server must report for its store.
+    store_name: String,
     /// The longest usual round trip to the pod, if the spec sets one; otherwise zero.
     round_trip: Duration,
     is_replicated: bool,
@@ -107,6 +109,7 @@ impl Member {
             uid,
             pod,
             address,
+            store_name: String::new(),
             round_trip: Duration::ZERO,
             is_replicated: false,
             is_ready: false,
@@ -181,7 +184,7 @@ impl MemberPoller {
     pub async fn reports(&self, store: &KvsStore, pods: &[Pod]) -> Reports {
         let round_trip = store.spec.replication.as_ref().and_then(|replication| replication.round_trip_milliseconds);
         let round_trip = Duration::from_millis(round_trip.unwrap_or(0).unsigned_abs().into());
-        let store = ObjectRef::from_obj(store);
+        let (store_name, store) = (store.name_on_volumes(), ObjectRef::from_obj(store));
         let known = self.members().get(&store).cloned().unwrap_or_default();
         let members = pods.iter().filter(|pod| is_polled(pod)).filter_map(|pod| {
             let (uid, address) = (pod.uid()?, address(pod)?);
@@ -189,7 +192,11 @@ impl MemberPoller {
             let was_ready = found.as_ref().is_some_and(|member| member.is_ready);
             let member = found.unwrap_or_else(|| Member::new(uid, pod.name_any(), address));
             let (is_replicated, is_ready) = (is_replicated(pod), is_ready(pod));
-            Some((Member { address, round_trip, is_replicated, is_ready, ..member }, is_ready && !was_ready))
+            let store_name = store_name.clone();
+            Some((
+                Member { address, store_name, round_trip, is_replicated, is_ready, ..member },
+                is_ready && !was_ready,
+            ))
         });
         let polled = members.map(async |(mut member, is_new)| {
             if member.is_replicated || !member.responds {
@@ -259,10 +266,9 @@ impl MemberPoller {
 
     /// Polls a member; `None` if it does not respond.
     async fn poll(&self, store: &ObjectRef<KvsStore>, member: &Member) -> Option<ServerStatus> {
-        let name = format!("{}/{}", store.namespace.as_deref().unwrap_or_default(), store.name);
         let response = tokio::time::timeout(
             RESPONSE_LIMIT + 2 * member.round_trip,
-            status(member.address, &name, member.round_trip),
+            status(member.address, &member.store_name, member.round_trip),
         )
         .await;
         let error = match response {

@@ -25,6 +25,9 @@ use crate::names;
 /// The server flag that lists the addresses of all members.
 pub const MEMBERS_FLAG: &str = group::MEMBERS_FLAG;
 
+/// The maximum length of a DNS name, in bytes.
+const DNS_NAME_LIMIT_BYTES: usize = 253;
+
 /// The addresses at which the first `count` members of a store reach each other.
 #[must_use]
 pub fn addresses(store: &ValidStore, count: u8) -> String {
@@ -32,10 +35,24 @@ pub fn addresses(store: &ValidStore, count: u8) -> String {
     all.collect::<Vec<_>>().join(",")
 }
 
-/// The address at which the other members reach a pod.
+/// The address of a pod in its group. A group records the addresses of its members, so a moved store keeps those of
+/// its first namespace.
 #[must_use]
 pub fn address(store: &ValidStore, pod: &str) -> String {
-    format!("{pod}.{}.{}.svc:{PEER_PORT}", names::peers_service(&store.name), store.namespace)
+    let namespace = store.spec.storage.moved_from_namespace.as_ref().unwrap_or(&store.namespace);
+    format!("{pod}.{}.{namespace}.svc:{PEER_PORT}", names::peers_service(&store.name))
+}
+
+/// Whether the addresses of the members name another namespace than the one that they run in.
+pub(super) fn has_moved(store: &ValidStore) -> bool {
+    store.spec.storage.moved_from_namespace.as_ref().is_some_and(|first| *first != store.namespace)
+}
+
+/// Whether the host name of a member is no valid DNS name with the pod's first search domain. A resolver then fails
+/// without trying the other search domains.
+pub(super) fn has_overlong_addresses(store: &ValidStore) -> bool {
+    let (pod, peers, namespace) = (names::member(&store.name, 0), names::peers_service(&store.name), &store.namespace);
+    format!("{pod}.{peers}.{namespace}.svc.{namespace}.svc.cluster.local").len() > DNS_NAME_LIMIT_BYTES
 }
 
 /// The number of members that `MEMBERS_FLAG` lists in a StatefulSet's pod template; `None` if the flag is absent.

@@ -44,7 +44,7 @@ impl PodOverrides {
         let mut errors = Vec::new();
         let mut refuse = |place: String, problem: &str| errors.push((place, problem.to_owned()));
         let metadata = ObjectMeta { labels, annotations, ..ObjectMeta::default() };
-        check_metadata(&metadata, &mut refuse);
+        check_metadata("metadata", &metadata, &mut refuse);
         let spec = overlay.spec.as_ref().map_or_else(|| Ok(PodSpec::default()), typed);
         let mut spec = spec.inspect_err(|problem| refuse("spec".to_owned(), problem)).unwrap_or_default();
         check_spec(&spec, &mut refuse);
@@ -102,15 +102,16 @@ fn first_lost(before: &Value, after: &Value, path: &str) -> Option<String> {
     }
 }
 
-fn check_metadata(metadata: &ObjectMeta, refuse: &mut impl FnMut(String, &str)) {
+/// Refuses the labels and annotations of the operator. `field` is the path of `metadata`.
+pub(super) fn check_metadata(field: &str, metadata: &ObjectMeta, refuse: &mut impl FnMut(String, &str)) {
     let own_labels = names::labels("");
     for (key, _) in metadata.labels.iter().flatten() {
         if own_labels.contains_key(key) || key.starts_with(OWN_PREFIX) {
-            refuse(format!("metadata.labels.{key}"), OWN_FIELD);
+            refuse(format!("{field}.labels.{key}"), OWN_FIELD);
         }
     }
     for (key, _) in metadata.annotations.iter().flatten().filter(|(key, _)| key.starts_with(OWN_PREFIX)) {
-        refuse(format!("metadata.annotations.{key}"), OWN_FIELD);
+        refuse(format!("{field}.annotations.{key}"), OWN_FIELD);
     }
 }
 

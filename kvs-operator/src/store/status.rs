@@ -18,7 +18,7 @@ use kvs_protocol::config::CLIENT_PORT;
 
 pub use changes::change_events;
 
-use progress::{Progress, Stage, WAITING_FOR_DELETION};
+use progress::{HIBERNATED, Progress, Stage, WAITING_FOR_DELETION};
 use rollout::Rollout;
 use stall::Stall;
 
@@ -149,6 +149,9 @@ fn conditions<'a>(
         }
         _ if !accepted.is_true() => ConditionValue::no(accepted.reason, accepted.message.clone()),
         Some(fault) => ConditionValue::because_of(fault),
+        None if progress.reason == HIBERNATED && store.is_ready_when_hibernated() => {
+            ConditionValue::yes(progress.reason, progress.message.clone()).inform(Trigger::Changed)
+        }
         None if progress.has_event => {
             ConditionValue::no(progress.reason, progress.message.clone()).inform(Trigger::Changed)
         }

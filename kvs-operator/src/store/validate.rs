@@ -47,18 +47,20 @@ pub fn validate(store: &KvsStore, settings: &Settings) -> Result<ValidStore, Vec
     });
     let token_secret = checks.token(spec.auth.as_ref());
     let tls = checks.tls(&name, spec.tls.as_ref());
-    let config = server_config::build(format!("{namespace}/{name}"), &spec, token_secret.is_some(), tls.as_ref());
+    let config = server_config::build(store.name_on_volumes(), &spec, token_secret.is_some(), tls.as_ref());
     if members > 1 && spec.engine != EngineName::Kvs {
         checks.add("spec.replicas", "may be above 1 only when engine is kvs");
     }
     if members > 1 && config.sync.is_some_and(|sync| sync != SyncMode::Always) {
         checks.add("spec.engineConfig.syncPolicy", "must have mode always when replicas is above 1");
     }
+    checks.limits(&config);
     checks.resources(spec.resources.as_ref());
     let image = spec.image.clone().unwrap_or_else(|| settings.server_image.clone());
     if image.is_empty() || image.contains(char::is_whitespace) {
         checks.add("spec.image", "is not the name of an image");
     }
+    checks.common_metadata(spec.common_metadata.as_ref());
     let affinity = checks.affinity(spec.scheduling.affinity.as_ref());
     let pod_overrides = checks.pod_overrides(spec.pod_template.as_ref());
 

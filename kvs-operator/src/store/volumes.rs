@@ -2,7 +2,8 @@
 //! patches.
 //!
 //! Invariants:
-//! * A PVC never shrinks. It grows only after it is bound, because the API server rejects the resize of an unbound PVC.
+//! * A PVC grows only after it is bound, because the API server rejects the resize of an unbound PVC. Its request is
+//!   lowered only after a failed expansion, and only to more than its capacity, as Kubernetes requires.
 //! * If the StatefulSet owns a PVC, Kubernetes deletes the PVC with the store. Kubernetes updates that owner reference
 //!   only while the member has a pod, so the operator updates it for members without a pod, as in a hibernated store.
 //! * Other owner references are kept.
@@ -19,14 +20,14 @@ use crate::crd::ClaimRetention;
 use crate::diagnosis::is_ready;
 use crate::names;
 use crate::problem::Problem;
-use crate::quantity::Amount;
+use crate::quantity::{Amount, capacity};
 
 /// The expansion of a PVC.
 #[derive(Debug, Clone, PartialEq)]
 pub struct VolumeExpansion {
     /// The PVC.
     pub claim: String,
-    /// The size that the PVC currently requests.
+    /// The size that the PVC currently requests, or its capacity if that request has failed.
     pub from: Quantity,
     /// The size that the spec requires.
     pub to: Quantity,
@@ -39,7 +40,10 @@ impl VolumeExpansion {
         let spec = claim.spec.as_ref().filter(|spec| spec.volume_name.is_some())?;
         let from = spec.resources.as_ref()?.requests.as_ref()?.get("storage")?;
         let to = Quantity(store.spec.storage.size.clone());
-        let is_smaller = Amount::parse(&from.0).ok()? < Amount::parse(&to.0).ok()?;
+        let (requested, wanted) = (Amount::parse(&from.0).ok()?, Amount::parse(&to.0).ok()?);
+        let has_asked_too_much = requested > wanted && resize_error(claim).is_some();
+        let from = capacity(claim).filter(|_| has_asked_too_much).unwrap_or(from);
+        let is_smaller = Amount::parse(&from.0).ok()? < wanted;
         let is_to_grow = is_smaller && claim.metadata.deletion_timestamp.is_none();
         is_to_grow.then(|| Self { claim: claim.name_any(), from: from.clone(), to })
     }
@@ -49,6 +53,13 @@ impl VolumeExpansion {
     pub fn patch(&self) -> Value {
         json!({"spec": {"resources": {"requests": {"storage": self.to}}}})
     }
+}
+
+/// The error with which the storage driver or the node failed to expand a PVC.
+pub(super) fn resize_error(claim: &PersistentVolumeClaim) -> Option<&str> {
+    let mut conditions = claim.status.as_ref()?.conditions.as_ref()?.iter().filter(|found| found.status == "True");
+    let error = conditions.find(|found| matches!(found.type_.as_str(), "ControllerResizeError" | "NodeResizeError"))?;
+    Some(error.message.as_deref().unwrap_or(&error.type_))
 }
 
 /// The merge patch that annotates the first member's PVC with the store's pod count. If a new store later adopts the

@@ -5,6 +5,8 @@
 //! number and duration of connections are limited.
 
 use std::future::ready;
+use std::io;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -14,7 +16,7 @@ use hyper::body::{Bytes, Incoming};
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode, header, http};
 use hyper_util::rt::{TokioIo, TokioTimer};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::Semaphore;
 
 use super::metrics::Metrics;
@@ -23,6 +25,12 @@ use super::metrics::Metrics;
 const MAX_CONNECTIONS: usize = 32;
 /// The maximum lifetime of a connection. A client that reads slowly is also disconnected after this time.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Listens on `address`. `[::]` covers IPv4 too, and only IPv4 if the kernel has no IPv6.
+pub(crate) async fn listen(address: SocketAddr) -> io::Result<TcpListener> {
+    let lacks_ipv6 = address.ip() == Ipv6Addr::UNSPECIFIED && TcpSocket::new_v6().is_err();
+    TcpListener::bind(if lacks_ipv6 { (Ipv4Addr::UNSPECIFIED, address.port()).into() } else { address }).await
+}
 
 /// Serves `listener` until the task is dropped. /readyz reports `is_ready`.
 pub async fn serve(listener: TcpListener, is_ready: Arc<AtomicBool>, metrics: Arc<Metrics>) {
@@ -68,4 +76,22 @@ fn respond(request: &Request<Incoming>, is_ready: bool, metrics: &Metrics) -> ht
         _ => text(StatusCode::NOT_FOUND, "not found; use /livez, /readyz or /metrics\n"),
     };
     Response::builder().status(status).header(header::CONTENT_TYPE, content_type).body(body.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser as _;
+
+    use super::*;
+    use crate::cli::{Cli, Command};
+
+    #[tokio::test]
+    async fn the_default_address_accepts_each_ip_family_of_the_machine() {
+        let Command::Run(arguments) = Cli::parse_from(["kvs-operator", "run"]).command else { panic!("it is run") };
+        let listener = listen((arguments.admin_addr.ip(), 0).into()).await.unwrap();
+        for ip in [std::net::IpAddr::from(Ipv4Addr::LOCALHOST), Ipv6Addr::LOCALHOST.into()] {
+            let is_accepted = std::net::TcpStream::connect((ip, listener.local_addr().unwrap().port())).is_ok();
+            assert_eq!(is_accepted, std::net::TcpListener::bind((ip, 0)).is_ok(), "{ip}");
+        }
+    }
 }

@@ -64,13 +64,27 @@
   spec: {resources: {requests: {cpu: 250m, memory: 64Mi}, limits: {cpu: 2, memory: 1Gi}}}
   accept: true
 - {title: an invalid amount of memory, spec: {resources: {limits: {memory: much}}}, reject: memory, by: schema}
+- {title: a fraction of a CPU, spec: {resources: {requests: {cpu: 0.5}}}, accept: true}
+- {title: an amount that is a boolean, spec: {resources: {limits: {cpu: true}}}, reject: cpu, by: schema}
+- {title: an amount that is a list, spec: {resources: {limits: {cpu: [1]}}}, reject: cpu, by: schema}
+- {title: an amount that is a map, spec: {resources: {limits: {cpu: {}}}}, reject: cpu, by: schema}
+- {title: sizes as numbers, spec: {storage: {size: 10737418240}, engineConfig: {compactionThreshold: 4096}}, accept: true}
+- {title: the number zero as a size, spec: {storage: {size: 0}}, reject: "storage.size must be a positive quantity"}
+- {title: limits, spec: {maxValueBytes: 8Mi, limits: {connections: 100, outputBytes: 65536, idleDeadlineMs: 0}}, accept: true}
+- {title: values that are too large, spec: {maxValueBytes: 67108865}, reject: maxValueBytes must be a quantity of 1 to 64Mi}
+- {title: a pipeline that is too small, spec: {limits: {pipelineBytes: 1Ki}}, reject: limits.pipelineBytes must be}
+- {title: no connections, spec: {limits: {connections: 0}}, reject: connections, by: schema}
+- {title: a class and a port of a load balancer, spec: {service: {type: LoadBalancer, loadBalancerClass: a.example/b, nodePort: 30400}}, accept: true}
+- {title: a class without a load balancer, spec: {service: {loadBalancerClass: a.example/b}}, reject: service.loadBalancerClass needs}
+- {title: a node port of a ClusterIP Service, spec: {service: {nodePort: 30400}}, reject: service.nodePort needs}
+- {title: a store in place of a namespace, spec: {storage: {movedFromNamespace: a/orders}}, reject: movedFromNamespace, by: schema}
 - {title: an external Service, spec: {service: {type: LoadBalancer, annotations: {a.example/b: "true"}}}, accept: true}
 - {title: a NodePort Service, spec: {service: {type: NodePort}}, accept: true}
 - {title: an unknown Service type, spec: {service: {type: ExternalName}}, reject: type, by: schema}
 - {title: logging, spec: {logging: {level: debug, format: json}}, accept: true}
 - {title: a level that does not exist, spec: {logging: {level: loud}}, reject: level, by: schema}
 - {title: a custom image, spec: {image: "host:5000/kvs-server:1", imagePullPolicy: Never}, accept: true}
-- {title: an image without a name, spec: {image: ""}, reject: image, by: schema}
+- {title: empty names, spec: {image: "", storage: {storageClassName: ""}, scheduling: {priorityClassName: ""}}, accept: true}
 - {title: the longest name, name: a23456789-123456789-123456789-123456789-12345678, spec: {}, accept: true}
 - title: a name that is too long
   name: a23456789-123456789-123456789-123456789-123456789
@@ -90,7 +104,9 @@
 - title: a token without a Secret
   spec: {auth: {mode: Token}}
   reject: "auth.tokenSecretRef is required when auth.mode is Token: name a Secret of this namespace and a key of it"
-- {title: authentication without a mode, spec: {auth: {}}, reject: mode, by: schema}
+- {title: empty authentication and TLS, spec: {auth: {}, tls: {}}, accept: true}
+- {title: a token without a mode, spec: {auth: {tokenSecretRef: {name: t, key: token}}}, reject: mode, by: schema}
+- {title: a certificate without a mode, spec: {tls: {secretName: s}}, reject: mode, by: schema}
 - {title: an unknown authentication mode, spec: {auth: {mode: Password}}, reject: mode, by: schema}
 - {title: a token without a key, spec: {auth: {mode: Token, tokenSecretRef: {name: t}}}, reject: key, by: schema}
 - {title: an invalid key of a Secret, spec: {auth: {mode: Token, tokenSecretRef: {name: t, key: a/b}}}, reject: key, by: schema}

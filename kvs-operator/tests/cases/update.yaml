@@ -12,6 +12,8 @@
 - {title: another strategy, before: {threadPool: {strategy: rayon, size: 2}}, spec: {threadPool: {strategy: naive}}, accept: true}
 - {title: a larger volume, before: {storage: {size: 1Gi}}, spec: {storage: {size: 2Gi}}, accept: true}
 - {title: the same size in another notation, before: {storage: {size: 1Gi}}, spec: {storage: {size: 1024Mi}}, accept: true}
+- {title: the same size as a number, before: {storage: {size: 1Gi}}, spec: {storage: {size: 1073741824}}, accept: true}
+- {title: a smaller number, before: {storage: {size: 1073741824}}, spec: {storage: {size: 1000000000}}, reject: storage.size can only grow}
 - title: a smaller volume
   before: {storage: {size: 2Gi}}
   spec: {storage: {size: 1Gi}}

@@ -10,7 +10,7 @@ use serde_json::Value;
 /// # Errors
 /// The first invalid field, and the keyword that it violates.
 pub(crate) fn judge(schema: &Value, value: &Value, place: &str) -> Result<(), String> {
-    let (text, number) = (value.as_str(), value.as_i64());
+    let (text, number) = (value.as_str(), value.as_f64());
     let length = |count: usize| i64::try_from(count).unwrap();
     for (keyword, wanted) in schema.as_object().unwrap() {
         let bound = || wanted.as_i64().unwrap();
@@ -24,15 +24,22 @@ pub(crate) fn judge(schema: &Value, value: &Value, place: &str) -> Result<(), St
                 other => panic!("{place}: the type {other} is not known here"),
             },
             "x-kubernetes-int-or-string" => value.is_i64() || value.is_string(),
+            "not" => judge(wanted, value, place).is_err(),
+            "anyOf" => {
+                // Like the API server, report the error of the first alternative.
+                let verdicts: Vec<_> = wanted.as_array().unwrap().iter().map(|one| judge(one, value, place)).collect();
+                verdicts.into_iter().reduce(|first, other| other.or(first)).unwrap()?;
+                true
+            }
             "enum" => wanted.as_array().unwrap().contains(value),
             "pattern" => text.is_none_or(|text| Regex::new(wanted.as_str().unwrap()).unwrap().is_match(text)),
             "minLength" => text.is_none_or(|text| length(text.chars().count()) >= bound()),
             "maxLength" => text.is_none_or(|text| length(text.chars().count()) <= bound()),
             "maxItems" => value.as_array().is_none_or(|items| length(items.len()) <= bound()),
             "maxProperties" => value.as_object().is_none_or(|fields| length(fields.len()) <= bound()),
-            "minimum" => number.is_none_or(|number| number >= bound()),
-            "maximum" => number.is_none_or(|number| number <= bound()),
-            "format" => wanted != "int32" || number.is_none_or(|number| i32::try_from(number).is_ok()),
+            "minimum" => number.is_none_or(|number| number >= wanted.as_f64().unwrap()),
+            "maximum" => number.is_none_or(|number| number <= wanted.as_f64().unwrap()),
+            "format" => wanted != "int32" || value.as_i64().is_none_or(|number| i32::try_from(number).is_ok()),
             "required" => {
                 let mut names = wanted.as_array().unwrap().iter().map(|name| name.as_str().unwrap());
                 if let Some(name) = names.find(|name| value.get(name).is_none()) {

@@ -87,8 +87,7 @@ spec:
         - --storage-size={{ default "64Mi" (.Values.selftest).storageSize }}
         - --storage-class={{ (.Values.selftest).storageClass }}
       resources:
-        requests: {cpu: 10m, memory: 16Mi}
-        limits: {memory: 64Mi}
+        {{- toYaml .Values.resources | nindent 8 }}
       securityContext:
         {{- include "kvs-operator.containerSecurity" . | nindent 8 }}
       terminationMessagePolicy: FallbackToLogsOnError

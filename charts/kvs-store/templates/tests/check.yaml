@@ -1,9 +1,14 @@
+{{- if ne (toString .Values.desiredState) "Hibernated" }}
 {{- $name := include "kvs-store.name" . }}
 {{- $tls := default dict .Values.tls }}
 {{- $auth := default dict .Values.auth }}
 {{- $secure := has (get $tls "mode") (list "Server" "Mutual") }}
 {{- $mutual := eq (default "" (get $tls "mode")) "Mutual" }}
 {{- $token := eq (default "" (get $auth "mode")) "Token" }}
+{{- $common := default dict .Values.commonMetadata }}
+{{- $fixed := ne (toString .Values.userIds) "Platform" }}
+{{- /* Without an fsGroup, the files of a Secret belong to root. */}}
+{{- $mode := ternary "0440" "0444" $fixed }}
 # `helm test`: sets, reads, compares and removes its own key.
 apiVersion: v1
 kind: Pod
@@ -13,14 +18,16 @@ metadata:
   labels:
     {{- /* The labels by which the operator's NetworkPolicy lets backups in, and which no Service selects; see job.rs. */}}
     {{- $let_in := dict "app.kubernetes.io/name" "kvs-store" "app.kubernetes.io/instance" $name "app.kubernetes.io/component" "backup" }}
-    {{- merge $let_in (fromYaml (include "kvs-store.labels" .)) | toYaml | nindent 4 }}
+    {{- merge $let_in (fromYaml (include "kvs-store.labels" .)) (default dict $common.labels) | toYaml | nindent 4 }}
   annotations:
-    helm.sh/hook: test
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    {{- $hook := dict "helm.sh/hook" "test" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
+    {{- merge $hook (default dict $common.annotations) | toYaml | nindent 4 }}
 spec:
   automountServiceAccountToken: false
   enableServiceLinks: false
-  restartPolicy: Never
+  # The store may still be starting, because Helm 3 does not wait for custom resources.
+  restartPolicy: OnFailure
+  activeDeadlineSeconds: 180
   {{- /* Other charts write a Secret of `global` as a name alone. */}}
   {{- $secrets := list }}
   {{- range concat (default list (get (default dict .Values.global) "imagePullSecrets")) (default list (get .Values "imagePullSecrets")) }}
@@ -32,25 +39,31 @@ spec:
   {{- end }}
   securityContext:
     runAsNonRoot: true
+    {{- if $fixed }}
     runAsUser: 65532
     runAsGroup: 65532
     fsGroup: 65532
+    {{- end }}
     seccompProfile:
       type: RuntimeDefault
   {{- if or $secure $token }}
   volumes:
     {{- if $secure }}
     - name: tls
-      secret:
-        secretName: {{ default (printf "%s-tls" $name) (get $tls "secretName") | quote }}
-        defaultMode: 0440
+      {{- $secret := default (printf "%s-tls" $name) (get $tls "secretName") | quote }}
+      # A later source replaces the files of an earlier one. So without a ca.crt, the test trusts the certificate itself.
+      projected:
+        sources:
+          - secret: {name: {{ $secret }}, items: [{key: tls.crt, path: ca.crt}]}
+          - secret: {name: {{ $secret }}}
+        defaultMode: {{ $mode }}
     {{- end }}
     {{- if $token }}
     - name: auth
       secret:
         secretName: {{ $auth.tokenSecretRef.name | quote }}
         items: [{key: {{ $auth.tokenSecretRef.key | quote }}, path: token}]
-        defaultMode: 0440
+        defaultMode: {{ $mode }}
     {{- end }}
   {{- end }}
   containers:
@@ -81,11 +94,11 @@ spec:
         {{- end }}
       {{- end }}
       resources:
-        requests: {cpu: 10m, memory: 16Mi}
-        limits: {memory: 64Mi}
+        {{- toYaml (.Values.test).resources | nindent 8 }}
       securityContext:
         allowPrivilegeEscalation: false
         readOnlyRootFilesystem: true
         capabilities:
           drop: [ALL]
       terminationMessagePolicy: FallbackToLogsOnError
+{{- end }}

@@ -37,7 +37,7 @@ pub(super) fn certificate(store: &ValidStore, kinds: KnownKinds) -> Option<Value
     let mut usages = vec!["digital signature", "key encipherment", "server auth"];
     // With mutual TLS, `kvs-client --store` presents this certificate as its client certificate.
     usages.extend(is_mutual.then_some("client auth"));
-    Some(json!({
+    let mut certificate = json!({
         "apiVersion": "cert-manager.io/v1",
         "kind": "Certificate",
         "metadata": store.metadata(name.clone()),
@@ -55,7 +55,11 @@ pub(super) fn certificate(store: &ValidStore, kinds: KnownKinds) -> Option<Value
             "privateKey": {"algorithm": "ECDSA", "size": 256, "rotationPolicy": "Always"},
             "issuerRef": {"name": issuer.name, "kind": issuer.kind.as_str(), "group": issuer.group},
         },
-    }))
+    });
+    if let Some(common) = &store.spec.common_metadata {
+        certificate["spec"]["secretTemplate"] = json!(common);
+    }
+    Some(certificate)
 }
 
 /// Builds the PodMonitor, which selects the pods that Prometheus scrapes and labels their series. The alerts and
@@ -67,11 +71,7 @@ pub(super) fn pod_monitor(store: &ValidStore, kinds: KnownKinds) -> Option<Value
         return None;
     }
     let mut metadata = store.metadata(store.name.clone());
-    let mut labels = monitoring.labels.clone().unwrap_or_default();
-    // Add the operator's labels last, so that users can't override them. The operator finds its objects by these
-    // labels.
-    labels.extend(names::labels(&store.name));
-    metadata.labels = Some(labels);
+    metadata.labels = Some(store.labels_with(monitoring.labels.clone()));
     Some(json!({
         "apiVersion": "monitoring.coreos.com/v1",
         "kind": "PodMonitor",

@@ -19,7 +19,7 @@ use crate::names;
 use crate::pod_layout::{
     ADMIN_PORT_NAME, CA_KEY, CERTIFICATE_KEY, CLIENT_PORT_NAME, CONFIG_FILE, CONFIG_MOUNT, CONFIG_VOLUME, DATA_MOUNT,
     DATA_VOLUME, FOUNDED_KEY, PEER_PORT_NAME, PEERS_KEY, PEERS_MOUNT, PEERS_VOLUME, PRIVATE_KEY_KEY, SERVER_BINARY,
-    SERVER_CONTAINER, mount, mount_read_only, secret_volume,
+    SERVER_CONTAINER, mount, mount_read_only,
 };
 use crate::store::members::{self, MEMBERS_FLAG};
 use crate::store::validate::ValidStore;
@@ -46,8 +46,8 @@ pub(super) fn build(
     let scheduling = &store.spec.scheduling;
     let template = PodTemplateSpec {
         metadata: Some(ObjectMeta {
-            labels: Some(names::labels(&store.name)),
-            annotations: Some([hash].into()),
+            labels: Some(store.labels_with(None)),
+            annotations: store.annotations_with(Some([hash].into())),
             ..ObjectMeta::default()
         }),
         spec: Some(PodSpec {
@@ -69,7 +69,9 @@ pub(super) fn build(
 
 fn container(store: &ValidStore) -> Container {
     Container {
-        env: store.group.map(|_| [pod_name(), founded(store)].into_iter().chain(round_trip(store)).collect()),
+        env: store.group.map(|_| {
+            [pod_name(), founded(store)].into_iter().chain(round_trip(store)).chain(short_names(store)).collect()
+        }),
         ports: Some(vec![
             port(CLIENT_PORT_NAME, CLIENT_PORT),
             port(PEER_PORT_NAME, PEER_PORT),
@@ -98,6 +100,10 @@ fn command(store: &ValidStore) -> Vec<String> {
         let own = members::address(store, &format!("$({NAME_VARIABLE})"));
         command.extend(["--replication-self".to_owned(), own]);
         command.extend(["--replication-secret-file".to_owned(), format!("{PEERS_MOUNT}/{PEERS_KEY}")]);
+        // An older server must reject this setting. Otherwise it would connect to the members in the first namespace.
+        if members::has_moved(store) {
+            command.extend(["--replication-domain".to_owned(), names::peers_service(&store.name)]);
+        }
         // A Raft group must fsync every write. This flag overrides the configuration file, because the spec may set a
         // weaker sync mode after the store is scaled down to one member.
         command.extend(["--sync", "always"].map(str::to_owned));
@@ -127,6 +133,12 @@ fn round_trip(store: &ValidStore) -> Option<EnvVar> {
     let milliseconds = store.spec.replication.as_ref()?.round_trip_milliseconds?;
     let name = "KVS_REPLICATION_ROUND_TRIP_MS".to_owned();
     Some(EnvVar { name, value: Some(milliseconds.to_string()), value_from: None })
+}
+
+/// The environment variable with which the members look each other up by short names, if their addresses are too long.
+fn short_names(store: &ValidStore) -> Option<EnvVar> {
+    let (name, value) = ("KVS_REPLICATION_DOMAIN".to_owned(), Some(names::peers_service(&store.name)));
+    members::has_overlong_addresses(store).then_some(EnvVar { name, value, value_from: None })
 }
 
 /// A `preStop` hook that keeps the server running until every node routes new connections to the other members.
@@ -176,8 +188,9 @@ fn probe(path: &str, period_seconds: i32, failure_threshold: i32) -> Probe {
 fn volumes(store: &ValidStore, members_secret: &str) -> Vec<Volume> {
     let mut volumes = vec![config_volume(store)];
     volumes.extend(store.secret_volumes(&[CERTIFICATE_KEY, PRIVATE_KEY_KEY], &[CA_KEY]));
-    volumes
-        .extend(store.group.is_some().then(|| secret_volume(PEERS_VOLUME, members_secret, &[(PEERS_KEY, PEERS_KEY)])));
+    volumes.extend(
+        store.group.is_some().then(|| store.secret_volume(PEERS_VOLUME, members_secret, &[(PEERS_KEY, PEERS_KEY)])),
+    );
     volumes
 }
 

@@ -1,7 +1,7 @@
 //! Builds the two Services: `<name>` for clients and `<name>-peers` for members.
 //!
-//! Invariants: fields that the API server allocates (addresses, IP families, node ports) are never set. Fields with a
-//! constant default are always set, so that a manual change is reverted.
+//! Invariants: fields that the API server allocates (addresses, IP families, node ports) are set only if the spec
+//! names them. Fields with a constant default are always set, so that a manual change is reverted.
 
 use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
@@ -16,7 +16,8 @@ use crate::store::validate::ValidStore;
 pub(super) fn build_client(store: &ValidStore) -> Service {
     let mut metadata = store.metadata(store.name.clone());
     let options = &store.spec.service;
-    metadata.annotations = options.annotations.clone().filter(|annotations| !annotations.is_empty());
+    metadata.labels = Some(store.labels_with(options.labels.clone()));
+    metadata.annotations = store.annotations_with(options.annotations.clone());
     let is_external = options.service_type != ServiceType::ClusterIp;
     let or_default = |policy: Option<TrafficPolicy>| policy.unwrap_or_default().as_str().to_owned();
     Service {
@@ -24,7 +25,10 @@ pub(super) fn build_client(store: &ValidStore) -> Service {
         spec: Some(ServiceSpec {
             type_: Some(options.service_type.as_str().to_owned()),
             selector: Some(names::selector_labels(&store.name)),
-            ports: Some(vec![port(CLIENT_PORT_NAME, store.service_port())]),
+            ports: Some(vec![ServicePort {
+                node_port: options.node_port,
+                ..port(CLIENT_PORT_NAME, store.service_port())
+            }]),
             session_affinity: Some("None".to_owned()),
             internal_traffic_policy: Some(or_default(options.internal_traffic_policy)),
             external_traffic_policy: is_external.then(|| or_default(options.external_traffic_policy)),
@@ -32,6 +36,8 @@ pub(super) fn build_client(store: &ValidStore) -> Service {
                 .load_balancer_source_ranges
                 .clone()
                 .filter(|ranges| !ranges.is_empty()),
+            load_balancer_class: options.load_balancer_class.clone(),
+            ip_family_policy: options.ip_family_policy.map(|policy| policy.as_str().to_owned()),
             ..ServiceSpec::default()
         }),
         status: None,

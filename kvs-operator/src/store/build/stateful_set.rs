@@ -1,7 +1,8 @@
 //! Builds the StatefulSet, which gives each member a stable name and its own volume.
 //!
 //! Invariant: the PVC template is immutable, so it is copied from the live StatefulSet. A PVC that Kubernetes creates
-//! later therefore starts at the store's original size, and `volumes.rs` then expands that PVC.
+//! later therefore starts with the store's original size and metadata. `volumes.rs` and `claim_metadata.rs` then
+//! update that PVC.
 
 use k8s_openapi::api::apps::v1::{
     RollingUpdateStatefulSetStrategy, StatefulSet, StatefulSetOrdinals,
@@ -16,6 +17,7 @@ use kube::api::ObjectMeta;
 use crate::crd::{RolloutMode, UpdateOptions, UpdateStrategy};
 use crate::names;
 use crate::pod_layout::DATA_VOLUME;
+use crate::store::claim_metadata;
 use crate::store::validate::ValidStore;
 
 /// The number of template revisions that Kubernetes keeps. The value is the Kubernetes default.
@@ -25,7 +27,7 @@ pub(super) fn build(store: &ValidStore, wanted: PodTemplateSpec, live: Option<&S
     let mut metadata = store.metadata(store.name.clone());
     let founded = store.is_founded.then(|| (names::FOUNDED.to_owned(), "true".to_owned()));
     let members = (names::MEMBERS.to_owned(), store.members.to_string());
-    metadata.annotations = store.group.map(|_| [members].into_iter().chain(founded).collect());
+    metadata.annotations = store.annotations_with(store.group.map(|_| [members].into_iter().chain(founded).collect()));
     StatefulSet {
         metadata,
         spec: Some(StatefulSetSpec {
@@ -83,17 +85,18 @@ fn update_strategy(store: &ValidStore) -> StatefulSetUpdateStrategy {
 /// Builds the template for the members' PVCs. The operator's watch selects the PVCs by the template's labels. Like the
 /// rest of the template, the labels are immutable.
 fn claim_template(store: &ValidStore, live: Option<&StatefulSet>) -> PersistentVolumeClaim {
-    let live = live.and_then(|live| live.spec.as_ref()?.volume_claim_templates.as_ref()?.first()?.spec.as_ref());
+    let live = live.and_then(|live| live.spec.as_ref()?.volume_claim_templates.as_ref()?.first());
+    let (labels, annotations) = live.map_or_else(
+        || (Some(store.labels_with(None)), claim_metadata::annotations(store)),
+        |live| (live.metadata.labels.clone(), live.metadata.annotations.clone()),
+    );
+    let live = live.and_then(|live| live.spec.as_ref());
     let live_size = live.and_then(|spec| spec.resources.as_ref()?.requests.as_ref()?.get("storage").cloned());
     let size = live_size.unwrap_or_else(|| Quantity(store.spec.storage.size.clone()));
     let requests = Some([("storage".to_owned(), size)].into());
     let class = &store.spec.storage.storage_class_name;
     PersistentVolumeClaim {
-        metadata: ObjectMeta {
-            name: Some(DATA_VOLUME.to_owned()),
-            labels: Some(names::labels(&store.name)),
-            ..ObjectMeta::default()
-        },
+        metadata: ObjectMeta { name: Some(DATA_VOLUME.to_owned()), labels, annotations, ..ObjectMeta::default() },
         spec: Some(PersistentVolumeClaimSpec {
             access_modes: Some(vec!["ReadWriteOnce".to_owned()]),
             resources: Some(VolumeResourceRequirements { requests, limits: None }),

@@ -14,6 +14,9 @@ use crate::store::observe::Observed;
 /// The condition reason while outdated pods wait for a user to delete them.
 pub(super) const WAITING_FOR_DELETION: &str = "WaitingForDeletion";
 
+/// The condition reason of a store whose members have stopped as its spec requires.
+pub(super) const HIBERNATED: &str = "Hibernated";
+
 /// The current activity of a store's members.
 pub(super) struct Progress {
     pub(super) stage: Stage,
@@ -105,7 +108,7 @@ pub(super) fn of_members(
     }
     if rollout.is_hibernated() {
         let message = "No member runs; the data is kept. Set desiredState: Running to resume";
-        return Progress::new(Idle, "Hibernated", message).with_event();
+        return Progress::new(Idle, HIBERNATED, message).with_event();
     }
     if !rollout.is_running {
         return Progress::new(Changing, "Hibernating", "The members are stopping; their data is kept").with_event();

@@ -8,13 +8,17 @@ use crate::error::Error;
 use crate::quantity::{Amount, capacity};
 use crate::runtime::condition::{ConditionValue, Trigger};
 use crate::runtime::reporter::Event;
+use crate::store::volumes::resize_error;
+
+/// The advice for a growth that can't be completed.
+const TAKE_BACK: &str = "lower spec.storage.size again, down to status.storage.capacity";
 
 /// Returns the StorageResized condition, and whether a volume is being expanded.
 pub(super) fn resized(size: &str, claims: &[PersistentVolumeClaim], failure: Option<&Error>) -> (ConditionValue, bool) {
     if let Some(error) = failure {
         let advice = "check that the storage class has allowVolumeExpansion: true";
         return match error.is_refusal() {
-            true => (ConditionValue::no("GrowthRefused", format!("{error}; {advice}")).warn(), false),
+            true => (ConditionValue::no("GrowthRefused", format!("{error}; {advice}, or {TAKE_BACK}")).warn(), false),
             false => (ConditionValue::no("Growing", error.to_string()), true),
         };
     }
@@ -22,6 +26,13 @@ pub(super) fn resized(size: &str, claims: &[PersistentVolumeClaim], failure: Opt
         return (ConditionValue::unknown("NoVolume", "no PVC exists yet"), false);
     }
     let wanted = Amount::parse(size).ok();
+    let mut too_small =
+        claims.iter().filter(|claim| capacity(claim).is_some_and(|has| Amount::parse(&has.0).ok() < wanted));
+    if let Some((claim, error)) = too_small.find_map(|claim| Some((claim, resize_error(claim)?))) {
+        let message =
+            format!("PVC {} can't grow to {size}: {error}; remove the cause, or {TAKE_BACK}", claim.name_any());
+        return (ConditionValue::no("GrowthRefused", message).warn(), false);
+    }
     for claim in claims {
         let name = claim.name_any();
         let Some(capacity) = capacity(claim) else {

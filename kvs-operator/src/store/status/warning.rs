@@ -99,7 +99,7 @@ fn of_secrets(store: &ValidStore, observed: &Observed) -> Vec<(&'static str, Str
         }
         if !certificate.has_authorities {
             let text = format!(
-                "Secret {} has no ca.crt, so kvs-client --store can't verify the server unless --tls-ca is given; add it",
+                "Secret {} has no ca.crt, so kvs-client --store trusts tls.crt itself; other clients need the CA from elsewhere",
                 tls.secret
             );
             warnings.push(("NoAuthorities", text));

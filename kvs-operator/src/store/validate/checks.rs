@@ -6,13 +6,16 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::Affinity;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+use kube::api::ObjectMeta;
+use kvs_protocol::config::ServerConfig;
+use kvs_protocol::limits::{DEFAULT_MAX_VALUE_BYTES, HIGHEST_MAX_VALUE_BYTES, MAX_KEY_BYTES, max_frame_bytes};
 use serde_json::Value;
 
 use super::{ServerTls, ValidStore};
-use crate::crd::{Auth, AuthMode, PodTemplateOverlay, Resources, SecretKeyRef, Tls, TlsMode};
+use crate::crd::{Auth, AuthMode, CommonMetadata, PodTemplateOverlay, Resources, SecretKeyRef, Tls, TlsMode};
 use crate::names;
 use crate::quantity::Amount;
-use crate::store::pod_overrides::{PodOverrides, typed};
+use crate::store::pod_overrides::{PodOverrides, check_metadata, typed};
 
 /// An invalid field.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -49,6 +52,27 @@ impl Checks {
                 self.add(&format!("spec.resources.requests.{name}"), "is above the limit of the same name; lower it");
             }
         }
+    }
+
+    /// Checks the limits that would keep a server from starting, and whose bounds the CRD does not express.
+    pub(super) fn limits(&mut self, config: &ServerConfig) {
+        let Some(limits) = &config.limits else { return };
+        let value_bytes = config.max_value_bytes.and_then(|bytes| usize::try_from(bytes).ok());
+        let value_bytes = value_bytes.unwrap_or(DEFAULT_MAX_VALUE_BYTES).min(HIGHEST_MAX_VALUE_BYTES);
+        let least = max_frame_bytes(MAX_KEY_BYTES, value_bytes) as u64;
+        if limits.in_flight_bytes.is_some_and(|bytes| bytes < least) {
+            let problem = format!("must be at least {least}, so that a request with the largest value fits");
+            self.add("spec.limits.inFlightBytes", problem);
+        }
+        if matches!(limits.idle_deadline_ms, Some(1..100)) {
+            self.add("spec.limits.idleDeadlineMs", "must be at least 100, or 0 for no limit");
+        }
+    }
+
+    pub(super) fn common_metadata(&mut self, common: Option<&CommonMetadata>) {
+        let CommonMetadata { labels, annotations } = common.cloned().unwrap_or_default();
+        let metadata = ObjectMeta { labels, annotations, ..ObjectMeta::default() };
+        check_metadata("spec.commonMetadata", &metadata, &mut |field, problem| self.add(&field, problem));
     }
 
     pub(super) fn token(&mut self, auth: Option<&Auth>) -> Option<SecretKeyRef> {

@@ -1,19 +1,29 @@
 //! Defines `ValidStore`, which holds a validated spec and the values derived from it. The modules that build manifests
 //! take it as their input.
 
-use k8s_openapi::api::core::v1::{Affinity, Container, PodSpec, ResourceRequirements, Volume, VolumeMount};
+use std::collections::BTreeMap;
+
+use k8s_openapi::api::core::v1::{
+    Affinity, Container, PodSecurityContext, PodSpec, ResourceRequirements, Volume, VolumeMount,
+};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::api::ObjectMeta;
 use kvs_protocol::config::{CLIENT_PORT, ServerConfig};
 
 use super::image::default_pull_policy;
-use crate::crd::{DesiredState, ImagePullPolicy, IssuerRef, KvsStoreSpec, ReconcilePolicy, Resources, SecretKeyRef};
+use crate::crd::{
+    DesiredState, ImagePullPolicy, IssuerRef, KvsStoreSpec, ReconcilePolicy, Resources, SecretKeyRef, UserIds,
+};
 use crate::names;
 use crate::pod_layout::{
     AUTH_FILE, AUTH_MOUNT, AUTH_VOLUME, TERMINATION_LOG, TLS_MOUNT, TLS_VOLUME, container_security, mount_read_only,
     pod_security, secret_volume,
 };
 use crate::store::pod_overrides::PodOverrides;
+
+/// The permissions of files from a Secret if the platform chooses the ids. Not every platform gives the pod an
+/// `fsGroup`, and without one the files belong to root. Only the containers that mount a file can see it.
+const PLATFORM_SECRET_FILE_MODE: i32 = 0o444;
 
 /// A store with a valid spec, and the values derived from it.
 #[derive(Debug, Clone)]
@@ -75,10 +85,54 @@ impl ValidStore {
         ObjectMeta {
             name: Some(name),
             namespace: Some(self.namespace.clone()),
-            labels: Some(names::labels(&self.name)),
+            labels: Some(self.labels_with(None)),
+            annotations: self.annotations_with(None),
             owner_references: Some(vec![self.owner.clone()]),
             ..ObjectMeta::default()
         }
+    }
+
+    /// The labels of `spec.commonMetadata`.
+    pub(crate) fn common_labels(&self) -> BTreeMap<String, String> {
+        self.spec.common_metadata.as_ref().and_then(|common| common.labels.clone()).unwrap_or_default()
+    }
+
+    /// The annotations of `spec.commonMetadata`.
+    pub(crate) fn common_annotations(&self) -> BTreeMap<String, String> {
+        self.spec.common_metadata.as_ref().and_then(|common| common.annotations.clone()).unwrap_or_default()
+    }
+
+    /// The labels of an object: the common ones, overridden by `more`. The operator's labels override both, because
+    /// the operator finds its objects by them.
+    pub(crate) fn labels_with(&self, more: Option<BTreeMap<String, String>>) -> BTreeMap<String, String> {
+        self.common_labels().into_iter().chain(more.into_iter().flatten()).chain(names::labels(&self.name)).collect()
+    }
+
+    /// The annotations of an object: the common ones, overridden by `more`.
+    pub(crate) fn annotations_with(&self, more: Option<BTreeMap<String, String>>) -> Option<BTreeMap<String, String>> {
+        let mut annotations = self.common_annotations();
+        annotations.extend(more.into_iter().flatten());
+        (!annotations.is_empty()).then_some(annotations)
+    }
+
+    fn has_platform_ids(&self) -> bool {
+        self.spec.user_ids == Some(UserIds::Platform)
+    }
+
+    fn pod_security(&self) -> PodSecurityContext {
+        match self.has_platform_ids() {
+            true => PodSecurityContext { run_as_user: None, run_as_group: None, fs_group: None, ..pod_security() },
+            false => pod_security(),
+        }
+    }
+
+    /// A volume with keys of a Secret, which the user of the store's pods can read.
+    pub(crate) fn secret_volume(&self, name: &str, secret: &str, items: &[(&str, &str)]) -> Volume {
+        let mut volume = secret_volume(name, secret, items);
+        if let Some(source) = volume.secret.as_mut().filter(|_| self.has_platform_ids()) {
+            source.default_mode = Some(PLATFORM_SECRET_FILE_MODE);
+        }
+        volume
     }
 
     /// The pod spec fields that member pods and backup pods have in common.
@@ -89,7 +143,7 @@ impl ValidStore {
             // With service links, a Service called `kvs` would set environment variables such as `KVS_PORT`. The server
             // and the client would read those variables as settings.
             enable_service_links: Some(false),
-            security_context: Some(pod_security()),
+            security_context: Some(self.pod_security()),
             image_pull_secrets: self.spec.image_pull_secrets.clone().filter(|secrets| !secrets.is_empty()),
             node_selector: self.spec.scheduling.node_selector.clone(),
             tolerations: self.spec.scheduling.tolerations.clone(),
@@ -119,10 +173,10 @@ impl ValidStore {
     #[must_use]
     pub fn secret_volumes(&self, tls_keys: &[&str], mutual_keys: &[&str]) -> Vec<Volume> {
         let token = self.token_secret.as_ref();
-        let token = token.map(|token| secret_volume(AUTH_VOLUME, &token.name, &[(&token.key, AUTH_FILE)]));
+        let token = token.map(|token| self.secret_volume(AUTH_VOLUME, &token.name, &[(&token.key, AUTH_FILE)]));
         let tls = self.tls.as_ref().map(|tls| {
             let keys = tls_keys.iter().chain(mutual_keys.iter().filter(|_| tls.is_mutual));
-            secret_volume(TLS_VOLUME, &tls.secret, &keys.map(|key| (*key, *key)).collect::<Vec<_>>())
+            self.secret_volume(TLS_VOLUME, &tls.secret, &keys.map(|key| (*key, *key)).collect::<Vec<_>>())
         });
         token.into_iter().chain(tls).collect()
     }

@@ -97,6 +97,9 @@ async fn check_expansion_is_refused(store: &Store, class: &str) -> TestResult {
         (pod, set),
         "the pod and the StatefulSet must not be recreated"
     );
+    store.apply(&format!("{{storage: {{size: 64Mi, storageClassName: {class}}}}}")).await?;
+    let resized = condition(&store.ready().await?, "StorageResized");
+    assert_eq!(resized["status"], "True", "the growth can be taken back: {resized}");
     Ok(())
 }
 

@@ -23,6 +23,7 @@ mod corruption;
 mod doctor;
 mod durability;
 mod expansion;
+mod fitting_in;
 mod group;
 mod group_faults;
 mod helm;
@@ -107,6 +108,13 @@ fn parallel_tests() -> Vec<Test> {
 /// A second group of parallel tests, so that the stores with several members do not all run at the same time.
 fn more_parallel_tests() -> Vec<Test> {
     let tests = [
+        Test::new(
+            "fitting_in_a_group_with_the_longest_names_moves_to_another_namespace",
+            fitting_in::group_moves_to_another_namespace,
+        )
+        .with_limit(PAGE_LIMIT),
+        Test::new("fitting_in_helm_waits_tests_and_hibernates", fitting_in::helm_waits_tests_and_hibernates),
+        Test::new("fitting_in_aliases_and_prefixes", fitting_in::aliases_and_prefixes_name_the_right_objects),
         Test::new("a_group_without_dns_is_diagnosed_and_repaired", group_faults::dns_is_broken),
         Test::new("a_revert_ends_a_rollout_whose_pod_never_started", group_faults::pod_never_starts),
         Test::new("the_secret_of_the_members_is_kept_or_renewed", group_faults::secret_is_kept_or_renewed),

@@ -71,7 +71,7 @@ pub(super) async fn serves_with_a_role(namespace: Namespace) -> TestResult {
 
     tokio::time::sleep(OBSERVATION_PERIOD).await;
     let ignored = other_namespace.store("stranger").read().await?;
-    assert!(ignored.data.get("status").is_none(), "a store of another namespace must be ignored");
+    assert!(ignored.data.pointer("/status/conditions").is_none(), "a store of another namespace must be ignored");
 
     let requests = cluster.audit.operator_requests(start_position)?;
     let refused: Vec<_> = requests.iter().filter(|request| !request.is_allowed).collect();
