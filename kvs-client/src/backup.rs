@@ -1,36 +1,29 @@
-//! `backup`: downloads a backup of a running store into a directory, DIR. `kvs-server restore` creates a store from
-//! that directory. The command also writes DIR.sha256 and the file of `--termination-log`, and deletes the older
-//! backups that `--remove` names.
+//! `backup`: streams a backup of a running store into a directory or a bucket, DIR. `kvs-server restore` creates a
+//! store from it. The command also writes DIR.sha256 and the file of `--termination-log`, and deletes the older backups
+//! that `--remove` names. Only the modules `directory` and `bucket` depend on the kind of DIR.
 //!
-//! Invariants: DIR exists only when the backup is complete (see `partial`). An older backup is removed only after the
-//! new backup is complete.
-//!
-//! | killed after               | leaves                                                                      |
-//! |----------------------------|-----------------------------------------------------------------------------|
-//! | DIR.partial is created     | that directory, which the next run empties and fills again                  |
-//! | DIR.sha256 is written      | DIR.partial and DIR.sha256; the next run replaces both                      |
-//! | DIR.partial is renamed     | the backup; `--reuse` reports it, a run without the flag fails              |
-//! | an older backup is renamed | NAME.removing, which the next run with `--remove NAME` deletes              |
+//! Invariant: an older backup is removed only after the new backup is complete.
 
+mod bucket;
+mod directory;
 mod existing;
 mod job;
+pub(crate) mod list;
 mod partial;
+mod sink;
 
-use std::fs;
-use std::path::Path;
-
+use kvs_objects::Location;
 use kvs_protocol::backup_record::BackupReport;
 use kvs_protocol::{Answer, BackupEnd, BackupPart, Verb};
 use serde_json::json;
 
 use crate::arguments::BackupFlags;
 use crate::connection::{broken, send_all};
-use crate::error::{Error, cannot_write};
-use crate::files::{fsync, parent_of};
+use crate::error::Error;
 use crate::output::Output;
 use crate::session::Session;
 
-use existing::CompletedBackup;
+use existing::{CompletedBackup, exists};
 use partial::PartialBackup;
 
 /// Runs `backup` and prints the result.
@@ -38,7 +31,7 @@ pub(crate) async fn run(session: &mut Session, flags: BackupFlags, output: Outpu
     let backup = make(session, &flags).await;
     if let Some(path) = &flags.termination_log {
         let message = backup.as_ref().map_or_else(Error::as_json, |backup| json!(backup));
-        fs::write(path, format!("{message}\n")).map_err(|error| cannot_write(path, &error))?;
+        job::write_termination_log(path, &message)?;
     }
     let backup = backup?;
     let BackupReport { folder: name, files, bytes, .. } = &backup.report;
@@ -50,34 +43,42 @@ pub(crate) async fn run(session: &mut Session, flags: BackupFlags, output: Outpu
 
 /// Downloads a backup or finds an existing one. Then removes the older backups that `--remove` names.
 async fn make(session: &mut Session, flags: &BackupFlags) -> Result<CompletedBackup, Error> {
-    let BackupFlags { directory, remove, .. } = flags;
-    if flags.parents {
-        make_parents(directory)?;
+    let location = &Location::parse(&flags.directory)?;
+    match location {
+        Location::Local(path) if flags.parents => directory::make_parents(path)?,
+        Location::Remote(object) if object.key.is_empty() => {
+            return Err(Error::Usage(format!("{location} is a whole bucket; add a name, as in {location}/monday")));
+        }
+        _ => {}
     }
-    let mut backup = if flags.reuse && directory.exists() {
-        CompletedBackup::existing(directory)?
+    let mut backup = if flags.reuse && exists(location)? {
+        CompletedBackup::existing(location)?
     } else if job::is_set(job::REPORT_EXISTING)
-        && let Some(existing) = job::earlier_backup(directory)
+        && let Some(existing) = job::earlier_backup(location)?
     {
         let mut backup = CompletedBackup::existing(&existing)?;
-        backup.kept = remove.iter().filter(|name| parent_of(directory).join(name).exists()).cloned().collect();
+        for name in &flags.remove {
+            if exists(&location.parent().join(name))? {
+                backup.kept.push(name.clone());
+            }
+        }
         return Ok(backup);
     } else if job::is_set(job::EXISTING_ONLY) {
-        let place = parent_of(directory).display();
         return Err(Error::Data(format!(
-            "{place} holds no backup of this name; a new backup is impossible, because the store is missing or \
-             is waiting to be restored from this backup"
+            "{} holds no backup of this name; a new backup is impossible, because the store is missing or \
+             is waiting to be restored from this backup",
+            location.parent()
         )));
     } else {
-        let mut incoming = PartialBackup::begin(directory)?;
+        let mut incoming = PartialBackup::begin(location)?;
         let report = receive(session, &mut incoming).await.and_then(|end| incoming.finish(&end));
-        CompletedBackup::new(report.inspect_err(|_| incoming.discard())?, directory)
+        CompletedBackup::new(report.inspect_err(|_| incoming.discard())?, location)?
     };
-    for name in remove {
-        if job::is_set(job::SAME_STORE) && existing::is_of_another_store(directory, name, backup.store_id.as_deref()) {
+    for name in &flags.remove {
+        if job::is_set(job::SAME_STORE) && existing::is_of_another_store(location, name, backup.store_id.as_deref())? {
             backup.kept.push(name.clone());
         } else {
-            existing::remove(directory, name)?;
+            existing::remove(location, name)?;
         }
     }
     Ok(backup)
@@ -104,13 +105,4 @@ async fn receive(session: &mut Session, incoming: &mut PartialBackup) -> Result<
             Err(error) => return Err(Error::Refused { place, error }),
         }
     }
-}
-
-/// Creates the missing parent directories, and makes each directory durable before creating the next.
-fn make_parents(directory: &Path) -> Result<(), Error> {
-    let missing: Vec<&Path> = parent_of(directory).ancestors().take_while(|path| !path.exists()).collect();
-    for path in missing.into_iter().rev().filter(|path| !path.as_os_str().is_empty()) {
-        fs::create_dir(path).and_then(|()| fsync(parent_of(path))).map_err(|error| cannot_write(path, &error))?;
-    }
-    Ok(())
 }

@@ -3,6 +3,7 @@
 use std::io;
 use std::path::Path;
 
+use kvs_objects::{Cause, InvalidLocation, ServiceError};
 use kvs_protocol::{ErrorCode, WireError};
 use serde_json::{Value, json};
 
@@ -82,6 +83,10 @@ pub(crate) enum Error {
     #[error("{0}")]
     Data(String),
 
+    /// A request to object storage failed.
+    #[error("{context}: {error}")]
+    Storage { context: String, error: ServiceError },
+
     /// A Kubernetes API call failed, or the operation that the call started failed.
     #[error(transparent)]
     Cluster(#[from] ClusterError),
@@ -99,6 +104,12 @@ pub(crate) enum Error {
     Runtime(#[source] io::Error),
 }
 
+impl From<InvalidLocation> for Error {
+    fn from(error: InvalidLocation) -> Self {
+        Self::Usage(error.to_string())
+    }
+}
+
 impl Error {
     /// The exit code of this error, see [`EXIT_CODES`].
     pub(crate) fn exit_code(&self) -> u8 {
@@ -110,10 +121,15 @@ impl Error {
         matches!(self, Self::Output(cause) if cause.kind() == io::ErrorKind::BrokenPipe)
     }
 
-    /// The error as JSON: a code for programs, the message and the exit code.
+    /// The error as JSON: a code for programs, the message and the exit code. The field `storage` has the cause of a
+    /// failure of object storage.
     pub(crate) fn as_json(&self) -> Value {
         let (code, exit) = self.kind();
-        json!({"error": {"code": code, "message": self.to_string(), "exit": exit}})
+        let mut error = json!({"code": code, "message": self.to_string(), "exit": exit});
+        if let Self::Storage { error: ServiceError { cause: Some(cause), .. }, .. } = self {
+            error["storage"] = <&str>::from(cause).into();
+        }
+        json!({"error": error})
     }
 
     /// The error code for programs, and the exit code.
@@ -137,6 +153,12 @@ impl Error {
             Self::Refused { error, .. } if is_about_data(error.code) => (error.code.as_str(), 7),
             Self::Refused { error, .. } => (error.code.as_str(), 6),
             Self::Data(_) => ("data", 7),
+            Self::Storage { error, .. } => match error.cause {
+                Some(Cause::Unreachable) => ("storage", 3),
+                Some(Cause::AccessDenied | Cause::NoCredentials | Cause::CertificateUntrusted) => ("storage", 4),
+                Some(Cause::Throttled) | None => ("storage", 6),
+                Some(Cause::BucketNotFound) => ("storage", 7),
+            },
             Self::Output(_) => ("output", 7),
             Self::Cluster(error) => ("kubernetes", error.exit_code()),
             Self::AfterSending(error) => error.kind(),
@@ -145,16 +167,23 @@ impl Error {
     }
 }
 
-/// The error for a file, or standard input, that can't be read.
+/// The error for a file, an object or standard input that can't be read.
 pub(crate) fn cannot_read(name: impl AsRef<Path>, cause: &io::Error) -> Error {
-    let name = name.as_ref().display();
-    Error::Data(format!("cannot read {name}: {cause}; check its name and its permissions"))
+    file_error(format!("cannot read {}", name.as_ref().display()), cause, "check its name and its permissions")
 }
 
-/// The error for a file or directory that can't be written.
+/// The error for a file, a directory or an object that can't be written.
 pub(crate) fn cannot_write(name: impl AsRef<Path>, cause: &io::Error) -> Error {
-    let name = name.as_ref().display();
-    Error::Data(format!("cannot write {name}: {cause}; check its directory, the free space there and the permissions"))
+    let advice = "check its directory, the free space there and the permissions";
+    file_error(format!("cannot write {}", name.as_ref().display()), cause, advice)
+}
+
+/// A failure of object storage brings its own advice.
+fn file_error(context: String, cause: &io::Error, advice: &str) -> Error {
+    match ServiceError::within(cause) {
+        Some(error) => Error::Storage { context, error: error.clone() },
+        None => Error::Data(format!("{context}: {cause}; {advice}")),
+    }
 }
 
 /// Whether an error code reports a problem with the data in the request or with the data on disk.
@@ -193,6 +222,7 @@ mod tests {
             Error::Reported(_) | Error::Interrupted => false,
             // For these variants, the code that creates the error writes the complete message.
             Error::Usage(_) | Error::Security(_) | Error::Cluster(_) | Error::NotReady { .. } => false,
+            Error::Storage { .. } => false,
         }
     }
 

@@ -115,6 +115,7 @@ async fn dispatch(arguments: Arguments) -> Result<(), Error> {
         Command::Import(import) => import::run(&mut session()?, import, output).await,
         Command::Export(export) => export::run(&mut session()?, export, output).await,
         Command::Backup(backup) => backup::run(&mut session()?, backup, output).await,
+        Command::Backups(flags) => backup::list::run(&flags, output),
         Command::Bench(bench) => bench::run(&mut session()?, bench, output).await,
         Command::Repl { history } => prompt::run(session()?, history_file(history), output).await,
         #[cfg(feature = "kubernetes")]

@@ -136,9 +136,7 @@ fn the_documented_migration_from_redis_and_back_works() {
 
 /// The path of the Python interpreter with redis-py, if `scripts/tools test` has installed it.
 fn python_with_redis() -> Option<PathBuf> {
-    let tools = std::env::var_os("TOOLS").or_else(|| std::env::var_os("KVS_TOOLS")).map(PathBuf::from);
-    let tools = tools.or_else(|| Some(PathBuf::from(std::env::var_os("HOME")?).join(".cache/aryavarth-kvs/tools")));
-    tools.map(|tools| tools.join("clients/python/bin/python3")).filter(|python| python.exists())
+    Some(support::tool("clients/python/bin/python3")).filter(|python| python.exists())
 }
 
 #[test]

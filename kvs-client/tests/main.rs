@@ -12,6 +12,8 @@ mod import;
 #[cfg(feature = "kubernetes")]
 mod kubectl;
 mod manual;
+#[cfg(feature = "object-storage")]
+mod object_storage;
 mod output;
 mod readme;
 mod security;

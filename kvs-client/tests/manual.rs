@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use support::{client, run};
 
 /// Every command that `--help` lists.
-const COMMANDS: [&str; 23] = [
+const COMMANDS: [&str; 24] = [
     "set",
     "get",
     "rm",
@@ -26,6 +26,7 @@ const COMMANDS: [&str; 23] = [
     "import",
     "export",
     "backup",
+    "backups",
     "bench",
     "repl",
     "kubectl",

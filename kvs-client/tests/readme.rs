@@ -10,15 +10,13 @@
 use crate::support;
 
 use std::fs;
-use std::net::{SocketAddr, TcpListener};
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::sync::atomic::{AtomicU16, Ordering};
 
 use rustix::process::{Pid, Signal, kill_process};
 use support::console::{Example, examples};
-use support::{Server, poll, programs};
+use support::{Server, free_address, poll, programs};
 
 const README: &str = include_str!("../../README.md");
 const INSTALL: &str = include_str!("../../docs/install.md");
@@ -60,15 +58,6 @@ impl Drop for Checkout {
             let _ = kill_process(pid, Signal::KILL);
         }
     }
-}
-
-/// Finds a free address. The port is below the ephemeral range (32768 and up), so no outgoing connection can take the
-/// port before the server binds it.
-fn free_address() -> SocketAddr {
-    static TAKEN: AtomicU16 = AtomicU16::new(0);
-    let first = 20_000 + u16::try_from(std::process::id() % 10_000).unwrap();
-    let next = || SocketAddr::from(([127, 0, 0, 1], first + TAKEN.fetch_add(1, Ordering::Relaxed)));
-    std::iter::repeat_with(next).take(100).find(|addr| TcpListener::bind(addr).is_ok()).expect("a port is free")
 }
 
 /// Runs lines in a shell with a clean environment. Returns the output, including errors.

@@ -4,6 +4,7 @@
 //! Invariant: the server refuses to start if it would create an empty store next to the data of another engine.
 
 mod checksums;
+mod download;
 pub(crate) mod identity;
 pub(crate) mod last_failure;
 pub(crate) mod replaced;
@@ -14,15 +15,13 @@ pub(crate) mod volume;
 use std::path::{Path, PathBuf};
 
 use kvs_engine::KvStore;
+use kvs_objects::backups::LIST_NAME;
 use kvs_protocol::names::EngineName;
 
 use crate::error::ServerError;
 use crate::settings::Settings;
 
 use identity::Identity;
-
-/// The name of the file that lists the files of a backup. Only a backup directory has this file.
-pub(crate) const BACKUP_LIST_NAME: &str = "BACKUP";
 
 /// The file that only a member of a replicated store has.
 const MEMBER_FILE: &str = "raft/member.json";
@@ -89,7 +88,7 @@ impl DataDir {
     /// Whether the directory is a backup that has not been opened as a store. A subdirectory named `BACKUP` does not
     /// make it a backup.
     pub(crate) fn is_backup(&self) -> bool {
-        self.engine == EngineName::Kvs && self.path.join(BACKUP_LIST_NAME).is_file()
+        self.engine == EngineName::Kvs && self.path.join(LIST_NAME).is_file()
     }
 
     /// Uses the configured directory, and detects the engine from the data in it. A configured engine (`wanted`) must

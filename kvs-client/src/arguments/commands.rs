@@ -29,9 +29,16 @@ pub(crate) enum Command {
     /// Write all entries into a file, or to standard output, in a format that `import` reads
     #[command(after_help = "Examples:\n  kvs-client export all.jsonl\n  kvs-client export users.csv --prefix user/")]
     Export(ExportFlags),
-    /// Back up a running store into a directory, for `kvs-server restore`
-    #[command(after_help = "Examples:\n  kvs-client backup monday\n  kvs-client backup tuesday --remove monday")]
+    /// Back up a running store into a directory or into object storage, for `kvs-server restore`
+    #[command(
+        after_help = "Examples:\n  kvs-client backup monday\n  kvs-client backup tuesday --remove monday\n  kvs-client backup s3://backups/orders/monday"
+    )]
     Backup(BackupFlags),
+    /// List the complete backups in a directory or in object storage, oldest first; needs no server
+    #[command(
+        after_help = "Examples:\n  kvs-client backups /backups\n  kvs-client backups s3://backups/orders -o json"
+    )]
+    Backups(BackupsFlags),
     /// Measure the throughput and latency of a server under load
     #[command(
         after_help = "Examples:\n  kvs-client bench --connections 64 --reads 90\n  kvs-client bench --rate 1000 --duration 60"
@@ -75,7 +82,8 @@ pub(crate) enum Command {
 /// The arguments of `backup`.
 #[derive(Debug, Args)]
 pub(crate) struct BackupFlags {
-    /// The new directory; its checksums are written to DIR.sha256
+    /// The new directory, or a URL such as s3://BUCKET/PATH, which uses the AWS_* environment variables; the checksums
+    /// are written to DIR.sha256
     #[arg(value_name = "DIR")]
     pub(crate) directory: PathBuf,
     /// Create the missing parent directories
@@ -89,6 +97,16 @@ pub(crate) struct BackupFlags {
     pub(crate) remove: Vec<String>,
     /// Write the result, or the error, as one JSON object into this file
     #[arg(long, value_name = "FILE", env = "KVS_BACKUP_TERMINATION_LOG")]
+    pub(crate) termination_log: Option<PathBuf>,
+}
+
+/// The arguments of `backups`.
+#[derive(Debug, Args)]
+pub(crate) struct BackupsFlags {
+    /// A directory, or a URL such as s3://BUCKET/PATH; its subdirectories are searched too, one level deep
+    pub(crate) location: PathBuf,
+    /// If the command fails, write the error as one JSON object into this file
+    #[arg(long, value_name = "FILE", env = "KVS_BACKUPS_TERMINATION_LOG")]
     pub(crate) termination_log: Option<PathBuf>,
 }
 

@@ -1,4 +1,5 @@
-//! Reads the additional backup options that the operator's Job sets, and finds the backups of earlier Jobs.
+//! Reads the additional backup options that the operator's Job sets, finds the backups of earlier Jobs, and writes the
+//! termination message.
 //!
 //! The Job runs the client from the store's image, which may be older than the operator. An older client rejects an
 //! unknown flag but ignores an unknown environment variable, so the Job passes these options as environment variables.
@@ -7,13 +8,15 @@
 //! [`SAME_STORE`], an old backup is removed only if it has the same storeId as the new backup.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::io::ErrorKind;
+use std::path::Path;
+use std::time::SystemTime;
 
 use jiff::Timestamp;
-use kvs_protocol::backup_record::CHECKSUMS_SUFFIX;
+use kvs_objects::{Location, ServiceError, backups};
 use serde_json::Value;
 
-use crate::files::{parent_of, read_at_most, with_suffix};
+use crate::error::{Error, cannot_read, cannot_write};
 
 /// If this variable is `true` and an earlier KvsBackup of the same name left a complete backup, the client reports that
 /// backup instead of making a new one.
@@ -24,8 +27,6 @@ pub(super) const EXISTING_ONLY: &str = "KVS_BACKUP_EXISTING_ONLY";
 /// If this variable is `true`, `--remove` keeps backups of other stores.
 pub(super) const SAME_STORE: &str = "KVS_BACKUP_REMOVE_SAME_STORE";
 
-/// The name of the file that lists all files of a backup.
-pub(super) const LIST_NAME: &str = "BACKUP";
 /// The name of a backup's directory ends with this many digits of the KvsBackup's uid.
 const UID_DIGITS: usize = 8;
 /// The file in a data directory that holds the id of the store.
@@ -38,35 +39,45 @@ pub(super) fn is_set(option: &str) -> bool {
     std::env::var(option).as_deref() == Ok("true")
 }
 
-/// Finds the newest backup that an earlier KvsBackup of the same name made in the parent of `directory`. The directory
+/// Writes the result of a command into the file of `--termination-log`.
+pub(super) fn write_termination_log(path: &Path, message: &Value) -> Result<(), Error> {
+    fs::write(path, format!("{message}\n")).map_err(|error| cannot_write(path, &error))
+}
+
+/// Finds the newest backup that an earlier KvsBackup of the same name made in the parent of `location`. The directory
 /// of such a backup is named `NAME-` followed by eight digits of a uid.
-pub(super) fn earlier_backup(directory: &Path) -> Option<PathBuf> {
-    let name = name_of(directory)?;
-    let backups = fs::read_dir(parent_of(directory)).ok()?.filter_map(|entry| {
-        let path = entry.ok()?.path();
-        let is_earlier = path != directory && name_of(&path) == Some(name) && path.join(LIST_NAME).is_file();
-        made_at(&path).filter(|_| is_earlier).map(|time| (time, path))
-    });
-    backups.max().map(|(_, path)| path)
+pub(super) fn earlier_backup(location: &Location) -> Result<Option<Location>, Error> {
+    let (own, parent) = (location.name(), location.parent());
+    let Some(name) = name_of(&own) else { return Ok(None) };
+    let found = match backups::find(&parent, 0) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+        found => found.map_err(|error| cannot_read(parent.shown(), &error))?,
+    };
+    let earlier = found.into_iter().rfind(|backup| backup.path != own && name_of(&backup.path) == Some(name));
+    Ok(earlier.map(|backup| backup.location))
 }
 
 /// Extracts the name of the KvsBackup from the name of its backup directory.
-fn name_of(directory: &Path) -> Option<&str> {
-    let (name, uid) = directory.file_name()?.to_str()?.rsplit_once('-')?;
+fn name_of(directory: &str) -> Option<&str> {
+    let (name, uid) = directory.rsplit_once('-')?;
     let is_uid = uid.len() == UID_DIGITS && uid.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
     is_uid.then_some(name)
 }
 
-/// The time at which a backup was completed: the modification time of its checksum file, which is written last.
-pub(super) fn made_at(directory: &Path) -> Option<Timestamp> {
-    fs::metadata(with_suffix(directory, CHECKSUMS_SUFFIX)).ok()?.modified().ok()?.try_into().ok()
+/// Formats a time as Kubernetes does: RFC 3339, in whole seconds.
+pub(super) fn time_text(time: SystemTime) -> Option<String> {
+    Some(Timestamp::try_from(time).ok()?.strftime("%FT%TZ").to_string())
 }
 
-/// The storeId of a backup, if the backup has one.
-pub(super) fn store_id(directory: &Path) -> Option<String> {
-    let text = read_at_most(&directory.join(IDENTITY_NAME), MAX_IDENTITY_BYTES).ok()?;
-    let identity: Value = serde_json::from_slice(&text).ok()?;
-    identity["storeId"].as_str().map(str::to_owned)
+/// The storeId of a backup, if the backup has a readable one. Fails only if the object storage fails.
+pub(super) fn store_id(location: &Location) -> Result<Option<String>, Error> {
+    let file = location.join(IDENTITY_NAME);
+    let text = match file.read(MAX_IDENTITY_BYTES) {
+        Err(error) if ServiceError::within(&error).is_some() => return Err(cannot_read(file.shown(), &error)),
+        text => text.unwrap_or_default(),
+    };
+    let identity: Value = serde_json::from_slice(&text).unwrap_or_default();
+    Ok(identity["storeId"].as_str().map(str::to_owned))
 }
 
 #[cfg(test)]
@@ -82,12 +93,13 @@ mod tests {
         let others = ["monday-20261201-0a1b2c3d", "sunday-0a1b2c3d", "monday", "monday-0a1b2c3d.partial"];
         for name in others.into_iter().chain(["monday-0a1b2c3d"]) {
             fs::create_dir(path(name)).unwrap();
-            fs::write(path(name).join(LIST_NAME), "").unwrap();
+            fs::write(path(name).join(backups::LIST_NAME), "").unwrap();
             fs::write(path(&format!("{name}.sha256")), "").unwrap();
         }
         fs::create_dir(path("monday-11111111")).unwrap();
-        assert_eq!(earlier_backup(&path("monday-99999999")), Some(path("monday-0a1b2c3d")));
-        assert_eq!(earlier_backup(&path("tuesday-99999999")), None);
-        assert_eq!(earlier_backup(&path("monday-0a1b2c3d")), None, "it belongs to the KvsBackup itself");
+        let earlier = |name| earlier_backup(&Location::Local(path(name))).unwrap().map(|found| found.shown());
+        assert_eq!(earlier("monday-99999999"), Some(path("monday-0a1b2c3d")));
+        assert_eq!(earlier("tuesday-99999999"), None);
+        assert_eq!(earlier("monday-0a1b2c3d"), None, "it belongs to the KvsBackup itself");
     }
 }

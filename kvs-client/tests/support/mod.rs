@@ -7,18 +7,22 @@
     reason = "each test file uses only a part; a panic fails the test"
 )]
 
+pub mod certificates;
 pub mod cluster;
 pub mod console;
 pub mod fake;
+pub mod proxy;
 pub mod redis;
+pub mod s3;
 pub mod terminal;
 
 use std::ffi::OsStr;
 use std::io::{BufRead as _, BufReader, Write as _};
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStderr, Command, Stdio};
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU16, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -148,6 +152,21 @@ pub fn with_input(server: &Server, arguments: &[&str], input: &[u8]) -> Outcome 
     let output = child.wait_with_output().unwrap();
     let errors = String::from_utf8(output.stderr).unwrap();
     Outcome { code: output.status.code(), output: output.stdout, errors }
+}
+
+/// Finds a free address. The port is below the ephemeral range (32768 and up), so no outgoing connection can take the
+/// port before the server binds it.
+pub fn free_address() -> SocketAddr {
+    static TAKEN: AtomicU16 = AtomicU16::new(0);
+    let first = 20_000 + u16::try_from(std::process::id() % 10_000).unwrap();
+    let next = || SocketAddr::from(([127, 0, 0, 1], first + TAKEN.fetch_add(1, Ordering::Relaxed)));
+    std::iter::repeat_with(next).take(100).find(|addr| TcpListener::bind(addr).is_ok()).expect("a port is free")
+}
+
+/// The path of a tool that `scripts/tools test` installs.
+pub fn tool(name: &str) -> PathBuf {
+    let named = std::env::var_os("TOOLS").or_else(|| std::env::var_os("KVS_TOOLS")).map(PathBuf::from);
+    named.unwrap_or_else(|| std::env::home_dir().unwrap_or_default().join(".cache/aryavarth-kvs/tools")).join(name)
 }
 
 /// The directory of the built programs.

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use kvs_engine::backup::Restored;
+use kvs_objects::Location;
 use kvs_protocol::backup_record::is_sha256;
 use serde_json::json;
 
@@ -20,9 +21,14 @@ pub struct Restore {
     #[command(flatten)]
     data_dir: DataDirArguments,
 
-    /// The directory that `backup` created
+    /// The directory that `backup` created, or a URL such as s3://BUCKET/PATH, which uses the AWS_* environment variables
     #[arg(long, value_name = "DIR")]
     from: PathBuf,
+
+    /// Restore the newest complete backup in DIR. If the data directory was already restored from any backup, change
+    /// nothing
+    #[arg(long, conflicts_with = "sha256")]
+    newest: bool,
 
     /// The expected SHA-256 of the file DIR.sha256, as printed by the backup. If the checksum differs or the file is
     /// missing, the restore fails
@@ -50,7 +56,8 @@ impl Restore {
         )?;
         let data_dir = require_kvs(self.data_dir.choose_or_new()?, "restore")?;
         let (sha256, store, name) = (self.sha256.as_deref(), self.store.as_deref(), data_dir.display());
-        let restored = RestoreRequest { from: &self.from, to: &data_dir, sha256, store }.run()?;
+        let from = Location::parse(&self.from).map_err(|error| ServerError::Configuration(error.to_string()))?;
+        let restored = RestoreRequest { from: &from, newest: self.newest, to: &data_dir, sha256, store }.run()?;
         let line = match restored {
             Some(restored) if self.json => to_json(&restored),
             None if self.json => json!({"restoredBefore": true}).to_string(),
@@ -58,7 +65,8 @@ impl Restore {
                 "restored into {name}: {records} records up to sequence {last_sequence}, {files} files of {bytes} bytes, all verified"
             ),
             None => format!(
-                "nothing was done: {name} was already restored from this backup, and keeps all later writes; to get the data of the backup, restore it into another directory"
+                "nothing was done: {name} was already restored from {} backup, and keeps all later writes; to get the data of the backup, restore it into another directory",
+                if self.newest { "a" } else { "this" }
             ),
         };
         succeed(out, &line)

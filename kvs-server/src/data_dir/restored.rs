@@ -31,12 +31,16 @@ use std::path::Path;
 
 use kvs_engine::backup::Restored;
 use kvs_engine::storage::{RealStorage, Storage as _, create_directory};
+use kvs_objects::Location;
+use kvs_objects::backups::{self, LIST_NAME};
+use kvs_protocol::backup_record::{Checksums, to_hex};
 use kvs_protocol::names::EngineName;
 use serde::{Deserialize, Serialize};
 
 use super::identity::{IDENTITY_NAME, Identity};
 use super::small_file::{self, failed, if_exists, sync_directory, sync_parent, with_suffix};
-use super::{BACKUP_LIST_NAME, checksums};
+use super::{checksums, download};
+use crate::digest::digest;
 use crate::error::ServerError;
 
 /// The *note*: a marker file that records from which backup a data directory was restored.
@@ -60,14 +64,16 @@ const LAST_NAMES: [&str; 2] = ["MANIFEST", MARKER_NAME];
 struct Note {
     version: u32,
     /// Identifies the backup. If the user passed `--sha256`, this is the SHA-256 of the backup's checksum file.
-    /// Otherwise it is the SHA-256 of the backup's file list.
+    /// Otherwise it is the SHA-256 of the backup's URL, or of the file list in the backup's directory.
     backup: String,
 }
 
 /// The source and target of a restore.
 pub(crate) struct RestoreRequest<'a> {
-    /// The directory of the backup.
-    pub(crate) from: &'a Path,
+    /// The backup, or with `newest` the directory that holds the backups.
+    pub(crate) from: &'a Location,
+    /// Whether to restore the newest backup in `from`. Any earlier restore then counts as a restore of that backup.
+    pub(crate) newest: bool,
     /// The data directory.
     pub(crate) to: &'a Path,
     /// The expected SHA-256 of the backup's checksum file. The user keeps this value separately from the backup.
@@ -83,26 +89,26 @@ impl RestoreRequest<'_> {
     /// [`ServerError::DamagedBackup`] and [`ServerError::Engine`] if the backup is damaged or missing,
     /// [`ServerError::NotEmpty`] if the data directory contains something else, [`ServerError::Io`].
     pub(crate) fn run(&self) -> Result<Option<Restored>, ServerError> {
-        // If the user passed the checksum, an earlier restore is recognized without reading the backup.
-        let id = match self.sha256 {
-            Some(sha256) => sha256.to_owned(),
+        let id = match (self.sha256, self.from) {
+            _ if self.newest => None,
             // The user may have deleted the backup after an earlier run restored it.
-            None if !self.from.exists() && self.has_restored()? => return Ok(None),
-            None => self.id_of_list()?,
+            (None, Location::Local(path)) if !path.exists() && self.has_restored()? => return Ok(None),
+            _ => Some(self.id_of(self.from)?),
         };
-        if note(self.to)?.is_some_and(|note| note.backup == id) {
+        let is_of_this_backup =
+            |note: Option<Note>| note.is_some_and(|note| id.as_ref().is_none_or(|id| *id == note.backup));
+        if is_of_this_backup(note(self.to)?) {
             return Ok(None);
         }
         let target_exists = self.to.is_dir();
         let sibling = with_suffix(self.to, ".restoring");
         let scratch = if target_exists { self.to.join(SCRATCH_NAME) } else { sibling.clone() };
-        // An unreadable `restored.json` in the scratch directory counts as missing. No file has been moved in that
-        // case, because files are moved only after `restored.json` is complete.
-        let is_of_this_backup = |note: Option<Note>| note.is_some_and(|note| note.backup == id);
         // A user's `rm DATA/*` deletes the files that were already moved, but not the hidden scratch directory. If the
         // manifest was among the deleted files, resuming would give an empty store.
         let has_manifest =
             || [self.to, scratch.as_path()].iter().any(|directory| directory.join(LAST_NAMES[0]).exists());
+        // An unreadable `restored.json` in the scratch directory counts as missing. No file has been moved in that
+        // case, because files are moved only after `restored.json` is complete.
         if target_exists && note(&scratch).is_ok_and(is_of_this_backup) && has_manifest() {
             // The last run was interrupted while it moved files.
             let _lock = lock_directory(self.to)?;
@@ -110,7 +116,9 @@ impl RestoreRequest<'_> {
             return Ok(None);
         }
         self.check_target()?;
-        checksums::verify(self.from, self.sha256)?;
+        let backup = if self.newest { newest_in(self.from)? } else { self.from.clone() };
+        let id = id.map_or_else(|| self.id_of(&backup), Ok)?;
+        let checksums = checksums::read(&backup, self.sha256)?;
         // The lock prevents a server from creating an empty store in the data directory during the restore.
         let _lock = if target_exists { Some(lock_directory(self.to)?) } else { None };
         clear(&scratch)?;
@@ -121,7 +129,7 @@ impl RestoreRequest<'_> {
             // The restored files get the owner of the data directory, even if the command runs as root.
             create_directory(&scratch, self.to).map_err(failed("cannot create", &scratch))?;
         }
-        let restored = self.fill(&scratch, id).inspect_err(|_| {
+        let restored = self.fill(&backup, &checksums, &scratch, id).inspect_err(|_| {
             // Best effort: no server opens the scratch directory, and the next run replaces it.
             let _ = clear(&scratch);
         })?;
@@ -136,8 +144,20 @@ impl RestoreRequest<'_> {
     }
 
     /// Writes the restored files and `restored.json` into the scratch directory.
-    fn fill(&self, scratch: &Path, id: String) -> Result<Restored, ServerError> {
-        let restored = kvs_engine::backup::restore(self.from, scratch)?;
+    fn fill(
+        &self,
+        backup: &Location,
+        checksums: &Checksums,
+        scratch: &Path,
+        id: String,
+    ) -> Result<Restored, ServerError> {
+        let restored = match backup {
+            Location::Local(path) => {
+                checksums::verify(backup, checksums, |name| backup.join(name))?;
+                kvs_engine::backup::restore(path, scratch)?
+            }
+            Location::Remote(_) => download::restore(backup, checksums, scratch)?,
+        };
         let failed = failed("cannot write into", scratch);
         if let Some(store) = self.store {
             // The data goes to a different store, which needs its own ids.
@@ -157,12 +177,18 @@ impl RestoreRequest<'_> {
         Ok(is_of_store && note(self.to)?.is_some())
     }
 
-    /// Identifies a backup by the checksum of its list of files.
-    fn id_of_list(&self) -> Result<String, ServerError> {
-        let list = self.from.join(BACKUP_LIST_NAME);
-        if_exists(checksums::sha256_of(&list)).map_err(failed("cannot read", &list))?.ok_or_else(|| {
+    /// Identifies a backup. A backup in a bucket is identified without a request, so that a restored store can restart
+    /// while the service is unreachable.
+    fn id_of(&self, backup: &Location) -> Result<String, ServerError> {
+        let directory = match (self.sha256, backup) {
+            (Some(sha256), _) => return Ok(sha256.to_owned()),
+            (None, Location::Remote(object)) => return Ok(to_hex(&digest(object.to_string().as_bytes()))),
+            (None, Location::Local(directory)) => directory,
+        };
+        let list = backup.join(LIST_NAME);
+        if_exists(checksums::sha256_of(&list)).map_err(failed("cannot read", &list.shown()))?.ok_or_else(|| {
             let reason = "holds no backup of this engine (no file BACKUP); use the directory that `backup` created";
-            kvs_engine::Error::WrongFolder { folder: self.from.to_owned(), reason: reason.to_owned() }.into()
+            kvs_engine::Error::WrongFolder { folder: directory.clone(), reason: reason.to_owned() }.into()
         })
     }
 
@@ -199,6 +225,15 @@ impl RestoreRequest<'_> {
         }
         fs::remove_dir(scratch).and_then(|()| sync_directory(self.to)).map_err(failed)
     }
+}
+
+/// The newest complete backup in a directory. Subdirectories are not searched, because they belong to other stores.
+fn newest_in(directory: &Location) -> Result<Location, ServerError> {
+    let newest = backups::find(directory, 0).map_err(failed("cannot list", &directory.shown()))?.pop();
+    newest.map(|backup| backup.location).ok_or_else(|| {
+        let advice = "name the directory that directly contains the backups; `kvs-client backups` lists them";
+        ServerError::Configuration(format!("{directory} holds no complete backup; {advice}"))
+    })
 }
 
 fn names_in(directory: &Path) -> io::Result<Vec<OsString>> {

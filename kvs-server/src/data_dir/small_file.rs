@@ -10,7 +10,7 @@ use serde::Serialize;
 use crate::error::ServerError;
 
 /// Opens a file. Fails instead of blocking if the path is a named pipe.
-pub(super) fn open(path: &Path) -> io::Result<File> {
+fn open(path: &Path) -> io::Result<File> {
     check_file(path)?;
     File::open(path)
 }

@@ -1,0 +1,38 @@
+//! `backups`: lists the complete backups in a directory or below a URL, and one level further down.
+
+use std::path::Path;
+
+use kvs_objects::Location;
+use kvs_objects::backups::{self, Backup};
+use serde_json::{Value, json};
+
+use super::job;
+use crate::arguments::BackupsFlags;
+use crate::error::{Error, cannot_read};
+use crate::escape;
+use crate::output::{Output, print_info};
+
+/// Runs `backups` and prints one line for each backup, oldest first.
+pub(crate) fn run(flags: &BackupsFlags, output: Output) -> Result<(), Error> {
+    let lines = lines(&flags.location);
+    if let (Err(error), Some(path)) = (&lines, &flags.termination_log) {
+        job::write_termination_log(path, &error.as_json())?;
+    }
+    let lines = lines?;
+    if lines.is_empty() && output != Output::Json {
+        print_info(&format!("{} holds no complete backup", flags.location.display()));
+    }
+    lines.iter().try_for_each(|(text, object)| output.report(text, object))
+}
+
+/// Each backup as text and as JSON.
+fn lines(location: &Path) -> Result<Vec<(String, Value)>, Error> {
+    let found = backups::find(&Location::parse(location)?, 1).map_err(|error| cannot_read(location, &error))?;
+    let line = |Backup { location, path, completed, bytes }| {
+        let (completed, store_id) = (job::time_text(completed), job::store_id(&location)?);
+        let (time, id) = (completed.as_deref().unwrap_or("-"), store_id.as_deref().unwrap_or("-"));
+        let text = escape::line(&format!("{time}  {bytes:>12} bytes  store {id}  {path}"));
+        Ok((text, json!({"path": path, "completed": completed, "bytes": bytes, "storeId": store_id})))
+    };
+    found.into_iter().map(line).collect()
+}

@@ -1,0 +1,56 @@
+//! Implements [`Bucket`] with the crate `object_store`.
+
+mod download;
+mod failure;
+mod providers;
+mod service;
+mod transport;
+mod upload;
+
+use std::io;
+use std::sync::Arc;
+
+use object_store::{ObjectMeta, ObjectStoreExt as _};
+
+use crate::bucket::{Bucket, Entry, FileInfo, Reader, Upload};
+use crate::error::InvalidLocation;
+
+use download::Download;
+use service::{Service, path_of};
+use upload::Uploader;
+
+/// Creates the client of a bucket from the environment variables of its service.
+pub(crate) fn connect(scheme: &str, name: &str) -> Result<Arc<dyn Bucket>, InvalidLocation> {
+    Ok(Arc::new(providers::service(scheme, name)?))
+}
+
+impl Bucket for Service {
+    fn list(&self, key: &str) -> io::Result<Vec<Entry>> {
+        let path = path_of(key)?;
+        let listed = self.request(self.store().list_with_delimiter(Some(&path)))?;
+        let info = |object: &ObjectMeta| FileInfo { bytes: object.size, modified: object.last_modified.into() };
+        let files = listed.objects.iter().map(|object| (&object.location, Some(info(object))));
+        let entries = files.chain(listed.common_prefixes.iter().map(|prefix| (prefix, None)));
+        // Some tools represent a directory by an empty object with the directory's own key.
+        let entries = entries.filter(|(found, _)| **found != path);
+        Ok(entries.filter_map(|(found, file)| Some(Entry { name: found.filename()?.to_owned(), file })).collect())
+    }
+
+    fn open(&self, key: &str) -> io::Result<Reader> {
+        let object = self.request(self.store().get(&path_of(key)?))?;
+        Ok(Reader { bytes: object.meta.size, content: Box::new(Download::new(object)) })
+    }
+
+    fn put(&self, key: &str, bytes: &[u8]) -> io::Result<()> {
+        self.request(self.store().put(&path_of(key)?, bytes.to_vec().into())).map(drop)
+    }
+
+    fn delete(&self, keys: &[String]) -> io::Result<()> {
+        let paths = keys.iter().map(|key| path_of(key)).collect::<io::Result<_>>()?;
+        self.request(self.delete_all(paths))
+    }
+
+    fn upload(&self) -> Box<dyn Upload> {
+        Box::new(Uploader::new(self.clone()))
+    }
+}

@@ -1,0 +1,113 @@
+//! Configures the client of S3, Google Cloud Storage or Azure Blob Storage from the environment variables.
+//!
+//! Invariant: a message names a variable, but never its value.
+
+use std::env;
+use std::str::FromStr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use object_store::aws::AmazonS3Builder;
+use object_store::azure::MicrosoftAzureBuilder;
+use object_store::gcp::GoogleCloudStorageBuilder;
+use object_store::{BackoffConfig, RetryConfig};
+use rustls::RootCertStore;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject as _;
+
+use super::service::Service;
+use super::transport::Transport;
+use crate::error::InvalidLocation;
+
+/// How long a failed request is retried. Meanwhile, a backup does not read from its server, which disconnects a client
+/// after 300 s without a read.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
+/// The longest pause between two attempts.
+const MAX_BACKOFF: Duration = Duration::from_secs(4);
+
+/// Creates the client of the bucket `name`.
+pub(super) fn service(scheme: &str, name: &str) -> Result<Service, InvalidLocation> {
+    let (transport, retry) = (Transport::new(roots()?), retry()?);
+    let service = match scheme {
+        "s3" => configure(AmazonS3Builder::new(), "AWS_", AmazonS3Builder::with_config)?
+            .with_bucket_name(name)
+            .with_allow_http(true)
+            // Not every service that speaks S3 can delete several objects in one request.
+            .with_disable_bulk_delete(true)
+            .with_http_connector(transport)
+            .with_retry(retry)
+            .build()
+            .map(|store| Service::new(Arc::clone(store.credentials()), store)),
+        "gs" => configure(GoogleCloudStorageBuilder::new(), "GOOGLE_", GoogleCloudStorageBuilder::with_config)?
+            .with_bucket_name(name)
+            .with_http_connector(transport)
+            .with_retry(retry)
+            .build()
+            .map(|store| Service::new(Arc::clone(store.credentials()), store)),
+        "az" => configure(MicrosoftAzureBuilder::from_env(), "AZURE_", MicrosoftAzureBuilder::with_config)?
+            .with_container_name(name)
+            .with_http_connector(transport)
+            .with_retry(retry)
+            .build()
+            .map(|store| Service::new(Arc::clone(store.credentials()), store)),
+        _ => return Err(InvalidLocation(format!("{scheme}:// is not supported; use s3://, gs://, az:// or a path"))),
+    };
+    service.map_err(|error| {
+        InvalidLocation(format!(
+            "cannot use {scheme}://{name}: {error}; check the environment variables of the service"
+        ))
+    })
+}
+
+/// Applies the environment variables with this prefix that the builder accepts.
+fn configure<B, K: FromStr>(mut builder: B, prefix: &str, set: fn(B, K, String) -> B) -> Result<B, InvalidLocation> {
+    for name in env::vars_os().filter_map(|(name, _)| name.into_string().ok()).filter(|name| name.starts_with(prefix)) {
+        if let (Ok(key), Some(value)) = (name.to_ascii_lowercase().parse(), variable(&name)) {
+            check(&name, &value)?;
+            builder = set(builder, key, value);
+        }
+    }
+    Ok(builder)
+}
+
+/// The value of a variable, unless it is blank. A value from a file or a Secret often ends with a line break.
+fn variable(name: &str) -> Option<String> {
+    Some(env::var(name).ok()?.trim().to_owned()).filter(|value| !value.is_empty())
+}
+
+/// Refuses values that are invalid in a URL or a header, because `object_store` panics on them.
+fn check(name: &str, value: &str) -> Result<(), InvalidLocation> {
+    let (is_valid, expected) = if name.contains("_ENDPOINT") || name.ends_with("_FULL_URI") {
+        (is_endpoint(value), "a URL such as https://HOST:PORT, without a user or a query")
+    } else if name.ends_with("_REGION") {
+        (value.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte)), "a name such as us-east-1")
+    } else {
+        (!name.starts_with("AWS_") || !value.contains(char::is_control), "one line of text")
+    };
+    if is_valid { Ok(()) } else { Err(InvalidLocation(format!("{name} is invalid; set it to {expected}"))) }
+}
+
+fn is_endpoint(text: &str) -> bool {
+    let is_http = text.starts_with("http://") || text.starts_with("https://");
+    is_http && !text.contains(['@', '?', '#']) && text.parse::<hyper::Uri>().is_ok() && url::Url::parse(text).is_ok()
+}
+
+/// The public CAs, and those of `AWS_CA_BUNDLE`.
+fn roots() -> Result<RootCertStore, InvalidLocation> {
+    let mut roots = RootCertStore { roots: webpki_roots::TLS_SERVER_ROOTS.to_vec() };
+    let Some(file) = variable("AWS_CA_BUNDLE") else { return Ok(roots) };
+    let invalid = |cause: &str| InvalidLocation(format!("AWS_CA_BUNDLE: {cause}; name a PEM file with the CA"));
+    let text = std::fs::read(file).map_err(|error| invalid(&format!("cannot read the file: {error}")))?;
+    let (added, _) = roots.add_parsable_certificates(CertificateDer::pem_slice_iter(&text).flatten());
+    if added == 0 { Err(invalid("the file contains no certificate")) } else { Ok(roots) }
+}
+
+/// Retries for [`RETRY_TIMEOUT`], but at most as often as `AWS_MAX_ATTEMPTS` allows.
+fn retry() -> Result<RetryConfig, InvalidLocation> {
+    let attempts = variable("AWS_MAX_ATTEMPTS").map_or(Some(usize::MAX), |text| text.parse().ok());
+    let max_retries = attempts.and_then(|attempts| attempts.checked_sub(1));
+    let max_retries =
+        max_retries.ok_or_else(|| InvalidLocation("AWS_MAX_ATTEMPTS is invalid; set it to 1 or more".to_owned()))?;
+    let backoff = BackoffConfig { max_backoff: MAX_BACKOFF, ..BackoffConfig::default() };
+    Ok(RetryConfig { backoff, max_retries, retry_timeout: RETRY_TIMEOUT })
+}

@@ -1,0 +1,109 @@
+//! Restores a backup from a bucket. The engine reads the objects through `BucketStorage`, and copies and checks them as
+//! it does for a directory. The SHA-256 checksums are then compared with the copy, so the data is downloaded only once.
+//!
+//! Invariant: only the engine creates files, and it refuses names that contain a path.
+
+use std::io::{self, ErrorKind, Read as _};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use kvs_engine::backup::{Restored, restore_storage};
+use kvs_engine::storage::{RealStorage, Storage, StorageFile};
+use kvs_objects::backups::LIST_NAME;
+use kvs_objects::{Location, Reader};
+use kvs_protocol::backup_record::{CHECKSUMS_SUFFIX, Checksums};
+
+use super::checksums::{damaged, verify};
+use super::small_file::failed;
+use crate::error::ServerError;
+
+/// Restores `backup` into the directory `scratch`, and checks every byte.
+pub(super) fn restore(backup: &Location, checksums: &Checksums, scratch: &Path) -> Result<Restored, ServerError> {
+    // Check the file list first, because it decides which files are created. It is the only file that is not copied.
+    let (mut list, mut others) = (Checksums::default(), checksums.clone());
+    list.0.extend(others.0.remove_entry(LIST_NAME));
+    verify(backup, &list, |name| backup.join(name))?;
+    let target = RealStorage::create(scratch).map_err(failed("cannot create", scratch))?;
+    let restored = restore_storage(&BucketStorage(backup.clone()), &target).map_err(|error| match error {
+        kvs_engine::Error::Corruption { file, reason, .. } => ServerError::DamagedBackup { file, reason },
+        error => error.into(),
+    })?;
+    if list.0.is_empty() || others.0.len() as u64 != restored.files {
+        return Err(damaged(&backup.with_suffix(CHECKSUMS_SUFFIX), "it does not list the files of the backup"));
+    }
+    verify(backup, &others, |name| Location::Local(scratch.join(name)))?;
+    Ok(restored)
+}
+
+/// A backup in a bucket, as a read-only directory.
+struct BucketStorage(Location);
+
+/// An object, which can only be read from its start to its end.
+struct BucketFile {
+    /// The download, and the offset of its next byte. Reads wait for the network under this lock.
+    reader: Mutex<(Reader, u64)>,
+}
+
+fn unsupported<T>() -> io::Result<T> {
+    Err(ErrorKind::Unsupported.into())
+}
+
+impl Storage for BucketStorage {
+    fn lock(&self) -> io::Result<Option<Box<dyn Send + Sync>>> {
+        Ok(Some(Box::new(())))
+    }
+
+    fn open(&self, name: &str) -> io::Result<Arc<dyn StorageFile>> {
+        Ok(Arc::new(BucketFile { reader: Mutex::new((self.0.join(name).open()?, 0)) }))
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.0.join(name).shown()
+    }
+
+    fn create(&self, _name: &str) -> io::Result<Arc<dyn StorageFile>> {
+        unsupported()
+    }
+
+    fn list(&self) -> io::Result<Vec<String>> {
+        unsupported()
+    }
+
+    fn rename(&self, _from: &str, _to: &str) -> io::Result<()> {
+        unsupported()
+    }
+
+    fn remove(&self, _name: &str) -> io::Result<()> {
+        unsupported()
+    }
+
+    fn sync_folder(&self) -> io::Result<()> {
+        unsupported()
+    }
+}
+
+impl StorageFile for BucketFile {
+    fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
+        let (reader, position) = &mut *self.reader.lock().unwrap_or_else(PoisonError::into_inner);
+        if offset != *position {
+            return unsupported();
+        }
+        reader.content.read(buffer).inspect(|count| *position += *count as u64)
+    }
+
+    fn length(&self) -> io::Result<u64> {
+        Ok(self.reader.lock().unwrap_or_else(PoisonError::into_inner).0.bytes)
+    }
+
+    fn write_at(&self, _bytes: &[u8], _offset: u64) -> io::Result<usize> {
+        unsupported()
+    }
+
+    fn sync_data(&self) -> io::Result<()> {
+        unsupported()
+    }
+
+    fn set_length(&self, _bytes: u64) -> io::Result<()> {
+        unsupported()
+    }
+}
