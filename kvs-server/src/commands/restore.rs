@@ -30,6 +30,11 @@ pub struct Restore {
     #[arg(long, conflicts_with = "sha256")]
     newest: bool,
 
+    /// Has no effect. The operator passes this flag with a URL, so that a server without object storage exits with a
+    /// usage error
+    #[arg(long = "object-storage", hide = true)]
+    _object_storage: bool,
+
     /// The expected SHA-256 of the file DIR.sha256, as printed by the backup. If the checksum differs or the file is
     /// missing, the restore fails
     #[arg(long, value_name = "HEX", value_parser = sha256)]
