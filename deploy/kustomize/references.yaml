@@ -10,6 +10,12 @@ nameReference:
       - {group: kvs.aryavarth.io, kind: KvsStore, path: spec/podTemplate/spec/containers/envFrom/secretRef/name}
       - {group: kvs.aryavarth.io, kind: KvsStore, path: spec/podTemplate/spec/initContainers/env/valueFrom/secretKeyRef/name}
       - {group: kvs.aryavarth.io, kind: KvsStore, path: spec/podTemplate/spec/initContainers/envFrom/secretRef/name}
+      - {group: kvs.aryavarth.io, kind: KvsStore, path: spec/bootstrap/objectStorage/credentialsSecretRef/name}
+      - {group: kvs.aryavarth.io, kind: KvsBackup, path: spec/target/objectStorage/credentialsSecretRef/name}
+      - {group: kvs.aryavarth.io, kind: KvsBackupSchedule, path: spec/target/objectStorage/credentialsSecretRef/name}
+      - {group: kvs.aryavarth.io, kind: KvsStore, path: spec/bootstrap/objectStorage/caSecretRef/name}
+      - {group: kvs.aryavarth.io, kind: KvsBackup, path: spec/target/objectStorage/caSecretRef/name}
+      - {group: kvs.aryavarth.io, kind: KvsBackupSchedule, path: spec/target/objectStorage/caSecretRef/name}
   - kind: ConfigMap
     fieldSpecs:
       - {group: kvs.aryavarth.io, kind: KvsStore, path: spec/podTemplate/spec/volumes/configMap/name}
@@ -20,6 +26,9 @@ nameReference:
   - kind: ServiceAccount
     fieldSpecs:
       - {group: kvs.aryavarth.io, kind: KvsStore, path: spec/podTemplate/spec/serviceAccountName}
+      - {group: kvs.aryavarth.io, kind: KvsStore, path: spec/bootstrap/objectStorage/serviceAccountName}
+      - {group: kvs.aryavarth.io, kind: KvsBackup, path: spec/target/objectStorage/serviceAccountName}
+      - {group: kvs.aryavarth.io, kind: KvsBackupSchedule, path: spec/target/objectStorage/serviceAccountName}
   - kind: PersistentVolumeClaim
     fieldSpecs:
       - {group: kvs.aryavarth.io, kind: KvsStore, path: spec/bootstrap/persistentVolumeClaim/claimName}

@@ -1,18 +1,21 @@
-//! Reconciles `KvsBackup` and `KvsBackupSchedule` objects. For a backup, this module creates a Job. For a schedule, it
-//! creates and deletes backups. It also writes the status and the events of both kinds, and relabels scheduled backups
-//! so that Argo CD does not prune them.
+//! Reconciles `KvsBackup` and `KvsBackupSchedule` objects. For a backup, this module creates a Job and cleans up after
+//! it. For a schedule, it creates and deletes backups. It also writes the status and the events of both kinds, and
+//! relabels scheduled backups so that Argo CD does not prune them.
 //!
 //! Invariants: a backup that is complete or failed never changes again. The reconcile of an unchanged backup or
 //! schedule writes nothing. A schedule creates its new backup before it deletes old ones.
 
 pub mod cron;
 pub mod former;
+mod health;
 pub mod job;
 pub mod observe;
 pub mod plan;
+mod pods;
 pub mod report;
 pub mod schedule;
 pub mod status;
+mod target;
 
 use std::time::Duration;
 
@@ -22,8 +25,8 @@ use kube::ResourceExt;
 use kube::runtime::controller::Action;
 use kube::runtime::reflector::Store;
 
-use observe::observe;
-use plan::{Step, ended, plan};
+use observe::observe_with_evidence;
+use plan::{Step, ended, plan_with};
 
 use crate::crd::{KvsBackup, KvsBackupSchedule, KvsStore};
 use crate::error::Error;
@@ -42,6 +45,8 @@ const WAITING_RETRY: Duration = Duration::from_secs(10);
 /// The time until the next reconcile while a Job runs. The operator must poll, because no watch triggers a reconcile if
 /// the Job's pod can't start.
 const RUNNING_RETRY: Duration = Duration::from_secs(15);
+/// The time until the next reconcile of a schedule that is not healthy.
+const UNHEALTHY_RETRY: Duration = Duration::from_secs(30);
 
 /// Reconciles backups and schedules.
 #[derive(Clone)]
@@ -61,10 +66,12 @@ impl Reconcile<KvsBackup> for BackupReconciler {
             self.cluster.objects::<KvsBackup>(&namespace).merge(&name, &patch).await?;
         }
         if backup.is_final() {
+            pods::clean_up(&self.cluster, backup).await?;
             return Ok(Action::await_change());
         }
-        let mut observed = observe(&self.cluster, &self.settings, &self.stores, backup).await?;
-        let mut step = plan(&observed, backup);
+        let (mut observed, evidence) =
+            observe_with_evidence(&self.cluster, &self.settings, &self.stores, backup).await?;
+        let mut step = plan_with(&observed, &evidence, backup);
         let mut failure = None;
         if let Step::Start(job) = &step {
             match self.cluster.objects::<Job>(&namespace).apply(&job::name(backup), job, Mode::Write).await {
@@ -76,13 +83,18 @@ impl Reconcile<KvsBackup> for BackupReconciler {
                 Err(error) => return Err(error),
             }
         }
-        let (status, event) = status::report(backup, &observed, &step, Timestamp::now());
+        let (status, event) = status::report_with(backup, &observed, &evidence, &step, Timestamp::now());
         if !has_status(backup, &status) {
             self.cluster.write_status(backup, &status).await?;
             record(&self.cluster, backup, event.into_iter().collect()).await;
         }
         if let Some(error) = failure.filter(|_| !status.is_final()) {
             return Err(error);
+        }
+        if status.is_final() {
+            pods::clean_up(&self.cluster, backup).await?;
+        } else if let (Some(job), Step::Nothing) = (&observed.job, &step) {
+            pods::end_failed_attempts(&self.cluster, job, &evidence.pods).await?;
         }
         let has_ended = observed.job.as_ref().is_some_and(|job| ended(job).is_some());
         Ok(match step {
@@ -96,10 +108,12 @@ impl Reconcile<KvsBackup> for BackupReconciler {
 
 impl Reconcile<KvsBackupSchedule> for BackupReconciler {
     async fn reconcile(&self, schedule: &KvsBackupSchedule, _failures: u32) -> Result<Action, Error> {
-        let backups = self.cluster.objects::<KvsBackup>(&schedule.namespace().unwrap_or_default());
+        let namespace = schedule.namespace().unwrap_or_default();
+        let backups = self.cluster.objects::<KvsBackup>(&namespace);
+        let target_problem = target::check(&self.cluster, &namespace, &schedule.spec.target).await?;
         let own = backups.list(&format!("{}={}", names::BACKUP_SCHEDULE, schedule.name_any())).await?;
         let schedule::Plan { create, delete, status, events, next } =
-            schedule::plan(schedule, &own, &self.stores.state(), Timestamp::now());
+            schedule::plan_with(schedule, &own, &self.stores.state(), target_problem, Timestamp::now());
         if let Some(new) = create {
             backups.apply(&new.name_any(), &new, Mode::Write).await?;
         }
@@ -111,6 +125,10 @@ impl Reconcile<KvsBackupSchedule> for BackupReconciler {
         }
         record(&self.cluster, schedule, events).await;
         let wait = next.map(|next| Duration::try_from(next.duration_since(Timestamp::now())).unwrap_or_default());
-        Ok(Action::requeue(wait.unwrap_or(RESYNC).min(jittered(RESYNC))))
+        // Poll, because no watch reports that the store or the target of a schedule was created.
+        let is_unhealthy =
+            status.conditions.iter().any(|found| found.type_ == health::HEALTHY && found.status != "True");
+        let longest = if is_unhealthy && next.is_some() { UNHEALTHY_RETRY } else { RESYNC };
+        Ok(Action::requeue(wait.unwrap_or(RESYNC).min(jittered(longest))))
     }
 }

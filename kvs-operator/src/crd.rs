@@ -18,6 +18,7 @@ mod limits;
 mod logging;
 mod monitoring;
 mod network_policy;
+mod object_storage;
 mod pod_template;
 mod replication;
 mod resources;
@@ -52,6 +53,7 @@ pub use limits::Limits;
 pub use logging::{LogLevel, Logging};
 pub use monitoring::{Monitoring, PodMonitorMode};
 pub use network_policy::{AddressBlock, NetworkPeer, NetworkPolicyMode, NetworkPolicyOptions};
+pub use object_storage::{ObjectStorage, SecretRef};
 pub use pod_template::{OverlayMetadata, PodTemplateOverlay, UserIds};
 pub use replication::Replication;
 pub use resources::Resources;
@@ -305,11 +307,14 @@ impl KvsStore {
         let Some(bootstrap) = self.spec.bootstrap.as_ref().filter(|_| !has_begun) else { return false };
         let is_named = bootstrap.backup_ref.as_ref().is_some_and(|named| named.name == backup.name_any());
         let path = backup.status.as_ref().and_then(|status| status.path.as_ref());
-        let is_there = bootstrap.persistent_volume_claim.as_ref().is_some_and(|directory| {
-            directory.claim_name == backup.spec.target.persistent_volume_claim.claim_name
-                && Some(&directory.path) == path
+        let target = &backup.spec.target;
+        let is_on_volume = bootstrap.persistent_volume_claim.as_ref().is_some_and(|directory| {
+            directory.claim_name == target.persistent_volume_claim.claim_name && Some(&directory.path) == path
         });
-        self.namespace() == backup.namespace() && (is_named || is_there)
+        let buckets = bootstrap.object_storage.as_ref().zip(target.object_storage.as_ref());
+        let is_in_bucket = buckets
+            .is_some_and(|(from, to)| from.identity() == to.identity() && path.is_some() && from.path.as_ref() == path);
+        self.namespace() == backup.namespace() && (is_named || is_on_volume || is_in_bucket)
     }
 }
 

@@ -4,6 +4,7 @@
 //! write and an event. A ready pod has no problem, even if it had one before.
 
 mod advice;
+pub(crate) mod backup_exit;
 #[cfg(test)]
 mod tests;
 
@@ -182,6 +183,9 @@ fn of_container(pod: &str, status: &ContainerStatus) -> Option<Problem> {
     let subject = if is_server { "the server".to_owned() } else { format!("container {name}") };
     let end = last_exit(status);
     if let Some(end) = end {
+        if let Some(problem) = backup_exit::of_restore(end).filter(|_| name == RESTORE_CONTAINER) {
+            return Some(degrades(problem.reason, problem.message));
+        }
         let message = end.message.as_deref().filter(|_| is_ours).and_then(TerminationMessage::parse);
         if let Some(message) = message {
             let text = if name == BACKUP_CONTAINER { message.text.clone() } else { advice::for_store(&message) };
@@ -256,7 +260,7 @@ fn was_ready(pod: &Pod, server: &ContainerStatus) -> bool {
 }
 
 /// The last termination of a container, unless its exit code was 0.
-fn last_exit(status: &ContainerStatus) -> Option<&ContainerStateTerminated> {
+pub(crate) fn last_exit(status: &ContainerStatus) -> Option<&ContainerStateTerminated> {
     fn ended(state: &Option<ContainerState>) -> Option<&ContainerStateTerminated> {
         state.as_ref()?.terminated.as_ref()
     }

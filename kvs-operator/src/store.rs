@@ -3,6 +3,7 @@
 //! pods; `store/apply.rs` lists the writes.
 
 pub mod apply;
+pub(crate) mod bucket;
 pub mod build;
 mod claim_metadata;
 mod evidence;

@@ -101,7 +101,13 @@ fn state_of(backup: &KvsBackup, observed: &Observed) -> (String, bool) {
 #[test]
 fn jobs_match_their_golden_files() {
     let many = "{storeRef: {name: orders}, target: {persistentVolumeClaim: {claimName: backups, path: shop/nightly}}, replaces: [sunday-00000000]}";
-    for (file, backup, store) in [("open.yaml", monday(), "{}"), ("secured.yaml", backup(many), SECURED)] {
+    let bucket = "{storeRef: {name: orders}, target: {objectStorage: {bucket: shop, endpoint: 'https://s3.example', region: eu-west-1, credentialsSecretRef: {name: keys}, caSecretRef: {name: ca, key: root.pem}}}}";
+    let labelled = "{resources: {limits: {cpu: '1'}}, commonMetadata: {labels: {team: shop}, annotations: {owner: shop}}, podTemplate: {metadata: {labels: {tier: data}, annotations: {inject: 'false'}}}}";
+    for (file, backup, store) in [
+        ("open.yaml", monday(), "{}"),
+        ("secured.yaml", backup(many), SECURED),
+        ("bucket.yaml", backup(bucket), labelled),
+    ] {
         let mut prerequisites = prerequisites(serving(store));
         if store == SECURED {
             prerequisites.secrets = Secrets { token: Some(Ok(())), certificate: Some(Ok(certificate(true))) };
@@ -131,13 +137,34 @@ fn certificate(has_authorities: bool) -> Certificate {
 }
 
 #[test]
-fn each_missing_prerequisite_has_its_own_reason() {
-    let monday = monday();
-    let no_claim = Prerequisites { has_claim: false, ..prerequisites(serving("{}")) };
+fn without_a_ca_the_job_trusts_the_stores_certificate_and_gets_no_private_key() {
     let no_ca = Prerequisites {
         secrets: Secrets { token: None, certificate: Some(Ok(certificate(false))) },
         ..prerequisites(serving("{tls: {mode: Server, secretName: orders-tls}}"))
     };
+    let Step::Start(job) = plan(&observed(no_ca), &monday()) else { panic!("it starts") };
+    let job = json!(job).to_string();
+    assert!(
+        job.contains("--tls-ca=/etc/kvs-tls/tls.crt") && !job.contains("ca.crt") && !job.contains("tls.key"),
+        "{job}"
+    );
+}
+
+#[test]
+fn a_job_with_an_identity_runs_as_its_service_account_and_reports_a_path_in_the_bucket() {
+    let backup = backup("{storeRef: {name: orders}, target: {objectStorage: {bucket: shop, serviceAccountName: s3}}}");
+    let pod = job(&backup, json!({})).spec.unwrap().template.spec.unwrap();
+    assert_eq!((pod.service_account_name.as_deref(), pod.automount_service_account_token), (Some("s3"), Some(false)));
+    assert!(!json!(pod).to_string().contains("AWS_"));
+    let mut found = report_of("");
+    found.backup.folder = "s3://shop/orders/monday-11111111".into();
+    assert_eq!(found.path(&backup), "orders/monday-11111111");
+}
+
+#[test]
+fn each_missing_prerequisite_has_its_own_reason() {
+    let monday = monday();
+    let no_claim = Prerequisites { has_claim: false, ..prerequisites(serving("{}")) };
     let hibernated = prerequisites(serving("{desiredState: Hibernated}"));
     for (prerequisites, reason, names, is_final) in [
         (Prerequisites::default(), "StoreMissing", &["KvsStore orders"][..], false),
@@ -145,7 +172,6 @@ fn each_missing_prerequisite_has_its_own_reason() {
         (hibernated, "StoreHibernated", &["KvsStore orders"], false),
         (prerequisites(serving("{image: 'a b'}")), "StoreRefused", &["SpecAccepted"], false),
         (prerequisites(support::store_with("{}")), "StoreNotAvailable", &["KvsStore orders"], false),
-        (no_ca, "NoAuthorities", &["Secret orders-tls", "ca.crt"], false),
         (prerequisites(serving("{engine: sled}")), "EngineHasNoBackup", &["sled"], true),
     ] {
         let observed = observed(prerequisites);
@@ -175,6 +201,11 @@ fn the_status_of_a_backup_follows_its_job() {
     assert_eq!(
         state_of(&monday, &look(json!({}), Some(PodResult::Waiting("no node".into())))),
         ("PodWaiting".into(), false)
+    );
+    assert_eq!(
+        state_of(&monday, &look(json!({"active": 1}), Some(report()))),
+        ("Complete".into(), false),
+        "a sidecar runs"
     );
     assert_eq!(state_of(&monday, &look(ended("Complete"), None)), ("ReportMissing".into(), false));
     assert_eq!(state_of(&monday, &look(ended("Failed"), failed())), ("BackupFailed".into(), true));
@@ -530,4 +561,47 @@ fn a_suspended_or_invalid_schedule_creates_no_backup_and_reports_the_reason() {
     let plan = schedule::plan(&never, &[], &[], now());
     assert!(plan.status.conditions[0].message.contains("spec.schedule"), "{:?}", plan.status.conditions);
     assert_eq!(plan.next, None);
+}
+
+#[test]
+fn a_schedule_that_makes_no_backups_is_not_healthy() {
+    let healthy = |spec: &str, store: Option<&str>, backups: &[KvsBackup]| {
+        let stores: Vec<_> = store.into_iter().map(|spec| Arc::new(serving(spec))).collect();
+        let conditions = schedule::plan(&nightly(spec), backups, &stores, at("2026-11-30T03:00:00Z")).status.conditions;
+        let healthy = conditions.into_iter().find(|condition| condition.type_ == "Healthy").unwrap();
+        assert_eq!(healthy.status == "True", healthy.reason == "AsExpected");
+        (healthy.reason, healthy.message)
+    };
+    let ended = |day, observed: Observed| {
+        let backup = KvsBackup { status: None, ..of_day(day, "Complete") };
+        KvsBackup { status: Some(status::report(&backup, &observed, &plan(&observed, &backup), now()).0), ..backup }
+    };
+    let waiting = ended(30, observed(prerequisites(serving("{desiredState: Hibernated}"))));
+    let failed = ended(29, observed(prerequisites(serving("{engine: sled}"))));
+    assert_eq!(healthy("", Some("{}"), &[]).0, "AsExpected");
+    assert_eq!(healthy("", None, &[]).0, "StoreMissing");
+    assert_eq!(healthy("", Some("{engine: sled}"), &[]).0, "EngineHasNoBackup");
+    assert_eq!(healthy("suspend: true", Some("{}"), &[]).0, "Suspended");
+    let (reason, message) = healthy("", Some("{}"), &[waiting]);
+    assert!(reason == "BackupDelayed" && message.contains("StoreHibernated"), "{message}");
+    assert_eq!(healthy("", Some("{}"), std::slice::from_ref(&failed)).0, "BackupFailed");
+    assert_eq!(healthy("", Some("{}"), &[failed, of_day(30, "Complete")]).0, "AsExpected");
+}
+
+#[test]
+fn a_schedule_replaces_only_backups_in_its_own_bucket_and_labels_its_backups() {
+    let target =
+        |storage: &str| serde_yaml::from_str(&format!("objectStorage: {{serviceAccountName: s3, {storage}}}")).unwrap();
+    let mut schedule = nightly("keep: {last: 1}");
+    schedule.spec.target = target("bucket: shop");
+    let mut backups = [26, 27, 28, 29, 30].map(|day| of_day(day, "Complete"));
+    let buckets = ["bucket: shop", "bucket: other", "bucket: shop, path: a", "bucket: shop, endpoint: 'http://a'"];
+    for (backup, storage) in backups.iter_mut().zip(buckets) {
+        backup.spec.target = target(storage);
+    }
+    let store = Arc::new(serving("{commonMetadata: {labels: {team: shop}}}"));
+    let new = schedule::plan(&schedule, &backups, &[store], now()).create.unwrap();
+    assert_eq!(new.spec.replaces, ["nightly-202611260200-00000026"]);
+    assert_eq!(new.labels()["team"], "shop");
+    assert_eq!(json!(new.spec.target), json!({"objectStorage": {"bucket": "shop", "serviceAccountName": "s3"}}));
 }

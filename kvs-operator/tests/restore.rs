@@ -21,6 +21,7 @@ fn source() -> Restored {
         sha256: "ab".repeat(32),
         claim_name: "backups".into(),
         path: "orders/monday-99999999".into(),
+        ..Restored::default()
     }
 }
 
@@ -59,7 +60,7 @@ fn pod(observed: &Observed, phase: &str, code: Option<i32>) -> Pod {
     let template = observed.stateful_set.as_ref().unwrap().spec.clone().unwrap().template;
     let state = code.map_or(json!({"running": {}}), |code| json!({"terminated": {"exitCode": code}}));
     let status = json!({"phase": phase, "initContainerStatuses": [
-        {"name": "kvs-restore", "image": "i", "imageID": "", "ready": true, "restartCount": 0, "state": state},
+        {"name": "kvs-restore", "image": "i", "imageID": "", "ready": code == Some(0), "restartCount": 0, "state": state},
     ]});
     let mut metadata = template.metadata.unwrap();
     let owner =
@@ -165,7 +166,7 @@ fn removing_the_init_container_restarts_no_pod() {
     assert!(restores(&pod_spec(&done(starting), SPEC)), "the restore is done and the server is about to start");
     // If no pod has finished the init container, the operator removes the container from the template. A new pod must
     // not depend on the backup's volume.
-    for pods in [vec![], vec![pod(&begun(), "Pending", None)]] {
+    for pods in [vec![], vec![pod(&begun(), "Pending", None)], vec![pod(&begun(), "Running", Some(78))]] {
         assert!(!restores(&pod_spec(&done(pods), SPEC)));
     }
     // The init container is removed together with a change that restarts the pod anyway.
@@ -193,4 +194,43 @@ fn a_store_is_restored_from_a_directory_without_a_kvs_backup() {
     let expected = json!({"claimName": "backups", "path": "orders/monday-11111111"});
     assert_eq!(serde_json::to_value(&restored).unwrap(), expected);
     assert_eq!(BootstrapSource::of_directory(&directory, Some(&restored)), BootstrapSource::Restored(restored));
+}
+
+/// A cluster in which the restore of a backup in this bucket has begun.
+fn begun_from_bucket(storage: serde_json::Value) -> (Restored, Observed) {
+    let source =
+        Restored { claim_name: String::new(), object_storage: serde_json::from_value(storage).unwrap(), ..source() };
+    let new = Observed { source: BootstrapSource::Backup(source.clone()), ..Observed::default() };
+    let mut set = stateful_set(&valid(&store_with(SPEC)), &new);
+    set.metadata.uid = Some(SET_UID.into());
+    (source, Observed { stateful_set: Some(set), ..new })
+}
+
+#[test]
+fn only_the_init_container_gets_the_secrets_of_a_bucket_and_it_starts_without_them() {
+    let (source, live) = begun_from_bucket(
+        json!({"bucket": "shop", "credentialsSecretRef": {"name": "keys"}, "caSecretRef": {"name": "ca", "key": "pem"}}),
+    );
+    let spec = json!(pod_spec(&live, SPEC));
+    let restore = &spec["initContainers"][0];
+    assert_eq!(restore["command"][3], "s3://shop/orders/monday-99999999");
+    let key = json!({"secretKeyRef": {"name": "keys", "key": "AWS_SECRET_ACCESS_KEY", "optional": true}});
+    assert!(restore["env"].as_array().unwrap().iter().any(|variable| variable["valueFrom"] == key), "{restore}");
+    assert_eq!(spec["volumes"].as_array().unwrap().last().unwrap()["secret"]["optional"], true);
+    assert_eq!(spec["containers"], json!(pod_spec(&Observed::default(), "{}").containers));
+
+    let uid = store_with(SPEC).metadata.uid.unwrap();
+    let deleted = BootstrapSource::of_backup("monday", None, None);
+    assert_eq!(deleted.or_in_progress("monday", &uid, live.stateful_set.as_ref()), BootstrapSource::Backup(source));
+}
+
+#[test]
+fn the_server_does_not_keep_the_identity_of_a_bucket() {
+    let (source, live) = begun_from_bucket(json!({"bucket": "shop", "serviceAccountName": "s3"}));
+    let restoring = pod(&live, "Running", Some(0));
+    assert_eq!(restoring.spec.as_ref().unwrap().service_account_name.as_deref(), Some("s3"));
+    assert_eq!(restoring.metadata.annotations.as_ref().unwrap()["eks.amazonaws.com/skip-containers"], "kvs-server");
+    let done = Observed { source: BootstrapSource::Restored(source), pods: vec![restoring], ..live };
+    let spec = pod_spec(&done, SPEC);
+    assert_eq!((spec.service_account_name.as_deref(), spec.init_containers), (Some("orders-server"), None));
 }

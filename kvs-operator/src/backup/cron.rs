@@ -7,7 +7,8 @@
 //!
 //! A field is `*`, a number or a range `a-b`, each with an optional step `/n`, or a comma-separated list of these. If
 //! both the day of the month and the day of the week are restricted (do not begin with `*`), a date needs to match only
-//! one of them. Other cron implementations do the same.
+//! one of them. Other cron implementations do the same. `?` means `*`, and a macro such as `@daily` replaces all
+//! fields.
 //!
 //! Invariants: if the change to daylight saving time skips a scheduled time, the backup runs later by the length of the
 //! gap, for example at 3:30 instead of 2:30. If a scheduled time occurs twice because the clocks go back, the backup
@@ -26,6 +27,16 @@ const MAX_DAYS: usize = 8 * 366 + 366;
 
 const MONTHS: [&str; 12] = ["JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC"];
 const WEEKDAYS: [&str; 7] = ["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"];
+/// The macros of a Kubernetes CronJob.
+const MACROS: [(&str, &str); 7] = [
+    ("@hourly", "0 * * * *"),
+    ("@daily", "0 0 * * *"),
+    ("@midnight", "0 0 * * *"),
+    ("@weekly", "0 0 * * 0"),
+    ("@monthly", "0 0 1 * *"),
+    ("@yearly", "0 0 1 1 *"),
+    ("@annually", "0 0 1 1 *"),
+];
 
 /// A parsed schedule. In each field, bit `n` is set if the number `n` matches.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,11 +53,12 @@ pub struct Cron {
 }
 
 impl Cron {
-    /// Parses a cron schedule with five fields.
+    /// Parses a cron schedule with five fields, or a macro.
     ///
     /// # Errors
     /// A message that names the invalid field and lists its valid values.
     pub fn parse(text: &str) -> Result<Self, String> {
+        let text = expand(text.trim())?.replace('?', "*");
         let fields: Vec<&str> = text.split_whitespace().collect();
         let [minute, hour, day, month, weekday] = fields[..] else {
             return Err(format!("expected five fields (minute hour day month weekday), found {}", fields.len()));
@@ -106,6 +118,16 @@ pub(crate) fn parse_schedule(spec: &KvsBackupScheduleSpec) -> Result<(Cron, Time
     let zone = TimeZone::get(&spec.time_zone)
         .map_err(|_| format!("spec.timeZone: {} is not a time zone; use one such as Europe/Berlin", spec.time_zone))?;
     Ok((cron, zone))
+}
+
+/// Replaces a macro with its five fields.
+fn expand(text: &str) -> Result<&str, String> {
+    if !text.starts_with('@') {
+        return Ok(text);
+    }
+    let fields = MACROS.iter().find(|(name, _)| *name == text).map(|(_, fields)| *fields);
+    fields
+        .ok_or_else(|| format!("'{text}': expected five fields, or one of {}", MACROS.map(|(name, _)| name).join(", ")))
 }
 
 fn has(set: u64, number: i8) -> bool {
@@ -184,12 +206,31 @@ mod tests {
     }
 
     #[test]
+    fn macros_and_question_marks_are_those_of_a_cron_job() {
+        let next = |cron: &str| following(cron, "UTC", "2026-12-01T10:30:00Z", 1).remove(0);
+        for (cron, time) in [
+            ("@hourly", "2026-12-01T11"),
+            ("@daily", "2026-12-02T00"),
+            ("@midnight", "2026-12-02T00"),
+            ("@weekly", "2026-12-06T00"),
+            ("@monthly", "2027-01-01T00"),
+            ("@yearly", "2027-01-01T00"),
+            ("0 2 ? * *", "2026-12-02T02"),
+            ("0 2 ? * fri", "2026-12-04T02"),
+            ("0 2 9 * ?", "2026-12-09T02"),
+        ] {
+            assert_eq!(next(cron), format!("{time}:00:00Z"), "{cron}");
+        }
+        assert_eq!(Cron::parse("@annually"), Cron::parse("0 0 1 jan *"));
+    }
+
+    #[test]
     fn parse_errors_name_the_invalid_field() {
         for (wrong, field) in [
             ("", "five fields"),
             ("* * * *", "five fields"),
             ("* * * * * *", "five fields"),
-            ("@daily", "five fields"),
+            ("@every 1h", "one of @hourly, @daily"),
             ("60 * * * *", "minute '60'"),
             ("-1 * * * *", "minute '-1'"),
             ("+1 * * * *", "minute '+1'"),

@@ -1,24 +1,25 @@
-//! Builds the Job of a backup: one pod that receives the backup from the store and writes it to the volume. The pod
-//! then deletes the older backups in `spec.replaces` from the volume. This module is pure.
+//! Builds the Job of a backup: one pod that receives the backup from the store and writes it to the volume or
+//! bucket. The pod then deletes the older backups in `spec.replaces`. This module is pure.
 //!
 //! Invariants: the pod satisfies the Pod Security Standard `restricted`, and has a read-only root file system and no
-//! service account token. The pod of a failed attempt remains, with the cause in its termination message. If an attempt
-//! finds that the backup is already complete, it reports that backup again.
+//! token for the Kubernetes API. It has the store's resources, labels and annotations, so that quotas and policies
+//! treat it like a member. A failed attempt leaves the cause in its termination message. If an attempt finds that the
+//! backup is already complete, it reports that backup again.
 
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::batch::v1::{Job, JobSpec};
-use k8s_openapi::api::core::v1::{Container, EnvVar, PodSpec, PodTemplateSpec, ResourceRequirements};
-use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+use k8s_openapi::api::core::v1::{Container, EnvVar, PodSpec, PodTemplateSpec};
 use kube::ResourceExt;
 use kube::api::ObjectMeta;
 
-use crate::crd::KvsBackup;
+use crate::crd::{KvsBackup, ObjectStorage};
 use crate::names;
 use crate::pod_layout::{
     AUTH_FILE, AUTH_MOUNT, BACKUP_CONTAINER, BACKUP_MOUNT, BACKUP_VOLUME, CA_KEY, CERTIFICATE_KEY, PRIVATE_KEY_KEY,
     TERMINATION_LOG, TLS_MOUNT, backup_volume, mount,
 };
+use crate::store::bucket;
 use crate::store::validate::ValidStore;
 
 // Aliases with the names of version 0.1.0.
@@ -47,6 +48,9 @@ const EXISTING_ONLY: &str = "KVS_BACKUP_EXISTING_ONLY";
 /// If this environment variable is set, the client keeps old backups whose storeId differs from that of the store.
 const REMOVE_SAME_STORE: &str = "KVS_BACKUP_REMOVE_SAME_STORE";
 
+/// The annotation of a Job whose pods the operator deletes (see `pods.rs`).
+pub(super) const CLEAN_UP: &str = "kvs.aryavarth.io/clean-up";
+
 /// How many characters of the KvsBackup's uid appear in the name of the backup's directory.
 const UID_PART: usize = 8;
 
@@ -56,7 +60,7 @@ pub fn name(backup: &KvsBackup) -> String {
     format!("{}-backup", backup.name_any())
 }
 
-/// The backup's directory on its volume. The name contains a part of the uid, so that a later KvsBackup of the same
+/// The backup's directory in its target. The name contains a part of the uid, so that a later KvsBackup of the same
 /// name gets another directory.
 #[must_use]
 pub fn path(backup: &KvsBackup) -> String {
@@ -65,10 +69,20 @@ pub fn path(backup: &KvsBackup) -> String {
     format!("{}/{}-{part}", backup.spec.folder(), backup.name_any())
 }
 
+/// The mount path of the backup's volume, or the URL of its bucket.
+pub(super) fn root(backup: &KvsBackup) -> String {
+    backup.spec.target.object_storage.as_ref().map_or_else(|| BACKUP_MOUNT.to_owned(), ObjectStorage::url)
+}
+
 /// Builds the Job that backs up `store`.
 #[must_use]
 pub fn build(backup: &KvsBackup, store: &ValidStore) -> Job {
-    build_with(backup, store, environment(backup))
+    build_with(backup, store, environment(backup), CA_KEY)
+}
+
+/// Builds the Job for a store whose TLS Secret has no CA. The client then trusts the certificate in that Secret.
+pub(super) fn build_without_ca(backup: &KvsBackup, store: &ValidStore) -> Job {
+    build_with(backup, store, environment(backup), CERTIFICATE_KEY)
 }
 
 /// Builds a Job that only searches for a backup made by an earlier KvsBackup of this name. `store` is the store that
@@ -78,7 +92,7 @@ pub fn build(backup: &KvsBackup, store: &ValidStore) -> Job {
 pub fn build_search(backup: &KvsBackup, store: &ValidStore) -> Job {
     let mut variables = environment(backup);
     variables.push(enabled(EXISTING_ONLY));
-    let mut job = build_with(backup, &ValidStore { token_secret: None, tls: None, ..store.clone() }, variables);
+    let mut job = build_with(backup, &ValidStore { token_secret: None, tls: None, ..store.clone() }, variables, CA_KEY);
     if let Some(spec) = &mut job.spec {
         (spec.backoff_limit, spec.ttl_seconds_after_finished) = (Some(0), Some(SEARCH_TTL_SECONDS));
     }
@@ -93,12 +107,36 @@ pub fn is_search(job: &Job) -> bool {
     variables.any(|variable| variable.name == EXISTING_ONLY)
 }
 
-fn build_with(backup: &KvsBackup, store: &ValidStore, variables: Vec<EnvVar>) -> Job {
+/// Whether a Job belongs to this backup, even if its owner reference was removed.
+pub(super) fn belongs_to(job: &Job, backup: &KvsBackup) -> bool {
+    match job.owner_references().iter().find(|owner| owner.controller == Some(true)) {
+        Some(owner) => Some(&owner.uid) == backup.metadata.uid.as_ref(),
+        None => job.labels().get(names::BACKUP) == Some(&backup.name_any()),
+    }
+}
+
+/// Returns `None` while a Job runs, `Some(Ok(()))` if it succeeded, and `Some(Err(reason))` if it failed.
+#[must_use]
+pub fn ended(job: &Job) -> Option<Result<(), &str>> {
+    let conditions = job.status.as_ref()?.conditions.as_ref()?;
+    let holds = |name: &str| conditions.iter().find(|condition| condition.type_ == name && condition.status == "True");
+    match (holds("Complete"), holds("Failed")) {
+        (Some(_), _) => Some(Ok(())),
+        (None, Some(failed)) => Some(Err(failed.reason.as_deref().unwrap_or("Failed"))),
+        (None, None) => None,
+    }
+}
+
+/// `trusted` is the key of the TLS Secret with which the client verifies the server.
+fn build_with(backup: &KvsBackup, store: &ValidStore, variables: Vec<EnvVar>, trusted: &str) -> Job {
+    let mut annotations = store.common_annotations();
+    annotations.insert(CLEAN_UP.to_owned(), "true".to_owned());
     Job {
         metadata: ObjectMeta {
             name: Some(name(backup)),
             namespace: backup.namespace(),
-            labels: Some(labels(backup)),
+            labels: Some(labels(backup, store.common_labels())),
+            annotations: Some(annotations),
             owner_references: Some(vec![names::owner_reference(backup)]),
             ..ObjectMeta::default()
         },
@@ -109,44 +147,52 @@ fn build_with(backup: &KvsBackup, store: &ValidStore, variables: Vec<EnvVar>) ->
             active_deadline_seconds: Some(ACTIVE_DEADLINE_SECONDS),
             backoff_limit: Some(RETRIES),
             ttl_seconds_after_finished: Some(TTL_SECONDS),
-            template: PodTemplateSpec {
-                metadata: Some(ObjectMeta { labels: Some(labels(backup)), ..ObjectMeta::default() }),
-                spec: Some(pod(backup, store, variables)),
-            },
+            template: template(backup, store, variables, trusted),
             ..JobSpec::default()
         }),
         status: None,
     }
 }
 
-fn pod(backup: &KvsBackup, store: &ValidStore, variables: Vec<EnvVar>) -> PodSpec {
-    let amount = |name: &str, amount: &str| (name.to_owned(), Quantity(amount.to_owned()));
-    // The client buffers a few megabytes of the stream at a time.
-    let requests = Some([amount("cpu", "100m"), amount("memory", "64Mi")].into());
-    // A CPU limit would slow backups down without any benefit.
-    let limits = Some([amount("memory", "256Mi")].into());
-    let container = Container {
+fn template(backup: &KvsBackup, store: &ValidStore, variables: Vec<EnvVar>, trusted: &str) -> PodTemplateSpec {
+    let mut container = Container {
         env: Some(variables),
-        resources: Some(ResourceRequirements { requests, limits, claims: None }),
-        volume_mounts: Some([vec![mount(BACKUP_VOLUME, BACKUP_MOUNT)], store.secret_mounts()].concat()),
-        ..store.base_container(BACKUP_CONTAINER, command(backup, store))
+        volume_mounts: Some(store.secret_mounts()),
+        ..store.base_container(BACKUP_CONTAINER, command(backup, store, trusted))
     };
-    let mut volumes = vec![backup_volume(&backup.spec.target.persistent_volume_claim.claim_name)];
-    volumes.extend(store.secret_volumes(&[CA_KEY], &[CERTIFICATE_KEY, PRIVATE_KEY_KEY]));
-    PodSpec {
-        containers: vec![container],
-        volumes: Some(volumes),
-        // Never restart the container in the same pod, so that each attempt keeps its termination message.
-        restart_policy: Some("Never".to_owned()),
-        ..store.base_pod()
+    let mut volumes = store.secret_volumes(&[trusted], &[CERTIFICATE_KEY, PRIVATE_KEY_KEY]);
+    let target = &backup.spec.target;
+    if target.object_storage.is_none() {
+        container.volume_mounts.get_or_insert_default().insert(0, mount(BACKUP_VOLUME, BACKUP_MOUNT));
+        volumes.insert(0, backup_volume(&target.persistent_volume_claim.claim_name));
+    }
+    // Never restart the container in the same pod, so that each attempt keeps its termination message.
+    let pod = PodSpec { volumes: Some(volumes), restart_policy: Some("Never".to_owned()), ..store.base_pod() };
+    let mut template = PodTemplateSpec { metadata: Some(pod_metadata(backup, store)), spec: Some(pod) };
+    if let Some(storage) = &target.object_storage {
+        // An older client takes the URL for a relative path. In the image's writable working directory, it would
+        // report a complete backup that is deleted with the pod.
+        container.working_dir = Some("/".to_owned());
+        bucket::grant(storage, &mut container, &mut template);
+    }
+    template.spec.get_or_insert_default().containers.push(container);
+    template
+}
+
+fn pod_metadata(backup: &KvsBackup, store: &ValidStore) -> ObjectMeta {
+    let overlay = store.spec.pod_template.as_ref().and_then(|template| template.metadata.clone()).unwrap_or_default();
+    ObjectMeta {
+        labels: Some(labels(backup, store.labels_with(overlay.labels))),
+        annotations: store.annotations_with(overlay.annotations),
+        ..ObjectMeta::default()
     }
 }
 
-fn command(backup: &KvsBackup, store: &ValidStore) -> Vec<String> {
+fn command(backup: &KvsBackup, store: &ValidStore, trusted: &str) -> Vec<String> {
     let mut command = vec![
         CLIENT_BINARY.to_owned(),
         "backup".to_owned(),
-        format!("{BACKUP_MOUNT}/{}", path(backup)),
+        format!("{}/{}", root(backup), path(backup)),
         "--parents".to_owned(),
         "--reuse".to_owned(),
         format!("--termination-log={TERMINATION_LOG}"),
@@ -156,7 +202,7 @@ fn command(backup: &KvsBackup, store: &ValidStore) -> Vec<String> {
     ];
     command.extend(store.token_secret.iter().map(|_| format!("--token-file={AUTH_MOUNT}/{AUTH_FILE}")));
     if let Some(tls) = &store.tls {
-        command.push(format!("--tls-ca={TLS_MOUNT}/{CA_KEY}"));
+        command.push(format!("--tls-ca={TLS_MOUNT}/{trusted}"));
         command.push(format!("--tls-server-name={}", store.host()));
         if tls.is_mutual {
             command.push(format!("--tls-cert={TLS_MOUNT}/{CERTIFICATE_KEY}"));
@@ -178,8 +224,9 @@ fn enabled(name: &str) -> EnvVar {
     EnvVar { name: name.to_owned(), value: Some("true".to_owned()), value_from: None }
 }
 
-fn labels(backup: &KvsBackup) -> BTreeMap<String, String> {
-    let mut labels = names::labels(&backup.spec.store_ref.name);
+/// Adds the operator's labels to those of the user.
+fn labels(backup: &KvsBackup, mut labels: BTreeMap<String, String>) -> BTreeMap<String, String> {
+    labels.extend(names::labels(&backup.spec.store_ref.name));
     labels.extend(names::backup_selector_labels(&backup.spec.store_ref.name));
     labels.insert(names::BACKUP.to_owned(), backup.name_any());
     labels

@@ -1,26 +1,23 @@
 //! Reads the state of a backup from the API server, and writes nothing. If the backup has a Job, this module reads the
-//! Job and the reports of its pods. Otherwise it reads the objects that a new Job needs: the store, the PVC and the
-//! Secrets.
+//! Job and the reports of its pods. Otherwise it reads the objects that a new Job needs: the store, the target
+//! and the Secrets.
 
 use k8s_openapi::api::batch::v1::Job;
-use k8s_openapi::api::core::v1::{ContainerStateTerminated, PersistentVolumeClaim, Pod};
+use k8s_openapi::api::core::v1::{Event, Pod};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use kube::runtime::reflector::Store;
-use serde_json::Value;
 
-use super::job;
-use super::plan::{Observed, PodResult, Prerequisites, ended};
+use super::plan::{Evidence, Observed, PodResult, Prerequisites};
+use super::{job, pods, target};
 use crate::crd::{KvsBackup, KvsStore};
-use crate::diagnosis::explain;
+use crate::diagnosis::{backup_exit, explain};
 use crate::error::Error;
-use crate::names;
-use crate::pod_layout::BACKUP_CONTAINER;
 use crate::runtime::cluster::Cluster;
 use crate::store::secrets::Secrets;
 use crate::store::validate::{Settings, validate};
 
-/// If a backup's store is missing or unavailable, the operator waits this long before it searches the volume for an
+/// If a backup's store is missing or unavailable, the operator waits this long before it searches the target for an
 /// existing backup.
 const STORE_MISSING: SignedDuration = SignedDuration::from_mins(1);
 
@@ -34,28 +31,60 @@ pub async fn observe(
     stores: &Store<KvsStore>,
     backup: &KvsBackup,
 ) -> Result<Observed, Error> {
+    Ok(observe_with_evidence(cluster, settings, stores, backup).await?.0)
+}
+
+/// Like [`observe`], and also returns the evidence.
+pub(super) async fn observe_with_evidence(
+    cluster: &Cluster,
+    settings: &Settings,
+    stores: &Store<KvsStore>,
+    backup: &KvsBackup,
+) -> Result<(Observed, Evidence), Error> {
     let namespace = backup.namespace().unwrap_or_default();
-    let job = cluster.objects::<Job>(&namespace).get(&job::name(backup)).await?;
-    Ok(match job {
-        Some(job) => {
-            Observed { pod_result: pod_result(cluster, &namespace, &job).await?, job: Some(job), prerequisites: None }
-        }
-        None => Observed {
-            prerequisites: Some(prerequisites(cluster, settings, stores, backup).await?),
-            ..Observed::default()
-        },
-    })
+    if let Some(job) = cluster.objects::<Job>(&namespace).get(&job::name(backup)).await? {
+        let (pod_result, evidence) = pod_result(cluster, &job).await?;
+        return Ok((Observed { job: Some(job), pod_result, prerequisites: None }, evidence));
+    }
+    let target_problem = target::check(cluster, &namespace, &backup.spec.target).await?;
+    let has_claim = backup.spec.target.object_storage.is_some() || target_problem.is_none();
+    let prerequisites = Some(prerequisites(cluster, settings, stores, backup, has_claim).await?);
+    Ok((Observed { prerequisites, ..Observed::default() }, Evidence { target_problem, ..Evidence::default() }))
 }
 
 /// Reads the reports of a Job's pods.
-async fn pod_result(cluster: &Cluster, namespace: &str, job: &Job) -> Result<Option<PodResult>, Error> {
+async fn pod_result(cluster: &Cluster, job: &Job) -> Result<(Option<PodResult>, Evidence), Error> {
     let status = job.status.clone().unwrap_or_default();
-    let is_running = status.ready.unwrap_or(0) > 0 && status.failed.unwrap_or(0) == 0;
-    if is_running && ended(job).is_none() {
-        return Ok(None);
+    let (is_first_attempt, has_ended) = (status.failed.unwrap_or(0) == 0, job::ended(job).is_some());
+    if is_first_attempt && !has_ended && status.ready.unwrap_or(0) > 0 {
+        return Ok((None, Evidence::default()));
     }
-    let of_job = format!("{}={}", names::BACKUP_JOB_UID, job.uid().unwrap_or_default());
-    Ok(result_of(&cluster.objects::<Pod>(namespace).list(&of_job).await?))
+    let pods = pods::list(cluster, job).await?;
+    let (mut result, failure_reason) = result_of(&pods);
+    if is_first_attempt && !has_ended && pods.is_empty() {
+        result = refusal(cluster, job).await?.map(PodResult::Waiting);
+    }
+    Ok((result, Evidence { pods, failure_reason, target_problem: None }))
+}
+
+/// Reads from a Job's events why the API server refuses its pod.
+async fn refusal(cluster: &Cluster, job: &Job) -> Result<Option<String>, Error> {
+    let fields = format!("involvedObject.uid={},reason=FailedCreate", job.uid().unwrap_or_default());
+    let events = match cluster.objects::<Event>(&job.namespace().unwrap_or_default()).list_by_fields(&fields).await {
+        // Without the permission, the status only lacks a detail.
+        Err(error) if error.is_refusal() => return Ok(None),
+        events => events?,
+    };
+    let last = events.into_iter().max_by_key(|event| event.last_timestamp.as_ref().map(|time| time.0));
+    Ok(last.and_then(|event| event.message).map(|message| {
+        // The first part names the pod, which has another name at each attempt.
+        let cause = message.split_once(" is forbidden: ").map_or(message.as_str(), |(_, cause)| cause);
+        format!(
+            "the API server refuses the pod of Job {}: {cause}; change that rule, or change the store's resources or \
+             labels and delete the Job",
+            job.name_any()
+        )
+    }))
 }
 
 async fn prerequisites(
@@ -63,10 +92,9 @@ async fn prerequisites(
     settings: &Settings,
     stores: &Store<KvsStore>,
     backup: &KvsBackup,
+    has_claim: bool,
 ) -> Result<Prerequisites, Error> {
     let namespace = backup.namespace().unwrap_or_default();
-    let claim = &backup.spec.target.persistent_volume_claim.claim_name;
-    let claim = cluster.objects::<PersistentVolumeClaim>(&namespace).get(claim).await?;
     let store = cluster.objects::<KvsStore>(&namespace).get(&backup.spec.store_ref.name).await?;
     let has_own = store.as_ref().is_some_and(KvsStore::is_available);
     let awaiting = if has_own { None } else { awaiting(stores, backup) };
@@ -78,11 +106,7 @@ async fn prerequisites(
         Some((_, Ok(valid))) => Secrets::read(cluster, valid, true).await?,
         _ => Secrets::default(),
     };
-    Ok(Prerequisites {
-        store,
-        has_claim: claim.is_some_and(|claim| claim.metadata.deletion_timestamp.is_none()),
-        secrets,
-    })
+    Ok(Prerequisites { store, has_claim, secrets })
 }
 
 /// Finds a store that waits to be restored from this backup. Returns `None` while the backup is younger than
@@ -94,37 +118,27 @@ fn awaiting(stores: &Store<KvsStore>, backup: &KvsBackup) -> Option<KvsStore> {
 }
 
 /// Returns the result of a Job's pods. In order of preference, the result is a pod's report, the last failure, or the
-/// reason why a pod can't start.
-fn result_of(pods: &[Pod]) -> Option<PodResult> {
-    let mut exits: Vec<_> = pods.iter().filter_map(termination).collect();
+/// reason why a pod can't start. The second value is the failure's own condition reason, if any.
+fn result_of(all: &[Pod]) -> (Option<PodResult>, Option<&'static str>) {
+    let mut exits: Vec<_> = all.iter().filter_map(pods::termination).collect();
     exits.sort_by_key(|end| end.finished_at.as_ref().map(|time| time.0));
     if let Some(report) = exits.iter().rev().find_map(|end| serde_json::from_str(end.message.as_ref()?).ok()) {
-        return Some(PodResult::Report(report));
+        return (Some(PodResult::Report(report)), None);
     }
-    let failed = exits.iter().rev().find(|end| end.exit_code != 0).map(|end| PodResult::Failed(cause_of(end)));
-    let problem = || pods.iter().find_map(|pod| explain(pod, None));
-    failed.or_else(|| problem().map(|problem| PodResult::Waiting(problem.message)))
-}
-
-fn termination(pod: &Pod) -> Option<&ContainerStateTerminated> {
-    let statuses = pod.status.as_ref()?.container_statuses.as_ref()?;
-    let status = statuses.iter().find(|status| status.name == BACKUP_CONTAINER)?;
-    status.state.as_ref()?.terminated.as_ref()
-}
-
-/// Returns the client's error message. If the client wrote no message, describes how its container exited.
-fn cause_of(end: &ContainerStateTerminated) -> String {
-    let message = end.message.as_deref().and_then(|line| serde_json::from_str::<Value>(line).ok());
-    let message = message.and_then(|message| message["error"]["message"].as_str().map(str::to_owned));
-    message.unwrap_or_else(|| {
-        let reason = end.reason.as_deref().unwrap_or("Error");
-        format!("the pod ended with exit code {} ({reason}) and without a termination message", end.exit_code)
-    })
+    if let Some(end) = exits.iter().rev().find(|end| end.exit_code != 0) {
+        let (reason, cause) = backup_exit::of_backup(end);
+        return (Some(PodResult::Failed(cause)), reason);
+    }
+    (all.iter().find_map(|pod| explain(pod, None)).map(|problem| PodResult::Waiting(problem.message)), None)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn result_of(pods: &[Pod]) -> Option<PodResult> {
+        super::result_of(pods).0
+    }
 
     fn pod(state: &str) -> Pod {
         let status = format!(
@@ -141,7 +155,7 @@ mod tests {
 
     const REPORT: &str =
         r#"{"folder": "/backups/orders/monday", "files": 3, "bytes": 99, "last_sequence": 7, "sha256": "ab"}"#;
-    const ERROR: &str = r#"{"error": {"code": "connect", "message": "cannot connect", "exit": 3}}"#;
+    const ERROR: &str = r#"{"error": {"code": "data", "message": "cannot connect", "exit": 3}}"#;
 
     #[test]
     fn a_report_takes_precedence_over_the_last_failure() {

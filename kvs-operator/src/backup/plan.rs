@@ -4,16 +4,18 @@
 //! is complete or failed. A Job that does not belong to the backup is not changed.
 
 use k8s_openapi::api::batch::v1::Job;
+use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kvs_protocol::names::EngineName;
 
-use super::job;
 use super::report::Report;
+use super::{job, target};
 use crate::crd::{DesiredState, KvsBackup, KvsStore};
-use crate::names;
 use crate::problem::{Effect, Problem};
 use crate::store::secrets::Secrets;
 use crate::store::validate::{ValidStore, ValidationError};
+
+pub use super::job::ended;
 
 // Aliases with the names of version 0.1.0.
 pub use self::{PodResult as Words, Prerequisites as Ground};
@@ -28,6 +30,17 @@ pub struct Observed {
     pub pod_result: Option<PodResult>,
     /// The prerequisites of a Job. Read only while there is no Job.
     pub prerequisites: Option<Prerequisites>,
+}
+
+/// The state that supplements [`Observed`].
+#[derive(Debug, Default)]
+pub(super) struct Evidence {
+    /// Why the target is unusable. Read only while there is no Job.
+    pub(super) target_problem: Option<Problem>,
+    /// The Job's pods. Not read while the first attempt is running.
+    pub(super) pods: Vec<Pod>,
+    /// The condition reason for the failure of the last attempt, if that failure has its own.
+    pub(super) failure_reason: Option<&'static str>,
 }
 
 /// The result of a Job's pods.
@@ -47,7 +60,7 @@ pub struct Prerequisites {
     /// The store to back up, and the result of validating its spec. If that store is missing or unavailable, this field
     /// may instead hold a store that is waiting to be restored from the backup.
     pub store: Option<(KvsStore, Result<ValidStore, Vec<ValidationError>>)>,
-    /// Whether the PVC exists and is not being deleted.
+    /// Whether the PVC exists and is not being deleted. Always true if the target is a bucket.
     pub has_claim: bool,
     /// Whether the store's Secrets are usable.
     pub secrets: Secrets,
@@ -69,9 +82,14 @@ pub enum Step {
 /// Decides the next step.
 #[must_use]
 pub fn plan(observed: &Observed, backup: &KvsBackup) -> Step {
+    plan_with(observed, &Evidence::default(), backup)
+}
+
+/// Like [`plan`], with the problem of the target.
+pub(super) fn plan_with(observed: &Observed, evidence: &Evidence, backup: &KvsBackup) -> Step {
     match (&observed.job, &observed.prerequisites) {
         _ if backup.is_final() => Step::Nothing,
-        (Some(job), _) if !is_ours(job, backup) => {
+        (Some(job), _) if !job::belongs_to(job, backup) => {
             let message = format!(
                 "Job {} already exists and is not managed by this backup; delete it, or create the backup under another name",
                 job.name_any()
@@ -79,7 +97,7 @@ pub fn plan(observed: &Observed, backup: &KvsBackup) -> Step {
             Step::Wait(Problem::waits("NameTaken", message))
         }
         (Some(_), _) | (None, None) => Step::Nothing,
-        (None, Some(prerequisites)) => match check(prerequisites, backup) {
+        (None, Some(prerequisites)) => match check(prerequisites, evidence, backup) {
             Ok(job) => Step::Start(Box::new(job)),
             Err(problem) if problem.effect == Effect::Blocks => Step::Refuse(problem),
             Err(problem) => Step::Wait(problem),
@@ -87,53 +105,27 @@ pub fn plan(observed: &Observed, backup: &KvsBackup) -> Step {
     }
 }
 
-/// Whether a Job belongs to this backup, even if its owner reference was removed.
-fn is_ours(job: &Job, backup: &KvsBackup) -> bool {
-    match job.owner_references().iter().find(|owner| owner.controller == Some(true)) {
-        Some(owner) => Some(&owner.uid) == backup.metadata.uid.as_ref(),
-        None => job.labels().get(names::BACKUP) == Some(&backup.name_any()),
-    }
-}
-
-/// Returns `None` while a Job runs, `Some(Ok(()))` if it succeeded, and `Some(Err(reason))` if it failed.
-#[must_use]
-pub fn ended(job: &Job) -> Option<Result<(), &str>> {
-    let conditions = job.status.as_ref()?.conditions.as_ref()?;
-    let holds = |name: &str| conditions.iter().find(|condition| condition.type_ == name && condition.status == "True");
-    match (holds("Complete"), holds("Failed")) {
-        (Some(_), _) => Some(Ok(())),
-        (None, Some(failed)) => Some(Err(failed.reason.as_deref().unwrap_or("Failed"))),
-        (None, None) => None,
-    }
-}
-
 /// Builds the Job if all prerequisites exist.
-fn check(prerequisites: &Prerequisites, backup: &KvsBackup) -> Result<Job, Problem> {
+fn check(prerequisites: &Prerequisites, evidence: &Evidence, backup: &KvsBackup) -> Result<Job, Problem> {
     let Prerequisites { store, has_claim, secrets } = prerequisites;
     let name = &backup.spec.store_ref.name;
     let wait = |reason, message: String| Err(Problem::waits(reason, message));
     let Some((store, validation)) = store else {
         let message = format!(
-            "KvsStore {name} does not exist in this namespace; create it, or delete this backup. To restore a backup that is on the volume already, name its directory in spec.bootstrap.persistentVolumeClaim of a new store"
+            "KvsStore {name} does not exist in this namespace; create it, or delete this backup. To restore a backup that is in the target already, name its directory in spec.bootstrap of a new store"
         );
         return wait("StoreMissing", message);
     };
     let name = store.name_any();
-    if store.spec.engine == EngineName::Sled {
-        let message = format!(
-            "KvsStore {name} has the engine sled, which does not support backups; use kvs-client export, or kvs-server dump"
-        );
-        return Err(Problem::blocks("EngineHasNoBackup", message));
+    if let Some(problem) = engine_problem(store).or_else(|| evidence.target_problem.clone()) {
+        return Err(problem);
     }
-    let claim = &backup.spec.target.persistent_volume_claim.claim_name;
     if !has_claim {
-        let message =
-            format!("PersistentVolumeClaim {claim} does not exist, or is being deleted; create it in this namespace");
-        return wait("ClaimMissing", message);
+        return Err(target::claim_missing(&backup.spec.target.persistent_volume_claim.claim_name));
     }
     if let (true, Ok(valid)) = (store.awaits(backup), validation) {
         // The store is waiting to be restored from this backup, but making the backup needs a running store. To break
-        // this deadlock, search the volume for an existing backup.
+        // this deadlock, search the target for an existing backup.
         return Ok(job::build_search(backup, valid));
     }
     if store.spec.desired_state == DesiredState::Hibernated {
@@ -148,16 +140,19 @@ fn check(prerequisites: &Prerequisites, backup: &KvsBackup) -> Result<Job, Probl
     if let Some(problem) = secrets.problems().find(|problem| problem.effect != Effect::Degrades) {
         return wait(problem.reason, problem.message.clone());
     }
-    if let (Some(tls), Some(Ok(certificate))) = (&valid.tls, &secrets.certificate)
-        && !certificate.has_authorities
-    {
-        let secret = &tls.secret;
-        let message =
-            format!("Secret {secret} has no ca.crt, without which the backup's client can't verify the server; add it");
-        return wait("NoAuthorities", message);
-    }
     if !store.is_available() {
         return wait("StoreNotAvailable", format!("KvsStore {name} is not available; see its conditions"));
     }
-    Ok(job::build(backup, valid))
+    let lacks_ca = matches!(&secrets.certificate, Some(Ok(certificate)) if !certificate.has_authorities);
+    Ok(if lacks_ca { job::build_without_ca(backup, valid) } else { job::build(backup, valid) })
+}
+
+/// Returns a problem if the store's engine has no backups.
+pub(super) fn engine_problem(store: &KvsStore) -> Option<Problem> {
+    let (name, namespace) = (store.name_any(), store.namespace().unwrap_or_default());
+    let message = format!(
+        "KvsStore {name} has the engine sled, which does not support backups; save its keys with kvs-client --store \
+         {namespace}/{name} export FILE"
+    );
+    (store.spec.engine == EngineName::Sled).then(|| Problem::blocks("EngineHasNoBackup", message))
 }

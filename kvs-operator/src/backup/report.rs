@@ -8,7 +8,6 @@ use serde::Deserialize;
 
 use super::job;
 use crate::crd::KvsBackup;
-use crate::pod_layout::BACKUP_MOUNT;
 
 /// The client's report of a complete backup.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -26,11 +25,11 @@ pub struct Report {
 }
 
 impl Report {
-    /// The backup's directory on the volume. An earlier KvsBackup of the same name may have created this directory.
+    /// The backup's directory in its target. An earlier KvsBackup of the same name may have created this directory.
     #[must_use]
     pub fn path(&self, backup: &KvsBackup) -> String {
         let directory = backup.spec.folder();
-        let name = self.backup.folder.strip_prefix(&format!("{BACKUP_MOUNT}/{directory}/"));
+        let name = self.backup.folder.strip_prefix(&format!("{}/{directory}/", job::root(backup)));
         match name.filter(|name| !name.is_empty() && !name.contains('/') && *name != "..") {
             Some(name) => format!("{directory}/{name}"),
             None => job::path(backup),

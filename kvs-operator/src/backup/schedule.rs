@@ -18,9 +18,14 @@ use kube::api::ObjectMeta;
 
 use super::cron::parse_schedule;
 use super::former::{self, directory, newest_first, scheduled_at};
+use super::health::{self, HEALTHY};
+use super::plan::engine_problem;
 use super::status::seconds;
-use crate::crd::{KvsBackup, KvsBackupSchedule, KvsBackupScheduleStatus, KvsBackupSpec, KvsStore};
+use crate::crd::{
+    KvsBackup, KvsBackupSchedule, KvsBackupScheduleSpec, KvsBackupScheduleStatus, KvsBackupSpec, KvsStore,
+};
 use crate::names;
+use crate::problem::Problem;
 use crate::runtime::condition::{ConditionValue, Conditions, Trigger};
 use crate::runtime::reporter::Event;
 
@@ -51,7 +56,21 @@ pub struct Plan {
 /// contains all stores. Both lists can be in any order.
 #[must_use]
 pub fn plan(schedule: &KvsBackupSchedule, backups: &[KvsBackup], stores: &[Arc<KvsStore>], now: Timestamp) -> Plan {
+    plan_with(schedule, backups, stores, None, now)
+}
+
+/// Like [`plan`], with the problem of the schedule's target.
+pub(super) fn plan_with(
+    schedule: &KvsBackupSchedule,
+    backups: &[KvsBackup],
+    stores: &[Arc<KvsStore>],
+    target_problem: Option<Problem>,
+    now: Timestamp,
+) -> Plan {
     let spec = &schedule.spec;
+    let is_own =
+        |store: &&KvsStore| store.namespace() == schedule.namespace() && store.name_any() == spec.store_ref.name;
+    let store = stores.iter().map(AsRef::as_ref).find(is_own);
     let previous = schedule.status.clone().unwrap_or_default();
     let mut backups: Vec<&KvsBackup> = backups.iter().collect();
     newest_first(&mut backups);
@@ -74,7 +93,7 @@ pub fn plan(schedule: &KvsBackupSchedule, backups: &[KvsBackup], stores: &[Arc<K
             !stores.iter().any(|store| store.awaits(backup)) && !former.iter().any(|kept| std::ptr::eq(*kept, *backup))
         };
         let free: Vec<&KvsBackup> = complete.iter().copied().filter(is_replaceable).collect();
-        let backup = backup(schedule, &free, due);
+        let backup = backup(schedule, store, &free, due);
         let note = format!("created KvsBackup {} for {}", backup.name_any(), seconds(due));
         events.push(Event::normal("BackupCreated", note));
         create = Some(Box::new(backup));
@@ -88,15 +107,14 @@ pub fn plan(schedule: &KvsBackupSchedule, backups: &[KvsBackup], stores: &[Arc<K
 
     let generation = schedule.metadata.generation;
     let mut conditions = Conditions::new(&previous.conditions, generation, now);
-    let scheduled = match &parsed {
-        Err(cause) => ConditionValue::no("ScheduleRefused", cause).warn(),
-        Ok(_) if spec.suspend => ConditionValue::no("Suspended", "spec.suspend is true"),
-        Ok(_) => {
-            ConditionValue::yes("Scheduled", format!("backups are made at '{}' in {}", spec.schedule, spec.time_zone))
-        }
+    let scheduled = scheduled(spec, parsed.as_ref().err());
+    let healthy = match scheduled.is_true() {
+        true => health::condition(store_problem(spec, store).or(target_problem), &backups),
+        false => ConditionValue::no(scheduled.reason, &scheduled.message),
     };
     conditions.set("Scheduled", scheduled);
     conditions.set(STORE_REPLACED, store_replaced(&former));
+    conditions.set(HEALTHY, healthy);
     events.append(&mut conditions.events);
     let newest = complete.iter().filter_map(|backup| backup.status.as_ref()?.completed_at.clone()).max();
     let status = KvsBackupScheduleStatus {
@@ -108,6 +126,24 @@ pub fn plan(schedule: &KvsBackupSchedule, backups: &[KvsBackup], stores: &[Arc<K
     };
     let next = parsed.ok().filter(|_| !spec.suspend).and_then(|(cron, zone)| cron.next(now, &zone));
     Plan { create, delete, status, events, next }
+}
+
+/// Builds the Scheduled condition. `refusal` says why the schedule is invalid.
+fn scheduled(spec: &KvsBackupScheduleSpec, refusal: Option<&String>) -> ConditionValue {
+    match refusal {
+        Some(cause) => ConditionValue::no("ScheduleRefused", cause).warn(),
+        None if spec.suspend => ConditionValue::no("Suspended", "spec.suspend is true"),
+        None => {
+            ConditionValue::yes("Scheduled", format!("backups are made at '{}' in {}", spec.schedule, spec.time_zone))
+        }
+    }
+}
+
+/// Returns a problem if no backup of the schedule's store can succeed.
+fn store_problem(spec: &KvsBackupScheduleSpec, store: Option<&KvsStore>) -> Option<Problem> {
+    let name = &spec.store_ref.name;
+    let message = format!("KvsStore {name} does not exist in this namespace; create it, or correct spec.storeRef");
+    store.map_or_else(|| Some(Problem::waits("StoreMissing", message)), engine_problem)
 }
 
 /// Builds the StoreReplaced condition. `former` contains the backups of former stores, the newest first.
@@ -126,26 +162,32 @@ fn store_replaced(former: &[&KvsBackup]) -> ConditionValue {
 
 /// Builds the backup for a scheduled time. Its `spec.replaces` lists the oldest backups in `complete`, whose data its
 /// Job will delete. `keep.last` backups remain, including the new one.
-fn backup(schedule: &KvsBackupSchedule, complete: &[&KvsBackup], due: Timestamp) -> KvsBackup {
+fn backup(
+    schedule: &KvsBackupSchedule,
+    store: Option<&KvsStore>,
+    complete: &[&KvsBackup],
+    due: Timestamp,
+) -> KvsBackup {
     let KvsBackupSchedule { spec, .. } = schedule;
     let name = schedule.name_any();
     let new = KvsBackupSpec { store_ref: spec.store_ref.clone(), target: spec.target.clone(), replaces: Vec::new() };
-    // After a change of `spec.target`, the new Job can't access the backups on the previous volume or path.
-    let reachable = complete.iter().filter(|backup| {
-        backup.spec.target.persistent_volume_claim.claim_name == new.target.persistent_volume_claim.claim_name
-            && backup.spec.folder() == new.folder()
-    });
+    // After a change of `spec.target`, the new Job can't access the backups on the previous volume, bucket or path.
+    let reachable = complete.iter().filter(|backup| backup.spec.location() == new.location());
     let kept = usize::try_from(spec.keep.last).unwrap_or(1).max(1) - 1;
     let replaces = reachable.skip(kept).filter_map(|backup| directory(backup)).take(MAX_REPLACED);
-    let mut backup = KvsBackup::new("", KvsBackupSpec { replaces: replaces.map(str::to_owned).collect(), ..new });
-    let mut labels = names::retained_labels(&spec.store_ref.name);
+    let replaces = replaces.map(str::to_owned).collect();
+    let mut backup = KvsBackup::new("", KvsBackupSpec { replaces, ..new });
+    let common = store.and_then(|store| store.spec.common_metadata.clone()).unwrap_or_default();
+    let (mut labels, mut annotations) = (common.labels.unwrap_or_default(), common.annotations.unwrap_or_default());
+    annotations.insert(names::SCHEDULED_AT.to_owned(), seconds(due));
+    labels.extend(names::retained_labels(&spec.store_ref.name));
     labels.insert("app.kubernetes.io/component".to_owned(), "backup".to_owned());
     labels.insert(names::BACKUP_SCHEDULE.to_owned(), name.clone());
     backup.metadata = ObjectMeta {
         name: Some(format!("{name}-{}", due.strftime("%Y%m%d%H%M"))),
         namespace: schedule.namespace(),
         labels: Some(labels),
-        annotations: Some([(names::SCHEDULED_AT.to_owned(), seconds(due))].into()),
+        annotations: Some(annotations),
         ..ObjectMeta::default()
     };
     backup

@@ -8,9 +8,9 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use kvs_protocol::backup_record::BackupReport;
 
-use super::job;
-use super::plan::{Observed, PodResult, Step, ended};
+use super::plan::{Evidence, Observed, PodResult, Step};
 use super::report::Report;
+use super::{job, pods};
 use crate::crd::{KvsBackup, KvsBackupStatus};
 use crate::names;
 use crate::problem::Problem;
@@ -34,7 +34,9 @@ enum State<'a> {
     InProgress(ConditionValue),
     /// The Job completed, but its report is lost. The value is the backup's `Complete` condition.
     Unreported(ConditionValue),
-    /// The backup was written to its volume.
+    /// The pod of a failed attempt was deleted. The previous status still names the cause.
+    Unchanged,
+    /// The backup was written to its target.
     Complete(&'a Report),
     /// The backup failed. The values are the reason and the message of the condition.
     Failed(&'static str, String),
@@ -48,6 +50,17 @@ pub fn report(
     step: &Step,
     now: Timestamp,
 ) -> (KvsBackupStatus, Option<Event>) {
+    report_with(backup, observed, &Evidence::default(), step, now)
+}
+
+/// Like [`report`], with the Job's pods and the reason for their failure.
+pub(super) fn report_with(
+    backup: &KvsBackup,
+    observed: &Observed,
+    evidence: &Evidence,
+    step: &Step,
+    now: Timestamp,
+) -> (KvsBackupStatus, Option<Event>) {
     let previous = backup.status.clone().unwrap_or_default();
     if previous.is_final() {
         return (previous, None);
@@ -58,7 +71,8 @@ pub fn report(
         status.started_at = status.started_at.or(job.creation_timestamp().map(|time| time.0.to_string()));
     }
     let not_failed = ConditionValue::no("NotFailed", "the backup has not failed");
-    let (complete, failed) = match state(backup, observed, step, now) {
+    let (complete, failed) = match state(backup, observed, evidence, step, now) {
+        State::Unchanged => return (previous, None),
         State::InProgress(complete) => (complete, not_failed),
         State::Unreported(complete) => {
             // The completion time lets the schedule start its next backup.
@@ -86,7 +100,13 @@ pub fn report(
     (KvsBackupStatus { conditions: conditions.list, ..status }, conditions.events.pop())
 }
 
-fn state<'a>(backup: &KvsBackup, observed: &'a Observed, step: &Step, now: Timestamp) -> State<'a> {
+fn state<'a>(
+    backup: &KvsBackup,
+    observed: &'a Observed,
+    evidence: &Evidence,
+    step: &Step,
+    now: Timestamp,
+) -> State<'a> {
     let running = |message: String| State::InProgress(ConditionValue::no("Running", message).inform(Trigger::Changed));
     let delayed = |reason, message: String| State::InProgress(ConditionValue::no(reason, message).warn());
     match step {
@@ -102,8 +122,12 @@ fn state<'a>(backup: &KvsBackup, observed: &'a Observed, step: &Step, now: Times
     }
     let name = job::name(backup);
     let Some(job) = &observed.job else { return running(format!("Job {name} is being created")) };
-    match (ended(job), &observed.pod_result) {
-        (Some(Ok(())), Some(PodResult::Report(report))) => State::Complete(report),
+    let reason_or = |general| evidence.failure_reason.unwrap_or(general);
+    let has_failed_before = backup.status.is_some() && failed_attempts(job) > 0;
+    match (outcome(job, evidence), &observed.pod_result) {
+        // Don't wait for the Job, because a sidecar may keep it running.
+        (_, Some(PodResult::Report(report))) => State::Complete(report),
+        (end, None) if has_failed_before && (end.is_none() || job::is_search(job)) => State::Unchanged,
         (Some(Ok(())), _) => {
             let message = format!(
                 "Job {name} completed, but its pod with the report was deleted; delete the Job: the operator recreates it, and the new Job finds the backup"
@@ -113,22 +137,24 @@ fn state<'a>(backup: &KvsBackup, observed: &'a Observed, step: &Step, now: Times
         (Some(Err(_)), pod_result) if job::is_search(job) => {
             let cause = match pod_result {
                 Some(PodResult::Failed(cause)) => cause.as_str(),
-                _ => "the volume could not be searched",
+                _ => "the target could not be searched",
             };
-            delayed("BackupNotFound", format!("{cause}; the search is repeated every few minutes"))
+            delayed(reason_or("BackupNotFound"), format!("{cause}; the search is repeated every few minutes"))
         }
         (Some(Err("DeadlineExceeded")), _) => State::Failed(
             "DeadlineExceeded",
-            format!("Job {name} exceeded its deadline; see kubectl logs job/{name}, and create another backup"),
+            format!("Job {name} exceeded its deadline; see kubectl describe job {name}, and create another backup"),
         ),
-        (Some(Err(_)), Some(PodResult::Failed(cause))) => State::Failed("BackupFailed", cause.clone()),
+        (Some(Err(_)), Some(PodResult::Failed(cause))) => State::Failed(reason_or("BackupFailed"), cause.clone()),
         (Some(Err(reason)), _) => {
             let message = format!(
                 "Job {name} failed ({reason}) without reporting a reason; see kubectl describe job {name}, and create another backup"
             );
             State::Failed("BackupFailed", message)
         }
-        (None, Some(PodResult::Failed(cause))) => delayed("Retrying", format!("the backup is retried: {cause}")),
+        (None, Some(PodResult::Failed(cause))) => {
+            delayed(reason_or("Retrying"), format!("the backup is retried: {cause}"))
+        }
         (None, Some(PodResult::Waiting(cause))) => delayed("PodWaiting", cause.clone()),
         (None, None) if gets_no_pod(job, now) => {
             let message = format!(
@@ -140,12 +166,27 @@ fn state<'a>(backup: &KvsBackup, observed: &'a Observed, step: &Step, now: Times
     }
 }
 
+/// Like [`job::ended`], but a Job has also failed if a sidecar keeps the pod of its last attempt running.
+fn outcome<'a>(job: &'a Job, evidence: &Evidence) -> Option<Result<(), &'a str>> {
+    let is_last =
+        job.spec.as_ref().and_then(|spec| spec.backoff_limit).is_some_and(|limit| failed_attempts(job) >= limit);
+    let is_stuck = is_last && evidence.pods.iter().any(pods::is_stuck_after_failure);
+    job::ended(job).or(is_stuck.then_some(Err("BackoffLimitExceeded")))
+}
+
+fn failed_attempts(job: &Job) -> i32 {
+    job.status.as_ref().and_then(|status| status.failed).unwrap_or(0)
+}
+
 /// Builds the `Complete` condition of a successful backup. If an earlier KvsBackup of the same name has left a backup,
 /// the Job keeps that backup and writes no new one. The operator then records a warning event.
 fn completed(backup: &KvsBackup, report: &Report) -> ConditionValue {
-    let (claim, path) = (&backup.spec.target.persistent_volume_claim.claim_name, report.path(backup));
+    let (target, path) = (&backup.spec.target, report.path(backup));
     let BackupReport { files, bytes, .. } = report.backup;
-    let place = format!("{path} of PersistentVolumeClaim {claim}");
+    let place = match &target.object_storage {
+        Some(storage) => format!("{}/{path}", storage.url()),
+        None => format!("{path} of PersistentVolumeClaim {}", target.persistent_volume_claim.claim_name),
+    };
     if path == job::path(backup) {
         let message = format!("{files} files with {bytes} bytes are in {place}");
         return ConditionValue::yes("Complete", message).inform(Trigger::Changed);
@@ -176,4 +217,38 @@ fn gets_no_pod(job: &Job, now: Timestamp) -> bool {
 /// Formats a time for a status, in whole seconds.
 pub(super) fn seconds(moment: Timestamp) -> String {
     Timestamp::from_second(moment.as_second()).unwrap_or(moment).to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// The status after `failed` earlier attempts. With `is_stuck`, another attempt has failed beside a sidecar.
+    fn status(previous: Option<KvsBackupStatus>, failed: i32, is_stuck: bool) -> KvsBackupStatus {
+        let backup = KvsBackup { status: previous, ..KvsBackup::new("monday", crate::crd::KvsBackupSpec::default()) };
+        let job = json!({"metadata": {}, "spec": {"backoffLimit": 4, "template": {}}, "status": {"failed": failed}});
+        let container = |name: &str, state| json!({"name": name, "state": state});
+        let containers = [
+            container("a-proxy", json!({"running": {}})),
+            container("kvs-backup", json!({"terminated": {"exitCode": 4}})),
+        ];
+        let pod = serde_json::from_value(json!({"metadata": {}, "status": {"containerStatuses": containers}})).unwrap();
+        let pod_result = is_stuck.then(|| PodResult::Failed("denied".into()));
+        let observed = Observed { job: serde_json::from_value(job).unwrap(), pod_result, prerequisites: None };
+        let stuck = Evidence { pods: vec![pod], failure_reason: Some("AccessDenied"), target_problem: None };
+        let evidence = if is_stuck { stuck } else { Evidence::default() };
+        report_with(&backup, &observed, &evidence, &Step::Nothing, Timestamp::UNIX_EPOCH).0
+    }
+
+    #[test]
+    fn a_failure_beside_a_sidecar_keeps_its_cause_and_is_final_after_the_last_attempt() {
+        let first = status(None, 0, true);
+        assert_eq!((first.conditions[0].reason.as_str(), first.is_final()), ("AccessDenied", false));
+        assert_eq!(status(Some(first.clone()), 1, false), first, "the pod was deleted");
+        assert!(!status(Some(first.clone()), 3, true).is_final());
+        let last = status(Some(first), 4, true);
+        assert_eq!((last.conditions[1].reason.as_str(), last.says("Failed")), ("AccessDenied", true));
+    }
 }

@@ -1,4 +1,4 @@
-//! Defines the custom resource `KvsBackup`, which describes one backup of a store on a volume.
+//! Defines the custom resource `KvsBackup`, which describes one backup of a store on a volume or in a bucket.
 //!
 //! Invariants: the spec is immutable, because it records the location of the backup. A status that is Complete or
 //! Failed never changes.
@@ -8,6 +8,7 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::object_storage::ObjectStorage;
 use super::status::conditions_schema;
 
 /// Desired state of the KvsBackup.
@@ -24,7 +25,7 @@ use super::status::conditions_schema;
     cel,
     status = "KvsBackupStatus",
     derive = "PartialEq",
-    doc = "One backup of a KvsStore, made by a Job onto a volume of the same namespace.",
+    doc = "One backup of a KvsStore, made by a Job onto a volume of the same namespace or into a bucket.",
     printcolumn(name = "Store", type_ = "string", json_path = ".spec.storeRef.name"),
     printcolumn(name = "Status", type_ = "string", json_path = r#".status.conditions[?(@.type=="Complete")].reason"#),
     printcolumn(name = "Bytes", type_ = "integer", json_path = ".status.sizeBytes"),
@@ -75,11 +76,20 @@ pub struct StoreRef {
 }
 
 /// Where backups are written to.
-#[derive(JsonSchema, Deserialize, Serialize, Clone, Debug, Default, PartialEq, Eq)]
+#[derive(KubeSchema, Deserialize, Serialize, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
+#[x_kube(validation = Rule::new("has(self.persistentVolumeClaim) != has(self.objectStorage)").message(
+    "target must have either persistentVolumeClaim or objectStorage"
+))]
 pub struct BackupTarget {
     /// A PVC in the same namespace.
+    // If the target is a bucket, the claim's name is empty.
+    #[serde(default, skip_serializing_if = "BackupVolume::is_unset")]
     pub persistent_volume_claim: BackupVolume,
+
+    /// A bucket.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub object_storage: Option<ObjectStorage>,
 }
 
 /// A directory on a volume.
@@ -100,11 +110,25 @@ pub struct BackupVolume {
     pub path: Option<String>,
 }
 
+impl BackupVolume {
+    fn is_unset(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
 impl KvsBackupSpec {
-    /// The directory on the volume in which each backup gets its own directory.
+    /// The directory on the volume or in the bucket in which each backup gets its own directory.
     #[must_use]
     pub fn folder(&self) -> &str {
-        self.target.persistent_volume_claim.path.as_deref().unwrap_or(&self.store_ref.name)
+        let BackupTarget { persistent_volume_claim: volume, object_storage } = &self.target;
+        let path = object_storage.as_ref().map_or(&volume.path, |storage| &storage.path);
+        path.as_deref().unwrap_or(&self.store_ref.name)
+    }
+
+    /// Identifies the volume or bucket, and the directory in it.
+    pub(crate) fn location(&self) -> impl PartialEq {
+        let BackupTarget { persistent_volume_claim: volume, object_storage } = &self.target;
+        (&volume.claim_name, object_storage.as_ref().map(ObjectStorage::identity), self.folder())
     }
 }
 
@@ -127,7 +151,7 @@ pub struct KvsBackupStatus {
     #[schemars(extend("format" = "date-time"))]
     pub completed_at: Option<String>,
 
-    /// Directory of the backup on the volume.
+    /// Directory of the backup on the volume or in the bucket.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub path: Option<String>,
 

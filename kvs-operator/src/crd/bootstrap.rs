@@ -5,12 +5,20 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::object_storage::ObjectStorage;
+
 /// Initial data of a new store.
 #[derive(KubeSchema, Deserialize, Serialize, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = Rule::new("has(self.backupRef) != has(self.persistentVolumeClaim)").message(
-    "bootstrap must have either backupRef or persistentVolumeClaim"
+#[x_kube(validation = Rule::new(
+    "[has(self.backupRef), has(self.persistentVolumeClaim), has(self.objectStorage)].exists_one(isSet, isSet)"
+).message("bootstrap must have either backupRef or persistentVolumeClaim or objectStorage"))]
+#[x_kube(validation = Rule::new("!has(self.backupRef) || !has(self.newest) || !self.newest").message(
+    "bootstrap.newest needs persistentVolumeClaim or objectStorage; backupRef names one backup"
 ))]
+#[x_kube(validation = Rule::new(
+    "!has(self.objectStorage) || has(self.objectStorage.path) || (has(self.newest) && self.newest)"
+).message("set bootstrap.objectStorage.path to the directory of a backup, or set bootstrap.newest to true"))]
 pub struct Bootstrap {
     /// A KvsBackup in the same namespace. The store starts when the backup is complete and restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -20,6 +28,16 @@ pub struct Bootstrap {
     /// the checksums of the backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub persistent_volume_claim: Option<BackupDirectory>,
+
+    /// The directory of a backup in a bucket. No KvsBackup is needed. Each file is verified against the checksums of
+    /// the backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub object_storage: Option<ObjectStorage>,
+
+    /// If true, the path of persistentVolumeClaim or objectStorage is a directory that contains backups, and the
+    /// newest complete one is restored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub newest: Option<bool>,
 }
 
 /// A KvsBackup in the same namespace.

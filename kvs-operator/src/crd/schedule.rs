@@ -29,6 +29,7 @@ use super::status::conditions_schema;
     printcolumn(name = "Suspend", type_ = "boolean", json_path = ".spec.suspend"),
     printcolumn(name = "Active", type_ = "string", json_path = ".status.active"),
     printcolumn(name = "Last Success", type_ = "date", json_path = ".status.lastSuccessfulTime"),
+    printcolumn(name = "Status", type_ = "string", json_path = r#".status.conditions[?(@.type=="Healthy")].reason"#),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
     validation = Rule::new("size(self.metadata.name) <= 35").message(
         "metadata.name must be at most 35 characters, because the names of its backups are made from it"
@@ -46,8 +47,8 @@ pub struct KvsBackupScheduleSpec {
     pub target: BackupTarget,
 
     /// Schedule in cron format: minute, hour, day of the month, month, day of the week. `0 2 * * *` runs every day at
-    /// 02:00.
-    #[schemars(length(min = 9, max = 200))]
+    /// 02:00. @hourly, @daily, @weekly, @monthly and @yearly are also accepted.
+    #[schemars(length(min = 6, max = 200))]
     pub schedule: String,
 
     /// Time zone of the schedule, for example Asia/Kolkata.
@@ -102,7 +103,8 @@ pub struct KvsBackupScheduleStatus {
     pub observed_generation: Option<i64>,
 
     /// Scheduled: the schedule is valid and not suspended. StoreReplaced: the schedule keeps backups of an earlier
-    /// store with the same name and another storeId.
+    /// store with the same name and another storeId. Healthy: nothing keeps the schedule from making backups, and
+    /// its last backup did not fail.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "conditions_schema")]
     pub conditions: Vec<Condition>,

@@ -7,6 +7,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::object_storage::ObjectStorage;
+
 /// Observed state of the KvsStore.
 #[derive(JsonSchema, Deserialize, Serialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
@@ -113,10 +115,17 @@ pub struct Restored {
     /// Verified SHA-256 of the backup. Unset if spec.bootstrap names a directory.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub sha256: String,
-    /// Name of the PVC with the backup.
+    /// Name of the PVC with the backup. Unset if the backup is in a bucket.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub claim_name: String,
-    /// Directory of the backup on the volume.
+    /// Directory of the backup on the volume or in the bucket.
     pub path: String,
+    /// The bucket with the backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub object_storage: Option<ObjectStorage>,
+    /// True if path contains several backups, and the newest one was restored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub newest: Option<bool>,
 }
 
 /// A member of a store.

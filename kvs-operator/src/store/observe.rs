@@ -96,6 +96,7 @@ impl Observer {
         let reports = self.poller.reports(store, &pods).await;
         let source = BootstrapSource::find(&self.cluster, store, stateful_set.as_ref()).await?;
         let source = restore_mark::correct(source, store, stateful_set.as_ref(), &claims);
+        let source = source.check_secrets(&self.cluster, &namespace, stateful_set.as_ref(), &pods).await?;
         Ok(Observed { stateful_set, pods, claims, reports, secrets, source, kinds })
     }
 }

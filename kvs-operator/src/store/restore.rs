@@ -1,21 +1,24 @@
 //! Finds the backup from which a new store is restored, adds the init container that restores it, and detects when the
-//! restore is complete. This module reads the KvsBackup from the API server, and writes nothing.
+//! restore is complete. This module reads the KvsBackup and the Secrets of a bucket, and writes nothing.
 //!
 //! Invariants:
 //! * If a store has `spec.bootstrap`, its server never starts before the backup is restored.
 //! * The status records a completed restore, and `restore_mark.rs` records it on a PVC. After that, the store needs
-//!   neither the KvsBackup nor the backup's volume.
-//! * Removing the init container never causes an extra restart. The operator removes the container with the next change
-//!   of the pod template, or when no pod runs.
+//!   neither the KvsBackup nor the backup's volume, bucket or Secrets.
+//! * The operator removes the init container with the next change of the pod template, or when no pod runs, so the
+//!   removal causes no extra restart. The exception is a pod that runs as the bucket's service account. That pod is
+//!   replaced right after the restore, because the server must not keep the bucket's identity.
 //! * A restore that has started continues even if the KvsBackup is deleted or recreated.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{Container, Pod, PodSpec, PodTemplateSpec};
+use k8s_openapi::api::core::v1::{Container, ContainerStatus, Pod, PodSpec, PodTemplateSpec};
 use kube::ResourceExt;
 use serde_json::{Value, json};
 
+use super::bucket;
 use super::validate::ValidStore;
-use crate::crd::{BackupDirectory, Bootstrap, KvsBackup, KvsBackupStatus, KvsStore, Restored};
+use crate::crd::{BackupDirectory, Bootstrap, KvsBackup, KvsBackupStatus, KvsStore, ObjectStorage, Restored};
+use crate::diagnosis::last_exit;
 use crate::error::Error;
 use crate::pod_layout::{
     BACKUP_MOUNT, BACKUP_VOLUME, DATA_DIRECTORY, DATA_MOUNT, DATA_VOLUME, RESTORE_CONTAINER, SERVER_BINARY,
@@ -26,6 +29,8 @@ use crate::runtime::cluster::Cluster;
 
 /// The condition reason while the backup to restore is not complete yet.
 pub const WAITING_FOR_BACKUP: &str = "WaitingForBackup";
+/// The pod annotation that describes a backup in a bucket while it is restored.
+const RESTORING: &str = "kvs.aryavarth.io/restoring";
 
 /// The source of a store's initial data.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -53,18 +58,30 @@ impl BootstrapSource {
     pub async fn find(cluster: &Cluster, store: &KvsStore, set: Option<&StatefulSet>) -> Result<Self, Error> {
         let restored = store.status.as_ref().and_then(|status| status.restored.as_ref());
         match &store.spec.bootstrap {
-            Some(Bootstrap { persistent_volume_claim: Some(directory), .. }) => {
-                Ok(Self::of_directory(directory, restored))
-            }
             Some(Bootstrap { backup_ref: Some(backup), .. }) => {
                 let backups = cluster.objects::<KvsBackup>(&store.namespace().unwrap_or_default());
                 let found = if restored.is_some() { None } else { backups.get(&backup.name).await? };
                 let source = Self::of_backup(&backup.name, restored, found.as_ref());
                 Ok(source.or_in_progress(&backup.name, &store.uid().unwrap_or_default(), set))
             }
-            // The CRD's validation rules reject a bootstrap without a source.
-            Some(_) | None => Ok(Self::None),
+            Some(bootstrap) => Ok(Self::of_location(&store.name_any(), bootstrap, restored)),
+            None => Ok(Self::None),
         }
+    }
+
+    /// Makes a backup in a bucket unavailable if a Secret for the bucket is missing, unless a pod has restored it.
+    pub(super) async fn check_secrets(
+        self,
+        cluster: &Cluster,
+        namespace: &str,
+        set: Option<&StatefulSet>,
+        pods: &[Pod],
+    ) -> Result<Self, Error> {
+        let Self::Backup(Restored { object_storage: Some(storage), .. }) = &self else { return Ok(self) };
+        if self.restored(set, pods).is_some() {
+            return Ok(self);
+        }
+        Ok(bucket::check(cluster, namespace, storage).await?.map_or(self, Self::Unavailable))
     }
 
     /// Determines the source for a store whose `spec.bootstrap` names a KvsBackup.
@@ -89,7 +106,15 @@ impl BootstrapSource {
         match (status.says("Complete"), status) {
             (true, KvsBackupStatus { path: Some(path), sha256: Some(sha256), .. }) => {
                 let claim_name = backup.spec.target.persistent_volume_claim.claim_name.clone();
-                Self::Backup(Restored { backup: name.to_owned(), sha256, claim_name, path })
+                let object_storage = backup.spec.target.object_storage.as_ref().map(without_path);
+                Self::Backup(Restored {
+                    backup: name.to_owned(),
+                    sha256,
+                    claim_name,
+                    path,
+                    object_storage,
+                    newest: None,
+                })
             }
             (_, status) => {
                 let complete = status.conditions.iter().find(|condition| condition.type_ == "Complete");
@@ -112,7 +137,23 @@ impl BootstrapSource {
     #[must_use]
     pub fn of_directory(directory: &BackupDirectory, restored: Option<&Restored>) -> Self {
         let BackupDirectory { claim_name, path } = directory.clone();
-        let source = Restored { claim_name, path, ..Restored::default() };
+        Self::unless_restored(Restored { claim_name, path, ..Restored::default() }, restored)
+    }
+
+    /// Determines the source for a store whose `spec.bootstrap` names a directory on a volume or in a bucket.
+    pub(super) fn of_location(store: &str, bootstrap: &Bootstrap, restored: Option<&Restored>) -> Self {
+        let Bootstrap { backup_ref: _, persistent_volume_claim, object_storage, newest } = bootstrap;
+        let (claim_name, path) = match (persistent_volume_claim.clone(), object_storage) {
+            (Some(BackupDirectory { claim_name, path }), _) => (claim_name, path),
+            (None, Some(storage)) => (String::new(), storage.path.as_deref().unwrap_or(store).to_owned()),
+            // The CRD's validation rules reject a bootstrap without a source.
+            (None, None) => return Self::None,
+        };
+        let (object_storage, newest) = (object_storage.as_ref().map(without_path), newest.filter(|newest| *newest));
+        Self::unless_restored(Restored { claim_name, path, object_storage, newest, ..Restored::default() }, restored)
+    }
+
+    fn unless_restored(source: Restored, restored: Option<&Restored>) -> Self {
         if restored == Some(&source) { Self::Restored(source) } else { Self::Backup(source) }
     }
 
@@ -150,7 +191,8 @@ impl BootstrapSource {
         let Some(spec) = &mut set.spec else { return };
         let mut template = spec.template.clone();
         add_container(&mut template, store, source);
-        if matches!(self, Self::Backup(_)) || is_in_use(source, &template, live, pods) {
+        let has_identity = source.object_storage.as_ref().is_some_and(|storage| storage.service_account_name.is_some());
+        if matches!(self, Self::Backup(_)) || !has_identity && is_in_use(source, &template, live, pods) {
             spec.template = template;
         }
     }
@@ -171,10 +213,20 @@ impl BootstrapSource {
     }
 }
 
+/// Removes the path, which `Restored` has in a field of its own.
+fn without_path(storage: &ObjectStorage) -> ObjectStorage {
+    ObjectStorage { path: None, ..storage.clone() }
+}
+
 /// Reads from the pod template of `set` which backup is being restored; `None` if `set` belongs to another store.
 fn begun(name: &str, store_uid: &str, set: &StatefulSet) -> Option<Restored> {
     set.owner_references().iter().find(|owner| owner.uid == store_uid)?;
-    let pod = set.spec.as_ref()?.template.spec.as_ref()?;
+    let template = &set.spec.as_ref()?.template;
+    if let Some(source) = template.metadata.as_ref().and_then(|metadata| metadata.annotations.as_ref()?.get(RESTORING))
+    {
+        return serde_json::from_str(source).ok();
+    }
+    let pod = template.spec.as_ref()?;
     let command = restore_container(pod)?.command.as_ref()?;
     let argument = |flag: &str| command.iter().skip_while(|word| *word != flag).nth(1);
     let path = argument("--from")?.strip_prefix(BACKUP_MOUNT)?.strip_prefix('/')?;
@@ -184,6 +236,7 @@ fn begun(name: &str, store_uid: &str, set: &StatefulSet) -> Option<Restored> {
         sha256: argument("--sha256")?.clone(),
         claim_name: volume.persistent_volume_claim.as_ref()?.claim_name.clone(),
         path: path.to_owned(),
+        ..Restored::default()
     })
 }
 
@@ -191,12 +244,17 @@ fn begun(name: &str, store_uid: &str, set: &StatefulSet) -> Option<Restored> {
 fn is_in_use(source: &Restored, template: &PodTemplateSpec, live: Option<&StatefulSet>, pods: &[Pod]) -> bool {
     let is_running = |pod: &Pod| {
         let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
-        phase == Some("Running") && pod.spec.as_ref().and_then(restore_container).is_some()
+        phase == Some("Running") && pod.spec.as_ref().and_then(restore_container).is_some() && !fails_again(pod)
     };
     let live = live.and_then(|live| live.spec.as_ref()).map(|live| json!(live.template));
     // Also check `has_restored`: after the init container exits, the pod is not Running until the server starts.
     live.is_some_and(|live| covers(&live, &json!(template)))
         && pods.iter().any(|pod| is_running(pod) || has_restored(pod, source))
+}
+
+/// Whether the init container fails after a restart of its node, for example because the bucket's CA was deleted.
+fn fails_again(pod: &Pod) -> bool {
+    restore_status(pod).is_some_and(|status| !status.ready && last_exit(status).is_some())
 }
 
 /// Whether `live` matches `wanted`, ignoring the defaults that the API server added and the empty fields that it
@@ -220,38 +278,51 @@ fn has_restored(pod: &Pod, source: &Restored) -> bool {
     // Identify the backup by its hash if it has one, because another backup may have overwritten the same directory.
     let id = if source.sha256.is_empty() { directory(source) } else { source.sha256.clone() };
     let is_of_source = command.is_some_and(|command| command.contains(&id));
-    let mut statuses = pod.status.iter().flat_map(|status| status.init_container_statuses.iter().flatten());
-    is_of_source
-        && statuses.any(|status| {
-            let end = status.state.as_ref().and_then(|state| state.terminated.as_ref());
-            status.name == RESTORE_CONTAINER && end.is_some_and(|end| end.exit_code == 0)
-        })
+    let end = restore_status(pod).and_then(|status| status.state.as_ref()?.terminated.as_ref());
+    is_of_source && end.is_some_and(|end| end.exit_code == 0)
+}
+
+fn restore_status(pod: &Pod) -> Option<&ContainerStatus> {
+    pod.status.as_ref()?.init_container_statuses.as_ref()?.iter().find(|status| status.name == RESTORE_CONTAINER)
 }
 
 fn restore_container(pod: &PodSpec) -> Option<&Container> {
     pod.init_containers.as_ref()?.iter().find(|container| container.name == RESTORE_CONTAINER)
 }
 
-/// The path of the backup's directory in the init container.
+/// The path or URL of the backup's directory in the init container.
 fn directory(source: &Restored) -> String {
-    format!("{BACKUP_MOUNT}/{}", source.path)
+    let root = source.object_storage.as_ref().map_or_else(|| BACKUP_MOUNT.to_owned(), ObjectStorage::url);
+    format!("{root}/{}", source.path)
 }
 
-/// Adds the restore container and the backup's volume. The restore container is the first init container, so that the
-/// others never see partially restored data.
+/// Adds the restore container, and its access to the backup. The restore container is the first init container, so that
+/// the others never see partially restored data.
 fn add_container(template: &mut PodTemplateSpec, store: &ValidStore, source: &Restored) {
-    let Some(spec) = &mut template.spec else { return };
-    let (from, name) = (directory(source), format!("{}/{}", store.namespace, store.name));
+    let mut mounts = vec![mount(DATA_VOLUME, DATA_MOUNT)];
+    mounts.extend(source.object_storage.is_none().then(|| mount_read_only(BACKUP_VOLUME, BACKUP_MOUNT)));
+    let mut container =
+        Container { volume_mounts: Some(mounts), ..store.base_container(RESTORE_CONTAINER, command(store, source)) };
+    if let Some(storage) = &source.object_storage {
+        bucket::grant(storage, &mut container, template);
+        let annotations = template.metadata.get_or_insert_default().annotations.get_or_insert_default();
+        annotations.insert(RESTORING.to_owned(), json!(source).to_string());
+    } else {
+        template.spec.get_or_insert_default().volumes.get_or_insert_default().push(backup_volume(&source.claim_name));
+    }
+    template.spec.get_or_insert_default().init_containers.get_or_insert_default().insert(0, container);
+}
+
+fn command(store: &ValidStore, source: &Restored) -> Vec<String> {
+    let (from, name) = (directory(source), store.config.store.as_deref().unwrap_or_default());
     let mut command = vec![SERVER_BINARY, "restore", "--from", &from];
     if !source.sha256.is_empty() {
         command.extend(["--sha256", &source.sha256]);
     }
-    command.extend(["--data-dir", DATA_DIRECTORY, "--engine", "kvs", "--store", &name]);
+    // An older server rejects this flag. Without it, that server would report the URL as a damaged backup.
+    command.extend(source.object_storage.as_ref().map(|_| "--object-storage"));
+    command.extend(source.newest.map(|_| "--newest"));
+    command.extend(["--data-dir", DATA_DIRECTORY, "--engine", "kvs", "--store", name]);
     command.extend(["--termination-log", TERMINATION_LOG]);
-    let container = Container {
-        volume_mounts: Some(vec![mount(DATA_VOLUME, DATA_MOUNT), mount_read_only(BACKUP_VOLUME, BACKUP_MOUNT)]),
-        ..store.base_container(RESTORE_CONTAINER, command.into_iter().map(str::to_owned).collect())
-    };
-    spec.init_containers.get_or_insert_default().insert(0, container);
-    spec.volumes.get_or_insert_default().push(backup_volume(&source.claim_name));
+    command.into_iter().map(str::to_owned).collect()
 }

@@ -47,7 +47,7 @@ pub(super) fn correct(
     let Some(bootstrap) = store.spec.bootstrap.as_ref().filter(|_| is_pending) else { return source };
     let first = claims.iter().find(|claim| claim.name_any() == names::claim(&name, 0) && stays(claim, store, set));
     let Some(first) = first else { return source };
-    if let Some(restored) = read(first).filter(|restored| is_source_of(bootstrap, restored)) {
+    if let Some(restored) = read(first).filter(|restored| is_source_of(&name, bootstrap, restored)) {
         return BootstrapSource::Restored(restored);
     }
     // The members are listed only after the restore, so a StatefulSet with that list has outlived the store's status.
@@ -87,11 +87,10 @@ fn volume_of(claim: &PersistentVolumeClaim) -> Option<&str> {
 }
 
 /// Whether a status with `restored` completes this bootstrap.
-fn is_source_of(bootstrap: &Bootstrap, restored: &Restored) -> bool {
-    let source = match (&bootstrap.persistent_volume_claim, &bootstrap.backup_ref) {
-        (Some(directory), _) => BootstrapSource::of_directory(directory, Some(restored)),
-        (None, Some(backup)) => BootstrapSource::of_backup(&backup.name, Some(restored), None),
-        (None, None) => BootstrapSource::None,
+fn is_source_of(store: &str, bootstrap: &Bootstrap, restored: &Restored) -> bool {
+    let source = match &bootstrap.backup_ref {
+        Some(backup) => BootstrapSource::of_backup(&backup.name, Some(restored), None),
+        None => BootstrapSource::of_location(store, bootstrap, Some(restored)),
     };
     matches!(source, BootstrapSource::Restored(_))
 }
@@ -102,7 +101,7 @@ mod tests {
     use crate::store::fixture::{pod, store};
 
     fn monday() -> Restored {
-        Restored { backup: "monday".into(), sha256: "ab".into(), claim_name: "backups".into(), path: "m".into() }
+        Restored { backup: "monday".into(), sha256: "ab".into(), path: "m".into(), ..Restored::default() }
     }
 
     /// The first PVC of a replicated store that was restored from `monday`.

@@ -17,8 +17,15 @@
 - {title: a path with an empty part, spec: {storeRef: {name: orders}, target: {persistentVolumeClaim: {claimName: backups, path: shop//orders}}}, reject: path, by: schema}
 - {title: no store, spec: {target: {persistentVolumeClaim: {claimName: backups}}}, reject: storeRef, by: schema}
 - {title: no target, spec: {storeRef: {name: orders}}, reject: target, by: schema}
-- {title: an empty target, spec: {storeRef: {name: orders}, target: {}}, reject: persistentVolumeClaim, by: schema}
+- {title: an empty target, spec: {storeRef: {name: orders}, target: {}}, reject: target must have either persistentVolumeClaim or objectStorage}
 - {title: a volume without a name, spec: {storeRef: {name: orders}, target: {persistentVolumeClaim: {claimName: ""}}}, reject: claimName, by: schema}
 - {title: a backup that replaces another directory, spec: {storeRef: {name: orders}, target: {persistentVolumeClaim: {claimName: backups}}, replaces: [../photos]}, reject: replaces, by: schema}
 - {title: an invalid store name, spec: {storeRef: {name: not a name}, target: {persistentVolumeClaim: {claimName: backups}}}, reject: name, by: schema}
 - {title: a volume of another namespace, spec: {storeRef: {name: orders}, target: {persistentVolumeClaim: {claimName: ../../b/persistentvolumeclaims/x}}}, reject: claimName, by: schema}
+- {title: a bucket, spec: {storeRef: {name: orders}, target: {objectStorage: {bucket: shop, credentialsSecretRef: {name: keys}, path: a/b, endpoint: "https://[fd00::1]:9000", region: eu-west-1, caSecretRef: {name: ca, key: ca.crt}}}}, accept: true}
+- {title: a bucket with an identity, spec: {storeRef: {name: orders}, target: {objectStorage: {bucket: shop, serviceAccountName: backups}}}, accept: true}
+- {title: a bucket without credentials, spec: {storeRef: {name: orders}, target: {objectStorage: {bucket: shop}}}, reject: objectStorage must have either credentialsSecretRef or serviceAccountName}
+- {title: a bucket and a volume, spec: {storeRef: {name: orders}, target: {objectStorage: {bucket: shop, credentialsSecretRef: {name: keys}}, persistentVolumeClaim: {claimName: backups}}}, reject: target must have either}
+- {title: a URL as the bucket, spec: {storeRef: {name: orders}, target: {objectStorage: {bucket: "s3://shop", serviceAccountName: backups}}}, reject: bucket, by: schema}
+- {title: an endpoint without a scheme, spec: {storeRef: {name: orders}, target: {objectStorage: {bucket: shop, credentialsSecretRef: {name: keys}, endpoint: "minio:9000"}}}, reject: endpoint, by: schema}
+- {title: a directory outside of the bucket, spec: {storeRef: {name: orders}, target: {objectStorage: {bucket: shop, credentialsSecretRef: {name: keys}, path: ../other}}}, reject: path must be a directory inside of the bucket}

@@ -185,6 +185,13 @@
   spec: {engine: sled, bootstrap: {backupRef: {name: monday}}}
   reject: bootstrap may be set only when engine is kvs; sled has no backup
 - {title: a bootstrap from a directory, spec: {bootstrap: {persistentVolumeClaim: {claimName: backups, path: orders/monday-1a2b3c4d}}}, accept: true}
+- {title: the newest backup in a bucket, spec: {bootstrap: {objectStorage: {bucket: shop, serviceAccountName: backups}, newest: true}}, accept: true}
+- title: a bucket without a backup
+  spec: {bootstrap: {objectStorage: {bucket: shop, serviceAccountName: backups}}}
+  reject: set bootstrap.objectStorage.path to the directory of a backup, or set bootstrap.newest to true
+- title: the newest backup of a KvsBackup
+  spec: {bootstrap: {backupRef: {name: monday}, newest: true}}
+  reject: bootstrap.newest needs persistentVolumeClaim or objectStorage
 - title: an empty bootstrap
   spec: {bootstrap: {}}
   reject: bootstrap must have either backupRef or persistentVolumeClaim

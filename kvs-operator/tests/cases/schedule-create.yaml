@@ -15,3 +15,4 @@
 - {title: a schedule that is too short, spec: {storeRef: {name: orders}, target: {persistentVolumeClaim: {claimName: backups}}, schedule: 0 2}, reject: schedule, by: schema}
 - {title: no backup is kept, spec: {storeRef: {name: orders}, target: {persistentVolumeClaim: {claimName: backups}}, schedule: 0 2 * * *, keep: {last: 0}}, reject: last, by: schema}
 - {title: concurrent backups, spec: {storeRef: {name: orders}, target: {persistentVolumeClaim: {claimName: backups}}, schedule: 0 2 * * *, concurrencyPolicy: Allow}, reject: concurrencyPolicy, by: schema}
+- {title: a macro and a bucket, spec: {storeRef: {name: orders}, target: {objectStorage: {bucket: shop, credentialsSecretRef: {name: keys}}}, schedule: "@daily"}, accept: true}
