@@ -27,7 +27,8 @@ pub(crate) use connection::ConnectionFlags;
 pub(crate) use data::{DataCommand, ScanFlags, SetOptions};
 pub(crate) use expiry::time_left;
 pub(crate) use kubectl::{
-    ChangeFlags, KubectlBackupFlags, KubectlCommand, LogsFlags, RepairFlags, ReportFlags, RestoreFlags,
+    ChangeFlags, DrillFlags, KubectlBackupFlags, KubectlBackupsFlags, KubectlCommand, LogsFlags, RepairFlags,
+    ReportFlags, RestoreFlags, TargetFlags,
 };
 pub(crate) use prompt_line::PromptLine;
 pub(crate) use transfer::{ExportFlags, FileFormat, FileName, ImportFlags, RedisFlags};

@@ -1,5 +1,5 @@
-//! Calls the Kubernetes API server: reads objects, creates KvsStores and KvsBackups, patches KvsStores, and forwards
-//! ports of pods. A `Cluster` is bound to one namespace.
+//! Calls the Kubernetes API server: reads objects, creates KvsStores and KvsBackups, patches and deletes KvsStores, and
+//! forwards ports of pods. A `Cluster` is bound to one namespace.
 //!
 //! Invariants: each call names the permission that it needs, and has a time limit. A proxy from the environment is used
 //! only where kubectl would use it. No error contains the URL of a proxy, which may include a password.
@@ -16,7 +16,9 @@ use hyper_util::client::proxy::matcher::Matcher;
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
-use kube::api::{ApiResource, DynamicObject, GroupVersionKind, ListParams, Patch, PatchParams, PostParams};
+use kube::api::{
+    ApiResource, DeleteParams, DynamicObject, GroupVersionKind, ListParams, Patch, PatchParams, PostParams,
+};
 use kube::client::UpgradeConnectionError;
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Api, Client, Config, Resource};
@@ -48,6 +50,7 @@ const GROUP: &str = "kvs.aryavarth.io";
 pub(crate) struct Kind(&'static str, &'static str);
 pub(crate) const STORE: Kind = Kind("KvsStore", "kvsstores");
 pub(crate) const BACKUP: Kind = Kind("KvsBackup", "kvsbackups");
+pub(crate) const SCHEDULE: Kind = Kind("KvsBackupSchedule", "kvsbackupschedules");
 
 /// A namespace and the client for its API server.
 #[derive(Clone)]
@@ -125,6 +128,12 @@ impl Cluster {
         self.call(permission, api.create(&PostParams::default(), &object)).await.map(json)
     }
 
+    /// Deletes a store or a backup. Kubernetes deletes the objects that it owns afterwards.
+    pub(crate) async fn delete(&self, kind: Kind, name: &str) -> Result<(), ClusterError> {
+        let permission = Permission::namespaced("delete", kind.1, GROUP);
+        self.call(permission, self.objects(kind).0.delete(name, &DeleteParams::background())).await.map(drop)
+    }
+
     /// Merges fields into a store with a merge patch.
     pub(crate) async fn patch_store(&self, name: &str, fields: &Value) -> Result<Value, ClusterError> {
         let parameters = PatchParams { field_manager: Some(FIELD_MANAGER.into()), ..PatchParams::default() };
@@ -137,9 +146,9 @@ impl Cluster {
         Api::namespaced(self.client.clone(), &self.namespace)
     }
 
-    /// Lists the KvsStores of the namespace.
-    pub(crate) async fn stores(&self) -> Result<Vec<Value>, ClusterError> {
-        let (api, permission) = (self.objects(STORE).0, Permission::namespaced("list", STORE.1, GROUP));
+    /// Lists the stores, backups or schedules of the namespace.
+    pub(crate) async fn all(&self, kind: Kind) -> Result<Vec<Value>, ClusterError> {
+        let (api, permission) = (self.objects(kind).0, Permission::namespaced("list", kind.1, GROUP));
         Ok(self.call(permission, api.list(&ListParams::default())).await?.items.iter().map(json).collect())
     }
 
@@ -200,6 +209,21 @@ impl Cluster {
                 tokio::time::sleep(retry.left()).await;
             }
         }
+    }
+
+    /// Like [`Self::wait_for`], for an operation that the caller cancels if `limit` expires.
+    pub(crate) async fn wait_or_give_up<T>(
+        &self,
+        awaited: &str,
+        limit: Duration,
+        poll: impl AsyncFnMut() -> Result<Result<T, String>, Error>,
+    ) -> Result<T, Error> {
+        self.wait_for(awaited, limit, "", poll).await.map_err(|error| match error {
+            Error::Cluster(ClusterError::NotYet { awaited, state, limit, .. }) => {
+                ClusterError::GaveUp { awaited, state, limit }.into()
+            }
+            error => error,
+        })
     }
 }
 

@@ -1,5 +1,6 @@
 //! Handles SIGINT (Ctrl-C) and SIGTERM. Either signal ends the program at once, with exit code 130 or 143. Only at the
-//! prompt on a terminal, SIGINT cancels the current line instead.
+//! prompt on a terminal, SIGINT cancels the current line instead. A command that must clean up can defer the first
+//! signal with [`DeferredSignals`].
 //!
 //! Invariants: both signals have a handler, because the kernel ignores a signal without one for process 1 of a
 //! container. A separate thread waits for them, so they work while the command is blocked, for example on a full pipe.
@@ -7,11 +8,12 @@
 
 use std::io;
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use rustix::termios::{OptionalActions, Termios, tcgetattr, tcsetattr};
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, SetOnce};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
@@ -29,6 +31,10 @@ const LEAVE_EDITOR: &[u8] = b"\x1b[?2004l\n";
 static PROMPT_TERMINAL: OnceLock<Termios> = OnceLock::new();
 /// Announces Ctrl-C to the prompt.
 static CANCELLED: Notify = Notify::const_new();
+/// Whether a [`DeferredSignals`] exists.
+static DEFERS: AtomicBool = AtomicBool::new(false);
+/// The exit code of the signal that was deferred.
+static DEFERRED: SetOnce<u8> = SetOnce::const_new();
 
 /// Installs the handlers. `format` is the format of the message after SIGINT.
 pub(crate) fn handle_signals(format: Output) -> io::Result<()> {
@@ -39,12 +45,14 @@ pub(crate) fn handle_signals(format: Output) -> io::Result<()> {
     };
     let wait = async move {
         let code = loop {
-            tokio::select! {
-                _ = terminate.recv() => break TERMINATED,
-                _ = interrupt.recv() => match PROMPT_TERMINAL.get() {
-                    Some(_) => CANCELLED.notify_waiters(),
-                    None => break Error::Interrupted.exit_code(),
-                },
+            let code = tokio::select! {
+                _ = terminate.recv() => TERMINATED,
+                _ = interrupt.recv() => Error::Interrupted.exit_code(),
+            };
+            if code != TERMINATED && PROMPT_TERMINAL.get().is_some() {
+                CANCELLED.notify_waiters();
+            } else if !DEFERS.load(Ordering::SeqCst) || DEFERRED.set(code).is_err() {
+                break code;
             }
         };
         let _ = timeout(LAST_OUTPUT_TIMEOUT, spawn_blocking(move || finish_output(code, format))).await;
@@ -77,5 +85,34 @@ pub(crate) async fn interruptible<T>(work: impl Future<Output = Result<T, Error>
     tokio::select! {
         result = work => result,
         () = CANCELLED.notified() => Err(Error::Interrupted),
+    }
+}
+
+/// While this value exists, the first signal only cancels [`Self::interruptible`] work, so that the command can delete
+/// what it created. A second signal ends the program at once.
+pub(crate) struct DeferredSignals(&'static SetOnce<u8>);
+
+impl DeferredSignals {
+    pub(crate) fn begin() -> Self {
+        DEFERS.store(true, Ordering::SeqCst);
+        Self(&DEFERRED)
+    }
+
+    /// Runs `work` until it completes or a signal arrives. After an earlier signal, `work` does not start.
+    pub(crate) async fn interruptible<T>(&self, work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+        tokio::select! {
+            biased;
+            code = self.0.wait() => match *code {
+                TERMINATED => Err(Error::Reported(TERMINATED)),
+                _ => Err(Error::Interrupted),
+            },
+            result = work => result,
+        }
+    }
+}
+
+impl Drop for DeferredSignals {
+    fn drop(&mut self) {
+        DEFERS.store(false, Ordering::SeqCst);
     }
 }

@@ -5,17 +5,21 @@
 //! its own calls. An error names the missing permission. No output contains the value of a Secret.
 
 mod backup;
+mod backups;
 mod change;
 mod collect;
 mod doctor;
+mod drill;
 mod finding;
 mod group;
+mod job;
 mod logs;
 mod recover;
 mod repair;
 mod report;
 mod restore;
 mod status;
+mod target;
 
 use std::time::Duration;
 
@@ -34,14 +38,16 @@ pub(crate) async fn run(
 ) -> Result<(), Error> {
     let (namespace, name) = command.store();
     let cluster = &Cluster::connect(access, namespace.map(str::to_owned), timeout).await?;
-    let Some(name) = name else { return status::run_all(cluster, output).await };
-    let id = &StoreName { namespace: cluster.namespace.clone(), name: name.to_owned() };
+    let id = &StoreName { namespace: cluster.namespace.clone(), name: name.unwrap_or_default().to_owned() };
     match &command {
+        KubectlCommand::Status { name: None, .. } => status::run_all(cluster, output).await,
         KubectlCommand::Status { .. } => status::run(cluster, id, output).await,
         KubectlCommand::Doctor { .. } => doctor::run(cluster, id, output).await,
         KubectlCommand::Logs(flags) => logs::run(cluster, id, flags).await,
         KubectlCommand::Report(flags) => report::run(cluster, id, flags, output).await,
         KubectlCommand::Backup(flags) => backup::run(cluster, id, flags, output).await,
+        KubectlCommand::Backups(flags) => backups::run(cluster, flags, output).await,
+        KubectlCommand::Drill(flags) => drill::run(cluster, id, flags, output).await,
         KubectlCommand::Restore(flags) => restore::run(cluster, id, flags, output).await,
         KubectlCommand::Repair(flags) => repair::run(cluster, id, flags, output).await,
         KubectlCommand::Recover { yes, wait, .. } => recover::run(cluster, id, *yes, wait.limit(), output).await,

@@ -68,6 +68,7 @@ pub(crate) struct ClusterAccess {
 /// The RBAC permission that an API call needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Permission {
+    /// The verb, or several verbs with commas between them.
     pub(crate) verb: &'static str,
     pub(crate) resource: &'static str,
     /// The API group; empty for the core group.
@@ -78,7 +79,8 @@ pub(crate) struct Permission {
 
 impl Permission {
     pub(crate) const GET_SECRET: Self = Self::namespaced("get", "secrets", "");
-    pub(crate) const FORWARD: Self = Self::namespaced("create", "pods/portforward", "");
+    /// A WebSocket begins with a GET request, so it needs `get`. Since version 1.35, Kubernetes also checks `create`.
+    pub(crate) const FORWARD: Self = Self::namespaced("get,create", "pods/portforward", "");
 
     pub(crate) const fn namespaced(verb: &'static str, resource: &'static str, group: &'static str) -> Self {
         Self { verb, resource, group, is_cluster_wide: false }
@@ -105,6 +107,7 @@ impl Permission {
 impl fmt::Display for Permission {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { verb, resource, group, .. } = self;
+        let verb = verb.replace(',', "` and `");
         match *group {
             "" => write!(formatter, "`{verb}` on {resource}"),
             group => write!(formatter, "`{verb}` on {resource}.{group}"),
@@ -172,6 +175,10 @@ pub(crate) enum ClusterError {
     #[error("timed out after {} s of waiting until {awaited}; {state}; the operation continues, and `{next}` shows its progress", limit.as_secs())]
     NotYet { awaited: String, state: String, limit: Duration, next: String },
 
+    /// The operation was cancelled at the end of the wait.
+    #[error("gave up after {} s of waiting until {awaited}; {state}; fix that cause, or raise --wait", limit.as_secs())]
+    GaveUp { awaited: String, state: String, limit: Duration },
+
     /// The object is in the wrong state for the command. The message says what to do first.
     #[error("{0}")]
     WrongState(String),
@@ -181,7 +188,7 @@ impl ClusterError {
     /// The exit code, as listed by `--help`.
     pub(crate) fn exit_code(&self) -> u8 {
         match self {
-            Self::NotYet { .. } | Self::Timeout { .. } => 5,
+            Self::NotYet { .. } | Self::GaveUp { .. } | Self::Timeout { .. } => 5,
             _ => 8,
         }
     }

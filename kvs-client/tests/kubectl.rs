@@ -7,6 +7,7 @@ use crate::support;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use support::cluster::{Cluster, pod, store};
 use support::{Outcome, client, run, until};
@@ -407,4 +408,70 @@ fn status_without_a_name_shows_each_store_of_the_namespace() {
     setup.run("status").assert_prints(setup.run("status orders").text());
     setup.cluster.state().objects.insert(0, ("/shop/kvsstores?", 200, list("KvsStoreList", &json!([]))));
     setup.run("status").assert_notes("", "shop has no KvsStores");
+}
+
+/// The flags for a bucket.
+const BUCKET: &str = "--bucket shop --secret keys --endpoint http://127.0.0.1:9";
+
+/// A cluster whose Job for the list of backups ends with `exit_code` and `message`.
+fn with_listing(exit_code: u8, message: &str) -> Setup {
+    let setup = Setup::new();
+    let state = json!({"terminated": {"exitCode": exit_code, "message": message}});
+    let pod =
+        json!({"metadata": {"name": "p"}, "status": {"containerStatuses": [{"name": "backups", "state": state}]}});
+    let line = |path| json!({"path": path, "completed": "2026-12-01T02:00:00Z", "bytes": 7, "storeId": null});
+    setup.cluster.state().objects.extend([
+        ("job-name", 200, list("PodList", &json!([pod]))),
+        ("/pods/p/log", 200, format!("{}\n{}\n", line("monday"), line("tuesday")).into()),
+        ("/shop/jobs", 200, json!({"metadata": {"name": "listing"}})),
+    ]);
+    setup
+}
+
+#[test]
+fn backups_lists_a_bucket_or_names_the_cause_and_deletes_its_job() {
+    let line = format!("backups orders {BUCKET} --image server");
+    let denied = json!({"error": {"storage": "AccessDenied", "message": "s3://shop: denied; set AWS_REGION"}});
+    for (exit_code, message, cause) in [(4, denied.to_string(), "AccessDenied"), (2, String::new(), "--image")] {
+        let setup = with_listing(exit_code, &message);
+        setup.run(&line).assert_fails_naming(8, &["s3://shop/orders", cause]);
+        assert_eq!(setup.writes().pop().unwrap().0, "DELETE /apis/batch/v1/namespaces/shop/jobs/listing");
+    }
+    let outcome = with_listing(0, "").run(&line);
+    let paths: Vec<_> = outcome.text().lines().filter_map(|line| line.split(' ').next()).collect();
+    assert_eq!(paths, ["PATH", "orders/monday", "orders/tuesday"], "{outcome:?}");
+    Setup::new().run("backups").assert_fails_naming(2, &["--claim", "--bucket"]);
+    Setup::new().run("backups --bucket shop").assert_fails_naming(2, &["--secret"]);
+}
+
+#[test]
+fn restore_takes_the_newest_backup_of_a_bucket() {
+    let setup = Setup::new();
+    setup.cluster.state().objects.push(("POST /apis/kvs.aryavarth.io", 201, store("True", "", "")));
+    setup.run(&format!("restore copy {BUCKET}")).assert_fails_naming(2, &["--path", "--newest"]);
+    setup.run(&format!("restore copy {BUCKET} --path orders --newest --size 2Gi --no-wait"));
+    let storage = json!({"bucket": "shop", "path": "orders", "endpoint": "http://127.0.0.1:9",
+                         "credentialsSecretRef": {"name": "keys"}});
+    let spec = json!({"bootstrap": {"objectStorage": storage, "newest": true}, "storage": {"size": "2Gi"}});
+    assert_eq!(setup.writes().pop().unwrap().1["spec"], spec);
+}
+
+#[test]
+fn an_interrupted_drill_deletes_its_scratch_store() {
+    for (signal, code) in [(Signal::INT, 130), (Signal::TERM, 143)] {
+        let setup = with_listing(0, "");
+        let starting = || store("False", "Creating", "");
+        setup.cluster.state().objects.extend([("POST /apis/kvs", 201, starting()), ("-drill-", 200, starting())]);
+        let mut drill = setup.command(&format!("drill orders {BUCKET} --image server"));
+        let mut child = drill.stderr(Stdio::null()).spawn().unwrap();
+        let (_, scratch) = until("the scratch store is created", || {
+            setup.writes().into_iter().find(|(path, _)| path.ends_with("/kvsstores"))
+        });
+        assert_eq!(scratch["spec"]["bootstrap"]["objectStorage"]["path"], "orders/tuesday");
+        assert_eq!(scratch["spec"]["storage"]["retentionPolicy"]["whenDeleted"], "Delete");
+        kill_process(Pid::from_child(&child), signal).unwrap();
+        assert_eq!(child.wait().unwrap().code(), Some(code));
+        let (last, name) = (setup.writes().pop().unwrap().0, scratch["metadata"]["name"].as_str().unwrap());
+        assert!(last.starts_with("DELETE ") && last.ends_with(name), "{last}");
+    }
 }

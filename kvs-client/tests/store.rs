@@ -265,7 +265,7 @@ fn errors_name_the_missing_permission() {
     for (path, permission) in [
         ("kvsstores", "`get` on kvsstores.kvs.aryavarth.io"),
         ("/pods?", "`list` on pods"),
-        ("portforward", "`create` on pods/portforward"),
+        ("portforward", "`get` and `create` on pods/portforward"),
     ] {
         let setup = Setup::new();
         setup.cluster.state().forbidden = Some(path);

@@ -2,11 +2,15 @@
 //!
 //! Invariants: `kubectl kvs` and `kvs-client kubectl` take the same arguments; every flag has an environment variable.
 
+mod target;
+
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::builder::BoolishValueParser;
 use clap::{Arg, Args, Subcommand};
+
+pub(crate) use target::TargetFlags;
 
 /// The commands of `kubectl kvs`.
 #[derive(Debug, Subcommand)]
@@ -55,16 +59,24 @@ pub(crate) enum KubectlCommand {
         after_help = "Examples:\n  kubectl kvs unpause quickstart\n  kubectl kvs unpause quickstart --namespace default"
     )]
     Unpause(ChangeFlags),
-    /// Back up a store onto a volume of its namespace
+    /// Back up a store onto a volume of its namespace, or into a bucket
     #[command(
-        after_help = "Examples:\n  kubectl kvs backup quickstart --claim backups\n  kubectl kvs backup quickstart --claim backups --name monday"
+        after_help = "Examples:\n  kubectl kvs backup quickstart --claim backups\n  kubectl kvs backup quickstart --bucket shop --secret keys --name monday"
     )]
     Backup(KubectlBackupFlags),
+    /// List the backups on a volume or in a bucket
+    #[command(
+        after_help = "Examples:\n  kubectl kvs backups quickstart\n  kubectl kvs backups --bucket shop --secret keys"
+    )]
+    Backups(KubectlBackupsFlags),
     /// Create a store from a backup
     #[command(
-        after_help = "Examples:\n  kubectl kvs restore copy --from monday\n  kubectl kvs restore copy --from monday --like quickstart"
+        after_help = "Examples:\n  kubectl kvs restore copy --from monday\n  kubectl kvs restore copy --bucket shop --secret keys --path quickstart --newest"
     )]
     Restore(RestoreFlags),
+    /// Restore the newest backup into a scratch store, verify it, and delete the scratch store
+    #[command(after_help = "Examples:\n  kubectl kvs drill quickstart\n  kubectl kvs drill quickstart --claim backups")]
+    Drill(DrillFlags),
     /// Find out which keys of a damaged, hibernated store can be saved; with --yes, save them
     #[command(after_help = "Examples:\n  kubectl kvs repair quickstart\n  kubectl kvs repair quickstart --yes")]
     Repair(RepairFlags),
@@ -82,16 +94,20 @@ pub(crate) enum KubectlCommand {
 }
 
 impl KubectlCommand {
-    /// The namespace and the name of the store that the command applies to. Only `status` can lack the name.
+    /// The namespace and the name of the store that the command applies to. Only `status` and `backups` can lack
+    /// the name.
     pub(crate) fn store(&self) -> (Option<&str>, Option<&str>) {
         let StoreFlags { name, namespace } = match self {
-            Self::Status { name, namespace } => return (namespace.as_deref(), name.as_deref()),
+            Self::Status { name, namespace } | Self::Backups(KubectlBackupsFlags { name, namespace, .. }) => {
+                return (namespace.as_deref(), name.as_deref());
+            }
             Self::Doctor { store } | Self::Recover { store, .. } => store,
             Self::Logs(flags) => &flags.store,
             Self::Report(flags) => &flags.store,
             Self::Hibernate(flags) | Self::Resume(flags) | Self::Pause(flags) | Self::Unpause(flags) => &flags.store,
             Self::Backup(flags) => &flags.store,
             Self::Restore(flags) => &flags.store,
+            Self::Drill(flags) => &flags.store,
             Self::Repair(flags) => &flags.store,
         };
         (namespace.as_deref(), Some(name))
@@ -170,12 +186,8 @@ pub(crate) struct ReportFlags {
 pub(crate) struct KubectlBackupFlags {
     #[command(flatten)]
     pub(crate) store: StoreFlags,
-    /// The existing PVC for the backup
-    #[arg(long, value_name = "CLAIM", env = "KVS_KUBECTL_BACKUP_CLAIM")]
-    pub(crate) claim: String,
-    /// The directory for the backups, within the volume; by default the store's name
-    #[arg(long, value_name = "DIR", env = "KVS_KUBECTL_BACKUP_PATH")]
-    pub(crate) path: Option<String>,
+    #[command(flatten)]
+    pub(crate) target: Box<TargetFlags>,
     /// The name of the KvsBackup; by default the store's name and the time
     #[arg(long = "name", value_name = "NAME", env = "KVS_KUBECTL_BACKUP_NAME")]
     pub(crate) backup: Option<String>,
@@ -183,19 +195,61 @@ pub(crate) struct KubectlBackupFlags {
     pub(crate) wait: WaitFlags,
 }
 
+/// The arguments of `kubectl kvs backups`.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct KubectlBackupsFlags {
+    /// The store's name, which need not exist; by default all backups on the volume or in the bucket
+    pub(crate) name: Option<String>,
+    #[arg(from_global)]
+    pub(crate) namespace: Option<String>,
+    #[command(flatten)]
+    pub(crate) target: Box<TargetFlags>,
+    /// The server image that reads the backups; by default that of the store or the operator
+    #[arg(long, value_name = "IMAGE", env = "KVS_KUBECTL_IMAGE")]
+    pub(crate) image: Option<String>,
+    /// The maximum time to wait for the list
+    #[arg(long, value_name = "SECONDS", default_value_t = 300, env = "KVS_KUBECTL_WAIT",
+          value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    pub(crate) wait: u64,
+}
+
 /// The arguments of `restore`.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct RestoreFlags {
     #[command(flatten)]
     pub(crate) store: StoreFlags,
-    /// The KvsBackup, in the same namespace
+    /// The KvsBackup, in the same namespace; it takes precedence over --claim and --bucket
     #[arg(long, value_name = "BACKUP", env = "KVS_RESTORE_FROM")]
-    pub(crate) from: String,
-    /// Copy the spec of this store; by default the spec of the store that was backed up
+    pub(crate) from: Option<String>,
+    #[command(flatten)]
+    pub(crate) target: Box<TargetFlags>,
+    /// Restore the newest backup in --path; without this flag, --path is the directory of one backup
+    #[arg(long, env = "KVS_KUBECTL_RESTORE_NEWEST", value_parser = BoolishValueParser::new(), conflicts_with = "from")]
+    pub(crate) newest: bool,
+    /// Copy the spec of this store; with --from, by default the spec of the store that was backed up
     #[arg(long, value_name = "STORE", env = "KVS_RESTORE_LIKE")]
     pub(crate) like: Option<String>,
+    /// The size of the new store's volume, such as 10Gi; by default the size in the copied spec, or 1Gi
+    #[arg(long, value_name = "SIZE", env = "KVS_RESTORE_SIZE")]
+    pub(crate) size: Option<String>,
     #[command(flatten)]
     pub(crate) wait: WaitFlags,
+}
+
+/// The arguments of `drill`.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct DrillFlags {
+    #[command(flatten)]
+    pub(crate) store: StoreFlags,
+    #[command(flatten)]
+    pub(crate) target: Box<TargetFlags>,
+    /// The server image that reads and restores the backup; by default that of the store or the operator
+    #[arg(long, value_name = "IMAGE", env = "KVS_KUBECTL_IMAGE")]
+    pub(crate) image: Option<String>,
+    /// The maximum time to wait for the list of backups, and then for the restore
+    #[arg(long, value_name = "SECONDS", default_value_t = 3_600, env = "KVS_DRILL_WAIT",
+          value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    pub(crate) wait: u64,
 }
 
 /// The arguments of `repair`.

@@ -6,6 +6,7 @@
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
+use super::target::Target;
 use crate::arguments::KubectlBackupFlags;
 use crate::cluster::{BACKUP, Cluster, Condition, STORE};
 use crate::error::Error;
@@ -27,7 +28,8 @@ pub(super) async fn run(
     // Fail early if the store does not exist. Otherwise the operator would keep the KvsBackup waiting for the store.
     cluster.get(STORE, store).await?;
     let name = flags.backup.clone().unwrap_or_else(|| name_at(store, Timestamp::now()));
-    cluster.create(BACKUP, &name, spec(flags)).await?;
+    let target = Target::find(cluster, Some(store), &flags.target).await?;
+    cluster.create(BACKUP, &name, json!({"storeRef": {"name": store}, "target": target.to_spec()})).await?;
     let place = format!("{}/{name}", cluster.namespace);
     let next = id.kubectl(&format!("get kvsbackup {name}"));
     let Some(limit) = flags.wait.limit() else {
@@ -47,19 +49,12 @@ pub(super) async fn run(
     let status = cluster.wait_for(&format!("backup {place} is complete"), limit, &next, poll).await?;
     let (bytes, path) = (status["sizeBytes"].as_u64().unwrap_or(0), status["path"].as_str().unwrap_or_default());
     let text = format!(
-        "{place} is complete: {bytes} bytes in {path} of PVC {}; `kubectl kvs restore NEWSTORE --from {name} \
-         --namespace {}` makes a store of it",
-        flags.claim, cluster.namespace
+        "{place} is complete: {bytes} bytes in {}; `kubectl kvs restore NEWSTORE --from {name} --namespace {}` \
+         makes a store of it",
+        target.at(path).describe(),
+        cluster.namespace
     );
     output.report(&escape::line(&text), &json!({"backup": place, "store": store, "done": true, "status": status}))
-}
-
-fn spec(flags: &KubectlBackupFlags) -> Value {
-    let mut volume = json!({"claimName": flags.claim});
-    if let Some(path) = &flags.path {
-        volume["path"] = path.as_str().into();
-    }
-    json!({"storeRef": {"name": flags.store.name}, "target": {"persistentVolumeClaim": volume}})
 }
 
 /// Generates a backup name such as `STORE-20260301-120000`. A long store name is truncated.
@@ -76,7 +71,7 @@ pub(super) enum State {
     InProgress(String),
     /// A new backup is complete.
     Made,
-    /// The volume already had a complete backup of this name.
+    /// The target already had a complete backup of this name.
     Found(String),
     Failed(String),
 }

@@ -33,7 +33,7 @@ const PART_LIMIT: Duration = Duration::from_secs(3);
 const MAX_BYTES: u64 = 4 * 1024 * 1024;
 /// The label selector for the operator's Deployment. The Deployment can't be found by name, because its name depends on
 /// the Helm release. The selector matches no store, because stores have no Deployment.
-const DEPLOYMENT_SELECTOR: &str = "app.kubernetes.io/part-of=aryavarth-kvs";
+pub(super) const DEPLOYMENT_SELECTOR: &str = "app.kubernetes.io/part-of=aryavarth-kvs";
 /// The name of the operator's Lease.
 const LEASE: &str = "kvs-operator";
 /// The name of the server's container.

@@ -104,6 +104,7 @@ fn paused(store: &Value, id: &StoreName) -> Option<Finding> {
 fn degraded(store: &Value, id: &StoreName) -> Option<Finding> {
     let degraded = Condition::find(store, "Degraded").filter(|degraded| degraded.holds)?;
     let reason = degraded.reason.as_str();
+    let is_about_bucket = degraded.message.contains(" for bucket ");
     let (cause, next) = match reason {
         "LogCorrupted" => (reason, after_corruption(store, id)),
         "StorePoisoned" | "ServerFailed" | "CrashLoop" => (reason, id.plugin("logs --previous")),
@@ -120,8 +121,9 @@ fn degraded(store: &Value, id: &StoreName) -> Option<Finding> {
         "VolumeFull" | "WrongEngine" | "ConfigurationRefused" | "OutOfMemory" => (reason, id.kubectl_on(EDIT)),
         "CertificateExpired" | "CertificateUnusable" | "CertificateMismatch" => (reason, create_certificate(store, id)),
         "TokenUnusable" => (reason, create_token(store, id)),
-        // These reasons can refer to the token's Secret or to the certificate's Secret. If the condition TLSReady has
-        // the same reason, the problem is the certificate.
+        // These reasons can refer to the Secret of a bucket, the token or the certificate. If the condition TLSReady
+        // has the same reason, the problem is the certificate.
+        "SecretMissing" | "SecretKeyMissing" if is_about_bucket => (reason, id.kubectl("get secrets")),
         "SecretMissing" | "SecretKeyMissing" => match Condition::find(store, "TLSReady") {
             Some(tls) if tls.reason == reason => {
                 let evidence = format!("condition TLSReady: {}", tls.summary());

@@ -25,7 +25,7 @@ use crate::output::{self, Output};
 const NOT_CONFIRMED: u8 = 8;
 /// The maximum length of the server's error message, in bytes.
 const MAX_ERROR_BYTES: u64 = 4096;
-const EXEC: Permission = Permission::namespaced("create", "pods/exec", "");
+const EXEC: Permission = Permission::namespaced("get,create", "pods/exec", "");
 const DELETE: Permission = Permission::namespaced("delete", "pods", "");
 
 /// The responses of all members.

@@ -4,34 +4,24 @@
 //!
 //! Invariants: the data is not changed without `--yes`. Except with JSON output, the losses are printed before the
 //! second Job starts. The Jobs run only for a hibernated store. If a member starts during a repair, the server's lock
-//! file keeps the member from opening the data. The pods satisfy the Pod Security Standard `restricted` and have no
-//! service account token.
+//! file keeps the member from opening the data.
 
 use std::time::Duration;
 
-use k8s_openapi::api::batch::v1::Job;
-use kube::api::PostParams;
 use kvs_protocol::termination::TerminationMessage;
 use serde_json::{Value, json};
 
 use super::collect::DATA_DIRECTORY;
+use super::job::{self, Job, State, TERMINATION_LOG};
 use crate::arguments::RepairFlags;
 use crate::cluster::{Cluster, Condition, STORE, selector};
 use crate::error::Error;
 use crate::escape;
-use crate::kubernetes::{ClusterError, Permission, StoreName};
+use crate::kubernetes::{ClusterError, StoreName};
 use crate::output::{self, Output};
 
 /// The mount path of a member's volume. The data directory is on that volume.
 const DATA_MOUNT: &str = "/var/lib/kvs";
-/// The file from which Kubernetes reads a container's termination message.
-const TERMINATION_LOG: &str = "/dev/termination-log";
-/// The user id and group id of the images.
-const USER_ID: i64 = 65532;
-/// The time for which a finished Job is kept, in seconds, so that its log can be read.
-const KEPT_SECONDS: i64 = 3_600;
-const CREATE_JOB: Permission = Permission::namespaced("create", "jobs", "batch");
-const GET_JOB: Permission = Permission::namespaced("get", "jobs", "batch");
 
 /// The two Jobs of a repair.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -93,103 +83,47 @@ fn precondition_error(store: &Value, pods: usize, id: &StoreName) -> Option<Stri
     })
 }
 
-/// The Job of a step. Its labels differ from those of the store's members, so that no Service or PodDisruptionBudget
-/// selects its pod. The label `app.kubernetes.io/instance` is omitted, because Argo CD would otherwise prune the Job
-/// during a repair.
+/// The Job of a step.
 fn job(store: &Value, name: &str, step: Step) -> Value {
-    let labels = json!({
-        "app.kubernetes.io/name": "kvs-repair", "kvs.aryavarth.io/store": name,
-        "app.kubernetes.io/component": "repair", "app.kubernetes.io/part-of": "aryavarth-kvs",
-        "app.kubernetes.io/managed-by": "kubectl-kvs",
-    });
     let (word, flag) = match step {
         Step::DryRun => ("look", "--dry-run"),
         Step::Replace => ("replace", "--replace"),
     };
-    let (spec, scheduling, status) = (&store["spec"], &store["spec"]["scheduling"], &store["status"]);
+    let (spec, status) = (&store["spec"], &store["status"]);
     let image = if status["image"].is_string() { &status["image"] } else { &spec["image"] };
-    let pod = json!({
-        "automountServiceAccountToken": false,
-        "enableServiceLinks": false,
-        "restartPolicy": "Never",
-        "imagePullSecrets": spec["imagePullSecrets"],
-        "nodeSelector": scheduling["nodeSelector"],
-        "tolerations": scheduling["tolerations"],
-        "affinity": scheduling["affinity"],
-        "priorityClassName": scheduling["priorityClassName"],
-        "securityContext": {
-            "runAsNonRoot": true, "runAsUser": USER_ID, "runAsGroup": USER_ID, "fsGroup": USER_ID,
-            "fsGroupChangePolicy": "OnRootMismatch", "seccompProfile": {"type": "RuntimeDefault"},
-        },
-        "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": format!("data-{name}-0")}}],
-        "containers": [{
-            "name": "repair", "image": image, "imagePullPolicy": "IfNotPresent", "resources": spec["resources"],
-            "command": ["/kvs-server", "repair", "--data-dir", DATA_DIRECTORY, flag, "--json",
-                        "--termination-log", TERMINATION_LOG],
-            "terminationMessagePath": TERMINATION_LOG,
-            "volumeMounts": [{"name": "data", "mountPath": DATA_MOUNT}],
-            "securityContext": {
-                "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true,
-                "capabilities": {"drop": ["ALL"]},
-            },
-        }],
-    });
-    json!({
-        "apiVersion": "batch/v1", "kind": "Job",
-        "metadata": {"generateName": format!("{name}-repair-{word}-"), "labels": labels},
-        "spec": {
-            // If the data is damaged, the container exits with a non-zero code. A retry would find the same damage.
-            "backoffLimit": 0, "ttlSecondsAfterFinished": KEPT_SECONDS,
-            "template": {"metadata": {"labels": labels}, "spec": pod},
-        },
-    })
+    let command =
+        ["/kvs-server", "repair", "--data-dir", DATA_DIRECTORY, flag, "--json", "--termination-log", TERMINATION_LOG];
+    let mut job = job::manifest(store, &format!("{name}-repair-{word}-"), "repair", image, &command);
+    let pod = &mut job["spec"]["template"]["spec"];
+    pod["affinity"] = spec["scheduling"]["affinity"].clone();
+    pod["volumes"] = json!([{"name": "data", "persistentVolumeClaim": {"claimName": format!("data-{name}-0")}}]);
+    pod["containers"][0]["volumeMounts"] = json!([{"name": "data", "mountPath": DATA_MOUNT}]);
+    job
 }
 
 /// Creates a Job, waits for it, and returns the report in its termination message. If `limit` expires, the Job keeps
 /// running.
-async fn run_job(cluster: &Cluster, id: &StoreName, job: Value, limit: Duration) -> Result<Value, Error> {
-    let jobs = cluster.api::<Job>();
-    let job: Job = serde_json::from_value(job).expect("the fields of a Job");
-    let created = cluster.call(CREATE_JOB, jobs.create(&PostParams::default(), &job)).await?;
-    let job = created.metadata.name.unwrap_or_default();
-    let ours = format!("batch.kubernetes.io/job-name={job}");
-    let describe_pods = id.kubectl(&format!("describe pods --selector {ours}"));
-    let describe = format!("{} && {describe_pods}", id.kubectl(&format!("describe job {job}")));
+async fn run_job(cluster: &Cluster, id: &StoreName, manifest: Value, limit: Duration) -> Result<Value, Error> {
+    let job = Job::create(cluster, manifest).await?;
+    let name = &job.name;
+    let describe_pods = id.kubectl(&format!("describe pods --selector {}", job.selector()));
+    let describe = format!("{} && {describe_pods}", id.kubectl(&format!("describe job {name}")));
     let advice = format!("`{describe}` shows details, `{}` tries again", id.plugin("repair"));
-    let failed = |cause: &str| ClusterError::WrongState(format!("Job {job} failed: {cause}; {advice}"));
-    let poll = async || {
-        // Read the Job before its pod. If the Job has already failed, the pod status that is read next is final.
-        let has_failed = cluster.call(GET_JOB, jobs.get(&job)).await?.status.and_then(|status| status.failed);
-        let pod = cluster.pods(&ours).await?.pop().unwrap_or_default();
-        let end = &pod["status"]["containerStatuses"][0]["state"]["terminated"];
-        match has_failed {
-            _ if end.is_object() => Ok(Ok(end["message"].as_str().unwrap_or_default().to_owned())),
-            Some(1..) => Err(failed(&progress(&pod)).into()),
-            _ => Ok(Err(progress(&pod))),
-        }
+    let failed = |cause: &str| ClusterError::WrongState(format!("Job {name} failed: {cause}; {advice}"));
+    let poll = async || match job.state().await? {
+        State::Ended { message, .. } => Ok(Ok(message)),
+        State::Failed(cause) => Err(failed(&cause).into()),
+        State::InProgress(state) | State::Blocked(state) => Ok(Err(state)),
     };
-    let message = cluster.wait_for(&format!("Job {job} is done"), limit, &describe, poll).await?;
+    let message = cluster.wait_for(&format!("Job {name} is done"), limit, &describe, poll).await?;
     let report = serde_json::from_str::<Value>(&message).ok().filter(Value::is_object);
     report.ok_or_else(|| {
         let cause = TerminationMessage::parse(&message);
-        failed(&cause.map_or_else(|| "it left no message".to_owned(), |message| message.text)).into()
+        // The user can't follow advice about the flags of kvs-server.
+        let cause = cause.map_or_else(|| "it left no message".to_owned(), |message| message.text);
+        let clauses = cause.split("; ").enumerate().filter(|(index, clause)| *index == 0 || !clause.contains("--"));
+        failed(&clauses.map(|(_, clause)| clause).collect::<Vec<_>>().join("; ")).into()
     })
-}
-
-/// The reason why the container of a Job's pod is still running or waiting, as Kubernetes reports it.
-fn progress(pod: &Value) -> String {
-    if pod.is_null() {
-        return "it has no pod".to_owned();
-    }
-    let status = &pod["status"];
-    let mut conditions = status["conditions"].as_array().into_iter().flatten();
-    let unscheduled =
-        conditions.find(|condition| condition["type"] == "PodScheduled" && condition["status"] == "False");
-    let waiting = &status["containerStatuses"][0]["state"]["waiting"];
-    let words = [Some(status), Some(waiting), unscheduled].into_iter().flatten().find_map(|object| {
-        Some(format!("{} {}", object["reason"].as_str()?, object["message"].as_str().unwrap_or_default()))
-    });
-    words.map_or_else(|| "its pod is reading the volume".to_owned(), |words| words.trim_end().to_owned())
 }
 
 /// Whether the dry run found no damage.
@@ -280,7 +214,7 @@ mod tests {
             let command = pod["containers"][0]["command"].as_array().unwrap();
             assert!(command.contains(&flag.into()) && !command.contains(&other.into()), "{command:?}");
             assert_ne!(job["spec"]["template"]["metadata"]["labels"]["app.kubernetes.io/name"], "kvs-store");
-            serde_json::from_value::<Job>(job).unwrap();
+            serde_json::from_value::<k8s_openapi::api::batch::v1::Job>(job).unwrap();
         }
     }
 
@@ -303,18 +237,5 @@ mod tests {
             assert!(parts.iter().all(|part| line.contains(part)), "{line}");
         }
         assert!(!is_sound(&plan) && is_sound(&json!({"savedKeys": 1, "losses": []})));
-    }
-
-    #[test]
-    fn progress_reports_why_a_pod_has_not_finished() {
-        assert!(progress(&Value::Null).contains("no pod"));
-        let pod = |status: Value| json!({"metadata": {"name": "p"}, "status": status});
-        let waiting = pod(json!({"containerStatuses": [{"state": {"waiting": {"reason": "ErrImagePull"}}}]}));
-        assert_eq!(progress(&waiting), "ErrImagePull");
-        let evicted = pod(json!({"phase": "Failed", "reason": "Evicted", "message": "the node has no memory"}));
-        assert_eq!(progress(&evicted), "Evicted the node has no memory");
-        assert!(
-            progress(&pod(json!({"containerStatuses": [{"state": {"running": {}}}]}))).contains("reading the volume")
-        );
     }
 }

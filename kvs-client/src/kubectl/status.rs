@@ -16,7 +16,7 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, output: Output) -> Re
 
 /// Prints the status of each store in the namespace. This needs the permission `list` on stores.
 pub(super) async fn run_all(cluster: &Cluster, output: Output) -> Result<(), Error> {
-    let (stores, namespace) = (cluster.stores().await?, &cluster.namespace);
+    let (stores, namespace) = (cluster.all(STORE).await?, &cluster.namespace);
     if stores.is_empty() {
         print_info(&format!("the namespace {namespace} has no KvsStores; --namespace names another one"));
     }
