@@ -131,7 +131,7 @@ pub(super) async fn certificate(namespace: &Namespace, store: &str) -> TestResul
     secret(namespace, &format!("{store}-tls"), &texts).await
 }
 
-fn certificate_and_key(store: &str, namespace: &str) -> Result<(String, String), Failure> {
+pub(super) fn certificate_and_key(store: &str, namespace: &str) -> Result<(String, String), Failure> {
     issue(store, namespace).map(|(_, chain, key)| (chain, key))
 }
 

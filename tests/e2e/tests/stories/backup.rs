@@ -19,7 +19,7 @@ use super::access;
 use super::doctor::{json_of, plugin};
 
 /// The time limit for a backup, including the creation of a volume and the start of a pod from an existing image.
-const BACKUP_LIMIT: Duration = Duration::from_secs(120);
+pub(super) const BACKUP_LIMIT: Duration = Duration::from_secs(120);
 /// How long to wait for a schedule's second backup. The backup may start up to two minutes later, and must then finish.
 const SCHEDULE_LIMIT: Duration = Duration::from_secs(300);
 /// How long a test checks, at its end, that the operator writes nothing.
@@ -186,7 +186,7 @@ pub(super) async fn schedule_creates_and_replaces(namespace: Namespace) -> TestR
 }
 
 /// Creates a PVC for backups.
-async fn create_backup_pvc(namespace: &Namespace) -> TestResult {
+pub(super) async fn create_backup_pvc(namespace: &Namespace) -> TestResult {
     let pvc = json!({
         "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "backups"},
         "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "128Mi"}}},
@@ -195,7 +195,7 @@ async fn create_backup_pvc(namespace: &Namespace) -> TestResult {
 }
 
 /// Creates a KvsBackup of the store `orders`.
-async fn back_up_orders(namespace: &Namespace, name: &str, more: &str) -> TestResult {
+pub(super) async fn back_up_orders(namespace: &Namespace, name: &str, more: &str) -> TestResult {
     create_backup(namespace, "orders", name, more).await
 }
 
@@ -208,7 +208,11 @@ async fn create_backup(namespace: &Namespace, store: &str, name: &str, more: &st
 }
 
 /// Waits until a backup's condition has this reason.
-async fn wait_for_backup_reason(namespace: &Namespace, name: &str, reason: &str) -> Result<DynamicObject, Failure> {
+pub(super) async fn wait_for_backup_reason(
+    namespace: &Namespace,
+    name: &str,
+    reason: &str,
+) -> Result<DynamicObject, Failure> {
     let backups = objects(namespace, &kvs_backups());
     until(format!("KvsBackup {name} has the reason {reason}"), BACKUP_LIMIT, async || {
         let backup = backups.get(name).await.map_err(Failure::kubernetes(format!("reading KvsBackup {name}")))?;

@@ -22,6 +22,7 @@ use crate::group::wait_for_voters;
 use crate::helm::uninstall_operator_and_crds;
 use crate::incidents::{self, store_with_one_key};
 use crate::overrides::foreign_crds;
+use crate::s3_server::{KEY_ID, S3Server, SECRET_KEY};
 
 /// Deletes everything that the documents create in their namespaces. Missing objects are not an error.
 const CLEAN_UP: &str = "set +e
@@ -115,37 +116,30 @@ async fn notes(namespace: &Namespace, release: &str, release_namespace: &str) ->
     Ok(text.lines().filter(|line| line.starts_with("  ")).map(str::to_owned).collect())
 }
 
-/// Runs the commands of docs/backup.md. The nodes have no image that contains `ls`, so the pod that lists the backups
-/// uses the server's image.
+/// Runs the commands of docs/backup.md, with the endpoint and the keys of the test's S3 server.
 pub(super) async fn of_backups(namespace: Namespace) -> TestResult {
+    let server = S3Server::start(&namespace, "http").await?;
     let orders = store_with_one_key(&namespace).await?;
     let terminal = Terminal::open(&orders).await?;
     let pvc = "{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: orders-backups}, \
         spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 128Mi}}}}";
     namespace.apply(pvc).await?;
-    let mut page = Page::read("docs/backup.md")?;
+    let page = Page::read("docs/backup.md")?.with("https://s3.example", &server.endpoint);
+    let mut page = page.with("=YOUR_KEY_ID", &format!("={KEY_ID}")).with("=YOUR_KEY", &format!("={SECRET_KEY}"));
     let restores = page.take_section("Start a store from a backup")?;
     let lost_cluster = page.take_section("Restore a lost cluster")?;
 
     terminal.follow(&page).await?;
     let path = terminal.run("kubectl get kvsbackup before-the-move --output jsonpath={.status.path}").await?;
     terminal.follow(&restores.with("orders/before-the-move-1a2b3c4d", &path)).await?;
-    for name in ["orders-copy", "orders-restored", "orders-from-volume"] {
+    for name in ["orders-copy", "orders-restored", "orders-from-volume", "orders-from-bucket"] {
         assert_eq!(namespace.store(name).get("order/1").await?, "kept", "{name}");
     }
 
-    // Simulate a lost cluster: keep only the backup volume and the manifests.
-    let image = terminal.run("kubectl get kvsstore orders --output jsonpath={.status.image}").await?;
+    // Simulate a lost cluster: keep only the bucket and the Secrets.
     terminal.run("kubectl delete kvsbackupschedules,kvsbackups,kvsstores --all --cascade=foreground").await?;
-    terminal.run("kubectl delete pvc data-orders-0").await?;
-    let spec = format!("{{bootstrap: {{persistentVolumeClaim: {{claimName: orders-backups, path: {path}}}}}}}");
-    terminal.command("cat >orders.yaml").input(orders.manifest(&spec)?).succeed().await?;
-    terminal
-        .run("kubectl create secret generic orders-token --dry-run=client --output yaml >orders-secrets.yaml")
-        .await?;
-    let lost_cluster =
-        lost_cluster.with("busybox", &image).with("[ls, -l, /backups/orders]", "[/kvs-server, --version]");
-    terminal.follow(&lost_cluster).await?;
+    terminal.run("kubectl delete pvc --all").await?;
+    terminal.follow(&lost_cluster.with("10Gi", "64Mi")).await?;
     assert_eq!(orders.get("order/1").await?, "kept");
     Ok(())
 }

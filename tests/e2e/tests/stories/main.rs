@@ -17,6 +17,8 @@
 
 mod access;
 mod backup;
+mod backup_policies;
+mod buckets;
 mod charts;
 mod commands;
 mod corruption;
@@ -41,6 +43,7 @@ mod placement;
 mod repair;
 mod restricted;
 mod retention;
+mod s3_server;
 mod serving;
 mod strategy;
 mod validation;
@@ -73,6 +76,7 @@ fn parallel_tests() -> Vec<Test> {
     vec![
         Test::new("a_store_gains_and_loses_members_without_a_failed_write", group::scales_without_failed_writes),
         Test::new("a_group_that_lost_its_majority_is_diagnosed_and_recovered", group_faults::majority_is_lost),
+        Test::new("a_deleted_namespace_returns_from_its_manifests_and_a_bucket", buckets::namespace_is_rebuilt),
         Test::new("a_schedule_makes_backups_and_keeps_the_latest", backup::schedule_creates_and_replaces),
         Test::new("acknowledged_keys_survive_sigkill_and_pod_deletion", durability::acknowledged_keys_survive),
         Test::new("managed_resources_are_repaired_after_manual_changes", repair::managed_resources_are_repaired),
@@ -130,6 +134,10 @@ fn more_parallel_tests() -> Vec<Test> {
         Test::new("a_volume_that_is_deleted_with_its_store_can_expand", lifecycle::volume_with_delete_policy_expands),
         Test::new("a_hibernated_store_can_retain_its_volume", retention::hibernated_store_keeps_its_volume),
         Test::new("the_queries_that_make_up_prints_have_data", monitoring::printed_queries_have_data),
+        Test::new("each_failure_of_a_bucket_is_named", buckets::failures_are_named),
+        Test::new("a_drill_verifies_a_bucket_and_cleans_up", buckets::drill_verifies_and_cleans_up),
+        Test::new("a_backup_job_meets_a_quota_and_releases_its_pvc", backup_policies::quota_is_met),
+        Test::new("a_backup_job_ends_beside_a_sidecar", backup_policies::sidecar_is_ended),
         Test::new("the_commands_of_the_backup_page_work", commands::of_backups).with_limit(PAGE_LIMIT),
         Test::new("the_commands_of_the_operations_page_work", commands::of_operations),
         Test::new("the_commands_of_the_high_availability_page_work", commands::of_high_availability)

@@ -1,0 +1,103 @@
+//! `S3Server`: a real S3 server (versitygw) with one bucket, for the pods of a test.
+//!
+//! Invariant: the server listens only on the link between this machine and the test cluster. It runs at the cluster's
+//! end of that link, because only that end has routes to the pods.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU16, Ordering};
+
+use kvs_e2e::namespace::Namespace;
+use kvs_e2e::process::{Background, Program};
+use kvs_e2e::runner::TestResult;
+use kvs_e2e::store::READY_LIMIT;
+use kvs_e2e::{Failure, NotYet, until};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use tokio::net::TcpStream;
+
+use crate::access;
+
+pub(super) const BUCKET: &str = "shop-backups";
+pub(super) const KEY_ID: &str = "tester";
+pub(super) const SECRET_KEY: &str = "key-of-this-test";
+
+/// The port of the next server. Nothing else in the cluster's network namespace uses these ports.
+static NEXT_PORT: AtomicU16 = AtomicU16::new(19_000);
+
+/// A running server. Dropping this value stops it and deletes its bucket.
+pub(super) struct S3Server {
+    pub(super) endpoint: String,
+    /// The server's self-signed certificate, as PEM; empty without TLS.
+    certificate: String,
+    _process: Background,
+    directory: TempDir,
+}
+
+impl S3Server {
+    /// Starts a server. `scheme` is `http` or `https`.
+    pub(super) async fn start(namespace: &Namespace, scheme: &str) -> Result<Self, Failure> {
+        let settings = &namespace.cluster.settings;
+        let url =
+            namespace.kubectl(["config", "view", "--output=jsonpath={.clusters[0].cluster.server}"]).succeed().await?;
+        let host = url.trim_start_matches("https://").split(':').next().unwrap_or_default();
+        let address = format!("{host}:{}", NEXT_PORT.fetch_add(1, Ordering::Relaxed));
+        let directory = tempfile::tempdir().map_err(Failure::io("creating the S3 server's directory"))?;
+        fs::create_dir_all(directory.path().join("buckets").join(BUCKET)).map_err(Failure::io("creating a bucket"))?;
+        let cluster = settings.kubeconfig.parent().and_then(Path::file_name).unwrap_or_default();
+        let mut program = Program::new(Path::new("nsenter"), directory.path())
+            .current_directory(directory.path())
+            .env_var("ROOT_ACCESS_KEY", KEY_ID)
+            .env_var("ROOT_SECRET_KEY", SECRET_KEY)
+            .args([format!("--net=/run/netns/kvs-{}", cluster.display())])
+            .args([settings.tools.join("versitygw")])
+            .args(["--quiet", "--port", &address]);
+        let mut certificate = String::new();
+        if scheme == "https" {
+            certificate = write_certificate(host, directory.path())?;
+            program = program.args(["--cert", "server.pem", "--key", "server.key"]);
+        }
+        let process = program.args(["posix", "buckets"]).start()?;
+        let connect = async || TcpStream::connect(&address).await.map_err(|error| NotYet(error.to_string()));
+        until("the S3 server listens", READY_LIMIT, connect).await?;
+        Ok(Self { endpoint: format!("{scheme}://{address}"), certificate, _process: process, directory })
+    }
+
+    /// Creates the Secret `s3-keys` with the keys and the CA of this server.
+    pub(super) async fn create_secret(&self, namespace: &Namespace) -> TestResult {
+        let texts = [
+            ("AWS_ACCESS_KEY_ID", KEY_ID),
+            ("AWS_SECRET_ACCESS_KEY", SECRET_KEY),
+            ("ca.crt", self.certificate.as_str()),
+        ];
+        access::secret(namespace, "s3-keys", &texts).await
+    }
+
+    /// The value of `objectStorage` for a server with TLS.
+    pub(super) fn object_storage(&self) -> Value {
+        json!({
+            "bucket": BUCKET, "endpoint": self.endpoint, "region": "us-east-1",
+            "credentialsSecretRef": {"name": "s3-keys"}, "caSecretRef": {"name": "s3-keys", "key": "ca.crt"},
+        })
+    }
+
+    /// The flags of `kubectl kvs` for a server with TLS.
+    pub(super) fn flags(&self) -> [&str; 8] {
+        ["--bucket", BUCKET, "--endpoint", &self.endpoint, "--secret", "s3-keys", "--ca-secret", "s3-keys"]
+    }
+
+    /// The file in which the server keeps an object.
+    pub(super) fn file(&self, key: &str) -> PathBuf {
+        self.directory.path().join("buckets").join(BUCKET).join(key)
+    }
+}
+
+/// Writes a self-signed certificate for `host` and its key. Returns the certificate.
+fn write_certificate(host: &str, directory: &Path) -> Result<String, Failure> {
+    let made = rcgen::generate_simple_self_signed([host.to_owned()]);
+    let made = made.map_err(|error| Failure::Unexpected(format!("creating a certificate: {error}")))?;
+    for (name, text) in [("server.pem", made.cert.pem()), ("server.key", made.signing_key.serialize_pem())] {
+        fs::write(directory.join(name), text).map_err(Failure::io("writing the S3 server's certificate"))?;
+    }
+    Ok(made.cert.pem())
+}
