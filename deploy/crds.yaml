@@ -112,6 +112,89 @@ spec:
                     required:
                     - name
                     type: object
+                  newest:
+                    description: |-
+                      If true, the path of persistentVolumeClaim or objectStorage is a directory that contains backups, and the
+                      newest complete one is restored.
+                    type: boolean
+                  objectStorage:
+                    description: |-
+                      The directory of a backup in a bucket. No KvsBackup is needed. Each file is verified against the checksums of
+                      the backup.
+                    properties:
+                      bucket:
+                        description: Name of an existing bucket, without s3://.
+                        maxLength: 255
+                        minLength: 1
+                        pattern: ^[a-zA-Z0-9][-._a-zA-Z0-9]*$
+                        type: string
+                      caSecretRef:
+                        description: The CA certificates (PEM) of an endpoint whose certificate no public CA has signed.
+                        properties:
+                          key:
+                            description: Key in the data of the Secret.
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[-._a-zA-Z0-9]+$
+                            type: string
+                          name:
+                            description: Name of the Secret.
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                            type: string
+                        required:
+                        - key
+                        - name
+                        type: object
+                      credentialsSecretRef:
+                        description: A Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and optionally AWS_SESSION_TOKEN.
+                        properties:
+                          name:
+                            description: Name of the Secret.
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                            type: string
+                        required:
+                        - name
+                        type: object
+                      endpoint:
+                        description: URL of the service, beginning with https:// or http://. Defaults to Amazon S3.
+                        maxLength: 300
+                        pattern: ^https?://[-._:a-zA-Z0-9\[\]]+(/[-._~/a-zA-Z0-9]*)?$
+                        type: string
+                      path:
+                        description: |-
+                          Directory in the bucket. In a target, and in a bootstrap with newest, it contains the backups and defaults to
+                          the name of the store. In any other bootstrap, it is the directory of one backup.
+                        maxLength: 300
+                        minLength: 1
+                        pattern: ^[-._a-zA-Z0-9]+(/[-._a-zA-Z0-9]+)*$
+                        type: string
+                        x-kubernetes-validations:
+                        - message: path must be a directory inside of the bucket, without '.' and '..'
+                          rule: '!self.matches(''(^|/)[.][.]?(/|$)'')'
+                      region:
+                        description: Region of the bucket. Defaults to us-east-1.
+                        maxLength: 64
+                        minLength: 1
+                        pattern: ^[-_a-zA-Z0-9]+$
+                        type: string
+                      serviceAccountName:
+                        description: |-
+                          A service account in the same namespace. The pod runs as this account, and uses the identity that the cloud
+                          provider gives it.
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - bucket
+                    type: object
+                    x-kubernetes-validations:
+                    - message: objectStorage must have either credentialsSecretRef or serviceAccountName
+                      rule: has(self.credentialsSecretRef) != has(self.serviceAccountName)
                   persistentVolumeClaim:
                     description: |-
                       The directory of a backup on a PVC in the same namespace. No KvsBackup is needed. Each file is verified against
@@ -140,8 +223,12 @@ spec:
                     type: object
                 type: object
                 x-kubernetes-validations:
-                - message: bootstrap must have either backupRef or persistentVolumeClaim
-                  rule: has(self.backupRef) != has(self.persistentVolumeClaim)
+                - message: bootstrap must have either backupRef or persistentVolumeClaim or objectStorage
+                  rule: '[has(self.backupRef), has(self.persistentVolumeClaim), has(self.objectStorage)].exists_one(isSet, isSet)'
+                - message: bootstrap.newest needs persistentVolumeClaim or objectStorage; backupRef names one backup
+                  rule: '!has(self.backupRef) || !has(self.newest) || !self.newest'
+                - message: set bootstrap.objectStorage.path to the directory of a backup, or set bootstrap.newest to true
+                  rule: '!has(self.objectStorage) || has(self.objectStorage.path) || (has(self.newest) && self.newest)'
               commonMetadata:
                 description: Labels and annotations of all objects that the operator creates for the store. A change restarts the server.
                 properties:
@@ -1108,16 +1195,94 @@ spec:
                     description: Name of the KvsBackup. Unset if spec.bootstrap names a directory.
                     type: string
                   claimName:
-                    description: Name of the PVC with the backup.
+                    description: Name of the PVC with the backup. Unset if the backup is in a bucket.
                     type: string
+                  newest:
+                    description: True if path contains several backups, and the newest one was restored.
+                    type: boolean
+                  objectStorage:
+                    description: The bucket with the backup.
+                    properties:
+                      bucket:
+                        description: Name of an existing bucket, without s3://.
+                        maxLength: 255
+                        minLength: 1
+                        pattern: ^[a-zA-Z0-9][-._a-zA-Z0-9]*$
+                        type: string
+                      caSecretRef:
+                        description: The CA certificates (PEM) of an endpoint whose certificate no public CA has signed.
+                        properties:
+                          key:
+                            description: Key in the data of the Secret.
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[-._a-zA-Z0-9]+$
+                            type: string
+                          name:
+                            description: Name of the Secret.
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                            type: string
+                        required:
+                        - key
+                        - name
+                        type: object
+                      credentialsSecretRef:
+                        description: A Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and optionally AWS_SESSION_TOKEN.
+                        properties:
+                          name:
+                            description: Name of the Secret.
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                            type: string
+                        required:
+                        - name
+                        type: object
+                      endpoint:
+                        description: URL of the service, beginning with https:// or http://. Defaults to Amazon S3.
+                        maxLength: 300
+                        pattern: ^https?://[-._:a-zA-Z0-9\[\]]+(/[-._~/a-zA-Z0-9]*)?$
+                        type: string
+                      path:
+                        description: |-
+                          Directory in the bucket. In a target, and in a bootstrap with newest, it contains the backups and defaults to
+                          the name of the store. In any other bootstrap, it is the directory of one backup.
+                        maxLength: 300
+                        minLength: 1
+                        pattern: ^[-._a-zA-Z0-9]+(/[-._a-zA-Z0-9]+)*$
+                        type: string
+                        x-kubernetes-validations:
+                        - message: path must be a directory inside of the bucket, without '.' and '..'
+                          rule: '!self.matches(''(^|/)[.][.]?(/|$)'')'
+                      region:
+                        description: Region of the bucket. Defaults to us-east-1.
+                        maxLength: 64
+                        minLength: 1
+                        pattern: ^[-_a-zA-Z0-9]+$
+                        type: string
+                      serviceAccountName:
+                        description: |-
+                          A service account in the same namespace. The pod runs as this account, and uses the identity that the cloud
+                          provider gives it.
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - bucket
+                    type: object
+                    x-kubernetes-validations:
+                    - message: objectStorage must have either credentialsSecretRef or serviceAccountName
+                      rule: has(self.credentialsSecretRef) != has(self.serviceAccountName)
                   path:
-                    description: Directory of the backup on the volume.
+                    description: Directory of the backup on the volume or in the bucket.
                     type: string
                   sha256:
                     description: Verified SHA-256 of the backup. Unset if spec.bootstrap names a directory.
                     type: string
                 required:
-                - claimName
                 - path
                 type: object
               selector:
@@ -1227,7 +1392,7 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: One backup of a KvsStore, made by a Job onto a volume of the same namespace.
+        description: One backup of a KvsStore, made by a Job onto a volume of the same namespace or into a bucket.
         properties:
           spec:
             description: Desired state of the KvsBackup.
@@ -1259,6 +1424,82 @@ spec:
               target:
                 description: Where the backup is written to.
                 properties:
+                  objectStorage:
+                    description: A bucket.
+                    properties:
+                      bucket:
+                        description: Name of an existing bucket, without s3://.
+                        maxLength: 255
+                        minLength: 1
+                        pattern: ^[a-zA-Z0-9][-._a-zA-Z0-9]*$
+                        type: string
+                      caSecretRef:
+                        description: The CA certificates (PEM) of an endpoint whose certificate no public CA has signed.
+                        properties:
+                          key:
+                            description: Key in the data of the Secret.
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[-._a-zA-Z0-9]+$
+                            type: string
+                          name:
+                            description: Name of the Secret.
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                            type: string
+                        required:
+                        - key
+                        - name
+                        type: object
+                      credentialsSecretRef:
+                        description: A Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and optionally AWS_SESSION_TOKEN.
+                        properties:
+                          name:
+                            description: Name of the Secret.
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                            type: string
+                        required:
+                        - name
+                        type: object
+                      endpoint:
+                        description: URL of the service, beginning with https:// or http://. Defaults to Amazon S3.
+                        maxLength: 300
+                        pattern: ^https?://[-._:a-zA-Z0-9\[\]]+(/[-._~/a-zA-Z0-9]*)?$
+                        type: string
+                      path:
+                        description: |-
+                          Directory in the bucket. In a target, and in a bootstrap with newest, it contains the backups and defaults to
+                          the name of the store. In any other bootstrap, it is the directory of one backup.
+                        maxLength: 300
+                        minLength: 1
+                        pattern: ^[-._a-zA-Z0-9]+(/[-._a-zA-Z0-9]+)*$
+                        type: string
+                        x-kubernetes-validations:
+                        - message: path must be a directory inside of the bucket, without '.' and '..'
+                          rule: '!self.matches(''(^|/)[.][.]?(/|$)'')'
+                      region:
+                        description: Region of the bucket. Defaults to us-east-1.
+                        maxLength: 64
+                        minLength: 1
+                        pattern: ^[-_a-zA-Z0-9]+$
+                        type: string
+                      serviceAccountName:
+                        description: |-
+                          A service account in the same namespace. The pod runs as this account, and uses the identity that the cloud
+                          provider gives it.
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - bucket
+                    type: object
+                    x-kubernetes-validations:
+                    - message: objectStorage must have either credentialsSecretRef or serviceAccountName
+                      rule: has(self.credentialsSecretRef) != has(self.serviceAccountName)
                   persistentVolumeClaim:
                     description: A PVC in the same namespace.
                     properties:
@@ -1282,9 +1523,10 @@ spec:
                     required:
                     - claimName
                     type: object
-                required:
-                - persistentVolumeClaim
                 type: object
+                x-kubernetes-validations:
+                - message: target must have either persistentVolumeClaim or objectStorage
+                  rule: has(self.persistentVolumeClaim) != has(self.objectStorage)
             required:
             - storeRef
             - target
@@ -1348,7 +1590,7 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               path:
-                description: Directory of the backup on the volume.
+                description: Directory of the backup on the volume or in the bucket.
                 type: string
               sequence:
                 description: The backup contains every write up to this sequence number of the store's log.
@@ -1419,6 +1661,9 @@ spec:
     - jsonPath: .status.lastSuccessfulTime
       name: Last Success
       type: date
+    - jsonPath: .status.conditions[?(@.type=="Healthy")].reason
+      name: Status
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -1456,9 +1701,9 @@ spec:
               schedule:
                 description: |-
                   Schedule in cron format: minute, hour, day of the month, month, day of the week. `0 2 * * *` runs every day at
-                  02:00.
+                  02:00. @hourly, @daily, @weekly, @monthly and @yearly are also accepted.
                 maxLength: 200
-                minLength: 9
+                minLength: 6
                 type: string
               storeRef:
                 description: The KvsStore to back up, in the same namespace. Its engine must be kvs.
@@ -1479,6 +1724,82 @@ spec:
               target:
                 description: Where the backups are written to. After a change, backups in the old place are kept.
                 properties:
+                  objectStorage:
+                    description: A bucket.
+                    properties:
+                      bucket:
+                        description: Name of an existing bucket, without s3://.
+                        maxLength: 255
+                        minLength: 1
+                        pattern: ^[a-zA-Z0-9][-._a-zA-Z0-9]*$
+                        type: string
+                      caSecretRef:
+                        description: The CA certificates (PEM) of an endpoint whose certificate no public CA has signed.
+                        properties:
+                          key:
+                            description: Key in the data of the Secret.
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[-._a-zA-Z0-9]+$
+                            type: string
+                          name:
+                            description: Name of the Secret.
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                            type: string
+                        required:
+                        - key
+                        - name
+                        type: object
+                      credentialsSecretRef:
+                        description: A Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and optionally AWS_SESSION_TOKEN.
+                        properties:
+                          name:
+                            description: Name of the Secret.
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                            type: string
+                        required:
+                        - name
+                        type: object
+                      endpoint:
+                        description: URL of the service, beginning with https:// or http://. Defaults to Amazon S3.
+                        maxLength: 300
+                        pattern: ^https?://[-._:a-zA-Z0-9\[\]]+(/[-._~/a-zA-Z0-9]*)?$
+                        type: string
+                      path:
+                        description: |-
+                          Directory in the bucket. In a target, and in a bootstrap with newest, it contains the backups and defaults to
+                          the name of the store. In any other bootstrap, it is the directory of one backup.
+                        maxLength: 300
+                        minLength: 1
+                        pattern: ^[-._a-zA-Z0-9]+(/[-._a-zA-Z0-9]+)*$
+                        type: string
+                        x-kubernetes-validations:
+                        - message: path must be a directory inside of the bucket, without '.' and '..'
+                          rule: '!self.matches(''(^|/)[.][.]?(/|$)'')'
+                      region:
+                        description: Region of the bucket. Defaults to us-east-1.
+                        maxLength: 64
+                        minLength: 1
+                        pattern: ^[-_a-zA-Z0-9]+$
+                        type: string
+                      serviceAccountName:
+                        description: |-
+                          A service account in the same namespace. The pod runs as this account, and uses the identity that the cloud
+                          provider gives it.
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - bucket
+                    type: object
+                    x-kubernetes-validations:
+                    - message: objectStorage must have either credentialsSecretRef or serviceAccountName
+                      rule: has(self.credentialsSecretRef) != has(self.serviceAccountName)
                   persistentVolumeClaim:
                     description: A PVC in the same namespace.
                     properties:
@@ -1502,9 +1823,10 @@ spec:
                     required:
                     - claimName
                     type: object
-                required:
-                - persistentVolumeClaim
                 type: object
+                x-kubernetes-validations:
+                - message: target must have either persistentVolumeClaim or objectStorage
+                  rule: has(self.persistentVolumeClaim) != has(self.objectStorage)
               timeZone:
                 default: UTC
                 description: Time zone of the schedule, for example Asia/Kolkata.
@@ -1525,7 +1847,8 @@ spec:
               conditions:
                 description: |-
                   Scheduled: the schedule is valid and not suspended. StoreReplaced: the schedule keeps backups of an earlier
-                  store with the same name and another storeId.
+                  store with the same name and another storeId. Healthy: nothing keeps the schedule from making backups, and
+                  its last backup did not fail.
                 items:
                   properties:
                     lastTransitionTime:

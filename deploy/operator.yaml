@@ -112,9 +112,10 @@ rules:
   - apiGroups: [kvs.aryavarth.io]
     resources: [kvsbackups/status, kvsbackupschedules/status]
     verbs: [patch]
+  # Deleted if a sidecar keeps the Job of a finished backup running.
   - apiGroups: [batch]
     resources: [jobs]
-    verbs: [get, list, watch, create, patch]
+    verbs: [get, list, watch, create, patch, delete]
   # Server-side apply needs patch, and create for a new object.
   - apiGroups: [""]
     resources: [configmaps, services, serviceaccounts]
@@ -139,7 +140,7 @@ rules:
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get, create]
-  # Deleted one after the other to replace the pods of a store with several members.
+  # Deleted one after the other to replace the pods of a store with several members, and after a backup to release its PVC.
   - apiGroups: [""]
     resources: [pods]
     verbs: [list, watch, delete]

@@ -1,6 +1,8 @@
 apiVersion: batch/v1
 kind: Job
 metadata:
+  annotations:
+    kvs.aryavarth.io/clean-up: 'true'
   labels:
     app.kubernetes.io/component: backup
     app.kubernetes.io/instance: orders
@@ -51,12 +53,7 @@ spec:
         image: localhost/aryavarth/kvs-server:0.1.0
         imagePullPolicy: IfNotPresent
         name: kvs-backup
-        resources:
-          limits:
-            memory: 256Mi
-          requests:
-            cpu: 100m
-            memory: 64Mi
+        resources: {}
         securityContext:
           allowPrivilegeEscalation: false
           capabilities:

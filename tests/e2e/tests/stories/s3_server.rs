@@ -55,7 +55,9 @@ impl S3Server {
         let mut certificate = String::new();
         if scheme == "https" {
             certificate = write_certificate(host, directory.path())?;
-            program = program.args(["--cert", "server.pem", "--key", "server.key"]);
+            // The paths must be absolute, because the server changes its working directory.
+            let (chain, key) = (directory.path().join("server.pem"), directory.path().join("server.key"));
+            program = program.args([Path::new("--cert"), &chain, Path::new("--key"), &key]);
         }
         let process = program.args(["posix", "buckets"]).start()?;
         let connect = async || TcpStream::connect(&address).await.map_err(|error| NotYet(error.to_string()));
