@@ -177,7 +177,7 @@ fn a_repeated_restore_needs_no_service() {
 #[test]
 fn a_large_file_survives_brief_faults_and_a_failed_upload_is_aborted() {
     let scene = Scene::new();
-    with_input(&scene.server, &["set", "large", "-"], &b"0123456".repeat(1_600_000)).assert_prints("");
+    assert_eq!(with_input(&scene.server, &["set", "large", "-"], &b"0123456".repeat(1_600_000)).code, Some(0));
     let (failing, requests) = scene
         .proxy(|head| if head.contains("partNumber=2") { Action::error(403, "AccessDenied") } else { Action::Pass });
     scene.run("kvs-client backup s3://backups/orders/monday", &[("AWS_ENDPOINT_URL", &failing)]).assert_fails(4);

@@ -21,6 +21,8 @@ pub(super) fn of_response(host: &str, response: &Parts, body: &[u8]) -> Option<H
     let code = element(&body, "Code");
     let cause = match (response.status.as_u16(), code.unwrap_or_default()) {
         (_, "NoSuchBucket" | "ContainerNotFound") => Some(Cause::BucketNotFound),
+        // versitygw reports an unknown access key with the status 404.
+        (_, "XAdminUserNotFound") => Some(Cause::AccessDenied),
         (404, _) => return None,
         (_, "QuotaExceeded") => None,
         (401 | 403, _) | (_, "ExpiredToken" | "InvalidToken" | "InvalidAccessKeyId") => Some(Cause::AccessDenied),
