@@ -128,7 +128,7 @@ mod tests {
     fn the_advised_commands_convert_lines_and_arrays() {
         for object in [r#"{"key":"k","value":"5","note":1}"#, r#"{"Key":"k","Value":"5"}"#, r#"{"key":"k","value":5}"#]
         {
-            let message = parse(object.as_bytes()).err().expect("the object is refused");
+            let message = parse(object.as_bytes()).unwrap_err();
             let command = message.split('`').find(|part| part.starts_with("jq ")).unwrap();
             for file in [object.to_owned(), format!("[{object}]")] {
                 let line = format!("echo '{file}' | {command}");
