@@ -44,6 +44,7 @@ pub(crate) async fn run(session: &mut Session, flags: BackupFlags, output: Outpu
 /// Downloads a backup or finds an existing one. Then removes the older backups that `--remove` names.
 async fn make(session: &mut Session, flags: &BackupFlags) -> Result<CompletedBackup, Error> {
     let location = &Location::parse(&flags.directory)?;
+    flags.remove.iter().try_for_each(|name| existing::check_name(location, name))?;
     match location {
         Location::Local(path) if flags.parents => directory::make_parents(path)?,
         Location::Remote(object) if object.key.is_empty() => {

@@ -154,6 +154,22 @@ fn the_newest_backup_is_the_one_that_was_completed_last() {
     fs::File::open(scene.s3.file("b.sha256")).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
     fs::remove_file(scene.s3.file("c.sha256")).unwrap();
     assert_eq!(scene.listed("s3://backups"), ["b", "a"]);
+
+    // Within one second, the backup with the later write is the newer one.
+    scene.server.run(["set", "day", "tuesday"]).assert_prints("");
+    scene.backup("s3://backups/0", &[]);
+    fs::File::open(scene.s3.file("0.sha256")).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
+    assert_eq!(scene.listed("s3://backups"), ["b", "0", "a"]);
+}
+
+#[test]
+fn a_misplaced_url_is_refused_before_anything_is_written() {
+    let scene = Scene::new();
+    for line in ["kvs-server backup --to s3://backups/a", "kvs-server repair --to s3://backups/a"] {
+        scene.run(line, &[]).assert_fails_naming(2, &["kvs-client backup URL"]);
+    }
+    scene.run("kvs-client backup s3://backups/b --remove s3://backups/a", &[]).assert_fails(2);
+    assert!(scene.listed("s3://backups").is_empty());
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use std::io::{self, ErrorKind};
 use std::time::SystemTime;
 
-use kvs_protocol::backup_record::CHECKSUMS_SUFFIX;
+use kvs_protocol::backup_record::{CHECKSUMS_SUFFIX, MAX_CHECKSUMS_BYTES};
 
 use crate::bucket::Entry;
 use crate::location::Location;
@@ -27,12 +27,23 @@ pub struct Backup {
     pub bytes: u64,
 }
 
-/// The complete backups in `directory` and in up to `depth` levels of subdirectories, oldest first. Backups of the
-/// same time are sorted by path.
+/// The complete backups in `directory` and in up to `depth` levels of subdirectories, oldest first. S3 reports times
+/// in whole seconds, so backups of the same time are sorted by their last write, and then by path.
 pub fn find(directory: &Location, depth: u32) -> io::Result<Vec<Backup>> {
     let mut backups = among(directory, &directory.list()?, depth)?;
-    backups.sort_by(|one, other| (one.completed, &one.path).cmp(&(other.completed, &other.path)));
+    backups.sort_by_key(|backup| backup.completed);
+    for tied in backups.chunk_by_mut(|one, other| one.completed == other.completed) {
+        if tied.len() > 1 {
+            tied.sort_by_cached_key(|backup| (last_sequence(&backup.location), backup.path.clone()));
+        }
+    }
     Ok(backups)
+}
+
+/// The sequence number of the last write in a backup; `None` if its file list can't be read.
+fn last_sequence(backup: &Location) -> Option<u64> {
+    let list = backup.join(LIST_NAME).read(MAX_CHECKSUMS_BYTES).ok()?;
+    String::from_utf8_lossy(&list).split_once("\"last\":")?.1.split(',').next()?.parse().ok()
 }
 
 fn among(directory: &Location, entries: &[Entry], depth: u32) -> io::Result<Vec<Backup>> {

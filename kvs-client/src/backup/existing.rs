@@ -86,12 +86,18 @@ pub(super) fn report(location: &Location) -> Result<BackupReport, Error> {
     })
 }
 
-/// Deletes the backup `name` and its checksum file from the parent directory of the backup `new`. A missing backup is
-/// not an error.
-pub(super) fn remove(new: &Location, name: &str) -> Result<(), Error> {
+/// Refuses a name for `--remove` that is not that of another directory beside the backup `new`.
+pub(super) fn check_name(new: &Location, name: &str) -> Result<(), Error> {
     if !is_plain_name(name) || new.name() == name {
         return Err(Error::Usage(format!("--remove {name}: expected the name of another directory beside the backup")));
     }
+    Ok(())
+}
+
+/// Deletes the backup `name` and its checksum file from the parent directory of the backup `new`. A missing backup is
+/// not an error.
+pub(super) fn remove(new: &Location, name: &str) -> Result<(), Error> {
+    check_name(new, name)?;
     let old = new.parent().join(name);
     if exists(&old)? && !is_backup(&old)? {
         return Err(Error::Data(format!("--remove {name}: {old} is not a backup, and was not changed")));

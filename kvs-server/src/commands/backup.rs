@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use clap::Args;
 use kvs_engine::{KvStore, KvsEngine as _, Options};
 
-use super::data_dir::{DataDirArguments, require_kvs, suggest_client};
+use super::data_dir::{DataDirArguments, local_directory, require_kvs, suggest_client};
 use super::result::{Verdict, succeed, to_json};
 use crate::data_dir::identity::IDENTITY_NAME;
 use crate::error::ServerError;
@@ -20,7 +20,7 @@ pub struct Backup {
 
     /// The directory of the backup, which must be empty or missing. On file systems with reflinks, the backup shares
     /// its blocks with the store
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", value_parser = local_directory())]
     to: PathBuf,
 
     /// Create hard links instead of copies, if the backup is on the same file system. Changing a linked file of the

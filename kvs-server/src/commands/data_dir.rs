@@ -132,6 +132,18 @@ pub(super) fn suggest_client(error: ServerError, command: Option<&'static str>) 
     }
 }
 
+/// Parses the path of a directory that a command creates. A URL would become a local directory such as `s3:`.
+pub(super) fn local_directory() -> impl clap::builder::TypedValueParser<Value = PathBuf> {
+    use clap::builder::TypedValueParser as _;
+    clap::builder::PathBufValueParser::new().try_map(|path| {
+        if path.to_string_lossy().contains("://") {
+            Err("expected a directory; `kvs-client backup URL` backs up a running store into a bucket")
+        } else {
+            Ok(path)
+        }
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

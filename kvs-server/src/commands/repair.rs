@@ -9,7 +9,7 @@ use clap::Args;
 use kvs_engine::repair::{Loss, Plan, Repaired, Then};
 use kvs_protocol::termination::TERMINATION_MESSAGE_LIMIT_BYTES;
 
-use super::data_dir::{DataDirArguments, MEMBER_REMEDY, require_kvs};
+use super::data_dir::{DataDirArguments, MEMBER_REMEDY, local_directory, require_kvs};
 use super::result::{Verdict, stdout_error, to_json};
 use crate::data_dir::replaced::{finish_interrupted, replace};
 use crate::error::ServerError;
@@ -25,7 +25,7 @@ pub struct Repair {
     dry_run: bool,
 
     /// Save the intact data into this directory, which must be empty or missing
-    #[arg(long, value_name = "DIR", conflicts_with = "dry_run")]
+    #[arg(long, value_name = "DIR", value_parser = local_directory(), conflicts_with = "dry_run")]
     to: Option<PathBuf>,
 
     /// Replace the damaged data directory by one with the intact data, and keep the damaged one as DIR.damaged

@@ -20,6 +20,11 @@ pub(super) fn read(backup: &Location, sha256: Option<&str>) -> Result<Checksums,
     let text = match if_exists(path.read(MAX_CHECKSUMS_BYTES)).map_err(failed("cannot read", &path.shown()))? {
         Some(text) => text,
         None if sha256.is_none() && matches!(backup, Location::Local(_)) => return Ok(Checksums::default()),
+        None if sha256.is_none() => {
+            let cause = "missing, so no complete backup has this name; `kvs-client backups` lists them, and --newest \
+                         picks one in a directory";
+            return Err(damaged(&path, cause));
+        }
         None => return Err(damaged(&path, "the checksums of the backup are missing")),
     };
     let found = to_hex(&digest(&text));
