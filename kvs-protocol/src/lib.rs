@@ -31,6 +31,7 @@ mod frame;
 pub mod limits;
 pub mod metric;
 pub mod names;
+mod pattern;
 mod request;
 pub mod resp;
 mod response;

@@ -3,7 +3,7 @@
 use super::name::VerbName;
 use super::token::Token;
 use super::update::{Condition, Expected, Update};
-use crate::resp::Pattern;
+use crate::pattern::Pattern;
 
 /// The operation that a client requests. Keys and values are bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -136,7 +136,7 @@ fn number(bytes: &[u8], at: usize, mark: char, wrong: ProtocolError) -> Result<O
 
 /// The words of a complete command.
 #[derive(Debug, Clone)]
-pub(super) struct Words<'a> {
+pub struct Words<'a> {
     bytes: &'a [u8],
     /// The position of the next word.
     at: usize,
@@ -166,8 +166,15 @@ impl<'a> Words<'a> {
     }
 
     /// The number of words that are left.
-    pub(super) fn left(&self) -> usize {
+    #[must_use]
+    pub fn left(&self) -> usize {
         self.left
+    }
+
+    /// The size of the whole command in RESP, in bytes.
+    #[must_use]
+    pub fn command_bytes(&self) -> usize {
+        self.bytes.len()
     }
 
     /// The position of the next word.

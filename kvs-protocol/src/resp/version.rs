@@ -18,7 +18,9 @@ pub enum Version {
 
 impl Version {
     /// The protocol version number that the response to `HELLO` reports.
-    pub(super) const fn number(self) -> u64 {
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn number(self) -> u64 {
         match self {
             Self::Two => 2,
             Self::Three => 3,
@@ -26,7 +28,8 @@ impl Version {
     }
 
     /// Writes a null.
-    pub(super) fn write_null(self, out: &mut Vec<u8>) {
+    #[doc(hidden)]
+    pub fn write_null(self, out: &mut Vec<u8>) {
         out.extend_from_slice(match self {
             Self::Two => b"$-1\r\n",
             Self::Three => b"_\r\n",

@@ -4,10 +4,10 @@
 //! as unknown.
 
 use super::decoded::{DecodeResult, Decoded, What, invalid, local, quoted};
-use super::frame::Words;
 use super::reply::Reply;
 use super::unsupported::{self, Missing};
-use super::write::{write_list, write_word};
+use crate::resp::frame::Words;
+use crate::resp::write::{write_list, write_word};
 
 /// The subcommands of one command.
 pub(super) struct Subcommands {

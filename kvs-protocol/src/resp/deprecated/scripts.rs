@@ -13,14 +13,14 @@ use super::decoded::{
     DecodeResult, ask, integer, invalid, local, lower, pattern, steps, transaction, unsupported, update,
 };
 use super::expiry::CHANGED;
-use super::frame::Words;
 use super::reply::Reply;
 use super::subcommands::SCRIPT;
 use super::unsupported::Missing;
-use super::write::{write_array, write_bulk, write_integer};
 use crate::error_code::ErrorCode;
 use crate::limits::MAX_BATCH_CHANGES;
 use crate::request::{Action, Expected, Expiry, ExpiryCondition, Verb};
+use crate::resp::frame::Words;
+use crate::resp::write::{write_array, write_bulk, write_integer};
 use crate::response::WireError;
 
 /// The error message for a script that the server does not recognize.

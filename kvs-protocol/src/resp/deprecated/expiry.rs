@@ -4,9 +4,9 @@
 
 use super::clock::Clock;
 use super::decoded::{DecodeResult, ask, integer, invalid, quoted, steps, update};
-use super::frame::Words;
 use super::reply::Reply;
 use crate::request::{Action, Condition, Expected, Expiry, ExpiryCondition, Verb};
+use crate::resp::frame::Words;
 use crate::response::WireError;
 
 /// Replies with 1 if the expiry was changed, and 0 otherwise.

@@ -10,11 +10,11 @@ use super::clients::{Client, Names};
 use super::errors::{write_auth_error, write_error, write_error_line};
 use super::hello::write_greeting;
 use super::info::{info_text, keyspace};
-use super::pattern::Pattern;
 use super::reply::{Reply, Steps};
-use super::version::Version;
-use super::write::{write_array, write_bulk, write_integer, write_list, write_word};
 use crate::error_code::ErrorCode;
+use crate::pattern::Pattern;
+use crate::resp::version::Version;
+use crate::resp::write::{write_array, write_bulk, write_integer, write_list, write_word};
 use crate::response::{Answer, Page, WireError};
 
 /// Encodes the responses of one connection.

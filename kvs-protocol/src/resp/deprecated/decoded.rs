@@ -1,11 +1,11 @@
 //! Defines the result of decoding one command, and the constructors and argument parsers that all commands share.
 
-use super::frame::Words;
-use super::pattern::{MAX_PATTERN_BYTES, Pattern};
 use super::reply::{Reply, Steps};
 use super::unsupported::Missing;
 use crate::error_code::ErrorCode;
+use crate::pattern::{MAX_PATTERN_BYTES, Pattern};
 use crate::request::{Action, Expected, Update, Verb};
+use crate::resp::frame::Words;
 use crate::response::WireError;
 
 /// An error message quotes at most this many bytes of an unknown word.

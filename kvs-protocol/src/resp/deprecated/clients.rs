@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Instant;
 
-use super::version::Version;
+use crate::resp::version::Version;
 
 /// The open connections, keyed by connection number.
 #[derive(Debug, Default)]

@@ -5,16 +5,16 @@ use super::decoded::{
     DecodeResult, Decoded, Each, QUOTED_BYTES, What, ask, integer, invalid, local, lower, number, pattern, per_key,
     quoted, signed,
 };
-use super::frame::Words;
-use super::pattern::Pattern;
 use super::reply::Reply;
 use super::subcommands::{MEMORY, OBJECT};
 use super::unsupported::Missing;
-use super::write::write_bulk;
 use super::{expiry, hello, scripts, unsupported, update};
 use crate::error_code::ErrorCode;
 use crate::limits::{MAX_BATCH_CHANGES, MAX_PAGE_ENTRIES};
+use crate::pattern::Pattern;
 use crate::request::{Action, Change, Condition, Verb};
+use crate::resp::frame::Words;
+use crate::resp::write::write_bulk;
 use crate::response::WireError;
 
 /// Default number of entries in a page of SCAN, as in Redis.

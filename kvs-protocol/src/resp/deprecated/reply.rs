@@ -2,8 +2,8 @@
 //! encode the response.
 
 use super::clock::Clock;
-use super::pattern::Pattern;
-use super::version::Version;
+use crate::pattern::Pattern;
+use crate::resp::version::Version;
 use crate::response::WireError;
 
 /// The format of the response to one request.

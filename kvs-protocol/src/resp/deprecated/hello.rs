@@ -3,16 +3,16 @@
 
 use super::command::{COMMANDS, CommandInfo};
 use super::decoded::{DecodeResult, Decoded, ask, invalid, local, lower, number, quoted, signed, unsupported};
-use super::frame::Words;
 use super::info::REDIS_VERSION;
-use super::pattern::Pattern;
 use super::reply::Reply;
 use super::subcommands::{CLIENT, COMMAND, CONFIG};
 use super::unsupported::Missing;
-use super::version::Version;
-use super::write::{write_array, write_bulk, write_integer, write_list, write_map, write_set, write_word};
 use crate::error_code::ErrorCode;
+use crate::pattern::Pattern;
 use crate::request::{Token, Verb};
+use crate::resp::frame::Words;
+use crate::resp::version::Version;
+use crate::resp::write::{write_array, write_bulk, write_integer, write_list, write_map, write_set, write_word};
 use crate::response::WireError;
 
 /// The longest name of a connection, in bytes.

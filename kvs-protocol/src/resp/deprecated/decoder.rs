@@ -8,12 +8,12 @@ use std::sync::Arc;
 
 use super::clients::Client;
 use super::decoded::{Decoded, PerKey, What, invalid};
-use super::frame::{ProtocolError, Scanner, Words};
-use super::inline::{self, Encoded};
 use super::read;
 use super::reply::Reply;
 use super::transaction::Queue;
 use crate::request::Verb;
+use crate::resp::frame::{ProtocolError, Scanner, Words};
+use crate::resp::inline::{self, Encoded};
 
 /// Decodes the requests of one connection.
 #[derive(Debug)]

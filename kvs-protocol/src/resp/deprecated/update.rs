@@ -1,9 +1,9 @@
 //! Decodes the read-modify-write commands: INCR and its variants, APPEND, SETNX, GETSET and MSETNX.
 
 use super::decoded::{DecodeResult, ask, integer, invalid, transaction, update};
-use super::frame::Words;
 use super::reply::Reply;
 use crate::request::{Action, Change, Condition, Expected, Verb};
+use crate::resp::frame::Words;
 
 /// The longest decimal number to add, in bytes. Every number that can be added exactly is shorter.
 const MAX_DECIMAL_BYTES: usize = 64;
