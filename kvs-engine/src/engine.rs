@@ -11,10 +11,12 @@
 use std::path::PathBuf;
 
 use crate::completion::Completion;
+use crate::database::{DatabaseStats, split, stored_key};
 use crate::error::{Error, Result};
 use crate::limits::{CLEAR_BATCH_KEYS, MAX_PAGE_BYTES, MAX_PAGE_KEYS};
 use crate::maintenance::backup::Backup;
 use crate::operation::{Action, Condition, Expected, Expiry, Mutation, Operation, Outcome};
+use crate::program::Program;
 use crate::scan::{Entry, Page, Scan};
 use crate::stats::Stats;
 use crate::storage::Storage;
@@ -46,6 +48,14 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     /// after the last operation.
     fn enqueue(&self, operation: Operation, completion: Completion) {
         self.submit(operation, completion);
+    }
+
+    /// Runs a program as one atomic step, in order with the operations of this thread. Call [`kick`](Self::kick)
+    /// afterwards, as after [`enqueue`](Self::enqueue).
+    #[doc(hidden)]
+    fn run(&self, program: Box<dyn Program>, completion: Completion) {
+        let (operation, convert) = program.to_operation();
+        self.enqueue(operation, Completion::call(move |result| completion.complete(convert(result))));
     }
 
     /// Makes the engine write and fsync the [enqueued](Self::enqueue) operations. Does not wait for the fsync.
@@ -120,6 +130,38 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     fn count(&self) -> Result<u64> {
         let scan = Scan { values: false, max_keys: MAX_PAGE_KEYS, max_bytes: MAX_PAGE_BYTES, ..Scan::default() };
         Entries::new(self.clone(), scan).try_fold(0, |keys, entry| entry.map(|_| keys + 1))
+    }
+
+    /// Like [`scan`](Self::scan), for the keys of one [database](crate::database). The prefix and the entries have the
+    /// keys as that database's clients see them.
+    ///
+    /// # Errors
+    /// As [`scan`](Self::scan).
+    #[doc(hidden)]
+    fn scan_database(&self, database: u8, scan: &Scan) -> Result<Page> {
+        let mut page = self.scan(&Scan { prefix: stored_key(database, &scan.prefix).into_owned(), ..scan.clone() })?;
+        page.entries.retain(|entry| split(&entry.key).0 == database);
+        page.entries.iter_mut().for_each(|entry| drop(entry.key.drain(..stored_key(database, b"").len())));
+        Ok(page)
+    }
+
+    /// Like [`count`](Self::count), for the keys of one [database](crate::database).
+    ///
+    /// # Errors
+    /// As [`scan`](Self::scan).
+    #[doc(hidden)]
+    fn count_database(&self, database: u8) -> Result<u64> {
+        let prefix = stored_key(database, b"").into_owned();
+        let scan = Scan { prefix, values: false, max_keys: MAX_PAGE_KEYS, max_bytes: MAX_PAGE_BYTES, after: None };
+        let count = |keys, entry: Result<Entry>| Ok(keys + u64::from(split(&entry?.key).0 == database));
+        Entries::new(self.clone(), scan).try_fold(0, count)
+    }
+
+    /// The statistics of each [database](crate::database) that has keys, from this process alone and without waiting
+    /// for an fsync or a leader. `None` if the engine would have to read all keys.
+    #[doc(hidden)]
+    fn database_stats(&self) -> Option<Vec<DatabaseStats>> {
+        None
     }
 
     /// Removes all keys. Under every sync policy, the removal is durable when this method returns.

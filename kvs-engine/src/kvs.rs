@@ -7,7 +7,7 @@
 //! |---|---|
 //! | [`read`] | finds a key in the [`index`], reads its [`record`] from the [log](crate::log) and verifies it |
 //! | [`mutate`] | locks the key's shard, appends a record and points the index at it |
-//! | [`update`] | applies operations that depend on the current values |
+//! | [`update`] | runs programs, and operations that depend on the current values, under [`key_locks`] |
 //! | [`expiry`] | removes expired keys |
 //! | [`compaction`] | rewrites the segments with the most reclaimable space |
 //! | [`checkpoint`] | writes the index to disk, so that [`open`] reads only the end of the log |
@@ -21,6 +21,7 @@ mod compaction;
 mod core;
 mod expiry;
 pub(crate) mod index;
+mod key_locks;
 mod location;
 mod mutate;
 mod open;

@@ -28,9 +28,10 @@
 
 mod clock;
 mod completion;
-mod decide;
-mod decimal;
+#[doc(hidden)]
+pub mod database;
 mod directory;
+mod draft;
 mod engine;
 mod error;
 mod kvs;
@@ -43,6 +44,7 @@ mod operation;
 mod options;
 mod parallel;
 mod prefetch;
+mod program;
 mod scan;
 #[cfg(feature = "sled")]
 mod sled;
@@ -58,6 +60,8 @@ mod threads;
 
 pub use clock::Clock;
 pub use completion::{Complete, Completion};
+#[doc(hidden)]
+pub use draft::{Change, Draft, Effects, Held, Source, version_of};
 pub use engine::{Entries, KvsEngine};
 pub use error::{Error, Result};
 pub use kvs::KvStore;
@@ -67,6 +71,8 @@ pub use maintenance::{backup, dump, repair, verify};
 pub use memory::MemoryEngine;
 pub use operation::{Action, Condition, Expected, Expiry, ExpiryCondition, Mutation, Operation, Outcome};
 pub use options::{Options, RemoveExpired, SyncPolicy};
+#[doc(hidden)]
+pub use program::{Conversion, Program};
 pub use scan::{Cursor, Entry, Page, Scan};
 #[cfg(feature = "sled")]
 pub use sled::SledEngine;

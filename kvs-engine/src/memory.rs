@@ -5,11 +5,12 @@ use std::ops::Bound;
 
 use crate::clock::Clock;
 use crate::completion::Completion;
-use crate::decide::{Draft, Held, version_of};
+use crate::draft::{Draft, Held, version_of};
 use crate::engine::KvsEngine;
 use crate::error::{Error, Result};
 use crate::limits::Limits;
 use crate::operation::{Operation, Outcome};
+use crate::program::Program;
 use crate::scan::{Page, PageBuilder, Scan};
 use crate::stats::Stats;
 use crate::sync::{Arc, Lock as _, Mutex, MutexGuard};
@@ -59,13 +60,13 @@ impl MemoryEngine {
         Some(self.state()).filter(|state| !state.closed).ok_or(Error::Closed)
     }
 
-    fn apply(&self, operation: Operation) -> Result<Outcome> {
-        self.limits.check_operation(&operation)?;
+    /// Calls `act` with a draft, and stores the draft's changes.
+    fn run_round(&self, act: impl FnOnce(&mut Draft<'_>) -> Result<Outcome>) -> Result<Outcome> {
         let mut state = self.open_state()?;
-        let mut draft = Draft::new(self.limits, self.clock.now());
-        operation.keys().into_iter().for_each(|key| draft.add(key, state.entries.get(key).cloned()));
-        let result = draft.apply(operation);
-        for (key, held) in draft.changes() {
+        let mut source = |key: &[u8], wants_value| Ok(state.entries.get(key).map(|held| held.copy(wants_value)));
+        let mut draft = Draft::new(&mut source, self.limits, self.clock.now());
+        let result = act(&mut draft);
+        for (key, held) in draft.finish()?.changes {
             state.has_expiry |= held.as_ref().is_some_and(|held| held.expires_at.is_some());
             match held {
                 Some(held) => state.entries.insert(key, held),
@@ -80,7 +81,12 @@ impl KvsEngine for MemoryEngine {
     const NAME: &'static str = "memory";
 
     fn submit(&self, operation: Operation, completion: Completion) {
-        completion.complete(self.apply(operation));
+        let checked = self.limits.check_operation(&operation);
+        completion.complete(checked.and_then(|()| self.run_round(|draft| draft.apply(operation))));
+    }
+
+    fn run(&self, program: Box<dyn Program>, completion: Completion) {
+        completion.complete(self.run_round(|draft| program.run(draft)));
     }
 
     fn show_values(&self, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) {

@@ -38,13 +38,14 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
 use std::thread::{self, JoinHandle};
 
 use crate::completion::Completion;
-use crate::decide::version_of;
 use crate::directory::{existing_or_new, lock_to_write};
+use crate::draft::version_of;
 use crate::engine::KvsEngine;
 use crate::error::{Error, Result};
 use crate::limits::Limits;
-use crate::operation::Operation;
+use crate::operation::{Operation, Outcome};
 use crate::options::Options;
+use crate::program::Program;
 use crate::scan::{Page, Scan};
 use crate::stats::Stats;
 use crate::storage::{RealStorage, Storage as _, length_by_name};
@@ -146,14 +147,14 @@ impl KvsEngine for SledEngine {
     const NAME: &'static str = "sled";
 
     fn submit(&self, operation: Operation, completion: Completion) {
-        let mut completion = Some(completion);
-        let checked = self.inner.limits.check_operation(&operation);
-        let result = checked
-            .and_then(|()| self.inner.database().as_ref().ok_or(Error::Closed)?.apply(operation, &mut completion));
-        // The completion runs the caller's code, so no lock may be held here.
-        if let (Some(completion), Some(result)) = (completion, result.transpose()) {
-            completion.complete(result);
+        match self.inner.limits.check_operation(&operation) {
+            Ok(()) => self.inner.respond(completion, |database, completion| database.apply(operation, completion)),
+            Err(error) => completion.complete(Err(error)),
         }
+    }
+
+    fn run(&self, program: Box<dyn Program>, completion: Completion) {
+        self.inner.respond(completion, |database, completion| database.run(&*program, completion));
     }
 
     fn show_values(&self, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) {
@@ -233,6 +234,20 @@ impl Inner {
     /// else [`Error::Closed`].
     fn while_open<T>(&self, work: impl FnOnce(&Database) -> Result<T>) -> Result<T> {
         self.database().as_ref().map_or_else(|| self.queue.check().and(Err(Error::Closed)), work)
+    }
+
+    /// Runs a request, which either returns its result or takes the completion.
+    fn respond(
+        &self,
+        completion: Completion,
+        request: impl FnOnce(&Database, &mut Option<Completion>) -> Result<Option<Outcome>>,
+    ) {
+        let mut completion = Some(completion);
+        let result = self.database().as_ref().map_or(Err(Error::Closed), |database| request(database, &mut completion));
+        // The completion runs the caller's code, so no lock may be held here.
+        if let (Some(completion), Some(result)) = (completion, result.transpose()) {
+            completion.complete(result);
+        }
     }
 
     /// Refuses further operations, waits for the last commit, and releases sled and the directory lock.

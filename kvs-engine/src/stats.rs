@@ -99,6 +99,10 @@ pub trait Observer: Send + Sync + 'static {
     /// The leader of a replicated store has committed and applied a log entry, `took` after it proposed the entry.
     #[doc(hidden)]
     fn replicated(&self, _took: Duration) {}
+
+    /// The engine has removed this many expired keys.
+    #[doc(hidden)]
+    fn expired(&self, _keys: u64) {}
 }
 
 impl std::fmt::Debug for dyn Observer {

@@ -49,13 +49,12 @@ impl<'a> EncodedBatch<'a> {
     }
 }
 
-/// Looks up the keys, which must be distinct, and locks their shards in ascending order. Also reads the keys' values if
-/// `wants_values` is set. The lookup results stay valid while the locks are held.
+/// Looks up the keys, which must be distinct, and locks their shards in ascending order. The lookup results stay valid
+/// while the locks are held.
 pub(super) fn find_and_lock_all<'a>(
     reader: &'a Reader,
     keys: &[&[u8]],
     hashes: &[KeyHash],
-    wants_values: bool,
 ) -> Result<(Vec<Found>, Shards<'a>)> {
     let mut numbers: Vec<usize> = hashes.iter().map(|hash| hash.shard).collect();
     numbers.sort_unstable();
@@ -64,7 +63,7 @@ pub(super) fn find_and_lock_all<'a>(
     loop {
         for ((found, key), hash) in found.iter_mut().zip(keys).zip(hashes) {
             if found.is_none() {
-                *found = Some(reader.find(*hash, key, wants_values)?);
+                *found = Some(reader.find(*hash, key, false)?);
             }
         }
         let shards: Shards<'_> = numbers.iter().map(|number| (*number, reader.index.lock_shard(*number))).collect();

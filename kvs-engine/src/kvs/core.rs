@@ -12,6 +12,7 @@ use super::checkpoint::scheduler::CheckpointScheduler;
 use super::compaction::Compactor;
 use super::compaction::trigger::backlog_bytes;
 use super::expiry::ExpiryRemover;
+use super::key_locks::KeyLocks;
 use super::mutate::{PENDING, Writer};
 use super::read::Reader;
 use super::response::{StoreLog, respond_when_visible, wait, wait_until_visible};
@@ -70,14 +71,19 @@ impl Core {
         let reader = Reader { index: Arc::clone(&index), log: Arc::clone(&log), clock: options.clock.clone() };
         let writer = Arc::new(Writer {
             reader: reader.clone(),
+            key_locks: KeyLocks::new(),
             usage: Arc::clone(&usage),
             checkpoints: Arc::clone(&scheduler),
             background: Arc::clone(&background),
             #[cfg(test)]
             fault: false.into(),
         });
-        let updater =
-            Updater { writer: Arc::clone(&writer), limits: options.limits, is_read_only: access == Access::Read };
+        let updater = Updater {
+            writer: Arc::clone(&writer),
+            limits: options.limits,
+            observer: options.observer.clone(),
+            is_read_only: access == Access::Read,
+        };
         let remover = ExpiryRemover {
             reader: reader.clone(),
             updater: updater.clone(),

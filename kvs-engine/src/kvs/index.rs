@@ -24,7 +24,7 @@ pub(crate) const SHARDS: usize = if cfg!(shuttle) { 4 } else { 256 };
 
 /// The index of a store.
 pub(crate) struct Index {
-    /// The shards. A shard's lock is taken before every other lock, and several shards are
+    /// The shards. A shard's lock is taken after the key locks and before every other lock, and several shards are
     /// locked in ascending order. The lock is never held while reading from the disk. But an append may hold the lock
     /// while it waits for room in the commit queue, or for the next segment.
     shards: Box<[Mutex<Shard>]>,

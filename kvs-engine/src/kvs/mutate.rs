@@ -1,5 +1,6 @@
-//! `Writer` applies sets, removals and batches. It looks up each key, locks the key's shard, appends a record and
-//! points the index at that record. The response waits until the record is durable; the caller requests the commit.
+//! `Writer` applies sets, removals and batches. It locks and looks up each key, locks the key's shard, appends a
+//! record and points the index at that record. The response waits until the record is durable; the caller requests the
+//! commit.
 //!
 //! Invariants:
 //! * the append and the index update happen under the shard's lock, before another thread can see the key;
@@ -12,6 +13,7 @@ use super::background::Background;
 use super::batch::{EncodedBatch, Shards, find_and_lock_all, last_of_each_key};
 use super::checkpoint::scheduler::CheckpointScheduler;
 use super::index::{KeyHash, Shard};
+use super::key_locks::{KeyGuard, KeyLocks};
 use super::location::Location;
 use super::read::{Found, Reader};
 use super::record::{self, Write};
@@ -31,13 +33,14 @@ const APPEND_AND_INDEX: &str = "appending a record and updating the index";
 /// completion is never missing.
 pub(super) const PENDING: &str = "the response is still pending";
 
-/// The result of looking up a key, with the shard lock that keeps the result valid.
-type Locked<'a> = (Found, MutexGuard<'a, Shard>);
+/// The result of looking up a key, with the locks that keep the result valid.
+type Locked<'a> = (Found, MutexGuard<'a, Shard>, KeyGuard<'a>);
 
 /// Write access to the keys of a store. A method takes the completion out of its `Option` only on success. After an
 /// error, the caller passes the completion to [`refuse`](Self::refuse).
 pub(super) struct Writer {
     pub(super) reader: Reader,
+    pub(super) key_locks: KeyLocks,
     pub(super) usage: Arc<Usage>,
     pub(super) checkpoints: Arc<CheckpointScheduler>,
     pub(super) background: Arc<Background>,
@@ -64,9 +67,9 @@ impl Writer {
     }
 
     pub(super) fn remove(&self, key: Vec<u8>, completion: &mut Option<Completion>) -> Result<()> {
-        let (found, shard) = self.find_and_lock(&key)?;
+        let (found, shard, key_lock) = self.find_and_lock(&key)?;
         if found.place.is_none() {
-            drop(shard);
+            drop((shard, key_lock));
             respond_when_visible(
                 &self.reader.log,
                 found.sequence,
@@ -77,7 +80,7 @@ impl Writer {
         }
         let result = if found.is_expired(&self.reader.clock) { Err(Error::KeyNotFound) } else { Ok(Outcome::Done) };
         let payload = record::encode(&Mutation::Remove { key });
-        self.write((found, shard), &payload, Purpose::Shrink, result, completion)
+        self.write((found, shard, key_lock), &payload, Purpose::Shrink, result, completion)
     }
 
     /// Appends a record of a key, updates the index and releases the lock. With [`Purpose::Grow`], the record is the
@@ -85,7 +88,7 @@ impl Writer {
     #[inline]
     fn write(
         &self,
-        (found, mut shard): Locked<'_>,
+        (found, mut shard, key_lock): Locked<'_>,
         payload: &[u8],
         purpose: Purpose,
         result: Result<Outcome>,
@@ -97,7 +100,7 @@ impl Writer {
         let is_set = matches!(purpose, Purpose::Grow);
         let new = is_set.then(|| Location::new(placed.segment.slot(), placed.offset, false, placed.bytes));
         self.update_index(&mut shard, found.hash, found.place, new, placed.sequence);
-        drop(shard);
+        drop((shard, key_lock));
         self.count_appended(placed.bytes);
         Ok(())
     }
@@ -112,9 +115,10 @@ impl Writer {
         let keys: Vec<&[u8]> = writes.iter().map(|write| write.key).collect();
         let hashes: Vec<KeyHash> = keys.iter().map(|key| self.reader.index.hash(key)).collect();
         let batch = EncodedBatch::of(&writes, &hashes, false);
-        let (found, shards) = find_and_lock_all(&self.reader, &keys, &hashes, false)?;
+        let _key_locks = self.key_locks.lock_some(&hashes);
+        let (found, shards) = find_and_lock_all(&self.reader, &keys, &hashes)?;
         let places = found.into_iter().map(|found| found.place);
-        self.write_all(&batch, places, shards, Ok(Outcome::Done), completion)
+        self.write_all(&batch, places, shards, &mut Some(Ok(Outcome::Done)), completion)
     }
 
     /// Appends the lines of a batch, and makes the index refer to them. `places` are the locations of the keys' old
@@ -124,11 +128,12 @@ impl Writer {
         batch: &EncodedBatch<'_>,
         mut places: impl Iterator<Item = Option<Location>>,
         mut shards: Shards<'_>,
-        result: Result<Outcome>,
+        result: &mut Option<Result<Outcome>>,
         completion: &mut Option<Completion>,
     ) -> Result<()> {
         let _poison_on_panic = self.reader.log.commit.or_poison(APPEND_AND_INDEX);
-        let response = || PendingResponse { completion: completion.take().expect(PENDING), result };
+        let response =
+            || PendingResponse { completion: completion.take().expect(PENDING), result: result.take().expect(PENDING) };
         let placed = self.reader.log.commit.append_atomic(&batch.payloads, batch.purpose, response)?;
         for (line, placed) in batch.lines.iter().zip(&placed) {
             let alone = line.len() == 1;
@@ -161,15 +166,16 @@ impl Writer {
         }
     }
 
-    /// Looks up a key and locks its shard. Retries if another thread changed the key between these two steps.
+    /// Locks a key, looks it up and locks its shard. Retries if a compaction moved the record after the lookup.
     fn find_and_lock(&self, key: &[u8]) -> Result<Locked<'_>> {
         let hash = self.reader.index.hash(key);
+        let key_lock = self.key_locks.lock(hash);
         loop {
             // Do not hold the shard's lock during the lookup, because the lookup may read from the disk.
             let found = self.reader.find(hash, key, false)?;
             let shard = self.reader.index.lock(hash);
             if found.candidates.are_unchanged_in(&shard, hash) {
-                return Ok((found, shard));
+                return Ok((found, shard, key_lock));
             }
         }
     }

@@ -11,7 +11,7 @@ use super::location::Location;
 use super::record::{self, RecordError, Text};
 use super::response::StoreLog;
 use crate::clock::Clock;
-use crate::decide::{Held, version_of};
+use crate::draft::{Held, version_of};
 use crate::error::Result;
 use crate::log::format::frame::{self, Line};
 use crate::log::segments::table::View;

@@ -15,6 +15,7 @@ use std::collections::HashSet;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
+use crate::draft::Change;
 use crate::limits::MAX_BATCH_OPERATIONS;
 use crate::log::format::frame::OVERHEAD_BYTES;
 use crate::log::format::group;
@@ -45,6 +46,13 @@ pub(crate) struct Write<'a> {
 impl<'a> From<&'a Mutation> for Write<'a> {
     fn from(mutation: &'a Mutation) -> Self {
         Self { key: mutation.key(), value: mutation.value(), expires_at: None }
+    }
+}
+
+impl<'a> From<&'a Change> for Write<'a> {
+    fn from((key, held): &'a Change) -> Self {
+        let expires_at = held.as_ref().and_then(|held| held.expires_at);
+        Self { key, value: held.as_ref().map(|held| &held.value[..]), expires_at }
     }
 }
 

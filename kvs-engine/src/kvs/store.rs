@@ -11,6 +11,7 @@ use super::response::wait_until_visible;
 use super::{open, prefetch, scan, show};
 use crate::completion::Completion;
 use crate::directory::{UNFINISHED_NAME, check_finished, check_holds_store, existing, existing_or_new};
+use crate::draft::Held;
 use crate::engine::KvsEngine;
 use crate::error::{Error, Result};
 use crate::limits::Limits;
@@ -21,6 +22,7 @@ use crate::maintenance::backup::{Backup, GROUP_KEYS, create};
 use crate::maintenance::verify::{Report, online};
 use crate::operation::{Operation, Outcome};
 use crate::options::Options;
+use crate::program::Program;
 use crate::scan::{Page, Scan};
 use crate::stats::Stats;
 use crate::storage::{Overlay, Storage};
@@ -200,6 +202,16 @@ impl KvStore {
         self.core().updater.apply(operations, now, limits)
     }
 
+    /// Reads a key for a [`Draft`](crate::Draft), even if it has expired or is not durable yet.
+    ///
+    /// # Errors
+    /// As [`get`](KvsEngine::get).
+    #[doc(hidden)]
+    pub fn read(&self, key: &[u8], wants_value: bool) -> Result<Option<Held>> {
+        let reader = &self.core().reader;
+        reader.find(reader.index.hash(key), key, wants_value).map(|found| found.held)
+    }
+
     /// Whether the store refuses writes that add data, because the disk is full.
     #[must_use]
     pub fn is_read_only(&self) -> bool {
@@ -297,6 +309,14 @@ impl KvsEngine for KvStore {
     fn enqueue(&self, operation: Operation, completion: Completion) {
         match self.core().check(&operation) {
             Ok(()) => self.core().begin(operation, completion),
+            Err(error) => completion.complete(Err(error)),
+        }
+    }
+
+    fn run(&self, program: Box<dyn Program>, completion: Completion) {
+        let core = self.core();
+        match if program.is_read_only() { core.background.check_open() } else { core.check_writable() } {
+            Ok(()) => core.updater.run(&*program, completion),
             Err(error) => completion.complete(Err(error)),
         }
     }

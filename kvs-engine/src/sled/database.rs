@@ -19,13 +19,15 @@ use ::sled::transaction::{TransactionError, Transactional as _};
 
 use super::commit::{Queue, Queued};
 use super::open::{from_sled, open_sled, panic_message};
-use super::pending::PendingKeys;
+use super::pending::{Locked, PendingKeys};
 use crate::completion::Completion;
-use crate::decide::{Change, Draft, Held};
+use crate::draft::{Change, Draft, Effects, Held};
 use crate::error::Result;
 use crate::operation::{Operation, Outcome};
 use crate::options::Options;
+use crate::program::Program;
 use crate::scan::{Page, PageBuilder, Scan};
+use crate::stats::observe;
 
 /// The name of the tree with the expiry times. Older versions of this program ignore the tree, so they never expire
 /// keys.
@@ -100,8 +102,18 @@ impl Database {
                 let (value, is_pending) = self.read(&key)?;
                 self.finish_read(is_pending, Ok(Outcome::Value(value.map(|value| value.to_vec()))), completion)
             }
-            operation => self.decide(operation, completion),
+            operation => {
+                let shards = self.pending.lock_some(&operation.keys());
+                self.run_round(shards, |draft| draft.apply(operation), completion)
+            }
         }
+    }
+
+    /// Like [`apply`](Self::apply), for a program.
+    pub(super) fn run(&self, program: &dyn Program, completion: &mut Option<Completion>) -> Result<Option<Outcome>> {
+        self.queue.check()?;
+        let shards = program.keys().map_or_else(|| self.pending.lock_all(), |keys| self.pending.lock_some(&keys));
+        self.run_round(shards, |draft| program.run(draft), completion)
     }
 
     /// Reads a key's value without checking its expiry. Also returns whether the key has a change that is not durable.
@@ -115,29 +127,30 @@ impl Database {
         Ok((value, self.pending.lock(hash).contains(hash, self.queue.visible_generation())))
     }
 
-    /// Locks all keys of an operation, computes the operation's result, and writes its changes atomically. The return
-    /// value is the same as for [`apply`](Self::apply).
-    fn decide(&self, operation: Operation, completion: &mut Option<Completion>) -> Result<Option<Outcome>> {
-        let mut keys = operation.keys();
-        keys.sort_unstable();
-        keys.dedup();
-        let hashes: Vec<u64> = keys.iter().map(|key| self.pending.hash(key)).collect();
-        let mut shards = self.pending.lock_all(&hashes);
-
-        let mut draft = Draft::new(self.options.limits, self.options.clock.now());
-        let reads = !is_blind_write(&operation);
-        for key in &keys {
-            draft.add(key, if reads { self.held(key)? } else { None });
-        }
-        let result = draft.apply(operation);
-        let writes = draft.changes();
-
+    /// Calls `act` with a draft of the keys in `shards`, and writes the draft's changes atomically. The return value is
+    /// the same as for [`apply`](Self::apply).
+    fn run_round(
+        &self,
+        mut shards: Locked<'_>,
+        act: impl FnOnce(&mut Draft<'_>) -> Result<Outcome>,
+        completion: &mut Option<Completion>,
+    ) -> Result<Option<Outcome>> {
+        let mut is_pending = false;
+        let mut source = |key: &[u8], _| {
+            let hash = self.pending.hash(key);
+            is_pending |= shards.of(hash).contains(hash, self.queue.visible_generation());
+            self.held(key)
+        };
+        let mut draft = Draft::new(&mut source, self.options.limits, self.options.clock.now());
+        let result = act(&mut draft);
+        let Effects { changes: writes, expired_keys, .. } = draft.finish()?;
         if writes.is_empty() {
-            let is_pending =
-                hashes.iter().any(|hash| shards.of(*hash).contains(*hash, self.queue.visible_generation()));
             return self.finish_read(is_pending, result, completion);
         }
         self.write(&writes)?;
+        if expired_keys > 0 {
+            observe(&*self.options.observer, |observer| observer.expired(expired_keys));
+        }
         let bytes_of = |(key, held): &Change| key.len() + held.as_ref().map_or(0, |held| held.value.len());
         let bytes = writes.iter().map(bytes_of).sum::<usize>() as u64;
         let generation =
@@ -208,14 +221,5 @@ impl Database {
         }
         self.queue.push(completion.take().expect("the result is queued once"), result, &Queued::Read);
         Ok(None)
-    }
-}
-
-/// Whether the operation only sets values unconditionally, and so does not depend on the current values.
-fn is_blind_write(operation: &Operation) -> bool {
-    match operation {
-        Operation::Set { .. } => true,
-        Operation::Batch(mutations) => mutations.iter().all(|mutation| mutation.value().is_some()),
-        _ => false,
     }
 }

@@ -56,8 +56,16 @@ impl PendingKeys {
 
     /// Locks the shards of several keys. Locks each shard once, in ascending order, to prevent deadlocks between
     /// batches.
-    pub(super) fn lock_all(&self, hashes: &[u64]) -> Locked<'_> {
-        let mask = hashes.iter().fold(0_u64, |mask, &hash| mask | 1 << index(hash));
+    pub(super) fn lock_some(&self, keys: &[impl AsRef<[u8]>]) -> Locked<'_> {
+        self.lock_mask(keys.iter().fold(0, |mask, key| mask | 1 << index(self.hash(key.as_ref()))))
+    }
+
+    /// Locks all shards.
+    pub(super) fn lock_all(&self) -> Locked<'_> {
+        self.lock_mask(u64::MAX)
+    }
+
+    fn lock_mask(&self, mask: u64) -> Locked<'_> {
         let shards = self.shards.iter().enumerate();
         Locked(shards.map(|(index, shard)| (mask >> index & 1 == 1).then(|| shard.locked())).collect())
     }
@@ -67,7 +75,7 @@ impl PendingKeys {
 pub(super) struct Locked<'a>(Vec<Option<MutexGuard<'a, Shard>>>);
 
 impl Locked<'_> {
-    /// The shard of `hash`, which must be one of the hashes passed to `lock_all`.
+    /// The shard of `hash`, which must be locked.
     pub(super) fn of(&mut self, hash: u64) -> &mut Shard {
         self.0[index(hash)].as_mut().expect("the shards of all hashes were locked")
     }
@@ -138,7 +146,7 @@ mod tests {
     fn a_batch_marks_every_shard_that_it_locked() {
         let pending = PendingKeys::new();
         let hashes: Vec<u64> = (0..200_u64).map(|number| pending.hash(&number.to_le_bytes())).collect();
-        let mut locked = pending.lock_all(&hashes);
+        let mut locked = pending.lock_some(&(0..200_u64).map(u64::to_le_bytes).collect::<Vec<_>>());
         hashes.iter().for_each(|&hash| locked.of(hash).mark(hash, 1));
         drop(locked);
         assert!(hashes.iter().all(|&hash| pending.lock(hash).contains(hash, 0)));

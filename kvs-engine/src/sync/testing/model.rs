@@ -37,6 +37,10 @@ impl<T> Mutex<T> {
         self.guarded(self.0.lock())
     }
 
+    pub(crate) fn try_lock(&self) -> Result<MutexGuard<'_, T>, ()> {
+        self.0.try_lock().map(|guard| MutexGuard { guard, mutex: self }).map_err(drop)
+    }
+
     fn guarded<'a>(&'a self, locked: LockResult<sync::MutexGuard<'a, T>>) -> LockResult<MutexGuard<'a, T>> {
         match locked {
             Ok(guard) => Ok(MutexGuard { guard, mutex: self }),

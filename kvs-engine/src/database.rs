@@ -1,0 +1,56 @@
+//! Maps the keys of the sixteen databases to the keys of one store. Database 0 stores its keys unchanged. Database `n`
+//! stores them under the prefix `\0kvs/<n>/`.
+
+use std::borrow::Cow;
+
+/// The number of databases.
+pub const DATABASES: u8 = 16;
+const PREFIX: &[u8] = b"\0kvs/";
+
+/// The statistics of one database. In a large database, the figures on expiry are estimates from a sample.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct DatabaseStats {
+    /// The number of the database.
+    pub database: u8,
+    /// The number of keys.
+    pub keys: u64,
+    /// The number of keys with an expiry.
+    pub expiring_keys: u64,
+    /// The mean time until these keys expire, in milliseconds.
+    pub mean_ttl_ms: u64,
+}
+
+/// The key under which the store keeps `key` of a database.
+#[must_use]
+pub fn stored_key(database: u8, key: &[u8]) -> Cow<'_, [u8]> {
+    match database {
+        0 => Cow::Borrowed(key),
+        1..10 => Cow::Owned([PREFIX, &[b'0' + database, b'/'], key].concat()),
+        _ => Cow::Owned([PREFIX, &[b'1', b'0' + database % 10, b'/'], key].concat()),
+    }
+}
+
+/// The database of a stored key, and the key within that database.
+#[inline]
+#[must_use]
+pub fn split(stored: &[u8]) -> (u8, &[u8]) {
+    match stored.strip_prefix(PREFIX) {
+        Some([digit @ b'1'..=b'9', b'/', key @ ..]) => (digit - b'0', key),
+        Some([b'1', digit @ b'0'..=b'5', b'/', key @ ..]) => (10 + (digit - b'0'), key),
+        _ => (0, stored),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_stored_key_belongs_to_one_database() {
+        for database in 0..DATABASES {
+            for key in [&b""[..], b"key", b"1/key", b"\0kvs/16/key", b"\0kvs/0/", b"\0kvs/01/"] {
+                assert_eq!(split(&stored_key(database, key)), (database, key));
+            }
+        }
+    }
+}

@@ -1,0 +1,35 @@
+//! Defines `Program`, a request whose reads and writes depend on each other in ways that no [`Operation`] expresses.
+//! Redis commands, transactions and scripts are programs.
+
+use std::borrow::Cow;
+
+use serde_json::value::RawValue;
+
+use crate::draft::Draft;
+use crate::error::Result;
+use crate::operation::{Operation, Outcome};
+
+/// Code that runs on a [`Draft`], while no other request can change the keys that it reads. The engine then stores the
+/// changes of the draft as one atomic step.
+pub trait Program: Send + Sync + 'static {
+    /// The keys that the program may read or change; `None` for all keys.
+    fn keys(&self) -> Option<Vec<Cow<'_, [u8]>>>;
+
+    /// Whether the program never changes a key.
+    fn is_read_only(&self) -> bool;
+
+    /// Computes the result and the changes. A replicated store may discard the draft, and run the program again.
+    ///
+    /// # Errors
+    /// An error goes to the caller. It does not undo the changes of the draft.
+    fn run(&self, draft: &mut Draft<'_>) -> Result<Outcome>;
+
+    /// The JSON in which a member of a replicated store sends the program to its leader.
+    fn to_json(&self) -> Box<RawValue>;
+
+    /// The program as one operation, for an engine or a leader that can't run programs.
+    fn to_operation(&self) -> (Operation, Conversion);
+}
+
+/// Converts the result of [`Program::to_operation`] to the result of the program.
+pub type Conversion = Box<dyn FnOnce(Result<Outcome>) -> Result<Outcome> + Send>;
