@@ -25,7 +25,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::AbortHandle;
 
-use crate::connection::close_reason::CloseReason;
+use crate::close_reason::CloseReason;
 use crate::error::ServerError;
 use crate::limits::{ADMIN_DEADLINE, ADMIN_HEAD_BYTES, MAX_ADMIN_CONNECTIONS};
 use crate::socket::{accept, listen};

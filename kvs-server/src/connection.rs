@@ -11,7 +11,6 @@
 mod buffers;
 pub(crate) mod client;
 mod clock;
-pub(crate) mod close_reason;
 mod deadlines;
 mod dispatcher;
 mod fast_path;
@@ -20,7 +19,6 @@ mod job;
 mod output;
 mod payload;
 mod pipeline;
-pub(crate) mod protocol;
 mod reader;
 mod stalled_reader;
 #[cfg(test)]
@@ -35,12 +33,12 @@ use std::time::Instant;
 
 use tokio::io::{AsyncRead, AsyncWrite};
 
+use crate::close_reason::CloseReason;
 use crate::limits::TURN_TIME;
 use crate::responses::ResponseQueue;
 
 use buffers::Buffers;
 use client::Client;
-use close_reason::CloseReason;
 use deadlines::Deadlines;
 use dispatcher::Dispatcher;
 use intake::{Input, Intake};

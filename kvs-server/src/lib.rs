@@ -6,9 +6,10 @@
 //! * `handler` converts the request to an operation of the engine;
 //! * `responses` keeps the replies in order, and `connection` writes them.
 //!
-//! `server` starts and stops everything, and `settings` has its configuration. `data_dir` manages the server's own
-//! files in the data directory. `metrics`, `admin` and `diagnostics` provide the metrics, the health checks and the
-//! request logs. `commands` work on a directory that no server has open.
+//! `server` starts and stops everything, `settings` has its configuration, and `opening` opens its store. `shared`
+//! holds the state that all connections use. `data_dir` manages the server's own files in the data directory.
+//! `metrics`, `admin` and `diagnostics` provide the metrics, the health checks and the request logs. `commands` work on
+//! a directory that no server has open.
 //!
 //! * [`run`] runs a whole server; [`Server`] takes an engine that is already open.
 //! * [`pool`] has the thread pools, which also work without the server.
@@ -19,6 +20,8 @@
 
 mod access;
 mod admin;
+mod clock;
+mod close_reason;
 mod command_line;
 mod commands;
 mod connection;
@@ -27,17 +30,22 @@ mod diagnostics;
 mod digest;
 mod error;
 mod handler;
+mod health;
 pub mod limits;
 mod listener;
 mod logging;
 mod memory;
 mod metrics;
+mod opening;
 mod operation;
 pub mod pool;
+mod protocol;
 mod responses;
 mod server;
 mod settings;
+mod shared;
 mod socket;
+mod stop;
 mod store;
 #[cfg(fuzzing)]
 mod testing {
@@ -50,17 +58,17 @@ pub use commands::{Command, Command as Verb, Verdict};
 pub use data_dir::identity::{IDENTITY_NAME, Identity};
 pub use data_dir::{DataDir, DataDir as DataFolder};
 pub use error::{EXIT_DAMAGED, EXIT_USAGE, ServerError};
+pub use listener::descriptors::raise_limit;
 pub use logging::{WrittenLog, for_commands as verb_logging, last_word, start as start_logging};
 pub use metrics::{catalogue, registered_metrics};
 pub use server::core_dumps::keep_secrets_out_of_core_dumps;
-pub use server::descriptors::raise_limit;
 #[doc(hidden)]
 pub use server::first_process::exit_on_signals;
-pub use server::stop::Stop;
+pub use server::reload::Source;
 pub use server::{Server, run};
 pub use settings::arguments::Arguments;
 pub use settings::fields::{FIELDS, Field};
-pub use settings::reload::Source;
 pub use settings::{ReplicationSettings, Settings, TlsSettings};
+pub use stop::Stop;
 #[cfg(fuzzing)]
 pub use testing::fuzzing;

@@ -6,7 +6,7 @@
 //! * until a slot is free, one accepted client waits for it, and all other clients wait in the listen backlog;
 //! * a failed `accept` is retried.
 
-mod connections;
+pub(crate) mod descriptors;
 
 use std::sync::Arc;
 
@@ -14,19 +14,19 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::access::{Access, Session};
+use crate::close_reason::CloseReason;
 use crate::connection::Connection;
 use crate::connection::client::Client;
-use crate::connection::close_reason::CloseReason;
 use crate::connection::transport::Transport;
 use crate::limits::PLACE_RETRY;
 use crate::responses::ResponseQueue;
-use crate::server::descriptors::connections_allowed;
-use crate::server::shared::Shared;
-use crate::server::stop::{Stop, Urgency};
+use crate::shared::Shared;
+use crate::shared::connections::Connections;
 use crate::socket::accept;
+use crate::stop::{Stop, Urgency};
 use crate::tls::Tls;
 
-pub(crate) use connections::Connections;
+use descriptors::connections_allowed;
 
 /// The TLS handshake and the access rules that apply to each accepted client.
 #[derive(Clone)]

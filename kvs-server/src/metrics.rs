@@ -22,10 +22,10 @@ use prometheus::{Histogram, IntCounter, IntCounterVec, IntGauge, TextEncoder};
 use serde_json::json;
 use strum::VariantArray as _;
 
-use crate::connection::close_reason::CloseReason;
+use crate::close_reason::CloseReason;
+use crate::health::Health;
 use crate::limits::MAX_ADMIN_CONNECTIONS;
 use crate::logging::lost_lines;
-use crate::server::health::Health;
 use engine::EngineMetrics;
 use pool::PoolMetrics;
 use registry::Builder;

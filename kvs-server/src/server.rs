@@ -13,14 +13,10 @@
 //! * a server whose engine fails exits with an error within a second, and does not wait for the engine.
 
 pub(crate) mod core_dumps;
-pub(crate) mod descriptors;
 pub(crate) mod first_process;
-pub(crate) mod health;
 mod observers;
-pub(crate) mod opening;
-pub(crate) mod shared;
+pub(crate) mod reload;
 mod shutdown;
-pub(crate) mod stop;
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -43,23 +39,23 @@ use crate::error::ServerError;
 use crate::handler::Handler;
 use crate::handler::server_info::ServerInfo;
 use crate::handler::write_coalescer::WriteCoalescer;
+use crate::health::{Health, State};
 use crate::limits::{FATAL_DRAIN_DEADLINE, RUNTIME_END_DEADLINE};
+use crate::listener::descriptors::connections_allowed;
 use crate::listener::{ClientChecks, accept_clients};
 use crate::metrics::{Labels, Metrics};
+use crate::opening::{self, Opened};
 use crate::pool::{ChosenPool, PoolOptions};
 use crate::responses::commit_groups::CommitGroups;
 use crate::settings::Settings;
-use crate::settings::reload::{Reloader, Source};
+use crate::shared::Shared;
 use crate::socket::{address_in_pod, listen};
+use crate::stop::{Stop, Urgency};
 use crate::store::Store;
 
-use descriptors::connections_allowed;
-use health::{Health, State};
 use observers::Observers;
-use opening::Opened;
-use shared::Shared;
+use reload::{Reloader, Source};
 use shutdown::{drain, engine_failure, exit_result};
-use stop::{Stop, Urgency};
 
 /// A server that listens but does not serve yet.
 pub struct Server {

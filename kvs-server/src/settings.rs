@@ -5,7 +5,6 @@ mod config;
 pub(crate) mod fields;
 pub(crate) mod files;
 mod limits;
-pub(crate) mod reload;
 mod replication;
 mod tls;
 pub(crate) mod yaml;

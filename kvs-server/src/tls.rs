@@ -17,9 +17,9 @@ use kvs_engine::LogThrottle;
 use rustls::ServerConfig;
 use tokio::net::TcpStream;
 
-use crate::connection::protocol::TLS_HANDSHAKE;
 use crate::error::ServerError;
 use crate::metrics::TlsMetrics;
+use crate::protocol::TLS_HANDSHAKE;
 use crate::settings::TlsSettings;
 
 use bounded::SecureStream;

@@ -10,10 +10,10 @@ use serde_json::{Value, json};
 
 use crate::data_dir::DataDir;
 use crate::data_dir::volume::{MISSING, Volume};
+use crate::health::{Health, State};
 use crate::metrics::{Figures, Metrics};
-use crate::server::health::{Health, State};
-use crate::server::opening::Opened;
-use crate::server::shared::Shared;
+use crate::opening::Opened;
+use crate::shared::Shared;
 use crate::store::Store;
 
 /// The data that the admin port serves.

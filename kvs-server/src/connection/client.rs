@@ -11,7 +11,7 @@ use crate::diagnostics::failed_requests::RequestName;
 use crate::diagnostics::slowlog::{Latency, SlowRequest, Times};
 use crate::limits::Limits;
 use crate::responses::pending::PendingRequest;
-use crate::server::shared::Shared;
+use crate::shared::Shared;
 
 /// The data that all parts of one connection share.
 pub(crate) struct Client {

@@ -15,9 +15,9 @@ use tokio::time::Sleep;
 use super::buffers::Buffers;
 use super::client::Client;
 use super::clock;
-use super::close_reason::CloseReason;
 use super::intake::Intake;
 use super::stalled_reader;
+use crate::close_reason::CloseReason;
 use crate::limits::{IN_FLIGHT_DEADLINE, IN_FLIGHT_RETRY, UNTAKEN_RETRY, transfer_time};
 
 /// Idle time after which a connection frees the spare memory that a burst of requests has left.

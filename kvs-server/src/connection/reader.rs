@@ -6,8 +6,8 @@
 use kvs_protocol::resp::{Decoder, Missing, ProtocolError, Reply as RespReply, Step, What};
 use kvs_protocol::{ErrorCode, FrameBuffer, Request, Verb, WireError};
 
-use super::protocol::{NO_HTTP, Protocol, without_preamble};
 use crate::limits::{CONNECTION_ALLOWANCE_BYTES, READ_AHEAD_BYTES, UNAUTHENTICATED_FRAME_BYTES};
+use crate::protocol::{NO_HTTP, Protocol, without_preamble};
 use crate::responses::pending::ResponseFormat;
 use crate::responses::reply::VALUE_LIMIT_ADVICE;
 

@@ -27,7 +27,7 @@ use crate::handler::server_info::ServerInfo;
 use crate::limits::Limits;
 use crate::metrics::{Labels, Metrics};
 use crate::pool::{ChosenPool, PoolOptions};
-use crate::server::shared::Shared;
+use crate::shared::Shared;
 
 /// Size of the test backup, in bytes. This is twice as much as the server buffers for a client that does not read.
 const BACKUP_BYTES: usize = 16 * BACKUP_PART_BYTES;

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
 use tokio::net::TcpStream;
 
-use super::close_reason::CloseReason;
+use crate::close_reason::CloseReason;
 use crate::limits::{LINGER_BYTES, LINGER_DEADLINE};
 
 /// Size of the buffer for input that is discarded, in bytes.

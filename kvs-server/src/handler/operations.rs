@@ -2,19 +2,10 @@
 //!
 //! Invariant: relative expiry times become absolute here, so the engine stores only absolute times.
 
-use kvs_engine::{Clock, Condition, Mutation, Operation};
+use kvs_engine::{Condition, Mutation, Operation};
 use kvs_protocol::{Action, Change, Expected, Expiry, ExpiryCondition, Update, Verb};
 
-/// The current time in milliseconds since 1970, from the clock that the engine uses to expire keys.
-pub(crate) fn now_ms() -> u64 {
-    Clock::default().now()
-}
-
-/// How far the engine's clock is ahead of the system clock, in milliseconds. The two differ after the system clock is
-/// set back, because the engine's clock never goes back. Clients send and receive system times.
-pub(crate) fn clock_lead_ms() -> u64 {
-    Clock::default().lead_ms()
-}
+use crate::clock::{clock_lead_ms, now_ms};
 
 /// The operation for a request; `None` for requests without specific keys, such as `scan`.
 #[inline]

@@ -9,8 +9,8 @@ use serde_json::Value;
 use super::registry::Builder;
 use super::{catalogue, replication};
 use crate::data_dir::volume::VolumeState;
+use crate::health::State;
 use crate::pool::PoolFigures;
-use crate::server::health::State;
 
 /// A snapshot of the values that other modules count, taken for one scrape.
 #[derive(Debug, Clone, Default)]
@@ -89,8 +89,8 @@ mod tests {
     use kvs_protocol::names::{EngineName, PoolStrategy, SyncMode};
 
     use super::*;
+    use crate::health::Health;
     use crate::metrics::{Labels, Metrics};
-    use crate::server::health::Health;
 
     #[test]
     fn every_metric_of_the_catalogue_is_exported() {

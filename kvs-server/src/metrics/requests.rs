@@ -11,8 +11,8 @@ use strum::{IntoStaticStr, VariantArray};
 
 use super::catalogue;
 use super::registry::Builder;
-use crate::connection::protocol::Protocol;
 use crate::operation::OperationName;
+use crate::protocol::Protocol;
 
 /// The metrics of requests.
 pub(crate) struct RequestMetrics {

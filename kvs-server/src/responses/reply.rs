@@ -4,7 +4,7 @@ use kvs_engine::{Error, Outcome};
 use kvs_protocol::{Answer, BackupPart, ErrorCode, TimeLeft, WireError};
 use tokio::sync::mpsc::Receiver;
 
-use crate::handler::operations::{clock_lead_ms, now_ms};
+use crate::clock::{clock_lead_ms, now_ms};
 use crate::operation::OperationName;
 
 /// Advice that is appended to the error for a value that is too long.

@@ -5,11 +5,11 @@ use std::io;
 use kvs_engine::Error;
 use tokio::sync::Notify;
 
-use super::shared::Shared;
-use super::stop::{Stop, Urgency};
 use crate::data_dir::volume::{MISSING, Volume};
 use crate::error::ServerError;
 use crate::limits::{FATAL_CHECK, FATAL_DRAIN_DEADLINE, RUNTIME_END_DEADLINE};
+use crate::shared::Shared;
+use crate::stop::{Stop, Urgency};
 use crate::store::Store;
 
 /// Gives connections time to complete pending requests, and then aborts the connections that are still open. If the

@@ -20,7 +20,7 @@ use crate::handler::server_info::ServerInfo;
 use crate::limits::Limits;
 use crate::metrics::{Labels, Metrics};
 use crate::pool::{ChosenPool, PoolOptions};
-use crate::server::shared::Shared;
+use crate::shared::Shared;
 
 /// Maximum size of a value, in bytes. It is small, so that short fuzz inputs can exceed it.
 const MAX_VALUE_BYTES: usize = 256;

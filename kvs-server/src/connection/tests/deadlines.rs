@@ -11,8 +11,8 @@ use kvs_engine::KvsEngine as _;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
 
 use super::{CountingEngine, connection_of, server_of, server_with};
+use crate::close_reason::CloseReason;
 use crate::connection::Connection;
-use crate::connection::close_reason::CloseReason;
 use crate::limits::{Limits, MAX_PIPELINE_REQUESTS, TURN_BYTES};
 
 /// A client that reads nothing, and counts how often the server tries to write.

@@ -14,7 +14,7 @@ use tokio::io::{
 
 use super::{CountingEngine, Server, connection_of, server_of, server_with};
 use crate::access::Credentials;
-use crate::connection::close_reason::CloseReason;
+use crate::close_reason::CloseReason;
 use crate::limits::{CONNECTION_ALLOWANCE_BYTES, Limits, UNTAKEN_DEADLINE};
 use crate::memory::MemoryReservation;
 

@@ -7,10 +7,10 @@ use kvs_engine::KvsEngine as _;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::{CountingEngine, connection_of, server_of, server_with};
-use crate::connection::close_reason::CloseReason;
+use crate::close_reason::CloseReason;
+use crate::health::Health;
 use crate::limits::{Limits, TURN_TIME};
 use crate::metrics::Figures;
-use crate::server::health::Health;
 
 #[tokio::test]
 async fn fast_path_gets_are_served_and_counted() {

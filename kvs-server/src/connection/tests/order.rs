@@ -6,7 +6,7 @@ use kvs_engine::KvsEngine as _;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 
 use super::{CountingEngine, connection_of, server_of, server_with};
-use crate::connection::close_reason::CloseReason;
+use crate::close_reason::CloseReason;
 use crate::limits::Limits;
 
 /// A `get` may take the fast path only if no earlier request is pending. A refused request counts as pending until its

@@ -6,7 +6,7 @@ use kvs_engine::{KvsEngine as _, MemoryEngine};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::{CountingEngine, Server, connection_of, server_of, server_with};
-use crate::connection::close_reason::CloseReason;
+use crate::close_reason::CloseReason;
 use crate::handler::PREFETCHED_REQUESTS;
 use crate::limits::{Limits, MAX_PIPELINE_REQUESTS, SLOW_THREADS, TURN_TIME};
 

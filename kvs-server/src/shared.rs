@@ -1,5 +1,7 @@
 //! Holds the state that all connections of a server share, such as the request handler, the thread pool and the limits.
 
+pub(crate) mod connections;
+
 use std::sync::{Arc, PoisonError, RwLock};
 
 use kvs_engine::LogThrottle;
@@ -10,12 +12,13 @@ use crate::diagnostics::failed_requests::FailedRequests;
 use crate::diagnostics::unsupported::UnsupportedCommands;
 use crate::handler::Handler;
 use crate::limits::Limits;
-use crate::listener::Connections;
 use crate::memory::MemoryPool;
 use crate::metrics::Metrics;
 use crate::pool::ChosenPool;
 use crate::responses::ResponseQueue;
 use crate::responses::commit_groups::CommitGroups;
+
+use connections::Connections;
 
 /// The state that every connection uses.
 pub(crate) struct Shared {

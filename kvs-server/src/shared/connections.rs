@@ -44,7 +44,7 @@ struct Entry {
 }
 
 impl Connections {
-    pub(super) fn add(&self, responses: &Arc<ResponseQueue>) -> u64 {
+    pub(crate) fn add(&self, responses: &Arc<ResponseQueue>) -> u64 {
         let mut open = self.lock();
         let number = open.next;
         open.next += 1;
@@ -54,7 +54,7 @@ impl Connections {
     }
 
     /// Stores the task that serves a connection, so that the task can be aborted.
-    pub(super) fn set_task(&self, number: u64, task: AbortHandle) {
+    pub(crate) fn set_task(&self, number: u64, task: AbortHandle) {
         // The connection may already have ended.
         if let Some(entry) = self.lock().clients.get_mut(&number) {
             entry.task = Some(task);
@@ -64,7 +64,7 @@ impl Connections {
     /// Closes at most one connection. Prefers a client that has sent no request within [`SILENT_DEADLINE`] of
     /// connecting. Otherwise, picks the longest-idle client that has no pending requests. That client must have been
     /// idle for at least [`IDLE_WHEN_FULL`].
-    pub(super) fn evict_idle(&self, now: Instant) {
+    pub(crate) fn evict_idle(&self, now: Instant) {
         let mut open = self.lock();
         let idle = open.clients.values_mut().filter_map(|entry| {
             let activity = &entry.responses.activity;
@@ -90,7 +90,7 @@ impl Connections {
     }
 
     /// Removes a connection that has ended. Returns whether it was evicted.
-    pub(super) fn remove(&self, number: u64) -> bool {
+    pub(crate) fn remove(&self, number: u64) -> bool {
         let mut open = self.lock();
         let removed = open.clients.remove(&number);
         if open.clients.is_empty() {

@@ -13,17 +13,17 @@ use std::sync::Arc;
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
 
-use super::Settings;
-use super::arguments::Arguments;
-use super::fields::{FIELDS, flat};
-use super::files::WatchedFiles;
 use crate::access::{Access, Credentials};
 use crate::error::ServerError;
 use crate::limits::{FILE_CHECK, Limits};
 use crate::listener::ClientChecks;
 use crate::logging;
 use crate::metrics::Metrics;
-use crate::server::shared::Shared;
+use crate::settings::Settings;
+use crate::settings::arguments::Arguments;
+use crate::settings::fields::{FIELDS, flat};
+use crate::settings::files::WatchedFiles;
+use crate::shared::Shared;
 use crate::tls::Tls;
 
 /// Where the server reads its settings from, at startup and on each reload.

@@ -24,11 +24,11 @@ pub(crate) enum Protocol {
 pub(crate) const TLS_HANDSHAKE: u8 = 0x16;
 
 /// The message of the error `wrong_protocol` for an HTTP client.
-pub(super) const NO_HTTP: &str = "this port speaks JSON lines and RESP2, not HTTP; health and metrics are on the admin port; \
+pub(crate) const NO_HTTP: &str = "this port speaks JSON lines and RESP2, not HTTP; health and metrics are on the admin port; \
                                   the connection is closed";
 
 /// Skips the blanks and byte order marks that editors and shells write before the first request.
-pub(super) fn without_preamble(mut input: &[u8]) -> &[u8] {
+pub(crate) fn without_preamble(mut input: &[u8]) -> &[u8] {
     loop {
         let rest = without_byte_order_mark(input.trim_ascii_start());
         if rest.len() == input.len() {

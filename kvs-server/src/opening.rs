@@ -17,12 +17,12 @@ use serde_json::Value;
 use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
 
-use super::stop::{Stop, Urgency};
 use crate::data_dir::DataDir;
 use crate::data_dir::identity::Identity;
 use crate::data_dir::last_failure::LastFailure;
 use crate::error::ServerError;
 use crate::settings::{ReplicationSettings, Settings};
+use crate::stop::{Stop, Urgency};
 use crate::store::{Store, open_sled};
 
 /// Information about how the store was opened. `Server::serve` receives an already open engine, and uses the defaults.
@@ -63,7 +63,7 @@ pub(crate) struct Replication {
 }
 
 /// Opens the store, and creates or updates `identity.json` in the data directory.
-pub(super) fn open(
+pub(crate) fn open(
     data_dir: &DataDir,
     settings: &Settings,
     options: Options,
@@ -123,7 +123,7 @@ fn open_member(_path: &Path, _options: Options, _settings: &ReplicationSettings)
 
 /// Runs `open` on a separate thread. Returns `None` if the server is asked to stop first. In that case the thread keeps
 /// running, and the caller must exit the process without joining it.
-pub(super) fn unless_stopped<T: Send + 'static>(
+pub(crate) fn unless_stopped<T: Send + 'static>(
     runtime: &Runtime,
     stop: &Stop,
     open: impl FnOnce() -> Result<T, ServerError> + Send + 'static,
