@@ -5,8 +5,6 @@
 //! Invariants: a backup that is complete or failed never changes again. The reconcile of an unchanged backup or
 //! schedule writes nothing. A schedule creates its new backup before it deletes old ones.
 
-pub mod cron;
-pub mod former;
 mod health;
 pub mod job;
 pub mod observe;
@@ -37,6 +35,8 @@ use crate::runtime::cluster::{Cluster, Mode};
 use crate::runtime::reconciler::Reconcile;
 use crate::runtime::reporter::{has_status, record};
 use crate::store::validate::Settings;
+
+pub use crate::schedule_rules::{cron, former};
 
 /// The time until the next reconcile if no watch triggers it earlier.
 const RESYNC: Duration = Duration::from_secs(3600);

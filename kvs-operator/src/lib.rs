@@ -25,6 +25,7 @@ pub mod problem;
 pub mod quantity;
 pub mod run;
 pub mod runtime;
+mod schedule_rules;
 pub mod selftest;
 pub mod store;
 pub mod telemetry;

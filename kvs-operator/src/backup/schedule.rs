@@ -8,7 +8,7 @@
 //! * An old backup is deleted when the backup that replaces it is complete. A failed backup is deleted when a newer
 //!   one is complete.
 //! * A new backup never replaces a backup that a pending restore needs, or a backup with an earlier storeId (a "former
-//!   store", see `former.rs`).
+//!   store", see `schedule_rules/former.rs`).
 
 use std::sync::Arc;
 
@@ -16,8 +16,6 @@ use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kube::api::ObjectMeta;
 
-use super::cron::parse_schedule;
-use super::former::{self, directory, newest_first, scheduled_at};
 use super::health::{self, HEALTHY};
 use super::plan::engine_problem;
 use super::status::seconds;
@@ -28,12 +26,14 @@ use crate::names;
 use crate::problem::Problem;
 use crate::runtime::condition::{ConditionValue, Conditions, Trigger};
 use crate::runtime::reporter::Event;
+use crate::schedule_rules::cron::parse_schedule;
+use crate::schedule_rules::former::{self, directory, newest_first, scheduled_at};
 
 /// The maximum length of `spec.replaces`. If more old backups than this are due for removal, the Jobs of later backups
 /// remove the rest.
 const MAX_REPLACED: usize = 32;
 
-/// The type of the condition that reports retained backups of a former store (see `former.rs`).
+/// The type of the condition that reports retained backups of a former store (see `schedule_rules/former.rs`).
 const STORE_REPLACED: &str = "StoreReplaced";
 
 /// The actions that one reconcile of a schedule must perform.

@@ -9,9 +9,9 @@ use std::sync::Arc;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 
-use crate::backup::cron::parse_schedule;
-use crate::backup::former;
 use crate::crd::{KvsBackup, KvsBackupSchedule};
+use crate::schedule_rules::cron::parse_schedule;
+use crate::schedule_rules::former;
 
 /// The number of backups for each value of the label `state`. The metric's help text explains the values.
 #[must_use]
