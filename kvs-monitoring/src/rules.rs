@@ -1,4 +1,4 @@
-//! Defines the types of alerts and recording rules, and generates the text of the Prometheus rule file. No I/O.
+//! Generates the text of the Prometheus rule file from the alerts and the recording rules. No I/O.
 //!
 //! Expressions use placeholders:
 //! * `@5m` is a duration, and `#3600` is a number of seconds. Tests divide both by a scale, so that the production
@@ -8,6 +8,7 @@
 //!
 //! For each alert, tests/stories.yaml has input series that make the alert fire and input series that do not.
 
+mod alert;
 mod alerts;
 mod recorded;
 mod unit_tests;
@@ -17,134 +18,18 @@ use std::fmt::Write as _;
 
 use serde::Serialize;
 
+pub use alert::{Alert, By, Severity};
 pub use alerts::ALERTS;
-pub use recorded::RECORDED;
+pub use recorded::{RECORDED, Recorded};
 pub use unit_tests::unit_tests;
 
 /// The path of the runbooks in the repository, in the tarball, and below /usr/share/doc/aryavarth-kvs.
 pub const RUNBOOKS: &str = "docs/runbooks.md";
 
-/// How soon an administrator must react.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Severity {
-    /// Immediately: clients are affected, or data is in danger.
-    Page,
-    /// In working hours.
-    Ticket,
-}
-
-impl Severity {
-    /// The value of the `severity` label.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Page => "critical",
-            Self::Ticket => "warning",
-        }
-    }
-}
-
-/// The subject of an alert, which determines its labels.
-///
-/// The label `cluster` exists only if one Prometheus or a central metrics store covers several clusters. Servers
-/// outside Kubernetes may have `instance` as their only label.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum By {
-    /// One server.
-    Server,
-    /// One pod, regardless of its address.
-    Pod,
-    /// One store, from the metrics of its servers.
-    Store,
-    /// One member of a replicated store, from the metrics of its leader.
-    Member,
-    /// One store, from the metrics of an operator. The label `namespace` is the operator's namespace, not the store's.
-    StoreOfOperator,
-    /// One pool of a server.
-    Pool,
-    /// One operator.
-    Operator,
-    /// All operators of one installation.
-    Installation,
-    /// All servers of one namespace.
-    Namespace,
-    /// All servers or operators.
-    Job,
-}
-
-impl By {
-    /// The labels, in the order in which an expression lists them.
-    #[must_use]
-    pub const fn labels(self) -> &'static [&'static str] {
-        match self {
-            Self::Server => &["cluster", "namespace", "kvsstore", "pod", "instance"],
-            Self::Pod => &["cluster", "namespace", "kvsstore", "pod"],
-            Self::Store => &["cluster", "namespace", "kvsstore"],
-            Self::Member => &["cluster", "namespace", "kvsstore", "member"],
-            Self::StoreOfOperator => &["cluster", "store_namespace", "store"],
-            Self::Pool => &["cluster", "namespace", "kvsstore", "pod", "instance", "pool"],
-            Self::Operator => &["cluster", "namespace", "pod"],
-            Self::Installation | Self::Namespace => &["cluster", "namespace"],
-            Self::Job => &["job"],
-        }
-    }
-
-    /// Parses the name of a label set in an expression, such as `server` in `by (%server, le)`.
-    ///
-    /// # Panics
-    /// If the name is unknown. The tests catch such a bug.
-    fn of_word(word: &str) -> Self {
-        match word {
-            "server" => Self::Server,
-            "pod" => Self::Pod,
-            "store" => Self::Store,
-            "member" => Self::Member,
-            "storeOfOperator" => Self::StoreOfOperator,
-            "pool" => Self::Pool,
-            "operator" => Self::Operator,
-            "installation" => Self::Installation,
-            "namespace" => Self::Namespace,
-            _ => panic!("%{word} is not a set of labels"),
-        }
-    }
-}
-
 /// The template that replaces `{target}` in alert descriptions. The template prints the pod's name or, for a server
 /// outside Kubernetes, the server's address.
 const TARGET: &str =
     "{{ if $labels.pod }}{{ $labels.namespace }}/{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }}";
-
-/// An alert.
-#[derive(Debug, Clone, Copy)]
-pub struct Alert {
-    /// The name of the alert, which is also the title of its runbook.
-    pub name: &'static str,
-    /// How soon an administrator must react.
-    pub severity: Severity,
-    /// The subject of the alert.
-    pub by: By,
-    /// The expression, with `@` and `#` for times and `%` for labels.
-    pub expression: &'static str,
-    /// The `for` duration, such as `5m`: how long the expression must hold before the alert fires.
-    pub wait: &'static str,
-    /// The problem, in one sentence.
-    pub summary: &'static str,
-    /// What happened and what to check, with `{target}` and `{{ $labels.x }}` as placeholders.
-    pub description: &'static str,
-    /// Alerts that may fire for the same cause. The relation is symmetric, see [`company`].
-    pub with: &'static [&'static str],
-}
-
-/// A recording rule: the same expression for several ranges.
-#[derive(Debug, Clone, Copy)]
-pub struct Recorded {
-    /// The name of the rule without its range suffix, such as `kvs:requests_failed:ratio_rate`.
-    pub name: &'static str,
-    /// The expression, with `@RANGE` for the range.
-    pub expression: &'static str,
-    /// The ranges, such as `5m`.
-    pub ranges: &'static [&'static str],
-}
 
 #[derive(Serialize)]
 struct RuleFile {

@@ -1,6 +1,6 @@
 //! The list of all alerts.
 
-use super::{Alert, By, Severity};
+use super::alert::{Alert, By, Severity};
 use By::{Installation, Job, Member, Namespace, Operator, Pod, Pool, Server, Store, StoreOfOperator};
 use Severity::{Page, Ticket};
 

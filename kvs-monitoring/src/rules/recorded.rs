@@ -1,7 +1,16 @@
 //! The recording rules for the burn-rate alerts: the share and the number of failed and slow requests of each store.
 //! The alerts need the number as well as the share, because a share is not meaningful when there are few requests.
 
-use super::Recorded;
+/// A recording rule: the same expression for several ranges.
+#[derive(Debug, Clone, Copy)]
+pub struct Recorded {
+    /// The name of the rule without its range suffix, such as `kvs:requests_failed:ratio_rate`.
+    pub name: &'static str,
+    /// The expression, with `@RANGE` for the range.
+    pub expression: &'static str,
+    /// The ranges, such as `5m`.
+    pub ranges: &'static [&'static str],
+}
 
 /// The time ranges over which burn rates are computed. Each alert combines a long and a short range, so that the alert
 /// resolves soon after the problem ends.
