@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::cluster::{OPERATOR_NAMESPACE, OPERATOR_RELEASE};
 use crate::failure::Failure;
+use crate::names::{OPERATOR_NAMESPACE, OPERATOR_RELEASE};
 use crate::waiting::{NotYet, until};
 
 /// The operator counts as idle after this long without a write.

@@ -17,17 +17,12 @@ use tempfile::TempDir;
 
 use crate::audit::{AuditLog, Position};
 use crate::failure::Failure;
-use crate::namespace::TEST_NAMESPACE_LABEL;
+use crate::names::TEST_NAMESPACE_LABEL;
 use crate::process::Program;
 use crate::settings::{Settings, repository};
 use crate::waiting::{NotYet, until};
 
-/// The namespace of the operator.
-pub const OPERATOR_NAMESPACE: &str = "e2e-operator";
-/// The Helm release of the operator, which is also the name of its Deployment and service account.
-pub const OPERATOR_RELEASE: &str = "kvs-operator";
-/// The name of the CRD of KvsStore.
-pub const CRD_NAME: &str = "kvsstores.kvs.aryavarth.io";
+pub use crate::names::{CRD_NAME, OPERATOR_NAMESPACE, OPERATOR_RELEASE};
 
 /// The time limit of a call to the API server.
 const CALL_LIMIT: Duration = Duration::from_secs(20);

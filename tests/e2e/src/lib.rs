@@ -18,6 +18,7 @@ pub mod diagnosis;
 mod failure;
 pub mod forward;
 pub mod kubelet;
+mod names;
 pub mod namespace;
 pub mod operator_process;
 pub mod page;

@@ -10,10 +10,9 @@ use kube::api::{DeleteParams, ObjectMeta, PostParams};
 use crate::cluster::Cluster;
 use crate::failure::Failure;
 use crate::process::Program;
-use crate::store::Store;
 
-/// The label of the tests' namespaces.
-pub const TEST_NAMESPACE_LABEL: &str = "kvs.aryavarth.io/e2e";
+pub use crate::names::TEST_NAMESPACE_LABEL;
+
 /// The maximum length of a namespace's name, in bytes.
 const MAX_NAME_BYTES: usize = 63;
 
@@ -73,12 +72,6 @@ impl Namespace {
     #[must_use]
     pub fn kubectl<'a>(&self, arguments: impl IntoIterator<Item = &'a str>) -> Program {
         self.cluster.kubectl(&self.name).args(arguments)
-    }
-
-    /// Returns a handle for the store `name` in this namespace. The store need not exist.
-    #[must_use]
-    pub fn store(&self, name: &str) -> Store {
-        Store::new(self.clone(), name)
     }
 
     /// Applies the text of a manifest, as `kubectl apply -f -` does.

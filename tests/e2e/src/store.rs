@@ -29,11 +29,15 @@ pub struct Store {
     pub name: String,
 }
 
-impl Store {
-    pub(crate) fn new(namespace: Namespace, name: &str) -> Self {
-        Self { namespace, name: name.to_owned() }
+impl Namespace {
+    /// Returns a handle for the store `name` in this namespace. The store need not exist.
+    #[must_use]
+    pub fn store(&self, name: &str) -> Store {
+        Store { namespace: self.clone(), name: name.to_owned() }
     }
+}
 
+impl Store {
     /// The store's name in the form `namespace/name`.
     #[must_use]
     pub fn full_name(&self) -> String {

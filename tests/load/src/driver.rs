@@ -1,12 +1,13 @@
 //! `Driver`: sends the requests of one `Group` over its TCP connections, and records the responses.
 
 use std::io;
+use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
 
 use rustix::event::epoll::{self, EventData, EventFlags};
 
+use crate::group::{Group, Pace};
 use crate::keys::{Numbers, Values, key};
-use crate::load::{Group, Load, Pace};
 use crate::outcome::Outcome;
 use crate::socket::{PendingRequest, Socket};
 use crate::wire::{Reply, Wire};
@@ -44,10 +45,18 @@ pub(crate) struct Driver<'a> {
 }
 
 impl<'a> Driver<'a> {
-    pub(crate) fn connect(load: &Load, group: &Group, epoll: &'a OwnedFd, first: usize) -> io::Result<Self> {
+    pub(crate) fn connect(
+        addr: SocketAddr,
+        wire: Wire,
+        group: &Group,
+        numbers: Numbers,
+        values: Values,
+        epoll: &'a OwnedFd,
+        first: usize,
+    ) -> io::Result<Self> {
         let mut sockets = Vec::with_capacity(group.connections);
         for slot in 0..group.connections {
-            let socket = Socket::connect(load.addr)?;
+            let socket = Socket::connect(addr)?;
             let number = EventData::new_u64((first + slot) as u64);
             epoll::add(epoll, &socket.stream, number, EventFlags::IN)?;
             sockets.push(socket);
@@ -57,12 +66,12 @@ impl<'a> Driver<'a> {
             Pace::PerSecond(rate) => 1e9 / rate,
         };
         Ok(Self {
-            wire: load.wire,
+            wire,
             epoll,
             sockets,
             first,
-            numbers: Numbers::new(load.seed ^ ((first as u64) << 32)),
-            values: Values::new(load.value_bytes),
+            numbers,
+            values,
             next_key: group.once_from.unwrap_or(0),
             due_ns: 0.0,
             interval_ns,
@@ -260,18 +269,18 @@ fn record_response(
 #[cfg(test)]
 mod tests {
     use std::net::TcpListener;
-    use std::time::Duration;
 
     use super::*;
+    use crate::keys::VALUE_BYTES;
 
     #[test]
     fn open_loop_waits_for_a_response_when_all_connections_are_full() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let load = Load::new(listener.local_addr().unwrap(), Wire::Resp, Duration::from_secs(1), Vec::new());
+        let (addr, numbers, values) = (listener.local_addr().unwrap(), Numbers::new(1), Values::new(VALUE_BYTES));
         let epoll = epoll::create(epoll::CreateFlags::CLOEXEC).unwrap();
         // One request is due each microsecond.
         let group = Group::gets(2, 3, 10).at(Pace::PerSecond(1e6));
-        let mut driver = Driver::connect(&load, &group, &epoll, 0).unwrap();
+        let mut driver = Driver::connect(addr, Wire::Resp, &group, numbers, values, &epoll, 0).unwrap();
         driver.send_due(2_500, false).unwrap();
         assert_eq!(driver.next_due_ns(), Some(3_000));
         driver.send_due(1_000_000, false).unwrap();

@@ -8,6 +8,7 @@
 
 pub mod control_group;
 mod driver;
+mod group;
 pub mod histogram;
 pub mod keys;
 pub mod load;

@@ -11,9 +11,11 @@ use std::time::{Duration, Instant};
 use rustix::event::{Timespec, epoll};
 
 use crate::driver::Driver;
-use crate::keys::VALUE_BYTES;
+use crate::keys::{Numbers, VALUE_BYTES, Values};
 use crate::outcome::Outcome;
 use crate::wire::Wire;
+
+pub use crate::group::{Group, Pace};
 
 /// How long to wait for pending responses after the load's time is up.
 const GRACE: Duration = Duration::from_secs(10);
@@ -23,52 +25,6 @@ const LONGEST_SLEEP: Duration = Duration::from_millis(20);
 const EVENTS: usize = 1024;
 /// Size of the read buffer that all sockets share, in bytes. It is larger than any response.
 const BUFFER_BYTES: usize = 8 << 20;
-
-/// When requests are sent.
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub enum Pace {
-    /// Closed loop: a connection sends `depth` requests as soon as all its pending requests have completed.
-    Closed,
-    /// Open loop: the group sends this many requests per second in total, each at its due time.
-    PerSecond(f64),
-}
-
-/// Connections with the same behaviour.
-#[derive(Debug, Clone)]
-pub struct Group {
-    /// The number of connections.
-    pub connections: usize,
-    /// Maximum number of pending requests per connection.
-    pub depth: usize,
-    /// When requests are sent.
-    pub pace: Pace,
-    /// Percentage of sets; the other requests are gets.
-    pub set_percent: u64,
-    /// Number of keys. Each request selects one of them.
-    pub keys: u64,
-    /// If `Some`, the group writes each key once, in order, starting at this index, and then stops.
-    pub once_from: Option<u64>,
-}
-
-impl Group {
-    /// Closed loops that send only sets.
-    #[must_use]
-    pub const fn sets(connections: usize, depth: usize, keys: u64) -> Self {
-        Self { connections, depth, pace: Pace::Closed, set_percent: 100, keys, once_from: None }
-    }
-
-    /// Closed loops that send only gets.
-    #[must_use]
-    pub const fn gets(connections: usize, depth: usize, keys: u64) -> Self {
-        Self { set_percent: 0, ..Self::sets(connections, depth, keys) }
-    }
-
-    /// The same group with another pace.
-    #[must_use]
-    pub const fn at(self, pace: Pace) -> Self {
-        Self { pace, ..self }
-    }
-}
 
 /// The load on a server.
 #[derive(Debug, Clone)]
@@ -106,7 +62,9 @@ impl Load {
         let mut drivers = Vec::new();
         for group in &self.groups {
             let first: usize = drivers.iter().map(Driver::sockets).sum();
-            drivers.push(Driver::connect(self, group, &epoll, first)?);
+            let numbers = Numbers::new(self.seed ^ ((first as u64) << 32));
+            let values = Values::new(self.value_bytes);
+            drivers.push(Driver::connect(self.addr, self.wire, group, numbers, values, &epoll, first)?);
         }
         let time_ns = nanoseconds(self.time);
         let mut buffer = vec![0; BUFFER_BYTES];
