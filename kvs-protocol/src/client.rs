@@ -61,12 +61,18 @@ pub struct RequestSender<W> {
     writer: W,
     /// Encoded requests. The bytes before the cursor have already been sent.
     buffer: Cursor<Vec<u8>>,
+    database: u8,
 }
 
 impl<W: AsyncWrite + Unpin> RequestSender<W> {
     /// A sender over the writing half of a connection.
     pub fn new(writer: W) -> Self {
-        Self { writer, buffer: Cursor::default() }
+        Self { writer, buffer: Cursor::default(), database: 0 }
+    }
+
+    /// Chooses the database of later requests, as [`Client::select`] does.
+    pub const fn select(&mut self, database: u8) {
+        self.database = database;
     }
 
     /// Buffers a request. It is sent when the buffer is full or when [`flush`](Self::flush) is called.
@@ -74,7 +80,7 @@ impl<W: AsyncWrite + Unpin> RequestSender<W> {
     /// # Errors
     /// Returns the I/O error of the connection.
     pub async fn send(&mut self, request: &Request) -> io::Result<()> {
-        request.encode(self.buffer.get_mut());
+        request.encode_in_database(self.database, self.buffer.get_mut());
         if self.buffer.get_ref().len() >= WRITE_BUFFER_BYTES {
             self.write_buffer().await?;
         }
@@ -163,6 +169,12 @@ impl<S: AsyncRead + AsyncWrite> Client<S> {
     pub fn new(stream: S) -> Self {
         let (reader, writer) = tokio::io::split(stream);
         Self { sender: RequestSender::new(writer), receiver: ResponseReceiver::new(reader), is_idle: true }
+    }
+
+    /// Chooses the database of later requests; a new client uses database 0. This call sends nothing. A server that
+    /// does not have the database refuses each request for it with [`ErrorCode::InvalidRequest`].
+    pub const fn select(&mut self, database: u8) {
+        self.sender.select(database);
     }
 
     /// Sends one request and waits for its response.

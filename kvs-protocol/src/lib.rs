@@ -28,6 +28,7 @@ pub mod config;
 mod connect;
 mod error_code;
 mod frame;
+mod id;
 pub mod limits;
 pub mod metric;
 pub mod names;
@@ -44,9 +45,9 @@ pub use client::{Client, ClientError, RequestSender, ResponseReceiver};
 pub use connect::{ClientTls, ConnectOptions, Stream, TlsError};
 pub use error_code::ErrorCode;
 pub use frame::{FrameBuffer, FrameTooLarge, INITIAL_BUFFER_BYTES};
+pub use id::RequestId;
 pub use request::{
-    Action, BatchInput, Change, Condition, Expected, Expiry, ExpiryCondition, Request, RequestId, Token, Update, Verb,
-    VerbName,
+    Action, BatchInput, Change, Condition, Expected, Expiry, ExpiryCondition, Request, Token, Update, Verb, VerbName,
 };
 pub use response::{Answer, BackupEnd, BackupPart, Entry, Info, Page, Response, TimeLeft, WireError};
 pub use text::{without_byte_order_mark, write_field as write_bytes_field};

@@ -5,6 +5,8 @@
 
 /// The longest key, in bytes.
 pub const MAX_KEY_BYTES: usize = 64 * 1024;
+/// The number of databases. They are numbered from 0, and each has its own keys.
+pub const DATABASES: u8 = 16;
 /// The longest value by default, in bytes.
 pub const DEFAULT_MAX_VALUE_BYTES: usize = 1024 * 1024;
 /// The longest value that a server can be configured to accept, in bytes.

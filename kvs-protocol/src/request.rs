@@ -11,8 +11,8 @@ mod batch_input;
 mod body;
 mod decode;
 mod encode;
+mod entry;
 mod fast_path;
-mod id;
 mod name;
 mod options;
 mod token;
@@ -20,12 +20,11 @@ mod update;
 mod verb;
 mod visitors;
 
-use crate::response::Response;
+use crate::error_code::ErrorCode;
+use crate::id::RequestId;
+use crate::response::{Response, WireError};
 
 pub use batch_input::BatchInput;
-pub(crate) use body::decode_set;
-pub use id::RequestId;
-pub(crate) use id::write_id;
 pub use name::VerbName;
 pub use token::Token;
 pub use update::{Action, Condition, Expected, Expiry, ExpiryCondition, Update};
@@ -41,23 +40,47 @@ pub struct Request {
 }
 
 impl Request {
-    /// Decodes one line, without its line end.
+    /// Decodes one line, without its line end. A request for a database other than 0 is refused; use
+    /// [`decode_in_database`](Self::decode_in_database) to accept it.
     ///
     /// # Errors
     /// Returns the error response to send. It contains the request's id if the id could be read. The code is
     /// `InvalidRequest`, `TooLarge`, `UnknownVerb` or `Malformed`. After `Malformed`, the caller must close the
     /// connection, and state in the error message that the connection is closing.
     pub fn decode(line: &[u8]) -> Result<Self, Response> {
+        match Self::decode_in_database(line)? {
+            (request, 0) => Ok(request),
+            (Self { id, .. }, _) => {
+                let error =
+                    WireError::new(ErrorCode::InvalidRequest, "this server has only database 0; leave out `db`");
+                Err(Response { body: Err(error), id })
+            }
+        }
+    }
+
+    /// Decodes one line, without its line end, and returns the request with the number of its database. The number is
+    /// below [`DATABASES`](crate::limits::DATABASES), and 0 if the line has no field `db`.
+    ///
+    /// # Errors
+    /// Returns the error response to send, as [`decode`](Self::decode) does.
+    pub fn decode_in_database(line: &[u8]) -> Result<(Self, u8), Response> {
         match fast_path::decode(line) {
-            Some(verb) => Ok(Self { verb, id: None }),
-            None => decode::parse(line).map(|(verb, id)| Self { verb, id }),
+            Some(verb) => Ok((Self { verb, id: None }, 0)),
+            None => decode::parse(line).map(|(verb, id, database)| (Self { verb, id }, database.unwrap_or(0))),
         }
     }
 
     /// Appends the request as one line, including the line end. A verb that exists only in RESP is encoded as a request
     /// that the server refuses.
     pub fn encode(&self, out: &mut Vec<u8>) {
-        encode::write_request(out, &self.verb, self.id.as_ref());
+        self.encode_in_database(0, out);
+    }
+
+    /// Appends the request for a database as one line. The field `db` is left out for database 0, and for verbs that
+    /// address the whole server, so servers without databases accept these requests.
+    pub fn encode_in_database(&self, database: u8, out: &mut Vec<u8>) {
+        let is_for_server = matches!(self.verb, Verb::Ping | Verb::Auth { .. } | Verb::Info { .. } | Verb::Backup);
+        encode::write_request(out, &self.verb, self.id.as_ref(), if is_for_server { 0 } else { database });
     }
 }
 

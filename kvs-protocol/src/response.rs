@@ -23,7 +23,7 @@ pub use info::Info;
 pub use page::{Entry, Page};
 
 use crate::error_code::ErrorCode;
-use crate::request::{RequestId, write_id};
+use crate::id::{RequestId, write_id};
 use crate::text::{self, Base64, write_serialized};
 
 /// The response to a request.

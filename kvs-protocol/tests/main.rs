@@ -2,4 +2,5 @@
 //! linker runs only once.
 
 mod client;
+mod databases;
 mod wire;

@@ -6,8 +6,8 @@ use std::fmt;
 
 use serde::de::{self, Error, MapAccess, Visitor};
 
-use super::options::{By, Flag, If, Limit, Time};
-use super::visitors::{STRING, Seed, next_name, put, quoted, visit_line};
+use super::options::{By, Database, Flag, If, Limit, Time};
+use super::visitors::{STRING, Seed, next_name, put, quoted};
 use super::{Action, Condition, Expected, Expiry, ExpiryCondition, Token, Update, Verb, VerbName};
 use crate::text::Base64;
 
@@ -18,11 +18,6 @@ pub(super) fn cause_of(error: &serde_json::Error) -> String {
         Some(cause) => format!("{cause}, at byte {}", error.column()),
         None => text,
     }
-}
-
-/// Decodes a line that contains only the arguments of a `set`, such as `{"key":"k","value":"v"}`.
-pub(crate) fn decode_set(line: &[u8]) -> Result<Verb, String> {
-    visit_line(line, Body(VerbName::Set)).map_err(|error| cause_of(&error))
 }
 
 /// Reads the object with the arguments of this verb. `batch` has an array instead.
@@ -61,6 +56,43 @@ impl Body {
             VerbName::Info => &["section"],
             VerbName::Auth => &["token", "token64"],
         }
+    }
+
+    /// Reads the object. If `allows_database` is true, the object may also have the field `db`, which is returned.
+    pub(super) fn read<'de, A: MapAccess<'de>>(
+        self,
+        mut map: A,
+        allows_database: bool,
+    ) -> Result<(Verb, Option<u8>), A::Error> {
+        let mut database = None;
+        let mut fields = Fields::default();
+        let known = |name: &str| {
+            let field = self.field_names().iter().copied().find(|field| *field == name);
+            let field = field.or_else(|| (allows_database && name == "db").then_some("db"));
+            field.ok_or_else(|| format!("unknown field {}, expected {}", quoted(name), &self as &dyn de::Expected))
+        };
+        while let Some(field) = next_name(&mut map, known)? {
+            match field {
+                "key" | "prefix" => put(&mut fields.key, map.next_value::<String>()?.into_bytes(), field)?,
+                "key64" => put(&mut fields.key, map.next_value::<Base64>()?.0, "key")?,
+                "prefix64" => put(&mut fields.key, map.next_value::<Base64>()?.0, "prefix")?,
+                "value" => put(&mut fields.value, map.next_value::<String>()?.into_bytes(), "value")?,
+                "value64" => put(&mut fields.value, map.next_value::<Base64>()?.0, "value")?,
+                "if" => put(&mut fields.condition, map.next_value_seed(Seed(If))?, "if")?,
+                "ttlMs" => put(&mut fields.expiry, map.next_value_seed(Seed(Time(field, Expiry::After)))?, "ttlMs")?,
+                "expiresAtMs" => put(&mut fields.expiry, map.next_value_seed(Seed(Time(field, Expiry::At)))?, "ttlMs")?,
+                "by" => put(&mut fields.by, map.next_value_seed(Seed(By))?, "by")?,
+                "old" => put(&mut fields.old, map.next_value_seed(Seed(Flag("old")))?, "old")?,
+                "cursor" => put(&mut fields.cursor, map.next_value()?, "cursor")?,
+                "limit" => put(&mut fields.limit, map.next_value_seed(Seed(Limit))?, "limit")?,
+                "values" => put(&mut fields.values, map.next_value_seed(Seed(Flag("values")))?, "values")?,
+                "db" => put(&mut database, map.next_value_seed(Seed(Database))?, "db")?,
+                "section" => put(&mut fields.section, map.next_value()?, "section")?,
+                "token" => put(&mut fields.token, Token::new(map.next_value::<String>()?), "token")?,
+                _ => put(&mut fields.token, Token::new(map.next_value::<Base64>()?.0), "token")?,
+            }
+        }
+        Ok((self.verb(fields)?, database))
     }
 
     fn verb<E: Error>(self, fields: Fields) -> Result<Verb, E> {
@@ -123,33 +155,8 @@ impl<'de> Visitor<'de> for Body {
         Err(E::invalid_type(STRING, &self))
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Verb, A::Error> {
-        let mut fields = Fields::default();
-        let known = |name: &str| {
-            let field = self.field_names().iter().copied().find(|field| *field == name);
-            field.ok_or_else(|| format!("unknown field {}, expected {}", quoted(name), &self as &dyn de::Expected))
-        };
-        while let Some(field) = next_name(&mut map, known)? {
-            match field {
-                "key" | "prefix" => put(&mut fields.key, map.next_value::<String>()?.into_bytes(), field)?,
-                "key64" => put(&mut fields.key, map.next_value::<Base64>()?.0, "key")?,
-                "prefix64" => put(&mut fields.key, map.next_value::<Base64>()?.0, "prefix")?,
-                "value" => put(&mut fields.value, map.next_value::<String>()?.into_bytes(), "value")?,
-                "value64" => put(&mut fields.value, map.next_value::<Base64>()?.0, "value")?,
-                "if" => put(&mut fields.condition, map.next_value_seed(Seed(If))?, "if")?,
-                "ttlMs" => put(&mut fields.expiry, map.next_value_seed(Seed(Time(field, Expiry::After)))?, "ttlMs")?,
-                "expiresAtMs" => put(&mut fields.expiry, map.next_value_seed(Seed(Time(field, Expiry::At)))?, "ttlMs")?,
-                "by" => put(&mut fields.by, map.next_value_seed(Seed(By))?, "by")?,
-                "old" => put(&mut fields.old, map.next_value_seed(Seed(Flag("old")))?, "old")?,
-                "cursor" => put(&mut fields.cursor, map.next_value()?, "cursor")?,
-                "limit" => put(&mut fields.limit, map.next_value_seed(Seed(Limit))?, "limit")?,
-                "values" => put(&mut fields.values, map.next_value_seed(Seed(Flag("values")))?, "values")?,
-                "section" => put(&mut fields.section, map.next_value()?, "section")?,
-                "token" => put(&mut fields.token, Token::new(map.next_value::<String>()?), "token")?,
-                _ => put(&mut fields.token, Token::new(map.next_value::<Base64>()?.0), "token")?,
-            }
-        }
-        self.verb(fields)
+    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Verb, A::Error> {
+        self.read(map, false).map(|(verb, _)| verb)
     }
 }
 

@@ -1,4 +1,4 @@
-//! Decodes the outer object of a request, which holds the verb and the id. Also decodes the changes of a batch.
+//! Decodes the outer object of a request, which holds the verb, the id and the database. Also decodes the changes of a batch.
 //!
 //! Invariants:
 //! * unknown, missing and repeated fields are refused, whether or not the request has an `id`;
@@ -15,25 +15,29 @@ use serde::Deserialize;
 use serde::de::{Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
 
 use super::body::{Body, cause_of};
+use super::options::Database;
 use super::visitors::{STRING, Seed, next_name, put, quoted, visit_line};
-use super::{Action, Change, Condition, Expiry, RequestId, Update, Verb, VerbName};
+use super::{Action, Change, Condition, Expiry, Update, Verb, VerbName};
 use crate::error_code::ErrorCode;
+use crate::id::RequestId;
 use crate::limits::MAX_BATCH_CHANGES;
 use crate::response::{Response, WireError};
 
 /// The error for an invalid element of a batch.
 const INVALID_BATCH_ELEMENT: &str = "a change in a batch is `{\"set\":{..}}` or `{\"rm\":{..}}`";
+/// The error for an element of a batch that names a database.
+const DATABASE_IN_BATCH: &str = "all changes of a batch are in one database; put `db` beside `batch`";
 
-/// Decodes a line into the verb and the id of a request, or returns the error response.
-pub(super) fn parse(line: &[u8]) -> Result<(Verb, Option<RequestId>), Response> {
+/// Decodes a line into the verb, the id and the database of a request, or returns the error response.
+pub(super) fn parse(line: &[u8]) -> Result<(Verb, Option<RequestId>, Option<u8>), Response> {
     let envelope =
         visit_line(line, EnvelopeVisitor { is_change: false }).map_err(|error| error_response(&error, line))?;
-    let Envelope { verb, id, unknown, changes } = envelope;
+    let Envelope { verb, id, database, unknown, changes } = envelope;
     let (code, message) = match (verb, unknown) {
         (Some(_), None) if changes > MAX_BATCH_CHANGES => {
             (ErrorCode::TooLarge, format!("batch of {changes} changes is larger than the limit of {MAX_BATCH_CHANGES}"))
         }
-        (Some(verb), None) => return Ok((verb, id)),
+        (Some(verb), None) => return Ok((verb, id, database)),
         (Some(_), Some(word)) => (ErrorCode::InvalidRequest, format!("unknown field {}", quoted(&word))),
         (None, Some(word)) => {
             (ErrorCode::UnknownVerb, format!("unknown verb {}; use one of {}", quoted(&word), verbs()))
@@ -53,7 +57,7 @@ impl Change {
         let no_change =
             || "expected {\"set\":{\"key\":\"..\",\"value\":\"..\"}} or {\"rm\":{\"key\":\"..\"}}".to_owned();
         match parse(line) {
-            Ok((verb, None)) => Self::of(verb).ok_or_else(no_change),
+            Ok((verb, None, None)) => Self::of(verb).ok_or_else(no_change),
             // Replace the `UnknownVerb` message. It lists all verbs, and most of them are not allowed in a batch.
             Ok(_) | Err(Response { body: Err(WireError { code: ErrorCode::UnknownVerb, .. }), .. }) => Err(no_change()),
             Err(response) => Err(response.body.err().map_or_else(String::new, |error| error.message)),
@@ -113,6 +117,7 @@ fn json_syntax_error(line: &[u8]) -> Option<String> {
 /// A name in a request's outer object.
 enum OuterName {
     Id,
+    Database,
     Verb(VerbName),
     Unknown(String),
 }
@@ -121,6 +126,7 @@ fn outer_name(word: &str) -> OuterName {
     match VerbName::ALL.iter().find(|name| name.as_str() == word) {
         Some(name) => OuterName::Verb(*name),
         None if word == "id" => OuterName::Id,
+        None if word == "db" => OuterName::Database,
         None => OuterName::Unknown(word.to_owned()),
     }
 }
@@ -129,7 +135,8 @@ fn outer_name(word: &str) -> OuterName {
 struct Envelope {
     verb: Option<Verb>,
     id: Option<RequestId>,
-    /// The first name that is neither a verb nor `id`.
+    database: Option<u8>,
+    /// The first name that is not a verb, `id` or `db`.
     unknown: Option<String>,
     /// The total number of changes in the batch. `verb` stores at most `MAX_BATCH_CHANGES` of them.
     changes: usize,
@@ -154,13 +161,18 @@ impl<'de> Visitor<'de> for EnvelopeVisitor {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Envelope, A::Error> {
-        let mut envelope = Envelope { verb: None, id: None, unknown: None, changes: 0 };
+        let mut envelope = Envelope { verb: None, id: None, database: None, unknown: None, changes: 0 };
         // Many programs write null for a missing value.
         let mut id: Option<Option<RequestId>> = None;
         while let Some(name) = next_name(&mut map, |word| Ok(outer_name(word)))? {
             let verb = match name {
                 OuterName::Id => {
                     put(&mut id, map.next_value()?, "id")?;
+                    continue;
+                }
+                OuterName::Database if self.is_change => return Err(Error::custom(DATABASE_IN_BATCH)),
+                OuterName::Database => {
+                    put(&mut envelope.database, map.next_value_seed(Seed(Database))?, "db")?;
                     continue;
                 }
                 OuterName::Unknown(word) => {

@@ -1,15 +1,17 @@
 //! Encodes requests as lines of JSON.
 
-use super::{Action, Change, Condition, Expected, Expiry, RequestId, Update, Verb, VerbName, write_id};
+use super::{Action, Change, Condition, Expected, Expiry, Update, Verb, VerbName};
+use crate::id::{RequestId, write_id};
 use crate::text;
 
 /// The placeholder verb that is written for a RESP-only request. The server refuses this verb as unknown.
 const NOT_IN_JSON: &str = "resp";
 
 /// Appends a request as one line, including the line end.
-pub(super) fn write_request(out: &mut Vec<u8>, verb: &Verb, id: Option<&RequestId>) {
+pub(super) fn write_request(out: &mut Vec<u8>, verb: &Verb, id: Option<&RequestId>, database: u8) {
     write_verb(out, verb);
     out.push(if matches!(verb, Verb::Batch(_)) { b']' } else { b'}' });
+    text::write_database(out, database);
     write_id(out, id);
     out.extend_from_slice(b"}\n");
 }

@@ -6,7 +6,7 @@ use serde::de::{Error, MapAccess, Visitor};
 
 use super::visitors::{STRING, next_name, put, quoted};
 use super::{Expected, Expiry};
-use crate::limits::MAX_PAGE_ENTRIES;
+use crate::limits::{DATABASES, MAX_PAGE_ENTRIES};
 use crate::text::Base64;
 
 /// The maximum timestamp or duration, in milliseconds. Adding two such values can't overflow.
@@ -44,6 +44,26 @@ impl<'de> Visitor<'de> for If {
             put(&mut value, bytes, "is")?;
         }
         value.map(Expected::Value).ok_or_else(|| A::Error::missing_field("is"))
+    }
+}
+
+/// Reads the number of a database.
+pub(super) struct Database;
+
+impl Visitor<'_> for Database {
+    type Value = u8;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "a whole number from 0 to {} for `db`", DATABASES - 1)
+    }
+
+    fn visit_u64<E: Error>(self, number: u64) -> Result<u8, E> {
+        let database = u8::try_from(number).ok().filter(|database| *database < DATABASES);
+        database.ok_or_else(|| E::custom(format_args!("`db` is out of range: it is 0 to {}", DATABASES - 1)))
+    }
+
+    fn visit_str<E: Error>(self, _: &str) -> Result<u8, E> {
+        Err(E::invalid_type(STRING, &self))
     }
 }
 

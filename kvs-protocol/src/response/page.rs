@@ -3,7 +3,6 @@
 
 use serde::Deserialize;
 
-use crate::request::{Action, Expected, Expiry, Verb, decode_set};
 use crate::text::{self, Base64};
 
 /// One page of a scan. An empty page is not necessarily the last one.
@@ -53,27 +52,13 @@ impl Page {
 }
 
 impl Entry {
-    /// Decodes an entry on a line of its own, such as `{"key":"k","value":"v"}`. The line is parsed as the arguments of
-    /// an unconditional `set`, which have the same format.
-    ///
-    /// # Errors
-    /// Returns a message that describes why the line is invalid.
-    pub fn decode(line: &[u8]) -> Result<Self, String> {
-        let has_options = || "an entry has no `if`, no `old` and no `ttlMs`".to_owned();
-        match decode_set(line)? {
-            Verb::Set { key, value } => Ok(Self { key, value: Some(value), expires_at_ms: None }),
-            Verb::Update(update) => match (update.condition, update.action) {
-                (Expected::Anything, Action::Set { value, expiry: Expiry::At(time) }) => {
-                    Ok(Self { key: update.key, value: Some(value), expires_at_ms: Some(time) })
-                }
-                _ => Err(has_options()),
-            },
-            _ => Err(has_options()),
-        }
-    }
-
     /// Appends the entry to `out` as a JSON object, without a line break.
     pub fn encode(&self, out: &mut Vec<u8>) {
+        self.encode_in_database(0, out);
+    }
+
+    /// Appends the entry as an export contains it: with the field `db`, unless the database is 0.
+    pub fn encode_in_database(&self, database: u8, out: &mut Vec<u8>) {
         out.push(b'{');
         text::write_field(out, "key", &self.key);
         if let Some(value) = &self.value {
@@ -83,6 +68,7 @@ impl Entry {
         if let Some(time) = self.expires_at_ms {
             out.extend_from_slice(format!(",\"expiresAtMs\":{time}").as_bytes());
         }
+        text::write_database(out, database);
         out.push(b'}');
     }
 }
