@@ -10,7 +10,7 @@ use crate::engine::KvsEngine;
 use crate::error::{Error, Result};
 use crate::limits::Limits;
 use crate::operation::{Operation, Outcome};
-use crate::program::Program;
+use crate::program::{Program, run_within_limits};
 use crate::scan::{Page, PageBuilder, Scan};
 use crate::stats::Stats;
 use crate::sync::{Arc, Lock as _, Mutex, MutexGuard};
@@ -86,7 +86,7 @@ impl KvsEngine for MemoryEngine {
     }
 
     fn run(&self, program: Box<dyn Program>, completion: Completion) {
-        completion.complete(self.run_round(|draft| program.run(draft)));
+        completion.complete(self.run_round(|draft| run_within_limits(&*program, draft)));
     }
 
     fn show_values(&self, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) {

@@ -21,7 +21,7 @@ pub trait Program: Send + Sync + 'static {
     /// Computes the result and the changes. A replicated store may discard the draft, and run the program again.
     ///
     /// # Errors
-    /// An error goes to the caller. It does not undo the changes of the draft.
+    /// An error goes to the caller. It does not undo the changes of the draft, but a panic does.
     fn run(&self, draft: &mut Draft<'_>) -> Result<Outcome>;
 
     /// The JSON in which a member of a replicated store sends the program to its leader.
@@ -29,6 +29,12 @@ pub trait Program: Send + Sync + 'static {
 
     /// The program as one operation, for an engine or a leader that can't run programs.
     fn to_operation(&self) -> (Operation, Conversion);
+}
+
+/// Runs a program. If its changes don't fit into one batch, the program fails and changes nothing.
+pub(crate) fn run_within_limits(program: &dyn Program, draft: &mut Draft<'_>) -> Result<Outcome> {
+    let result = program.run(draft);
+    draft.check_size().and(result)
 }
 
 /// Converts the result of [`Program::to_operation`] to the result of the program.

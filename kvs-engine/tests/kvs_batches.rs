@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use kvs_engine::storage::{MemoryStorage, Storage};
-use kvs_engine::{Error, KvStore, KvsEngine, Mutation, Options};
+use kvs_engine::{Error, KvStore, KvsEngine, Mutation, Operation, Options};
+
+use crate::contract::programs::run;
 
 fn open(storage: &MemoryStorage) -> kvs_engine::Result<KvStore> {
     KvStore::open_storage(Arc::new(storage.clone()), Options { segment_bytes: 16 * 1024, ..Options::default() })
@@ -66,6 +68,24 @@ fn batch_torn_at_any_byte_is_discarded() {
         }
     }
     assert_eq!(seen(&open(&after).unwrap(), 40, "new"), (40, true));
+}
+
+#[test]
+fn crash_leaves_all_changes_of_a_program_or_none() {
+    let storage = MemoryStorage::new();
+    let store = open(&storage).unwrap();
+    store.set("removed", "still there").unwrap();
+    let before = storage.after_kill();
+    run(&store, |draft| draft.apply(Operation::Batch(batch(40, "new")))).unwrap();
+    let name = "00000001.log";
+    let (old, new) = (used(&before, name), used(&storage, name));
+    for cut in (old.len()..new.len()).filter(|cut| new[*cut] == b'\n').flat_map(|cut| [cut, cut + 1]) {
+        let disk = before.after_kill();
+        disk.open(name).unwrap().write_at(&new[old.len()..cut], old.len() as u64).unwrap();
+        let wanted = if cut == new.len() { (40, true) } else { (0, false) };
+        assert_eq!(seen(&open(&disk).unwrap(), 40, "new"), wanted, "cut at {cut}");
+    }
+    assert_eq!(seen(&open(&storage.after_power_loss(|| false)).unwrap(), 40, "new"), (40, true));
 }
 
 /// A sector in the middle of a batch never reached the disk. If the batch was never durable, recovery discards it as a

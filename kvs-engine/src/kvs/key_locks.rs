@@ -29,10 +29,12 @@ impl KeyLocks {
     #[inline]
     pub(super) fn lock(&self, hash: KeyHash) -> KeyGuard<'_> {
         let lock = &self.locks[number_of(hash)];
-        lock.try_lock().unwrap_or_else(|_| {
-            let _turn = self.turn.locked();
-            lock.locked()
-        })
+        // After a program's panic, the error of `try_lock` holds the lock. So drop the error before waiting.
+        if let Ok(guard) = lock.try_lock() {
+            return guard;
+        }
+        let _turn = self.turn.locked();
+        lock.locked()
     }
 
     /// Locks some keys.

@@ -16,7 +16,7 @@ use crate::draft::{Change, Draft};
 use crate::error::{Error, Result};
 use crate::limits::Limits;
 use crate::operation::{Operation, Outcome};
-use crate::program::Program;
+use crate::program::{Program, run_within_limits};
 use crate::stats::{Observer, observe};
 use crate::sync::{Arc, StdArc};
 
@@ -49,7 +49,7 @@ impl Updater {
     /// See [`KvsEngine::run`](crate::KvsEngine::run).
     pub(super) fn run(&self, program: &dyn Program, completion: Completion) {
         let locks = program.keys().map_or_else(|| self.writer.key_locks.lock_all(), |keys| self.lock(&keys));
-        self.respond(locks, |draft| program.run(draft), completion);
+        self.respond(locks, |draft| run_within_limits(program, draft), completion);
     }
 
     /// See [`KvStore::apply`](crate::KvStore::apply).

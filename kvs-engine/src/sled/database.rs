@@ -25,7 +25,7 @@ use crate::draft::{Change, Draft, Effects, Held};
 use crate::error::Result;
 use crate::operation::{Operation, Outcome};
 use crate::options::Options;
-use crate::program::Program;
+use crate::program::{Program, run_within_limits};
 use crate::scan::{Page, PageBuilder, Scan};
 use crate::stats::observe;
 
@@ -113,7 +113,7 @@ impl Database {
     pub(super) fn run(&self, program: &dyn Program, completion: &mut Option<Completion>) -> Result<Option<Outcome>> {
         self.queue.check()?;
         let shards = program.keys().map_or_else(|| self.pending.lock_all(), |keys| self.pending.lock_some(&keys));
-        self.run_round(shards, |draft| program.run(draft), completion)
+        self.run_round(shards, |draft| run_within_limits(program, draft), completion)
     }
 
     /// Reads a key's value without checking its expiry. Also returns whether the key has a change that is not durable.

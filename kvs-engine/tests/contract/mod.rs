@@ -14,6 +14,7 @@ mod lifecycle;
 mod model;
 mod order;
 mod pipeline;
+pub(crate) mod programs;
 mod scan;
 mod updates;
 mod values;
@@ -67,6 +68,10 @@ macro_rules! every_engine {
                 version_condition_detects_a_changed_key,
                 expired_key_is_missing_immediately,
                 expired_keys_are_removed_in_the_background;
+            programs:
+                programs_with_undeclared_keys_preserve_the_total,
+                panic_in_a_program_changes_nothing_and_releases_its_keys,
+                program_over_the_batch_limit_changes_nothing;
             clearing:
                 count_returns_the_number_of_keys,
                 cleared_store_is_empty_and_accepts_writes,
@@ -115,6 +120,8 @@ macro_rules! engine_with_disk {
                 open_store_cannot_be_opened_again;
             updates:
                 expiry_survives_reopening_and_expired_keys_stay_removed;
+            programs:
+                read_only_program_waits_until_its_reads_are_durable;
             clearing:
                 cleared_keys_stay_removed_after_reopening;
             model:

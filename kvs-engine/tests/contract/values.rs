@@ -98,7 +98,7 @@ pub(crate) fn show_values_agrees_with_get<F: Fixture>() {
 /// Blocks commits while a test holds the mutex. This works because the committing thread calls `Observer::written`
 /// before it marks the commit group as durable.
 #[derive(Default)]
-struct Gate(Mutex<()>);
+pub(crate) struct Gate(pub(crate) Mutex<()>);
 
 impl Observer for Gate {
     fn written(&self, _took: Duration, _bytes: u64) {
