@@ -20,6 +20,17 @@ pub struct DatabaseStats {
     pub mean_ttl_ms: u64,
 }
 
+impl DatabaseStats {
+    /// Estimates the statistics of a database with `keys` keys. `sample` has the expiry times of some of these keys.
+    pub(crate) fn from_sample(database: u8, keys: u64, sample: &[Option<u64>], now: u64) -> Self {
+        let ttls = || sample.iter().flatten().map(|at| u128::from(at.saturating_sub(now)));
+        let divide = |sum: u128, count: usize| u64::try_from(sum / count.max(1) as u128).expect("a mean of u64 values");
+        let expiring = ttls().count();
+        let expiring_keys = divide(u128::from(keys) * expiring as u128, sample.len());
+        Self { database, keys, expiring_keys, mean_ttl_ms: divide(ttls().sum(), expiring) }
+    }
+}
+
 /// The key under which the store keeps `key` of a database.
 #[must_use]
 pub fn stored_key(database: u8, key: &[u8]) -> Cow<'_, [u8]> {
@@ -34,6 +45,10 @@ pub fn stored_key(database: u8, key: &[u8]) -> Cow<'_, [u8]> {
 #[inline]
 #[must_use]
 pub fn split(stored: &[u8]) -> (u8, &[u8]) {
+    // Nearly all keys differ from the prefix in their first byte, and this test is the cheapest.
+    if stored.first() != PREFIX.first() {
+        return (0, stored);
+    }
     match stored.strip_prefix(PREFIX) {
         Some([digit @ b'1'..=b'9', b'/', key @ ..]) => (digit - b'0', key),
         Some([b'1', digit @ b'0'..=b'5', b'/', key @ ..]) => (10 + (digit - b'0'), key),

@@ -11,7 +11,7 @@
 use std::path::PathBuf;
 
 use crate::completion::Completion;
-use crate::database::{DatabaseStats, split, stored_key};
+use crate::database::DatabaseStats;
 use crate::error::{Error, Result};
 use crate::limits::{CLEAR_BATCH_KEYS, MAX_PAGE_BYTES, MAX_PAGE_KEYS};
 use crate::maintenance::backup::Backup;
@@ -139,10 +139,7 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     /// As [`scan`](Self::scan).
     #[doc(hidden)]
     fn scan_database(&self, database: u8, scan: &Scan) -> Result<Page> {
-        let mut page = self.scan(&Scan { prefix: stored_key(database, &scan.prefix).into_owned(), ..scan.clone() })?;
-        page.entries.retain(|entry| split(&entry.key).0 == database);
-        page.entries.iter_mut().for_each(|entry| drop(entry.key.drain(..stored_key(database, b"").len())));
-        Ok(page)
+        Ok(self.scan(&scan.in_database(database))?.of_database(database))
     }
 
     /// Like [`count`](Self::count), for the keys of one [database](crate::database).
@@ -151,10 +148,14 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     /// As [`scan`](Self::scan).
     #[doc(hidden)]
     fn count_database(&self, database: u8) -> Result<u64> {
-        let prefix = stored_key(database, b"").into_owned();
-        let scan = Scan { prefix, values: false, max_keys: MAX_PAGE_KEYS, max_bytes: MAX_PAGE_BYTES, after: None };
-        let count = |keys, entry: Result<Entry>| Ok(keys + u64::from(split(&entry?.key).0 == database));
-        Entries::new(self.clone(), scan).try_fold(0, count)
+        let mut scan = Scan { values: false, max_keys: MAX_PAGE_KEYS, max_bytes: MAX_PAGE_BYTES, ..Scan::default() };
+        let mut keys = 0;
+        loop {
+            let Page { entries, next } = self.scan_database(database, &scan)?;
+            keys += entries.len() as u64;
+            let Some(next) = next else { return Ok(keys) };
+            scan.after = Some(next);
+        }
     }
 
     /// The statistics of each [database](crate::database) that has keys, from this process alone and without waiting

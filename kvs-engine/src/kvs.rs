@@ -30,6 +30,7 @@ mod read;
 pub(crate) mod record;
 mod replay;
 mod response;
+mod sample;
 mod scan;
 mod show;
 mod store;

@@ -1,5 +1,6 @@
 //! Defines and checks the size limits of an engine. The protocol's frame limit is derived from them.
 
+use crate::database::split;
 use crate::error::{Error, Result};
 use crate::operation::Operation;
 
@@ -57,12 +58,12 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// Refuses a key that is longer than the limit.
+    /// Refuses a key that is longer than the limit. The prefix of a database does not count.
     ///
     /// # Errors
     /// [`Error::TooLarge`], which names the limit.
     pub fn check_key(&self, key: &[u8]) -> Result<()> {
-        check("key", key.len(), self.key_bytes)
+        if key.len() <= self.key_bytes { Ok(()) } else { check("key", split(key).1.len(), self.key_bytes) }
     }
 
     /// Returns the keys at the start of `keys`, up to the first key that is longer than `key_bytes`.

@@ -57,12 +57,12 @@ impl<W: Waiter> Log<W> {
         })
     }
 
-    /// Raises the format version if needed. Call it before appending a set with an expiry.
+    /// Raises the format version to at least `version`. Call it before appending a payload that needs this version.
     ///
     /// # Errors
     /// As [`replace`](Self::replace).
-    pub(crate) fn allow_expiry(&self) -> Result<()> {
-        self.checked(self.segments.allow_expiry())
+    pub(crate) fn raise_version(&self, version: u32) -> Result<()> {
+        self.checked(self.segments.raise_version(version))
     }
 
     /// The loop of the thread that prepares and seals segments. Ends when the log is closed or poisoned.

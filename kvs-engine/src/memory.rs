@@ -5,6 +5,7 @@ use std::ops::Bound;
 
 use crate::clock::Clock;
 use crate::completion::Completion;
+use crate::database::{DatabaseStats, split};
 use crate::draft::{Draft, Held, version_of};
 use crate::engine::KvsEngine;
 use crate::error::{Error, Result};
@@ -115,6 +116,16 @@ impl KvsEngine for MemoryEngine {
 
     fn count(&self) -> Result<u64> {
         Ok(self.open_state()?.entries.len() as u64)
+    }
+
+    fn database_stats(&self) -> Option<Vec<DatabaseStats>> {
+        let mut expiries = BTreeMap::<u8, Vec<_>>::new();
+        for (key, held) in &self.state().entries {
+            expiries.entry(split(key).0).or_default().push(held.expires_at);
+        }
+        let now = self.clock.now();
+        let stats = |(database, all): (u8, Vec<_>)| DatabaseStats::from_sample(database, all.len() as u64, &all, now);
+        Some(expiries.into_iter().map(stats).collect())
     }
 
     fn stats(&self) -> Stats {

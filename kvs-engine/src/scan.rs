@@ -17,6 +17,7 @@ use std::str::FromStr;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 
+use crate::database::{split, stored_key};
 use crate::error::{Error, Result};
 use crate::limits::{self, DEFAULT_PAGE_BYTES, DEFAULT_PAGE_KEYS, MAX_PAGE_BYTES, MAX_PAGE_KEYS, MAX_PAGE_RECORDS};
 
@@ -69,6 +70,16 @@ pub struct Page {
     pub next: Option<Cursor>,
 }
 
+impl Page {
+    /// Keeps the entries of one database, and removes the database's prefix from their keys.
+    pub(crate) fn of_database(mut self, database: u8) -> Self {
+        let prefix_bytes = stored_key(database, b"").len();
+        self.entries.retain(|entry| split(&entry.key).0 == database);
+        self.entries.iter_mut().for_each(|entry| drop(entry.key.drain(..prefix_bytes)));
+        self
+    }
+}
+
 /// The position at which a scan continues. A cursor is opaque. It is valid only in the engine that created it, and only
 /// until the store is closed. As text, it has only letters, digits, `-` and `_`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -101,7 +112,8 @@ impl Cursor {
     }
 
     /// The cursor as a number between 1 and 2^53 - 1, for protocols with numeric cursors. The number encodes the shard,
-    /// the hash and part of the index's fingerprint. Returns `None` if the cursor holds a key instead of a hash.
+    /// the hash and part of the index's fingerprint. Returns `None` if the cursor holds a key instead of a hash, or
+    /// if a scan of all stored keys has passed the end of database 0.
     #[must_use]
     pub fn to_number(&self) -> Option<u64> {
         let (fingerprint, shard, bits) = self.hash().ok()?;
@@ -164,6 +176,11 @@ impl FromStr for Cursor {
 }
 
 impl Scan {
+    /// The scan of the stored keys that covers this scan of one database.
+    pub(crate) fn in_database(&self, database: u8) -> Self {
+        Self { prefix: stored_key(database, &self.prefix).into_owned(), ..self.clone() }
+    }
+
     /// Checks `max_keys` and `max_bytes` against their limits; returns the cursor in `after`.
     pub(crate) fn checked(&self) -> Result<Option<&Cursor>> {
         limits::check("page keys", self.max_keys, MAX_PAGE_KEYS)?;

@@ -178,10 +178,11 @@ impl KvsEngine for SledEngine {
     }
 
     fn scan(&self, scan: &Scan) -> Result<Page> {
-        let begin = scan.start_bound()?;
-        let read = |database: &Database| Ok((database.scan(scan, begin)?, database.queue.push_marker(&Queued::Read)));
-        let (page, durable) = self.inner.while_open(read)?;
-        durable.wait().map(|_| page)
+        self.inner.scan(scan, false)
+    }
+
+    fn scan_database(&self, database: u8, scan: &Scan) -> Result<Page> {
+        Ok(self.inner.scan(&scan.in_database(database), database == 0)?.of_database(database))
     }
 
     fn stats(&self) -> Stats {
@@ -234,6 +235,15 @@ impl Inner {
     /// else [`Error::Closed`].
     fn while_open<T>(&self, work: impl FnOnce(&Database) -> Result<T>) -> Result<T> {
         self.database().as_ref().map_or_else(|| self.queue.check().and(Err(Error::Closed)), work)
+    }
+
+    /// Reads a page as [`Database::scan`] does, and waits until the page is durable.
+    fn scan(&self, scan: &Scan, is_database_0: bool) -> Result<Page> {
+        let begin = scan.start_bound()?;
+        let (page, durable) = self.while_open(|database| {
+            Ok((database.scan(scan, begin, is_database_0)?, database.queue.push_marker(&Queued::Read)))
+        })?;
+        durable.wait().map(|_| page)
     }
 
     /// Runs a request, which either returns its result or takes the completion.

@@ -82,16 +82,22 @@ fn format_upgrade_is_durable_before_the_first_expiring_record() {
 
 #[test]
 fn backups_restores_and_repairs_keep_version_and_expiry() {
+    let old = fixture::from_lines(&std::fs::read_to_string(directory_of("format-4.jsonl")).unwrap());
+    check_copies(&copy_of("format-4"), &old, 4);
     let (disk, contents) = fixture::write();
+    check_copies(&disk, &contents, 5);
+}
+
+fn check_copies(disk: &MemoryStorage, contents: &fixture::Contents, wanted_version: u64) {
     let [backup, restored, repaired] = [(); 3].map(|()| MemoryStorage::new());
     let plan = plan_storage(Arc::new(disk.after_kill())).unwrap();
     plan.save_into_storage(Arc::new(repaired.clone())).unwrap();
-    open_with(&disk, &fixture::options()).unwrap().backup_storage(&backup, &[]).unwrap();
+    open_with(disk, &fixture::options()).unwrap().backup_storage(&backup, &[]).unwrap();
     restore_storage(&backup, &restored).unwrap();
     for (how, disk) in [("backup", backup), ("restore", restored), ("repair", repaired)] {
-        assert_eq!(version(&disk), 4, "{how}");
+        assert_eq!(version(&disk), wanted_version, "{how}");
         let store = open_with(&disk, &fixture::options()).unwrap();
-        assert_eq!(differences(&store, &contents), Vec::<String>::new(), "{how}");
+        assert_eq!(differences(&store, contents), Vec::<String>::new(), "{how}");
     }
 }
 

@@ -5,6 +5,7 @@ mod bit_flips;
 mod clearing;
 mod contract;
 mod crash_states;
+mod databases;
 mod expiry;
 mod format;
 mod framed_log;

@@ -6,8 +6,8 @@
 //! lines make reads slow, because a lookup must read, verify and search a whole line. In a measurement, a get took
 //! 0.9 us with one mutation per line, 1.4 us with three or four, and 400 us with 1,000.
 //!
-//! Invariant: the keys of a line have different hashes. An index entry consists of a hash and a line's position, so it
-//! identifies exactly one key.
+//! Invariant: the keys of a line have different hashes, whatever their databases.
+//! An index entry consists of a hash and a line's position, so it identifies exactly one key.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -29,7 +29,6 @@ pub(super) type Shards<'a> = Vec<(usize, MutexGuard<'a, Shard>)>;
 /// The writes of a batch, at most one for each key, encoded as JSON and split into lines.
 pub(super) struct EncodedBatch<'a> {
     pub(super) writes: &'a [Write<'a>],
-    pub(super) hashes: &'a [KeyHash],
     /// The JSON of each write.
     pub(super) elements: Vec<Vec<u8>>,
     pub(super) lines: Vec<Range<usize>>,
@@ -39,13 +38,13 @@ pub(super) struct EncodedBatch<'a> {
 
 impl<'a> EncodedBatch<'a> {
     /// Encodes the writes. If `uses_ballast` is true, sets may also use the space that is reserved for removals.
-    pub(super) fn of(writes: &'a [Write<'a>], hashes: &'a [KeyHash], uses_ballast: bool) -> Self {
+    pub(super) fn of(writes: &'a [Write<'a>], hashes: &[KeyHash], uses_ballast: bool) -> Self {
         let elements: Vec<Vec<u8>> = writes.iter().map(|write| record::encode(*write)).collect();
         let lines = lines_of(&elements, hashes);
         let payloads = lines.iter().map(|line| record::join(&elements[line.clone()])).collect();
         let only_removes = writes.iter().all(|write| write.value.is_none());
         let purpose = if uses_ballast || only_removes { Purpose::Shrink } else { Purpose::Grow };
-        Self { writes, hashes, elements, lines, payloads, purpose }
+        Self { writes, elements, lines, payloads, purpose }
     }
 }
 
@@ -56,9 +55,6 @@ pub(super) fn find_and_lock_all<'a>(
     keys: &[&[u8]],
     hashes: &[KeyHash],
 ) -> Result<(Vec<Found>, Shards<'a>)> {
-    let mut numbers: Vec<usize> = hashes.iter().map(|hash| hash.shard).collect();
-    numbers.sort_unstable();
-    numbers.dedup();
     let mut found: Vec<Option<Found>> = hashes.iter().map(|_| None).collect();
     loop {
         for ((found, key), hash) in found.iter_mut().zip(keys).zip(hashes) {
@@ -66,15 +62,17 @@ pub(super) fn find_and_lock_all<'a>(
                 *found = Some(reader.find(*hash, key, false)?);
             }
         }
+        let mut numbers: Vec<usize> = found.iter().flatten().map(|found| found.hash.shard).collect();
+        numbers.sort_unstable();
+        numbers.dedup();
         let shards: Shards<'_> = numbers.iter().map(|number| (*number, reader.index.lock_shard(*number))).collect();
         // Repeat the lookup only for keys that changed before their shards were locked. Retrying all keys might never
         // end while a compaction keeps moving records.
-        for (slot, hash) in found.iter_mut().zip(hashes) {
-            let place = shards.binary_search_by_key(&hash.shard, |(shard, _)| *shard).expect("it was locked");
-            let shard = &shards[place].1;
-            if slot.as_ref().is_some_and(|found| !found.candidates.are_unchanged_in(shard, *hash)) {
-                *slot = None;
-            }
+        for slot in &mut found {
+            slot.take_if(|Found { hash, candidates, .. }| {
+                let place = shards.binary_search_by_key(&hash.shard, |(shard, _)| *shard).expect("it was locked");
+                !candidates.are_unchanged_in(&shards[place].1, *hash)
+            });
         }
         if found.iter().all(Option::is_some) {
             return Ok((found.into_iter().flatten().collect(), shards));
@@ -96,7 +94,7 @@ fn lines_of(elements: &[Vec<u8>], hashes: &[KeyHash]) -> Vec<Range<usize>> {
     let (mut start, mut bytes) = (0, 0);
     for place in 0..elements.len() {
         let full = bytes >= LINE_BYTES || bytes > 0 && bytes + elements[place].len() > LINE_BYTES * 2;
-        if full || hashes[start..place].contains(&hashes[place]) {
+        if full || hashes[start..place].iter().any(|hash| hash.in_first_space() == hashes[place].in_first_space()) {
             lines.push(start..place);
             (start, bytes) = (place, 0);
         }

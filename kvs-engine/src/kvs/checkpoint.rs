@@ -9,6 +9,7 @@
 //!
 //! and each part is
 //! block   256 times, one for each shard: its entries, hash and location (`block.rs`)
+//! line    {"space":{"number":1}} and 256 more blocks, for each further space of the index that is in use
 //! line    {"covered":{"entries":…,"segments":[{"slot":0,"id":1,"sealed_bytes":…,"kept_bytes":…}]}}, sequence S
 //! ```
 //!
@@ -45,6 +46,7 @@ mod reader;
 pub(super) mod scheduler;
 mod writer;
 
+use std::collections::BTreeSet;
 use std::io;
 
 use super::index::{HashKey, Index, SHARDS, Shard};
@@ -155,16 +157,19 @@ pub(crate) fn read(storage: &dyn Storage, manifest: &Manifest) -> Result<Start, 
     // Every record after the checkpoint may add a key. Reserve room for these keys, but enlarge each shard's table by
     // at most one eighth.
     let more = usize::try_from(manifest.records_after(newest.sequence)).unwrap_or(usize::MAX) / SHARDS;
+    let spaces: BTreeSet<usize> = parts.iter().flat_map(|part| part.blocks.keys().copied()).collect();
+    let spaces = Vec::from_iter(spaces);
     // The thread that builds a shard also reads its blocks. Reading all blocks first would need 50 % more memory than
     // the index.
-    parallel::share(SHARDS, parallel::threads(), |numbers| {
+    parallel::share(spaces.len() * SHARDS, parallel::threads(), |numbers| {
         let mut buffer = Vec::new();
-        for number in numbers {
-            let entries = parts.iter().map(|part| part.blocks[number].entries(file.as_ref(), &mut buffer));
+        for (space, shard) in numbers.map(|number| (spaces[number / SHARDS], number % SHARDS)) {
+            let blocks = parts.iter().filter_map(|part| part.blocks.get(&space));
+            let entries = blocks.map(|blocks| blocks[shard].entries(file.as_ref(), &mut buffer));
             let mut entries = delta::merge(entries.collect::<Result<_, Unusable>>()?);
             entries.retain(|(_, place)| !place.is_tombstone() && alive[place.slot() as usize]);
             let more = more.min(entries.len() / 8);
-            *start.index.lock_shard(number) = Shard::from_sorted(entries.into_iter(), more);
+            *start.index.lock_shard(space * SHARDS + shard) = Shard::from_sorted(entries.into_iter(), more);
         }
         Ok::<(), Unusable>(())
     })?;
@@ -184,6 +189,7 @@ mod tests {
     mod collisions;
     mod parts;
     mod slots;
+    mod strays;
 
     use super::writer::Writer;
     use super::*;

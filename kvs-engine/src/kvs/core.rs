@@ -2,6 +2,7 @@
 //! also holds the lock of the data directory. When a writable store closes, `Core` seals the log and may write a
 //! checkpoint before it releases the lock.
 
+use std::ops::Range;
 use std::path::PathBuf;
 use std::time::Instant;
 
@@ -158,6 +159,15 @@ impl Core {
             Some((value, sequence)) => wait_until_visible(log, sequence).map(|()| Outcome::Value(value)),
             None => wait(log, |completion| self.remover.read_and_remove_expired(operation, completion)),
         }
+    }
+
+    /// The number of keys in these spaces of the index. Blocks until their writes are durable.
+    pub(super) fn count(&self, spaces: Range<usize>) -> Result<u64> {
+        self.background.check_open()?;
+        let Reader { index, log, .. } = &self.reader;
+        // Each key has exactly one index entry.
+        let keys = spaces.map(|space| index.entries_in(space)).sum();
+        wait_until_visible(log, log.commit.appended_sequence()).map(|()| keys)
     }
 
     /// The loop of the background thread.

@@ -6,28 +6,41 @@
 //! One part of the hash selects a [`Shard`], which has its own lock. The shard stores another 32 bits of the hash. Two
 //! keys can have the same shard and the same 32 bits, so a hit is only a candidate: the caller compares the key in the
 //! record. The caller releases the shard's lock first, because the comparison may read from the disk.
+//!
+//! Each [database](crate::database) has its own *space* of shards, so the index alone can count and list its keys. The
+//! shards of all spaces are numbered consecutively.
+//!
+//! A key's entry is in the space of its database, with one exception. A program without databases puts every key into
+//! the first space, even if the key has the prefix of a database, and its checkpoint does not reveal such a *stray*
+//! entry. So a lookup that misses in another space also tries [`KeyHash::in_first_space`].
 
 mod shard;
 
 use std::hash::{BuildHasher, RandomState};
+use std::ops::Range;
 
 use siphasher::sip::SipHasher13;
 
 use super::location::Location;
-use crate::sync::{Lock as _, Mutex, MutexGuard};
+use crate::database::{DATABASES, split};
+use crate::sync::{Lock as _, Mutex, MutexGuard, OnceLock};
 pub(crate) use shard::Shard;
 
-/// The number of shards. Each shard has its own lock and grows independently. With 10 million keys, a shard has 40,000
+/// The number of shards of a space. Each shard has its own lock and grows independently. With 10 million keys, a shard has 40,000
 /// entries, so growing a shard takes less than a millisecond. The concurrency model tests use few shards, so that
 /// several keys share a shard.
 pub(crate) const SHARDS: usize = if cfg!(shuttle) { 4 } else { 256 };
+/// The number of spaces. Space `n` has the keys of database `n`.
+pub(crate) const SPACES: usize = DATABASES as usize;
 
 /// The index of a store.
 pub(crate) struct Index {
-    /// The shards. A shard's lock is taken after the key locks and before every other lock, and several shards are
+    /// The shards of the first space. A shard's lock is taken after the key locks and before every other lock, and several shards are
     /// locked in ascending order. The lock is never held while reading from the disk. But an append may hold the lock
     /// while it waits for room in the commit queue, or for the next segment.
     shards: Box<[Mutex<Shard>]>,
+    /// The shards of the other spaces, which are created on their first use.
+    other_spaces: [OnceLock<Box<[Mutex<Shard>]>>; SPACES - 1],
     hash_key: HashKey,
 }
 
@@ -59,12 +72,31 @@ impl KeyHash {
     pub(crate) fn at(shard: usize, bits: u32) -> Self {
         Self { shard, bits }
     }
+
+    /// The same hash in the first space.
+    pub(crate) fn in_first_space(self) -> Self {
+        Self { shard: self.shard % SHARDS, ..self }
+    }
+
+    /// The hash of the key's stray entry; `None` if the key belongs to the first space.
+    pub(crate) fn stray(self) -> Option<Self> {
+        (self.shard >= SHARDS).then(|| self.in_first_space())
+    }
+}
+
+/// The numbers of the shards of a space.
+pub(crate) fn shards_of(space: usize) -> Range<usize> {
+    space * SHARDS..(space + 1) * SHARDS
+}
+
+fn empty_space() -> Box<[Mutex<Shard>]> {
+    (0..SHARDS).map(|_| Mutex::new(Shard::default())).collect()
 }
 
 impl Index {
     /// An empty index.
     pub(crate) fn new(hash_key: HashKey) -> Self {
-        Self { shards: (0..SHARDS).map(|_| Mutex::new(Shard::default())).collect(), hash_key }
+        Self { shards: empty_space(), other_spaces: Default::default(), hash_key }
     }
 
     /// The secret key of the hash.
@@ -76,9 +108,14 @@ impl Index {
     pub(crate) fn hash(&self, key: &[u8]) -> KeyHash {
         let hash = SipHasher13::new_with_key(&self.hash_key.0).hash(key);
         KeyHash {
-            shard: usize::try_from(hash >> 32).expect("32 bits") % SHARDS,
+            shard: usize::from(split(key).0) * SHARDS + usize::try_from(hash >> 32).expect("32 bits") % SHARDS,
             bits: u32::try_from(hash & u64::from(u32::MAX)).expect("32 bits").max(1),
         }
+    }
+
+    /// Whether a key has this hash, in any space.
+    pub(crate) fn has_hash(&self, key: &[u8], hash: KeyHash) -> bool {
+        self.hash(key).in_first_space() == hash.in_first_space()
     }
 
     /// A fingerprint of the hash key, to detect scan cursors of another index.
@@ -93,15 +130,37 @@ impl Index {
 
     /// Locks a shard by its number. To lock several, use ascending order.
     pub(crate) fn lock_shard(&self, shard: usize) -> MutexGuard<'_, Shard> {
-        self.shards[shard].locked()
+        self.shards.get(shard).unwrap_or_else(|| self.shard_of_other_space(shard)).locked()
+    }
+
+    #[inline(never)]
+    fn shard_of_other_space(&self, shard: usize) -> &Mutex<Shard> {
+        &self.other_spaces[shard / SHARDS - 1].get_or_init(empty_space)[shard % SHARDS]
+    }
+
+    /// The spaces that were created, in ascending order. The other spaces have no entries.
+    pub(crate) fn spaces(&self) -> impl Iterator<Item = usize> + '_ {
+        (0..SPACES).filter(|space| *space == 0 || self.other_spaces[space - 1].get().is_some())
+    }
+
+    /// Whether a space has had an entry since the store was opened. A lookup creates a space, but does not count.
+    pub(crate) fn is_used(&self, space: usize) -> bool {
+        shards_of(space).any(|shard| self.lock_shard(shard).heap_bytes() > 0)
+    }
+
+    /// The number of entries of a space.
+    pub(crate) fn entries_in(&self, space: usize) -> u64 {
+        let shards = self.spaces().filter(|created| *created == space).flat_map(shards_of);
+        shards.map(|shard| self.lock_shard(shard).len() as u64).sum()
     }
 
     /// The index entry of a key, if the entry points at the line at `offset` in a segment. `slot` is the segment's slot
     /// in the segment table.
     pub(crate) fn entry_at(&self, slot: u32, offset: u64, key: &[u8]) -> Option<(KeyHash, Location)> {
+        let is_here = |place: &Location| place.slot() == slot && place.offset() == offset;
+        let entry = |hash| Some((hash, self.lock(hash).candidates(hash).find(is_here)?));
         let hash = self.hash(key);
-        let place = self.lock(hash).candidates(hash).find(|place| place.slot() == slot && place.offset() == offset)?;
-        Some((hash, place))
+        entry(hash).or_else(|| entry(hash.stray()?))
     }
 
     /// Prefetches the slots that a search for this hash reads.
@@ -111,7 +170,7 @@ impl Index {
 
     /// Visits all shards, one after another.
     pub(crate) fn for_each_shard(&self, mut visit: impl FnMut(&mut Shard)) {
-        for shard in 0..SHARDS {
+        for shard in self.spaces().flat_map(shards_of) {
             visit(&mut self.lock_shard(shard));
         }
     }

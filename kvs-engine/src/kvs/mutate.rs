@@ -20,7 +20,9 @@ use super::record::{self, Write};
 use super::response::{PendingResponse, respond_when_visible};
 use super::usage::Usage;
 use crate::completion::Completion;
+use crate::database::split;
 use crate::error::{Error, Result};
+use crate::log::format::{DATABASES_VERSION, EXPIRY_VERSION};
 use crate::log::space::Purpose;
 use crate::operation::{Mutation, Outcome};
 use crate::sync::atomic::Ordering;
@@ -62,8 +64,19 @@ impl Writer {
     }
 
     pub(super) fn set(&self, mutation: &Mutation, completion: &mut Option<Completion>) -> Result<()> {
+        self.raise_version_for(mutation.into())?;
         let payload = record::encode(mutation);
         self.write(self.find_and_lock(mutation.key())?, &payload, Purpose::Grow, Ok(Outcome::Done), completion)
+    }
+
+    /// Raises the format version if older programs would misread a write. Call it before locking a shard.
+    #[inline]
+    pub(super) fn raise_version_for(&self, write: Write<'_>) -> Result<()> {
+        match write {
+            Write { key, value: Some(_), .. } if split(key).0 != 0 => self.reader.log.raise_version(DATABASES_VERSION),
+            Write { expires_at: Some(_), .. } => self.reader.log.raise_version(EXPIRY_VERSION),
+            _ => Ok(()),
+        }
     }
 
     pub(super) fn remove(&self, key: Vec<u8>, completion: &mut Option<Completion>) -> Result<()> {
@@ -114,19 +127,18 @@ impl Writer {
         let writes: Vec<Write<'_>> = last_of_each_key(mutations).into_iter().map(Write::from).collect();
         let keys: Vec<&[u8]> = writes.iter().map(|write| write.key).collect();
         let hashes: Vec<KeyHash> = keys.iter().map(|key| self.reader.index.hash(key)).collect();
+        writes.iter().try_for_each(|write| self.raise_version_for(*write))?;
         let batch = EncodedBatch::of(&writes, &hashes, false);
         let _key_locks = self.key_locks.lock_some(&hashes);
         let (found, shards) = find_and_lock_all(&self.reader, &keys, &hashes)?;
-        let places = found.into_iter().map(|found| found.place);
-        self.write_all(&batch, places, shards, &mut Some(Ok(Outcome::Done)), completion)
+        self.write_all(&batch, &found, shards, &mut Some(Ok(Outcome::Done)), completion)
     }
 
-    /// Appends the lines of a batch, and makes the index refer to them. `places` are the locations of the keys' old
-    /// records.
+    /// Appends the lines of a batch, and makes the index refer to them. `found` has the lookup of each key.
     pub(super) fn write_all(
         &self,
         batch: &EncodedBatch<'_>,
-        mut places: impl Iterator<Item = Option<Location>>,
+        found: &[Found],
         mut shards: Shards<'_>,
         result: &mut Option<Result<Outcome>>,
         completion: &mut Option<Completion>,
@@ -148,9 +160,9 @@ impl Writer {
                 if let Some(at) = expires_at {
                     placed.segment.first_expiry.fetch_min(at, Ordering::Release);
                 }
-                let hash = batch.hashes[place];
+                let Found { hash, place: old, .. } = found[place];
                 let shard = shards.binary_search_by_key(&hash.shard, |(shard, _)| *shard).expect("it was locked");
-                self.update_index(&mut shards[shard].1, hash, places.next().flatten(), new, placed.sequence);
+                self.update_index(&mut shards[shard].1, hash, old, new, placed.sequence);
             }
         }
         drop(shards);
@@ -173,8 +185,8 @@ impl Writer {
         loop {
             // Do not hold the shard's lock during the lookup, because the lookup may read from the disk.
             let found = self.reader.find(hash, key, false)?;
-            let shard = self.reader.index.lock(hash);
-            if found.candidates.are_unchanged_in(&shard, hash) {
+            let shard = self.reader.index.lock(found.hash);
+            if found.candidates.are_unchanged_in(&shard, found.hash) {
                 return Ok((found, shard, key_lock));
             }
         }

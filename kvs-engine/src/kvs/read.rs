@@ -8,7 +8,7 @@ use std::cell::Cell;
 
 use super::index::{Index, KeyHash, Shard};
 use super::location::Location;
-use super::record::{self, RecordError, Text};
+use super::record::{self, Part, RecordError, Text};
 use super::response::StoreLog;
 use crate::clock::Clock;
 use crate::draft::{Held, version_of};
@@ -140,11 +140,29 @@ impl Reader {
         Ok(None)
     }
 
-    /// Looks up a key, and copies its value if `wants_value` is set.
+    /// Looks up a key, and copies its value if `wants_value` is set. If the key has a stray entry (see `index.rs`), the
+    /// result has the hash of that entry.
     ///
     /// # Errors
     /// As [`search`](Self::search).
     pub(super) fn find(&self, hash: KeyHash, key: &[u8], wants_value: bool) -> Result<Found> {
+        match hash.stray() {
+            None => self.find_at(hash, key, wants_value),
+            Some(stray) => self.find_at_either(hash, stray, key, wants_value),
+        }
+    }
+
+    #[inline(never)]
+    fn find_at_either(&self, hash: KeyHash, stray: KeyHash, key: &[u8], wants_value: bool) -> Result<Found> {
+        let found = self.find_at(hash, key, wants_value)?;
+        if found.place.is_some() {
+            return Ok(found);
+        }
+        let stray = self.find_at(stray, key, wants_value)?;
+        Ok(if stray.place.is_some() { stray } else { Found { sequence: found.sequence.max(stray.sequence), ..found } })
+    }
+
+    fn find_at(&self, hash: KeyHash, key: &[u8], wants_value: bool) -> Result<Found> {
         let Lookup { candidates, removed_at, view } = self.look_up(hash);
         let mut buffer = SPARE.take();
         let found = self.search(key, &candidates, &view, &mut buffer, |line| {
@@ -219,9 +237,20 @@ impl Reader {
 /// # Errors
 /// [`RecordError::Misplaced`] if the record has no such key, or the reason why the payload is not a record.
 pub(super) fn check_collision(index: &Index, key: &[u8], payload: &[u8]) -> std::result::Result<(), RecordError> {
-    let hash = index.hash(key);
-    let collides = record::parts(payload)?.0.iter().any(|part| index.hash(&part.key) == hash);
-    if collides { Ok(()) } else { Err(RecordError::Misplaced) }
+    part_with_hash(index, payload, index.hash(key)).map(drop)
+}
+
+/// The mutation of a record that an index entry refers to. The keys of a line have different hashes, so `hash` selects
+/// at most one of them.
+///
+/// # Errors
+/// As [`check_collision`].
+pub(super) fn part_with_hash<'a>(
+    index: &Index,
+    payload: &'a [u8],
+    hash: KeyHash,
+) -> std::result::Result<Part<'a>, RecordError> {
+    record::parts(payload)?.0.into_iter().find(|part| index.has_hash(&part.key, hash)).ok_or(RecordError::Misplaced)
 }
 
 /// Reads the line at a location into `buffer`, without verifying it. The buffer may get extra bytes after the line.

@@ -13,7 +13,7 @@
 use std::convert::Infallible;
 
 use super::checkpoint::Start;
-use super::index::{Index, KeyHash, SHARDS};
+use super::index::{Index, KeyHash, shards_of};
 use super::location::Location;
 use super::read::{check_collision, read_line_at};
 use super::record;
@@ -84,8 +84,10 @@ impl<'a> Replay<'a> {
                     self.tombstones.store(true, Ordering::Relaxed);
                     Location::tombstone(segment.slot(), offset, is_batch)
                 };
+                self.move_stray(table, *hash, &part.key)?;
                 self.take(table, *hash, &part.key, place, sequence)?;
             }
+            hashes.iter_mut().for_each(|hash| *hash = hash.in_first_space());
             hashes.sort_unstable();
             if hashes.windows(2).any(|pair| pair[0] == pair[1]) {
                 self.collided.store(true, Ordering::Relaxed);
@@ -93,6 +95,20 @@ impl<'a> Replay<'a> {
         }
         let bytes: usize = records.iter().map(|(_, line)| line.bytes()).sum();
         self.replayed_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// Moves the stray entry of a key (see `index.rs`), if the checkpoint has one, to the key's own space.
+    fn move_stray(&self, table: &SegmentTable, hash: KeyHash, key: &[u8]) -> Result<()> {
+        let Some(stray) = hash.stray() else { return Ok(()) };
+        let candidates: Vec<Location> = self.index.lock(stray).candidates(stray).collect();
+        for place in candidates {
+            if let Some(sequence) = self.sequence_for_key(table.segment(place.slot()), place, key)?
+                && self.index.lock(stray).remove(stray, place)
+            {
+                self.take(table, hash, key, place, sequence)?;
+            }
+        }
         Ok(())
     }
 
@@ -136,10 +152,11 @@ impl<'a> Replay<'a> {
     /// number of replayed bytes.
     pub(super) fn finish(&self, segments: &[Arc<Segment>]) -> u64 {
         let slots = segments.iter().map(|segment| segment.slot() as usize + 1).max().unwrap_or(0);
-        let Ok(()) = parallel::share(SHARDS, parallel::threads(), |numbers| {
+        let shards: Vec<usize> = self.index.spaces().flat_map(shards_of).collect();
+        let Ok(()) = parallel::share(shards.len(), parallel::threads(), |numbers| {
             let mut live_bytes = vec![0; slots];
             for number in numbers {
-                let mut shard = self.index.lock_shard(number);
+                let mut shard = self.index.lock_shard(shards[number]);
                 if self.tombstones.load(Ordering::Relaxed) {
                     shard.retain(|place| !place.is_tombstone());
                 }

@@ -8,12 +8,13 @@
 //! * if a page omits an expired key, the page waits until the key's removal is durable, as `update.rs` explains.
 
 use std::borrow::Cow;
+use std::ops::Range;
 
 use super::expiry::ExpiryRemover;
-use super::index::{Index, KeyHash, SHARDS};
+use super::index::{Index, KeyHash, SHARDS, shards_of};
 use super::location::Location;
-use super::read::Reader;
-use super::record::{self, RecordError, Text};
+use super::read::{Reader, part_with_hash};
+use super::record::Text;
 use super::response::wait_until_visible;
 use crate::error::{Error, Result};
 use crate::log::segments::table::View;
@@ -26,18 +27,20 @@ const SLICE_ENTRIES: usize = 256;
 /// completely, even if its key does not match.
 const COUNTED_BYTES: u64 = 1024;
 
-/// Reads one page.
-pub(super) fn scan(reader: &Reader, remover: &ExpiryRemover, scan: &Scan) -> Result<Page> {
-    let (mut shard, mut bits) = begin_of(&reader.index, scan)?;
+/// Reads one page from the index's spaces with these numbers.
+pub(super) fn scan(reader: &Reader, remover: &ExpiryRemover, scan: &Scan, spaces: Range<usize>) -> Result<Page> {
+    // A cursor counts the shards from here, so that it is short enough for a number in a scan of one space.
+    let first_shard = spaces.start * SHARDS;
+    let (skipped_shards, mut bits) = begin_of(&reader.index, scan, spaces.len() * SHARDS)?;
+    let shards = reader.index.spaces().filter(|space| spaces.contains(space)).flat_map(shards_of);
+    let mut shards = shards.filter(|shard| *shard >= first_shard + skipped_shards).peekable();
     let (mut page, mut buffer) = (PageBuilder::new(scan), Vec::new());
     // The page may be returned once this sequence is durable. It is the highest sequence among the page's records and
     // the removals in the scanned shards.
     let mut sequence = 0;
     let mut expired = Vec::new();
     let next = 'page: loop {
-        if shard == SHARDS {
-            break None;
-        }
+        let Some(&shard) = shards.peek() else { break None };
         let locked = reader.index.lock_shard(shard);
         let (slice, next_bits) = locked.slice(bits, SLICE_ENTRIES);
         // Get the view (a snapshot of the segment table) under the shard's lock. A segment is removed only after the
@@ -61,26 +64,27 @@ pub(super) fn scan(reader: &Reader, remover: &ExpiryRemover, scan: &Scan) -> Res
                 break 'page Some(hash);
             }
         }
-        (shard, bits) = next_bits.map_or((shard + 1, 0), |bits| (shard, bits));
+        shards.next_if(|_| next_bits.is_none());
+        bits = next_bits.unwrap_or(0);
     };
     if !expired.is_empty() {
         remover.remove_if_expired(expired);
         sequence = reader.log.commit.appended_sequence();
     }
     wait_until_visible(&reader.log, sequence)?;
-    let next = next.map(|hash| (u16::try_from(hash.shard).expect("there are 256 shards"), hash.bits));
+    let next = next.map(|hash| (u16::try_from(hash.shard - first_shard).expect("a few thousand shards"), hash.bits));
     Ok(page.finish(next.map(|(shard, bits)| Cursor::at_hash(reader.index.fingerprint(), shard, bits))))
 }
 
-/// The shard and the hash at which a page begins.
-fn begin_of(index: &Index, scan: &Scan) -> Result<(usize, u32)> {
+/// The shard and the hash at which a page begins, in a scan of `shards` shards.
+fn begin_of(index: &Index, scan: &Scan, shards: usize) -> Result<(usize, u32)> {
     let Some(cursor) = scan.checked()? else { return Ok((0, 0)) };
     let (shard, bits) = cursor.position_in(index.fingerprint())?;
-    if usize::from(shard) < SHARDS { Ok((shard.into(), bits)) } else { Err(Error::WrongCursor) }
+    if usize::from(shard) < shards { Ok((shard.into(), bits)) } else { Err(Error::WrongCursor) }
 }
 
 /// Reads the record of an index entry. Returns the record's sequence and an `Entry` for the page, if the key has the
-/// scan's prefix. The keys of a line have different hashes, so `hash` selects exactly one of them.
+/// scan's prefix.
 fn read_entry(
     reader: &Reader,
     hash: KeyHash,
@@ -90,8 +94,7 @@ fn read_entry(
     buffer: &mut Vec<u8>,
 ) -> Result<Option<(u64, Entry)>> {
     reader.with_line(view, place, buffer, |line| {
-        let part = record::parts(line.payload)?.0.into_iter().find(|part| reader.index.hash(&part.key) == hash);
-        let part = part.ok_or(RecordError::Misplaced)?;
+        let part = part_with_hash(&reader.index, line.payload, hash)?;
         if !part.sets() || !part.key.starts_with(&scan.prefix) {
             return Ok(None);
         }

@@ -10,6 +10,7 @@
 use super::prefetch::{KEYS, hash_and_prefetch, look_up_and_prefetch};
 use super::read::{Lookup, Reader};
 use super::record::{self, Text};
+use crate::database::split;
 
 /// How many records are prefetched ahead of the record that is being read. The number is small, so that the records are
 /// still in the cache when they are read.
@@ -55,7 +56,8 @@ fn show_one(
     });
     match shown {
         Ok(Some((_, continues))) => continues,
-        Ok(None) => *removed_at <= visible_sequence && show(None),
+        // Outside database 0, only a `get` can tell that a key is missing, because the key may have a stray entry.
+        Ok(None) => split(key).0 == 0 && *removed_at <= visible_sequence && show(None),
         // The caller falls back to a `get`, which reports the error.
         Err(_) => false,
     }

@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 
 use super::checkpoint::{CHECKPOINT_NAME, NEW_CHECKPOINT_NAME};
 use super::core::{Access, Core};
-use super::response::wait_until_visible;
-use super::{open, prefetch, scan, show};
+use super::{open, prefetch, sample, scan, show};
 use crate::completion::Completion;
+use crate::database::{DATABASES, DatabaseStats};
 use crate::directory::{UNFINISHED_NAME, check_finished, check_holds_store, existing, existing_or_new};
 use crate::draft::Held;
 use crate::engine::KvsEngine;
@@ -356,15 +356,26 @@ impl KvsEngine for KvStore {
     fn scan(&self, scan: &Scan) -> Result<Page> {
         let core = self.core();
         core.background.check_open()?;
-        scan::scan(&core.reader, &core.remover, scan)
+        scan::scan(&core.reader, &core.remover, scan, 0..DATABASES.into())
+    }
+
+    fn scan_database(&self, database: u8, scan: &Scan) -> Result<Page> {
+        let (core, space) = (self.core(), usize::from(database));
+        core.background.check_open()?;
+        let page = scan::scan(&core.reader, &core.remover, &scan.in_database(database), space..space + 1)?;
+        Ok(page.of_database(database))
     }
 
     fn count(&self) -> Result<u64> {
-        let Core { reader, background, .. } = self.core();
-        background.check_open()?;
-        // Each key has exactly one index entry, so the size of the index is the number of keys.
-        let (keys, _) = reader.index.size();
-        wait_until_visible(&reader.log, reader.log.commit.appended_sequence()).map(|()| keys)
+        self.core().count(0..DATABASES.into())
+    }
+
+    fn count_database(&self, database: u8) -> Result<u64> {
+        self.core().count(database.into()..usize::from(database) + 1)
+    }
+
+    fn database_stats(&self) -> Option<Vec<DatabaseStats>> {
+        Some(sample::database_stats(&self.core().reader))
     }
 
     fn backup_into(&self, target: &dyn Storage, also: &[&str]) -> Result<Backup> {

@@ -1,6 +1,6 @@
 //! `Updater` runs the requests that depend on the current values of their keys: programs, conditional sets, takes (get
 //! and remove), updates and transactions. It locks the keys, runs the request on a [`Draft`], and appends the draft's
-//! changes to the log. Before the first write with an expiry, it also raises the format version in the manifest.
+//! changes to the log.
 //!
 //! Invariant: a response that reports an expired key as missing waits until the key's removal is durable. Otherwise,
 //! the key could reappear after a crash, if the system clock went backwards.
@@ -131,11 +131,9 @@ impl Updater {
         let writes: Vec<Write<'_>> = changes.iter().map(Write::from).collect();
         let keys: Vec<&[u8]> = writes.iter().map(|write| write.key).collect();
         let hashes: Vec<KeyHash> = keys.iter().map(|key| reader.index.hash(key)).collect();
-        if writes.iter().any(|write| write.expires_at.is_some()) {
-            reader.log.allow_expiry()?;
-        }
+        writes.iter().try_for_each(|write| self.writer.raise_version_for(*write))?;
         let batch = EncodedBatch::of(&writes, &hashes, uses_ballast);
         let (found, shards) = find_and_lock_all(reader, &keys, &hashes)?;
-        self.writer.write_all(&batch, found.into_iter().map(|found| found.place), shards, result, completion)
+        self.writer.write_all(&batch, &found, shards, result, completion)
     }
 }

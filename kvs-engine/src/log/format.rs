@@ -17,6 +17,10 @@ pub(crate) const FORMAT_VERSION: u32 = 3;
 /// The format version of a log that has expiring keys. The manifest gets this version only when the first expiring key
 /// is written. So older programs can still open a log without expiring keys.
 pub(crate) const EXPIRY_VERSION: u32 = 4;
+/// The format version of a log that has keys outside database 0. The manifest gets it when the first such key is written.
+pub(crate) const DATABASES_VERSION: u32 = 5;
+/// The newest format version that this program reads.
+pub(crate) const NEWEST_VERSION: u32 = DATABASES_VERSION;
 /// The oldest format version that this program reads. The program upgrades an older directory to [`FORMAT_VERSION`]
 /// when it next writes the manifest.
 pub(crate) const OLDEST_VERSION: u32 = 1;

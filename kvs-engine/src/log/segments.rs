@@ -36,7 +36,7 @@ use crate::error::{Error, Result};
 use crate::log::format::manifest::{Manifest, SegmentEntry};
 use crate::log::format::{EXPIRY_VERSION, name_of};
 use crate::storage::Storage;
-use crate::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use crate::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use crate::sync::{Arc, Lock as _, Mutex};
 use preallocation::Preallocation;
 use reuse::reuse;
@@ -49,8 +49,8 @@ pub(crate) struct SegmentManager {
     log: String,
     /// The current manifest. This lock is held across I/O while the manifest is written; `log.rs` has the lock order.
     manifest: Mutex<Manifest>,
-    /// Whether the manifest's format version allows records with an expiry time.
-    has_expiry: AtomicBool,
+    /// The manifest's format version, for readers that don't take its lock.
+    version: AtomicU32,
     /// The highest fsynced sequence. Each new manifest stores this number.
     synced_sequence: Arc<AtomicU64>,
     /// Maps slots to segments. Readers access it without a lock.
@@ -73,7 +73,7 @@ impl SegmentManager {
         Self {
             storage,
             log: manifest.log.clone(),
-            has_expiry: AtomicBool::new(manifest.version >= EXPIRY_VERSION),
+            version: AtomicU32::new(manifest.version),
             manifest: Mutex::new(manifest),
             synced_sequence,
             table: ArcSwap::from_pointee(table),
@@ -142,17 +142,17 @@ impl SegmentManager {
 
     /// Whether the log may contain set records with an expiry time.
     pub(crate) fn may_have_expiry(&self) -> bool {
-        self.has_expiry.load(Ordering::Acquire)
+        self.version.load(Ordering::Acquire) >= EXPIRY_VERSION
     }
 
-    /// Raises the format version before the log appends its first set record with an expiry time.
+    /// Raises the format version to at least `version`, durably.
     ///
     /// # Errors
     /// As [`change_manifest`](Self::change_manifest).
-    pub(super) fn allow_expiry(&self) -> Result<()> {
-        if !self.may_have_expiry() {
-            self.change_manifest(None, |manifest| manifest.version = EXPIRY_VERSION)?;
-            self.has_expiry.store(true, Ordering::Release);
+    pub(super) fn raise_version(&self, version: u32) -> Result<()> {
+        if self.version.load(Ordering::Acquire) < version {
+            self.change_manifest(None, |manifest| manifest.version = manifest.version.max(version))?;
+            self.version.fetch_max(version, Ordering::Release);
         }
         Ok(())
     }

@@ -3,10 +3,14 @@
 //!
 //! ```text
 //! {"key":"k","value":"v"}    {"key64":"/w==","value64":"AAE="}    {"key":"k","value":"v","expiresAtMs":1767225600000}
+//! {"db":3,"key":"k","value":"v"}
 //! ```
+//!
+//! Only a key outside database 0 has the field `db`.
 
 use std::io::Write;
 
+use crate::database::split;
 use crate::engine::KvsEngine;
 use crate::error::{Error, Result};
 use crate::kvs::record;
@@ -56,7 +60,11 @@ pub fn write_lines(engine: &impl KvsEngine, prefix: &[u8], out: &mut dyn Write) 
 }
 
 fn append_line(line: &mut Vec<u8>, Entry { key, value, expires_at }: &Entry) {
+    let (database, key) = split(key);
     line.push(b'{');
+    if database != 0 {
+        line.extend_from_slice(format!("\"db\":{database},").as_bytes());
+    }
     record::append_field(line, "key", key);
     if let Some(value) = value {
         line.push(b',');
@@ -94,6 +102,8 @@ mod tests {
             ]
         );
         let entry = Entry { key: b"k".to_vec(), value: None, expires_at: None };
+        let in_database = Entry { key: crate::database::stored_key(12, b"k").into(), ..entry.clone() };
+        assert_eq!(line_of(&in_database), b"{\"db\":12,\"key\":\"k\"}\n");
         assert_eq!(line_of(&entry), b"{\"key\":\"k\"}\n");
         assert_eq!(line_of(&Entry { expires_at: Some(7), ..entry }), b"{\"key\":\"k\",\"expiresAtMs\":7}\n");
     }

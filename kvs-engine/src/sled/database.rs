@@ -11,16 +11,18 @@
 use std::ops::Bound;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 
 use ::sled::IVec;
 use ::sled::transaction::{TransactionError, Transactional as _};
 
 use super::commit::{Queue, Queued};
+use super::files::mark_databases;
 use super::open::{from_sled, open_sled, panic_message};
 use super::pending::{Locked, PendingKeys};
 use crate::completion::Completion;
+use crate::database::{split, stored_key};
 use crate::draft::{Change, Draft, Effects, Held};
 use crate::error::Result;
 use crate::operation::{Operation, Outcome};
@@ -28,6 +30,7 @@ use crate::options::Options;
 use crate::program::{Program, run_within_limits};
 use crate::scan::{Page, PageBuilder, Scan};
 use crate::stats::observe;
+use crate::sync::Lock as _;
 
 /// The name of the tree with the expiry times. Older versions of this program ignore the tree, so they never expire
 /// keys.
@@ -42,6 +45,9 @@ pub(super) struct Database {
     pub(super) expiry: ::sled::Tree,
     /// Whether `expiry` may have entries.
     has_expiry: AtomicBool,
+    /// Whether this process has made the marker for databases durable. Taken after the shards' locks, and held
+    /// across that I/O.
+    is_marked: Mutex<bool>,
     pending: PendingKeys,
     pub(super) queue: Arc<Queue>,
     /// The directory lock. It is the last field, so that it is released after `db` is dropped.
@@ -54,8 +60,8 @@ impl Database {
         let db = open_sled(dir, options.sled_cache_bytes)?;
         let expiry = db.open_tree(EXPIRY_TREE).map_err(|error| from_sled(dir, error))?;
         let (has_expiry, pending) = (AtomicBool::new(!expiry.is_empty()), PendingKeys::new());
-        let queue = Arc::new(Queue::new());
-        Ok(Self { dir: dir.to_owned(), options, db, expiry, has_expiry, pending, queue, _lock: lock })
+        let (queue, is_marked) = (Arc::new(Queue::new()), Mutex::new(false));
+        Ok(Self { dir: dir.to_owned(), options, db, expiry, has_expiry, is_marked, pending, queue, _lock: lock })
     }
 
     /// Whether the store may have keys that expire.
@@ -76,15 +82,22 @@ impl Database {
     }
 
     /// Reads a page. The page may show writes that are not durable yet. So the caller must call `Queue::push_marker`
-    /// and wait for the marker before returning the page.
-    pub(super) fn scan(&self, scan: &Scan, begin: Bound<Vec<u8>>) -> Result<Page> {
+    /// and wait for the marker before returning the page. With `is_database_0`, skips the keys of the other databases.
+    pub(super) fn scan(&self, scan: &Scan, begin: Bound<Vec<u8>>, is_database_0: bool) -> Result<Page> {
         self.queue.check()?;
         let mut range = self.db.range((begin, Bound::Unbounded));
+        let mut next = || loop {
+            let entry = range.next().transpose()?;
+            match entry.as_ref().map_or(0, |(key, _)| split(key).0) {
+                database @ 1.. if is_database_0 => range = self.db.range(first_key_after(database)..),
+                _ => return Ok(entry),
+            }
+        };
         let with_expiry = |(key, value): (IVec, IVec)| match self.has_expiry() {
             true => Ok(self.unexpired(&key)?.map(|held| (key, held.value.into(), held.expires_at))),
             false => Ok(Some((key, value, None))),
         };
-        let entries = std::iter::from_fn(|| self.guarded(|| range.next().transpose()).transpose());
+        let entries = std::iter::from_fn(|| self.guarded(&mut next).transpose());
         let entries = entries.filter_map(|entry| entry.and_then(with_expiry).transpose());
         let page = PageBuilder::new(scan).fill_from_sorted(entries)?;
         // A writer keeps its key's shard locked while it changes the key and queues the result. So lock and unlock each
@@ -178,6 +191,13 @@ impl Database {
 
     /// Writes values and expiry times to sled atomically, without a flush. A change of `None` removes its key.
     fn write(&self, writes: &[Change]) -> Result<()> {
+        if writes.iter().any(|(key, change)| change.is_some() && split(key).0 != 0) {
+            let mut is_marked = self.is_marked.locked();
+            if !*is_marked {
+                mark_databases(&self.dir)?;
+                *is_marked = true;
+            }
+        }
         if writes.iter().any(|(_, change)| matches!(change, Some(Held { expires_at: Some(_), .. }))) {
             self.has_expiry.store(true, Ordering::SeqCst);
         }
@@ -222,4 +242,11 @@ impl Database {
         self.queue.push(completion.take().expect("the result is queued once"), result, &Queued::Read);
         Ok(None)
     }
+}
+
+/// The lowest stored key above all keys of a database other than 0.
+fn first_key_after(database: u8) -> Vec<u8> {
+    let mut key = stored_key(database, b"").into_owned();
+    *key.last_mut().expect("the database has a prefix") += 1;
+    key
 }

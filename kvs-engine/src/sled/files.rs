@@ -8,6 +8,7 @@
 //! <dir>/db         sled's log and pages
 //! <dir>/blobs/N    one item (a large value, or a page of them) too large for a segment, named by its log position
 //! <dir>/snap.X     a snapshot that speeds up the next opening; recreated from `db` if it is missing
+//! <dir>/needs-a-newer-version.log   empty; exists since the first key outside database 0
 //! ```
 //!
 //! Invariants: three calls make all earlier writes durable: first [`Barrier::prepare`], then sled's flush, then
@@ -29,6 +30,10 @@ use crate::storage::{RealStorage, Storage as _, StorageFile, give_to_owner};
 /// resolution is up to 10 ms on Linux, and 2 s on old file systems.
 const COMPLETE_AFTER: Duration = Duration::from_secs(60);
 
+/// The file that keeps programs without databases from opening the store. Such a program refuses a directory with any
+/// `.log` file, and prints the file's name.
+pub(super) const DATABASES_MARKER: &str = "needs-a-newer-version.log";
+
 /// Fsyncs the data that sled's flush has written. The tests use barriers that block or fail.
 pub(super) trait Barrier: Send + 'static {
     /// Call before sled's flush: makes the blobs durable, because the flushed records will refer to them.
@@ -41,10 +46,24 @@ pub(super) trait Barrier: Send + 'static {
 /// Refuses a directory with data of the `kvs` engine, before any write to it.
 pub(super) fn refuse_other_engine(storage: &RealStorage) -> Result<()> {
     let is_of_kvs = |name: &String| name == "MANIFEST" || Path::new(name).extension().is_some_and(|end| end == "log");
-    let Some(name) = sorted_names(storage)?.into_iter().find(is_of_kvs) else { return Ok(()) };
+    let Some(name) = sorted_names(storage)?.into_iter().filter(|name| name != DATABASES_MARKER).find(is_of_kvs) else {
+        return Ok(());
+    };
     let reason =
         format!("holds data of the kvs engine ({name}); open it with --engine kvs, or choose another --data-dir");
     Err(Error::WrongFolder { folder: storage.path(""), reason })
+}
+
+/// Creates the [`DATABASES_MARKER`] durably, unless it exists.
+pub(super) fn mark_databases(dir: &Path) -> Result<()> {
+    let path = dir.join(DATABASES_MARKER);
+    let marked = RealStorage::existing(dir).and_then(|storage| {
+        let file = if path.exists() { storage.open(DATABASES_MARKER) } else { storage.create(DATABASES_MARKER) };
+        file?.sync_data().and_then(|()| storage.sync_folder())
+    });
+    marked.map_err(|error| {
+        Error::transient(&error).unwrap_or_else(|| Error::io(format!("creating {}", path.display()), error))
+    })
 }
 
 /// Deletes incomplete snapshots. sled would treat such a snapshot as complete and then refuse to open the store. If the

@@ -8,6 +8,7 @@ mod batches;
 mod clearing;
 mod concurrency;
 mod conditions;
+mod databases;
 mod fixture;
 pub(crate) mod history;
 mod lifecycle;
@@ -72,6 +73,9 @@ macro_rules! every_engine {
                 programs_with_undeclared_keys_preserve_the_total,
                 panic_in_a_program_changes_nothing_and_releases_its_keys,
                 program_over_the_batch_limit_changes_nothing;
+            databases:
+                each_database_counts_and_scans_its_own_keys,
+                key_limit_is_the_same_in_every_database;
             clearing:
                 count_returns_the_number_of_keys,
                 cleared_store_is_empty_and_accepts_writes,
@@ -122,6 +126,8 @@ macro_rules! engine_with_disk {
                 expiry_survives_reopening_and_expired_keys_stay_removed;
             programs:
                 read_only_program_waits_until_its_reads_are_durable;
+            databases:
+                databases_survive_reopening;
             clearing:
                 cleared_keys_stay_removed_after_reopening;
             model:

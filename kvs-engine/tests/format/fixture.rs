@@ -6,6 +6,7 @@
 //! - every kind of segment: compacted, sealed, active and prepared;
 //! - every kind of record: set, set with expiry, removal, and batch in one line and in several lines;
 //! - text, escapes and binary data;
+//! - keys in several databases;
 //! - a checkpoint that is older than the log.
 
 use std::collections::BTreeMap;
@@ -13,6 +14,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use kvs_engine::database::stored_key;
 use kvs_engine::storage::{MemoryStorage, Storage};
 use kvs_engine::{Action, Expected, Expiry, KvStore, KvsEngine, Mutation, Operation, Options, Outcome};
 use serde::{Deserialize, Serialize};
@@ -92,6 +94,7 @@ pub(crate) fn write() -> (MemoryStorage, Contents) {
     let store = KvStore::open_storage(Arc::new(disk.clone()), options()).expect("the directory is empty");
     let mut contents = Contents::new();
     let all_bytes: Vec<u8> = (0..=255).collect();
+    set(&store, &mut contents, &stored_key(15, b"key-00"), b"in database 15");
     for number in 0..40 {
         let value = format!("first value of {number} {}", "x".repeat(number));
         set(&store, &mut contents, format!("key-{number:02}").as_bytes(), value.as_bytes());
@@ -123,6 +126,7 @@ pub(crate) fn write() -> (MemoryStorage, Contents) {
     }
     set_expiring(&store, &mut contents, &[(b"expires later \"\\", b""), (b"\x80 expires later", b"\xff")]);
     set_expiring(&store, &mut contents, &[(b"expires, set twice", b"last")]);
+    set_expiring(&store, &mut contents, &[(&stored_key(1, b"\xff"), b"in database 1")]);
     remove(&store, &mut contents, b"key-01");
     set(&store, &mut contents, b"key-02", b"back again");
     let last = vec![

@@ -11,15 +11,22 @@ use crate::format::fixture::{Held, content_of, differences, from_lines, options,
 use crate::format::log;
 
 /// The store fixtures, each with the version of its manifest.
-const FORMATS: &[(&str, u32)] =
-    &[("format-1", 1), ("format-2", 2), ("checkpoint-3", 2), ("format-3", 3), ("checkpoint-4", 3), ("format-4", 4)];
+const FORMATS: &[(&str, u32)] = &[
+    ("format-1", 1),
+    ("format-2", 2),
+    ("checkpoint-3", 2),
+    ("format-3", 3),
+    ("checkpoint-4", 3),
+    ("format-4", 4),
+    ("format-5", 5),
+];
 
 pub(crate) fn directory_of(format: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(format)
 }
 
 /// The fixtures with a checkpoint, each with the version of its checkpoint.
-const CHECKPOINTS: &[(&str, u32)] = &[("checkpoint-3", 3), ("format-3", 3), ("checkpoint-4", 4)];
+const CHECKPOINTS: &[(&str, u32)] = &[("checkpoint-3", 3), ("format-3", 3), ("checkpoint-4", 4), ("format-5", 4)];
 
 /// The backup fixtures, each with the version of its `BACKUP` file.
 const BACKUPS: &[(&str, u32)] = &[("backup-1", 1)];

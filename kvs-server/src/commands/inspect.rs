@@ -5,6 +5,7 @@ use std::io::Write;
 
 use clap::Args;
 use kvs_engine::backup::GROUP_KEYS;
+use kvs_engine::database::split;
 use kvs_engine::{Entry, dump};
 
 use super::data_dir::{DataDirArguments, Mode, require_kvs};
@@ -68,8 +69,10 @@ impl Scan {
 
     fn print(self, client_command: &'static str, out: &mut dyn Write) -> Result<Verdict, ServerError> {
         let store = self.data_dir.open(Mode::Read, Some(client_command))?;
-        let scan = kvs_engine::Scan { prefix: self.prefix.into_bytes(), values: self.values, ..Default::default() };
-        let entries = store.all_entries(scan).filter(|entry| !entry.as_ref().is_ok_and(is_internal));
+        let scan = kvs_engine::Scan { values: self.values, ..Default::default() };
+        // The prefix applies to the keys within each database.
+        let is_skipped = |entry: &Entry| is_internal(entry) || !split(&entry.key).1.starts_with(self.prefix.as_bytes());
+        let entries = store.all_entries(scan).filter(|entry| !entry.as_ref().is_ok_and(is_skipped));
         for entry in entries.take(self.limit.unwrap_or(usize::MAX)) {
             out.write_all(&dump::line_of(&entry?)).map_err(stdout_error)?;
         }

@@ -26,7 +26,7 @@ use super::{CHECKPOINT_NAME, NEW_CHECKPOINT_NAME};
 use crate::error::{Error, Result};
 use crate::kvs::background::Background;
 use crate::kvs::compaction::rate_limiter::RateLimiter;
-use crate::kvs::index::{Index, SHARDS};
+use crate::kvs::index::{Index, SHARDS, shards_of};
 use crate::kvs::location::Location;
 use crate::kvs::response::StoreLog;
 use crate::kvs::usage::Usage;
@@ -202,7 +202,12 @@ impl Checkpointer {
             None => Writer::begin(file, sequence, self.log.segments.log(), self.index.hash_key()),
         };
         let mut written_bytes = 0;
-        for number in 0..SHARDS {
+        // Leave out unused spaces, so that programs without databases can read the checkpoint of database 0.
+        let spaces = self.index.spaces().filter(|space| *space == 0 || self.index.is_used(*space));
+        for number in spaces.flat_map(shards_of) {
+            if number > 0 && number % SHARDS == 0 {
+                writer.space(number / SHARDS);
+            }
             let mut shard = self.index.lock_shard(number);
             // A full checkpoint does not need the list of removals. Call `take_removed` anyway, because the call makes
             // the shard start recording removals for the next delta.

@@ -12,6 +12,8 @@ pub(super) use crate::log::recovery::checkpoint_state::Covered;
 pub(super) enum Payload {
     /// The first line of the file.
     Checkpoint { version: u32, log: String, hash_key: String },
+    /// The line before the blocks of a space other than the first.
+    Space { number: usize },
     /// The last line of a full checkpoint or of a delta.
     Covered { entries: u64, segments: Vec<Covered> },
 }

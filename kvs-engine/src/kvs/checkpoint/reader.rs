@@ -3,9 +3,11 @@
 //! Invariants: no data is used before its checksum is verified; a damaged length field never causes an allocation that
 //! is larger than the file.
 
+use std::collections::BTreeMap;
+
 use super::block::{self, BodyLayout};
 use super::lines::{Covered, INVALID_LINE, Payload, Unusable};
-use crate::kvs::index::SHARDS;
+use crate::kvs::index::{SHARDS, SPACES};
 use crate::kvs::location::Location;
 use crate::log::format::file::line_at;
 use crate::log::format::{MAX_FILE_BYTES, MAX_NUMBER, frame};
@@ -51,9 +53,16 @@ impl Reader<'_> {
 
     /// Reads the block headers and the last line of the next part. The entries are read and verified later.
     pub(super) fn part(&mut self) -> Result<Part, Unusable> {
-        let blocks: Vec<Block> = (0..SHARDS).map(|_| self.block()).collect::<Result<_, _>>()?;
-        let (sequence, Payload::Covered { entries, segments }) = self.line()? else { return Err(INVALID_LINE) };
-        let found: usize = blocks.iter().map(|block| block.layout.count).sum();
+        let (mut blocks, mut space) = (BTreeMap::new(), 0);
+        let (sequence, entries, segments) = loop {
+            blocks.insert(space, (0..SHARDS).map(|_| self.block()).collect::<Result<Vec<_>, _>>()?);
+            match self.line()? {
+                (_, Payload::Space { number }) if (space + 1..SPACES).contains(&number) => space = number,
+                (sequence, Payload::Covered { entries, segments }) => break (sequence, entries, segments),
+                _ => return Err(INVALID_LINE),
+            }
+        };
+        let found: usize = blocks.values().flatten().map(|block| block.layout.count).sum();
         if entries != found as u64 {
             return Err(Unusable::Damaged("a part has a wrong number of entries"));
         }
@@ -84,8 +93,8 @@ impl Reader<'_> {
 pub(super) struct Part {
     /// Every mutation up to this sequence is in this part or in an earlier one.
     pub(super) sequence: u64,
-    /// One block for each shard of the index.
-    pub(super) blocks: Vec<Block>,
+    /// For each space of the index that this part has, one block for each shard.
+    pub(super) blocks: BTreeMap<usize, Vec<Block>>,
     /// The segments that existed when the part was written.
     pub(super) segments: Vec<Covered>,
 }
@@ -94,7 +103,7 @@ impl Part {
     /// Reads all entries to verify their checksums.
     pub(super) fn check(&self, file: &dyn StorageFile) -> Result<(), Unusable> {
         let mut buffer = Vec::new();
-        self.blocks.iter().try_for_each(|block| block.read(file, &mut buffer))
+        self.blocks.values().flatten().try_for_each(|block| block.read(file, &mut buffer))
     }
 }
 

@@ -41,6 +41,11 @@ impl<'a> Writer<'a> {
         Self { file, sequence, entries: 0, buffer: Vec::new(), offset: bytes }
     }
 
+    /// Begins the blocks of a space other than the first.
+    pub(super) fn space(&mut self, number: usize) {
+        self.buffer.extend(json_line(self.sequence, &Payload::Space { number }));
+    }
+
     /// Writes the block of a shard; returns its size.
     pub(super) fn block(&mut self, entries: &[(u32, Location)]) -> io::Result<u64> {
         self.entries += entries.len() as u64;

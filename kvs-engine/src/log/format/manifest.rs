@@ -12,7 +12,7 @@ use std::io;
 use serde::{Deserialize, Serialize};
 
 use super::file::{json_line, read_single_line};
-use super::{BACKUP_NAME, EXPIRY_VERSION, FORMAT_VERSION, MAX_FILE_BYTES, MAX_NUMBER, OLDEST_VERSION, id_of};
+use super::{BACKUP_NAME, FORMAT_VERSION, MAX_FILE_BYTES, MAX_NUMBER, NEWEST_VERSION, OLDEST_VERSION, id_of};
 use crate::error::{Error, Result};
 use crate::log::segments::ballast;
 use crate::storage::{Storage, is_not_regular_file, read_all, remove_if_exists, write_all_at};
@@ -149,9 +149,9 @@ impl Manifest {
         let (sequence, payload) = read_single_line(file.as_ref(), &path)?;
         let invalid = |error: serde_json::Error| corrupt(&error.to_string());
         let version = serde_json::from_slice::<Versioned>(&payload).map_err(invalid)?.manifest.version;
-        if !(OLDEST_VERSION..=EXPIRY_VERSION).contains(&version) {
+        if !(OLDEST_VERSION..=NEWEST_VERSION).contains(&version) {
             let reason = format!(
-                "has format {version}, this program reads formats {OLDEST_VERSION} to {EXPIRY_VERSION}; \
+                "has format {version}, this program reads formats {OLDEST_VERSION} to {NEWEST_VERSION}; \
                  use the program that wrote it"
             );
             return Err(Error::WrongFolder { folder: path, reason });

@@ -34,15 +34,17 @@ pub(crate) struct Part {
 impl Snapshot {
     /// Takes a snapshot. All records up to `last_sequence` must be visible.
     pub(crate) fn of(log: &SegmentManager, last_sequence: u64) -> Self {
+        // Hold the lock until the segments' ends are read. Otherwise, the snapshot could have a record that needs a
+        // higher format version than its manifest has.
         let locked = log.manifest.locked();
         let (manifest, segments) = (locked.clone(), log.all());
-        drop(locked);
         let part = |&SegmentEntry { id, sealed }: &SegmentEntry| {
             let segment = segments.iter().find(|segment| segment.id == id).expect("the table has all listed segments");
             let end = sealed.map_or_else(|| segment.written.load(Ordering::Acquire), |sealed| sealed.bytes);
             Part { segment: Arc::clone(segment), sealed, end }
         };
         let mut parts: Vec<Part> = manifest.segments.iter().rev().map(part).collect();
+        drop(locked);
         parts.reverse();
         // A compaction may have finished between the flush and the read of the manifest. Its output then claims that
         // all removals up to some sequence, at most `manifest.durable`, are applied (`compacted_at`). So a store that

@@ -7,8 +7,8 @@ use crate::maintenance::verify::Finding;
 /// Describes what happens to a key that is still legible in a damaged range.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct KeyLoss {
-    /// The key as text. A key that is not UTF-8 is shown as `key64:` followed by its base64. The key was read from
-    /// damaged bytes, so it may be wrong.
+    /// The key as text. A key that is not UTF-8 is shown as `key64:` followed by its base64. A key of another
+    /// database than 0 begins with its number, as in `db3:`. The key was read from damaged bytes, so it may be wrong.
     pub key: String,
     /// Whether the damaged record removed the key.
     pub was_removal: bool,

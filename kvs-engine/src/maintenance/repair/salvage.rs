@@ -8,6 +8,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
 use super::loss::{KeyLoss, Loss, Then};
+use crate::database::split;
 use crate::error::{Error, Result};
 use crate::kvs::record::{self, Part, Text};
 use crate::log::format::header::{is_of_another, log_of};
@@ -207,7 +208,9 @@ impl Salvage {
             Some(_) => Then::OlderValue,
             None => Then::Missing,
         };
+        let (database, key) = split(key);
         let key = std::str::from_utf8(key).map_or_else(|_| format!("key64:{}", BASE64.encode(key)), str::to_owned);
+        let key = if database == 0 { key } else { format!("db{database}:{key}") };
         KeyLoss { key, was_removal, then }
     }
 }
