@@ -10,11 +10,11 @@
 
 use std::path::PathBuf;
 
+use crate::backup_summary::Backup;
 use crate::completion::Completion;
 use crate::database::DatabaseStats;
 use crate::error::{Error, Result};
 use crate::limits::{CLEAR_BATCH_KEYS, MAX_PAGE_BYTES, MAX_PAGE_KEYS};
-use crate::maintenance::backup::Backup;
 use crate::operation::{Action, Condition, Expected, Expiry, Mutation, Operation, Outcome};
 use crate::program::Program;
 use crate::scan::{Entry, Page, Scan};

@@ -11,14 +11,19 @@
 //! | [`expiry`] | removes expired keys |
 //! | [`compaction`] | rewrites the segments with the most reclaimable space |
 //! | [`checkpoint`] | writes the index to disk, so that [`open`] reads only the end of the log |
+//! | [`backup`], [`verify`] | copy and check the files of a store |
 //!
 //! The log holds each [`response`] back until the records that the response depends on are durable.
 
 mod background;
+pub mod backup;
+mod backup_list;
 mod batch;
 pub(crate) mod checkpoint;
 mod compaction;
+mod compaction_trigger;
 mod core;
+pub(crate) mod directory;
 mod expiry;
 pub(crate) mod index;
 mod key_locks;
@@ -26,6 +31,7 @@ mod location;
 mod mutate;
 mod open;
 mod prefetch;
+mod rate_limiter;
 mod read;
 pub(crate) mod record;
 mod replay;
@@ -36,5 +42,6 @@ mod show;
 mod store;
 mod update;
 mod usage;
+pub mod verify;
 
 pub use store::KvStore;

@@ -26,25 +26,27 @@
 //! | repair a damaged directory | [`repair::plan`] |
 //! | export it as lines of JSON | [`dump::write_lines`] |
 
+mod backup_summary;
 mod clock;
 mod completion;
 #[doc(hidden)]
 pub mod database;
 mod directory;
 mod draft;
+pub mod dump;
 mod engine;
 mod error;
 mod kvs;
 pub mod limits;
 pub mod log;
 mod log_throttle;
-mod maintenance;
 mod memory;
 mod operation;
 mod options;
 mod parallel;
 mod prefetch;
 mod program;
+pub mod repair;
 mod scan;
 #[cfg(feature = "sled")]
 mod sled;
@@ -64,10 +66,9 @@ pub use completion::{Complete, Completion};
 pub use draft::{Change, Draft, Effects, Held, Source, version_of};
 pub use engine::{Entries, KvsEngine};
 pub use error::{Error, Result};
-pub use kvs::KvStore;
+pub use kvs::{KvStore, backup, verify};
 pub use limits::Limits;
 pub use log_throttle::{LogThrottle, LogThrottle as Repeated};
-pub use maintenance::{backup, dump, repair, verify};
 pub use memory::MemoryEngine;
 pub use operation::{Action, Condition, Expected, Expiry, ExpiryCondition, Mutation, Operation, Outcome};
 pub use options::{Options, RemoveExpired, SyncPolicy};

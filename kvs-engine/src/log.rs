@@ -12,10 +12,12 @@
 //! Lock order: `maintenance`, space reservation, manifest, write buffer, segment supply, space state.
 //! Only the first three locks are held across I/O.
 
+pub(crate) mod ballast;
 pub(crate) mod commit;
 pub(crate) mod format;
 mod framed;
 pub(crate) mod lines;
+pub(crate) mod preallocation;
 pub(crate) mod recovery;
 pub(crate) mod segments;
 pub(crate) mod space;
@@ -29,8 +31,8 @@ use crate::storage::Storage;
 use crate::sync::{Arc, Lock as _, Mutex};
 use commit::{GroupCommit, Waiter};
 use format::header::MAX_HEADER_BYTES;
+use preallocation::Preallocation;
 use segments::SegmentManager;
-use segments::preallocation::Preallocation;
 use segments::segment::{Segment, Unsealed};
 use segments::supply::{SegmentSupply, Task, Wanted};
 use space::{SpaceManager, SpaceState};

@@ -13,15 +13,15 @@
 //!   segments one by one.
 
 mod picker;
-pub(super) mod rate_limiter;
 mod step;
-pub(super) mod trigger;
 
 use std::time::{Duration, Instant};
 
 use super::background::Background;
 use super::checkpoint::checkpointer::Checkpointer;
+use super::compaction_trigger::{is_due, missing_bytes};
 use super::index::Index;
+use super::rate_limiter::RateLimiter;
 use super::response::StoreLog;
 use super::usage::Usage;
 use crate::error::{Error, Result};
@@ -32,9 +32,7 @@ use crate::stats::{Stats, microseconds, observe};
 use crate::sync::atomic::Ordering;
 use crate::sync::{Arc, Lock as _, Mutex};
 use picker::{candidates, choose, damage_pins_removals, fitting, is_recently_damaged, is_worth_compacting};
-use rate_limiter::RateLimiter;
 use step::Step;
-use trigger::{is_due, missing_bytes};
 
 /// How often the background thread checks for work even if it was not woken. A full disk may have space again, or a
 /// damaged segment may be due for another attempt.

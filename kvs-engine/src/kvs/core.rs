@@ -11,7 +11,7 @@ use super::checkpoint::Start;
 use super::checkpoint::checkpointer::Checkpointer;
 use super::checkpoint::scheduler::CheckpointScheduler;
 use super::compaction::Compactor;
-use super::compaction::trigger::backlog_bytes;
+use super::compaction_trigger::backlog_bytes;
 use super::expiry::ExpiryRemover;
 use super::key_locks::KeyLocks;
 use super::mutate::{PENDING, Writer};

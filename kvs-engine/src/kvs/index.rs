@@ -14,22 +14,19 @@
 //! the first space, even if the key has the prefix of a database, and its checkpoint does not reveal such a *stray*
 //! entry. So a lookup that misses in another space also tries [`KeyHash::in_first_space`].
 
+mod key_hash;
 mod shard;
 
 use std::hash::{BuildHasher, RandomState};
-use std::ops::Range;
 
 use siphasher::sip::SipHasher13;
 
 use super::location::Location;
 use crate::database::{DATABASES, split};
 use crate::sync::{Lock as _, Mutex, MutexGuard, OnceLock};
+pub(crate) use key_hash::{KeyHash, SHARDS, shards_of};
 pub(crate) use shard::Shard;
 
-/// The number of shards of a space. Each shard has its own lock and grows independently. With 10 million keys, a shard has 40,000
-/// entries, so growing a shard takes less than a millisecond. The concurrency model tests use few shards, so that
-/// several keys share a shard.
-pub(crate) const SHARDS: usize = if cfg!(shuttle) { 4 } else { 256 };
 /// The number of spaces. Space `n` has the keys of database `n`.
 pub(crate) const SPACES: usize = DATABASES as usize;
 
@@ -58,35 +55,6 @@ impl HashKey {
         key[8..].copy_from_slice(&RandomState::new().hash_one(2).to_le_bytes());
         Self(key)
     }
-}
-
-/// The hash of a key: the number of its shard, and 32 more bits, which are never zero.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(crate) struct KeyHash {
-    pub(crate) shard: usize,
-    pub(crate) bits: u32,
-}
-
-impl KeyHash {
-    /// Builds a hash from a shard number and the 32 bits that the shard stores.
-    pub(crate) fn at(shard: usize, bits: u32) -> Self {
-        Self { shard, bits }
-    }
-
-    /// The same hash in the first space.
-    pub(crate) fn in_first_space(self) -> Self {
-        Self { shard: self.shard % SHARDS, ..self }
-    }
-
-    /// The hash of the key's stray entry; `None` if the key belongs to the first space.
-    pub(crate) fn stray(self) -> Option<Self> {
-        (self.shard >= SHARDS).then(|| self.in_first_space())
-    }
-}
-
-/// The numbers of the shards of a space.
-pub(crate) fn shards_of(space: usize) -> Range<usize> {
-    space * SHARDS..(space + 1) * SHARDS
 }
 
 fn empty_space() -> Box<[Mutex<Shard>]> {

@@ -5,12 +5,15 @@
 
 use std::path::{Path, PathBuf};
 
+use super::backup::{Backup, GROUP_KEYS, create};
 use super::checkpoint::{CHECKPOINT_NAME, NEW_CHECKPOINT_NAME};
 use super::core::{Access, Core};
+use super::directory::{UNFINISHED_NAME, check_finished, check_holds_store};
+use super::verify::{Report, online};
 use super::{open, prefetch, sample, scan, show};
 use crate::completion::Completion;
 use crate::database::{DATABASES, DatabaseStats};
-use crate::directory::{UNFINISHED_NAME, check_finished, check_holds_store, existing, existing_or_new};
+use crate::directory::{existing, existing_or_new};
 use crate::draft::Held;
 use crate::engine::KvsEngine;
 use crate::error::{Error, Result};
@@ -18,8 +21,6 @@ use crate::limits::Limits;
 use crate::log::format::id_of;
 use crate::log::format::manifest::{MANIFEST_NAME, needs_manifest};
 use crate::log::segments::missing::missing_files;
-use crate::maintenance::backup::{Backup, GROUP_KEYS, create};
-use crate::maintenance::verify::{Report, online};
 use crate::operation::{Operation, Outcome};
 use crate::options::Options;
 use crate::program::Program;

@@ -3,7 +3,7 @@
 //! The record totals are approximate. They only decide when to wake the compactor. The compactor then computes exact
 //! totals from the segments.
 
-use super::compaction::trigger::bytes_per_second;
+use super::compaction_trigger::bytes_per_second;
 use super::index::Index;
 use super::location::Location;
 use crate::log::segments::segment::Segment;

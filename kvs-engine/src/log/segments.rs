@@ -17,9 +17,7 @@
 //!
 //! After a method returns [`Error::Poisoned`], the state on disk is unknown: the caller must poison the log.
 
-pub(crate) mod ballast;
 pub(crate) mod missing;
-pub(crate) mod preallocation;
 mod reuse;
 pub(crate) mod segment;
 pub(crate) mod snapshot;
@@ -35,10 +33,10 @@ use rustix::fs::fstat;
 use crate::error::{Error, Result};
 use crate::log::format::manifest::{Manifest, SegmentEntry};
 use crate::log::format::{EXPIRY_VERSION, name_of};
+use crate::log::preallocation::Preallocation;
 use crate::storage::Storage;
 use crate::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use crate::sync::{Arc, Lock as _, Mutex};
-use preallocation::Preallocation;
 use reuse::reuse;
 use segment::{Segment, Unsealed};
 use table::{SegmentTable, View};

@@ -5,7 +5,7 @@
 //! * while the ballast file is below its full size, writes that make the data larger are refused;
 //! * ballast space that was released for a compaction is not used for anything else until that compaction has ended.
 
-use super::segments::ballast::{self, Sizes};
+use super::ballast::{self, Sizes};
 use crate::error::{Error, Result};
 use crate::log_throttle::LogThrottle;
 use crate::storage::Storage;

@@ -76,7 +76,7 @@ pub(super) fn fitting(segments: &[Arc<Segment>], segment_bytes: u64) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::log::segments::preallocation::Preallocation;
+    use crate::log::preallocation::Preallocation;
     use crate::storage::MemoryStorage;
     use crate::sync::atomic::Ordering;
 

@@ -24,11 +24,11 @@
 
 use std::borrow::Cow;
 
-use super::rate_limiter::RateLimiter;
 use crate::error::{Error, Result};
 use crate::kvs::index::{Index, KeyHash};
 use crate::kvs::location::Location;
 use crate::kvs::prefetch::{self, prefetch_lines};
+use crate::kvs::rate_limiter::RateLimiter;
 use crate::kvs::record::{self, Part, RecordError};
 use crate::kvs::response::StoreLog;
 use crate::kvs::usage::Usage;

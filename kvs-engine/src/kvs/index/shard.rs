@@ -11,7 +11,7 @@
 //! Source: ordered hash tables with linear probing (Amble and Knuth, The Computer Journal 17, 1974). Because the
 //! entries are sorted, a search for a missing key ends early, and a table grows in one pass from front to back.
 
-use super::KeyHash;
+use super::key_hash::KeyHash;
 use crate::kvs::location::Location;
 use crate::prefetch;
 

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::file::{json_line, read_single_line};
 use super::{BACKUP_NAME, FORMAT_VERSION, MAX_FILE_BYTES, MAX_NUMBER, NEWEST_VERSION, OLDEST_VERSION, id_of};
 use crate::error::{Error, Result};
-use crate::log::segments::ballast;
+use crate::log::ballast;
 use crate::storage::{Storage, is_not_regular_file, read_all, remove_if_exists, write_all_at};
 
 /// The manifest's name in the directory.

@@ -133,7 +133,7 @@ impl SparseIndex {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::log::segments::preallocation::Preallocation;
+    use crate::log::preallocation::Preallocation;
     use crate::storage::MemoryStorage;
 
     fn segment(storage: &MemoryStorage, id: u64) -> Arc<Segment> {

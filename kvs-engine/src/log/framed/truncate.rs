@@ -30,7 +30,7 @@ use crate::log::commit::AppendBlock;
 use crate::log::format::MAX_NUMBER;
 use crate::log::format::header::header_line;
 use crate::log::lines::{Lines, Position};
-use crate::log::segments::preallocation::Preallocation;
+use crate::log::preallocation::Preallocation;
 use crate::log::segments::segment::{Segment, Unsealed};
 use crate::storage::write_all_at;
 use crate::sync::{Arc, Lock as _};

@@ -9,10 +9,10 @@ use std::io;
 
 use super::reader::{Open, Opening, last_sequence};
 use crate::error::{Error, Result, is_full};
+use crate::log::ballast;
 use crate::log::format::manifest::{Manifest, Sealed, SegmentEntry};
 use crate::log::format::name_of;
-use crate::log::segments::ballast;
-use crate::log::segments::preallocation::Preallocation;
+use crate::log::preallocation::Preallocation;
 use crate::log::segments::segment::{Segment, Unsealed};
 use crate::storage::Storage;
 use crate::sync::Arc;

@@ -9,9 +9,9 @@ use std::hash::{BuildHasher, RandomState};
 
 use super::orphans::{self, Orphan};
 use crate::error::{Error, Result};
+use crate::log::ballast;
 use crate::log::format::manifest::{Holds, MANIFEST_NAME, Manifest, NEW_MANIFEST_NAME, needs_manifest};
 use crate::log::format::{BACKUP_NAME, FORMAT_VERSION, MAX_NUMBER, id_of};
-use crate::log::segments::ballast;
 use crate::storage::Storage;
 
 /// Reads the manifest and checks that its payload kind is `holds`. In a new directory, creates a log without segments.

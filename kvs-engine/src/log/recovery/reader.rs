@@ -179,8 +179,8 @@ mod tests {
     use super::scan::End;
     use super::*;
     use crate::log::format::name_of;
+    use crate::log::preallocation::Preallocation;
     use crate::log::recovery::test_manifest;
-    use crate::log::segments::preallocation::Preallocation;
     use crate::storage::MemoryStorage;
 
     #[test]

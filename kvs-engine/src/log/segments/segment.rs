@@ -13,11 +13,11 @@ use std::io;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use super::preallocation::{Preallocation, zero};
 use crate::error::{Error, Result, is_full};
 use crate::log::format::header::{MAX_HEADER_BYTES, header_bytes_of, header_line};
 use crate::log::format::manifest::Sealed;
 use crate::log::format::{MAX_FILE_BYTES, absence, frame, name_of};
+use crate::log::preallocation::{Preallocation, zero};
 use crate::storage::{Mapped, Storage, StorageFile, read_exact_at, write_all_at};
 use crate::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use crate::sync::{Arc, Lock as _, Mutex, OnceLock};

@@ -67,7 +67,7 @@ mod tests {
     use std::collections::{BTreeMap, VecDeque};
 
     use super::*;
-    use crate::log::segments::preallocation::Preallocation;
+    use crate::log::preallocation::Preallocation;
     use crate::storage::MemoryStorage;
 
     /// A few segments are long-lived and all others are short-lived, as in a store whose keys are overwritten for days.

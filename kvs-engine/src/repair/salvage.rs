@@ -10,14 +10,14 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use super::loss::{KeyLoss, Loss, Then};
 use crate::database::split;
 use crate::error::{Error, Result};
+use crate::kvs::backup::GROUP_KEYS;
 use crate::kvs::record::{self, Part, Text};
+use crate::kvs::verify::{Finding, FindingKind};
 use crate::log::format::header::{is_of_another, log_of};
 use crate::log::format::manifest::Manifest;
 use crate::log::format::{MAX_FILE_BYTES, absence, frame, group, id_of};
 use crate::log::recovery::scan::{self, Scan, Verdict};
 use crate::log::segments::used::read_used;
-use crate::maintenance::backup::GROUP_KEYS;
-use crate::maintenance::verify::{Finding, FindingKind};
 use crate::scan::Entry;
 use crate::storage::{Storage, read_exact_at};
 

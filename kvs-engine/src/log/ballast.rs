@@ -7,7 +7,7 @@
 use std::io;
 
 use crate::error::{Error, is_full};
-use crate::log::segments::preallocation;
+use crate::log::preallocation;
 use crate::storage::{Storage, StorageFile, is_not_regular_file};
 use crate::sync::Arc;
 

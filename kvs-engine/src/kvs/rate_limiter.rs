@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 /// Computes the pauses that keep work at a given rate. The rate may change from call to call.
-pub(in crate::kvs) struct RateLimiter {
+pub(super) struct RateLimiter {
     started: Instant,
     /// How long all counted work would take if it ran exactly at the allowed rate.
     due: Duration,
@@ -11,19 +11,19 @@ pub(in crate::kvs) struct RateLimiter {
 
 impl RateLimiter {
     /// Starts the time measurement.
-    pub(in crate::kvs) fn new() -> Self {
+    pub(super) fn new() -> Self {
         Self { started: Instant::now(), due: Duration::ZERO }
     }
 
     /// Counts bytes at the current rate and returns how long to pause.
-    pub(in crate::kvs) fn count(&mut self, bytes: u64, bytes_per_second: u64) -> Duration {
+    pub(super) fn count(&mut self, bytes: u64, bytes_per_second: u64) -> Duration {
         let due_us = bytes.saturating_mul(1_000_000) / bytes_per_second.max(1);
         self.due = self.due.saturating_add(Duration::from_micros(due_us));
         self.due.saturating_sub(self.started.elapsed())
     }
 
     /// Cancels the delay that has accumulated so far.
-    pub(in crate::kvs) fn cancel_delay(&mut self) {
+    pub(super) fn cancel_delay(&mut self) {
         self.due = self.started.elapsed();
     }
 }

@@ -19,14 +19,15 @@ pub use finding::{Finding, FindingKind, MAX_FINDINGS, Report};
 
 pub(crate) use segments::check_segments;
 
-use crate::directory::{existing, lock_store, no_store, sorted_names};
+use crate::directory::{existing, sorted_names};
 use crate::error::{Error, Result};
+use crate::kvs::backup_list::Contents;
 use crate::kvs::checkpoint::{self, CHECKPOINT_NAME, NEW_CHECKPOINT_NAME, Unusable};
+use crate::kvs::directory::{lock_store, no_store};
+use crate::log::ballast;
 use crate::log::format::manifest::{Holds, MANIFEST_NAME, Manifest, NEW_MANIFEST_NAME, needs_manifest};
 use crate::log::format::{BACKUP_NAME, id_of};
 use crate::log::recovery::orphans::{self, Orphan};
-use crate::log::segments::ballast;
-use crate::maintenance::backup::Contents;
 use crate::storage::{Storage, read_exact_at};
 
 /// A ballast file is read in chunks of this many bytes, which limits the memory that the check needs.

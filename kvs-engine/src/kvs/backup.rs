@@ -39,30 +39,11 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
-mod contents;
 pub(crate) mod create;
 mod restore;
 
-use serde::Serialize;
-
+pub use crate::backup_summary::Backup;
 pub use restore::{Restored, restore, restore_storage};
-
-pub(crate) use contents::Contents;
 
 /// The keys in which a replicated store keeps its members, its position in the Raft log, and the ID of its group.
 pub const GROUP_KEYS: [&[u8]; 3] = [b"\0raft/members", b"\0raft/position", b"\0raft/group"];
-
-/// The contents of a backup.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
-pub struct Backup {
-    /// The backup includes every mutation up to this sequence.
-    pub last_sequence: u64,
-    /// Number of files.
-    pub files: u64,
-    /// Total size of the files, in bytes.
-    pub bytes: u64,
-    /// Number of files that are hard links. A link takes no extra space while the source has the file.
-    pub linked_files: u64,
-    /// Number of records.
-    pub records: u64,
-}

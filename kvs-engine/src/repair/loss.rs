@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::maintenance::verify::Finding;
+use crate::kvs::verify::Finding;
 
 /// Describes what happens to a key that is still legible in a damaged range.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]

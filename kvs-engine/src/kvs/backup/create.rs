@@ -3,16 +3,16 @@
 //! The invariants of [`crate::backup`] apply. In addition, no mutex is held while files are read, linked or copied.
 
 use super::Backup;
-use super::contents::{Contents, FileEntry};
 use crate::directory::{check_empty, lock_to_write};
 use crate::error::{Error, Result};
+use crate::kvs::backup_list::{Contents, FileEntry};
+use crate::kvs::verify::Report;
+use crate::kvs::verify::online::read_checked;
 use crate::log::Log;
 use crate::log::commit::Waiter;
 use crate::log::format::manifest::{MANIFEST_NAME, Manifest, Sealed, SegmentEntry};
 use crate::log::format::{BACKUP_NAME, name_of};
 use crate::log::segments::snapshot::{Part, Snapshot};
-use crate::maintenance::verify::Report;
-use crate::maintenance::verify::online::read_checked;
 use crate::storage::{Storage, StorageFile, read_all, write_all_at};
 
 /// Copies the log and the files named in `also` into `target`. The caller holds the lock of the log's directory.

@@ -42,17 +42,18 @@ use std::sync::Arc;
 pub use loss::{KeyLoss, Loss, Then};
 use serde::Serialize;
 
-use crate::directory::{check_empty, existing, lock_store, new_copy_of, sorted_names};
+use crate::directory::{check_empty, existing, new_copy_of, sorted_names};
 use crate::engine::KvsEngine as _;
 #[cfg(doc)]
 use crate::error::Error;
 use crate::error::Result;
 use crate::kvs::KvStore;
+use crate::kvs::directory::lock_store;
+use crate::kvs::verify::{self, Finding, FindingKind};
 use crate::limits::{HIGHEST_MAX_VALUE_BYTES, MAX_BATCH_BYTES, MAX_BATCH_OPERATIONS};
+use crate::log::ballast;
 use crate::log::format::id_of;
 use crate::log::format::manifest::Holds;
-use crate::log::segments::ballast;
-use crate::maintenance::verify::{self, Finding, FindingKind};
 use crate::operation::{Action, Expected, Expiry, Operation};
 use crate::options::Options;
 use crate::scan::Entry;
@@ -220,9 +221,9 @@ impl Plan {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::kvs::verify::MAX_FINDINGS;
     use crate::log::format::FORMAT_VERSION;
     use crate::log::format::manifest::{Manifest, Sealed, SegmentEntry};
-    use crate::maintenance::verify::MAX_FINDINGS;
     use crate::storage::MemoryStorage;
 
     #[test]

@@ -23,12 +23,7 @@ fn threshold_bytes(record_bytes: u64, options: &Options) -> u64 {
 
 /// Returns the backlog: the number of reclaimable bytes above the threshold at which a compaction starts. `kept_bytes`
 /// is the part of `reclaimable_bytes` that consists of removal records that earlier compactions had to keep.
-pub(in crate::kvs) fn backlog_bytes(
-    reclaimable_bytes: u64,
-    kept_bytes: u64,
-    record_bytes: u64,
-    options: &Options,
-) -> u64 {
+pub(super) fn backlog_bytes(reclaimable_bytes: u64, kept_bytes: u64, record_bytes: u64, options: &Options) -> u64 {
     // Obsolete records and kept removals each trigger a compaction separately, so use the larger of the two sizes.
     let max_bytes = reclaimable_bytes.saturating_sub(kept_bytes).max(kept_bytes);
     max_bytes.saturating_sub(threshold_bytes(record_bytes, options))
@@ -49,12 +44,7 @@ fn doublings(reclaimable_bytes: u64, record_bytes: u64, options: &Options) -> u6
 }
 
 /// The current rate of background work, in bytes per second. The configured rate is raised if compactions are behind.
-pub(in crate::kvs) fn bytes_per_second(
-    reclaimable_bytes: u64,
-    record_bytes: u64,
-    is_full: bool,
-    options: &Options,
-) -> u64 {
+pub(super) fn bytes_per_second(reclaimable_bytes: u64, record_bytes: u64, is_full: bool, options: &Options) -> u64 {
     // On a full disk, use the highest rate: writes are refused until compactions free space.
     let doublings = if is_full { MAX_DOUBLINGS } else { doublings(reclaimable_bytes, record_bytes, options) };
     options.compaction_bytes_per_second.saturating_mul(1 << doublings)
