@@ -7,10 +7,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use kvs_engine::Operation;
 
+use crate::work::Work;
+
 /// The number of counters. Each key is mapped to a counter by its hash. If two keys share a counter, a read may go
 /// through the log unnecessarily, which is slower but correct.
 const COUNTERS: u16 = 4096;
-/// The index of the counter for multi-key operations. While such an operation is in progress, every key is busy.
+/// The index of the counter for multi-key operations and scripts. While one is in progress, every key is busy.
 const MULTI_KEY: usize = COUNTERS as usize;
 
 /// The upper 32 bits of a counter count all writes so far, and the lower 32 bits count the operations in progress. Each
@@ -28,48 +30,82 @@ impl Default for BusyKeys {
 }
 
 impl BusyKeys {
-    /// Marks an operation as in progress until the returned guard is dropped.
-    pub(crate) fn begin(&self, operation: &Operation) -> BusyGuard {
-        let counter = match operation {
-            Operation::Set { key, .. }
-            | Operation::SetIf { key, .. }
-            | Operation::Remove { key }
-            | Operation::Take { key }
-            | Operation::Update { key, .. }
-            | Operation::Get { key } => counter_of(key),
-            Operation::Batch(_) | Operation::Transaction { .. } => MULTI_KEY,
-        };
-        // A queued read makes its key busy, but does not count as a write.
-        let count = if matches!(operation, Operation::Get { .. }) { 1 } else { ONE_WRITE };
-        self.0[counter].fetch_add(count, Ordering::AcqRel);
-        BusyGuard { keys: self.clone(), counter }
+    /// Marks the keys of `work` as busy until the returned guard is dropped.
+    pub(crate) fn begin(&self, work: &Work) -> BusyGuard {
+        // A queued read makes its keys busy, but does not count as a write.
+        let (counters, count) = (Counters::of(work), if work.is_read_only() { 1 } else { ONE_WRITE });
+        for counter in counters.indexes() {
+            self.0[*counter].fetch_add(count, Ordering::AcqRel);
+        }
+        BusyGuard { keys: self.clone(), counters }
     }
 
-    /// Whether no operation on this key is in progress.
-    pub(crate) fn is_idle(&self, key: &[u8]) -> bool {
-        self.counters(key).iter().all(|counter| counter & u64::from(u32::MAX) == 0)
+    /// The [write count](Self::write_count) of some keys; `None` if one of them is busy.
+    pub(crate) fn write_count_if_idle(&self, counters: &Counters) -> Option<u64> {
+        let add = |sum, count: u64| (count & u64::from(u32::MAX) == 0).then_some(sum + (count >> 32));
+        self.counts(counters).try_fold(0, add)
     }
 
-    /// A number that changes with each write of this key.
-    pub(crate) fn write_count(&self, key: &[u8]) -> u64 {
-        self.counters(key).iter().map(|counter| counter >> 32).sum()
+    /// A number that changes with each write of one of these keys.
+    pub(crate) fn write_count(&self, counters: &Counters) -> u64 {
+        self.counts(counters).map(|count| count >> 32).sum()
     }
 
-    fn counters(&self, key: &[u8]) -> [u64; 2] {
-        [counter_of(key), MULTI_KEY].map(|counter| self.0[counter].load(Ordering::Acquire))
+    fn counts(&self, counters: &Counters) -> impl Iterator<Item = u64> {
+        counters.indexes().iter().chain(&[MULTI_KEY]).map(|counter| self.0[*counter].load(Ordering::Acquire))
     }
 }
 
-/// Keeps the key of an operation busy until this guard is dropped.
-#[derive(Debug)]
+/// The counters for the keys of one request. A single key needs no allocation.
+pub(crate) enum Counters {
+    One(usize),
+    Several(Vec<usize>),
+}
+
+impl Counters {
+    pub(crate) fn of(work: &Work) -> Self {
+        match work {
+            Work::Operation(
+                Operation::Set { key, .. }
+                | Operation::SetIf { key, .. }
+                | Operation::Remove { key }
+                | Operation::Take { key }
+                | Operation::Update { key, .. }
+                | Operation::Get { key },
+            ) => Self::One(counter_of(key)),
+            Work::Operation(Operation::Batch(_) | Operation::Transaction { .. }) => Self::One(MULTI_KEY),
+            Work::Program(program) => match program.keys().as_deref() {
+                None => Self::One(MULTI_KEY),
+                Some([key]) => Self::One(counter_of(key)),
+                Some(keys) => Self::Several(keys.iter().map(|key| counter_of(key)).collect()),
+            },
+        }
+    }
+
+    /// Whether the request may access any key.
+    pub(crate) fn is_all(&self) -> bool {
+        matches!(self, Self::One(MULTI_KEY))
+    }
+
+    fn indexes(&self) -> &[usize] {
+        match self {
+            Self::One(counter) => std::slice::from_ref(counter),
+            Self::Several(counters) => counters,
+        }
+    }
+}
+
+/// Keeps the keys of a request busy until this guard is dropped.
 pub(crate) struct BusyGuard {
     keys: BusyKeys,
-    counter: usize,
+    counters: Counters,
 }
 
 impl Drop for BusyGuard {
     fn drop(&mut self) {
-        self.keys.0[self.counter].fetch_sub(1, Ordering::AcqRel);
+        for counter in self.counters.indexes() {
+            self.keys.0[*counter].fetch_sub(1, Ordering::AcqRel);
+        }
     }
 }
 

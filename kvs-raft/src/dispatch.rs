@@ -1,5 +1,5 @@
-//! Takes the operations of clients from the queue. The leader proposes them, and another member forwards them to the
-//! leader. Also confirms direct reads, and fails the operations that wait too long.
+//! Takes the requests of clients from the queue. The leader runs them in rounds, and another member forwards them to the
+//! leader. Also confirms direct reads, and fails the requests that wait too long.
 //!
 //! Invariant: operations take effect in the order of the queue, through every change of leader. So a batch leaves only
 //! when no earlier batch can return to the queue, or reach the log by another way:
@@ -11,16 +11,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_engine::{Error, Operation};
-use openraft::errors::ClientWriteError;
-use openraft::raft::ClientWriteResult;
+use kvs_engine::Error;
 use openraft::{Instant as _, ReadPolicy};
 
+use crate::busy::Counters;
 use crate::node::{Leader, Node};
 use crate::peers::forward::Forwarder;
+use crate::propose::Proposer;
 use crate::queue::{DirectRead, Origin, PendingBatch};
 use crate::tasks::{Instant, sleep, timeout};
-use crate::types::{Batch, Callback, Proposal, Types};
+use crate::timing::allowance;
 
 /// How often a member without a leader checks for a new leader.
 const LEADER_CHECK: Duration = Duration::from_millis(2);
@@ -28,19 +28,23 @@ const LEADER_CHECK: Duration = Duration::from_millis(2);
 const TIMEOUT_CHECK: Duration = Duration::from_millis(250);
 
 /// Proposes or forwards each batch. Runs until the queue is closed.
-pub(crate) async fn dispatch(node: &Node) {
+pub(crate) async fn dispatch(node: &Arc<Node>) {
     let (queue, patience) = (&node.frontend.queue, node.own.timing.patience());
     let (own, network) = (Arc::clone(&node.own), Arc::clone(&node.network));
-    let mut forwarder = Forwarder::new(own, network, Arc::clone(queue), node.raft.metrics());
+    let limits = node.frontend.store.options.limits;
+    let mut forwarder = Forwarder::new(own, network, Arc::clone(queue), node.raft.metrics(), limits);
+    let mut proposer = Proposer::new(Arc::clone(node));
     // Since when no batch could be sent.
     let mut blocked_since: Option<Instant> = None;
     while let Some(batch) = queue.next_batch().await {
-        let Err(batch) = send(node, &mut forwarder, batch).await else {
+        let Err(batch) = send(node, &mut proposer, &mut forwarder, batch).await else {
             blocked_since = None;
             continue;
         };
         let waiting_since = batch.created_at.max(*blocked_since.get_or_insert_with(Instant::now));
-        if waiting_since.elapsed() > patience || node.local().failure().is_some() {
+        // Requests wait behind large writes for as long as these may take.
+        let ahead_bytes = if let Leader::Local { .. } = node.leader() { proposer.unapplied_bytes() } else { 0 };
+        if waiting_since.elapsed() > patience + allowance(ahead_bytes) || node.local().failure().is_some() {
             queue.refuse(batch);
         } else {
             queue.requeue(batch);
@@ -53,70 +57,40 @@ pub(crate) async fn dispatch(node: &Node) {
 }
 
 /// Sends a batch to the leader. Returns the batch as the error if that is not possible now.
-async fn send(node: &Node, forwarder: &mut Forwarder, mut batch: PendingBatch) -> Result<(), PendingBatch> {
+async fn send(
+    node: &Node,
+    proposer: &mut Proposer,
+    forwarder: &mut Forwarder,
+    mut batch: PendingBatch,
+) -> Result<(), PendingBatch> {
     let leader = node.leader();
     batch.refuse_forwarded_before(node.local().term());
     match leader {
-        _ if batch.operations.is_empty() => Ok(()),
+        _ if batch.is_empty() => Ok(()),
         _ if node.local().failure().is_some() => Err(batch),
         Leader::Local { term } if node.frontend.leadership.leader_term() == Some(term) => {
-            if forwarder.is_idle() || batch.is_forwarded() { propose(node, term, batch).await } else { Err(batch) }
+            if forwarder.is_idle() || batch.is_forwarded() { proposer.propose(term, batch).await } else { Err(batch) }
         }
-        Leader::Remote { node: leader, address } => forwarder.send(leader, &address, batch).await,
+        Leader::Remote { node: leader, address } => {
+            proposer.resign();
+            forwarder.send(leader, &address, batch).await
+        }
         Leader::Local { .. } | Leader::Unknown => Err(batch),
     }
 }
 
-/// Appends operations to the log of all members. The operations complete when this member has applied them. Returns the
-/// batch as the error if openraft refuses it.
-async fn propose(node: &Node, term: u64, batch: PendingBatch) -> Result<(), PendingBatch> {
-    node.own.liveness.record_proposal(batch.bytes);
-    let options = &node.frontend.store.options;
-    let proposal = Proposal::new(&Batch {
-        at: options.clock.now(),
-        max_value_bytes: options.limits.value_bytes,
-        operations: batch.operations.iter().map(|operation| &**operation).collect(),
-    });
-    let (queue, observer) = (Arc::clone(&node.frontend.queue), Arc::clone(&options.observer));
-    let (sent, began, (refuse, mut refused)) =
-        (queue.mark_sent(batch), Instant::now(), tokio::sync::oneshot::channel());
-    let callback = Callback(Box::new(move |result: ClientWriteResult<Types>| {
-        let Some(batch) = sent.take() else { return };
-        match result {
-            Ok(response) => {
-                observer.replicated(began.elapsed());
-                batch.complete(response.data.of_operations);
-            }
-            // The entry was not appended, because the term is over or the lease has lapsed.
-            Err(ClientWriteError::ForwardToLeader(_)) => refuse.send(batch).unwrap_or_else(|batch| queue.refuse(batch)),
-            Err(_) => queue.give_up(batch),
-        }
-    }));
-    let decided = async {
-        node.raft.write(proposal).with_leader(term).responder(callback).await?;
-        // This request queues behind the proposal.
-        node.raft.with_raft_state(|_| ()).await
-    };
-    if let Err(error) = decided.await {
-        tracing::error!(%error, "the replication has stopped");
-    }
-    refused.try_recv().map_or(Ok(()), Err)
-}
-
 /// Completes direct reads, after a majority has confirmed that this member is still the leader. If the confirmation
-/// fails, retries each read through the log, unless its key was written in the meantime.
+/// fails, retries each read through the log, unless one of its keys was written in the meantime.
 pub(crate) async fn confirm_reads(node: Arc<Node>) {
     let queue = &node.frontend.queue;
     while let Some(reads) = queue.next_reads().await {
         let confirmed_term = confirm_leadership(&node).await;
-        for DirectRead { term, key, write_count, result, completion, unconfirmed } in reads {
+        for DirectRead { term, work, write_count, result, completion, unconfirmed } in reads {
             if confirmed_term == Some(term) {
                 completion.complete(result);
-            } else if queue.busy.write_count(&key) == write_count {
-                // `write_count` changes with each write of the key. It is unchanged, so no write was queued since the
-                // read began, and a retry is safe. The `0` is `stored_bytes`: the size of the value does not count
-                // toward the size limit of the batch.
-                queue.push(&Operation::Get { key }, 0, Origin::Local, completion);
+            } else if queue.busy.write_count(&Counters::of(&work)) == write_count {
+                // No write of the keys was queued since the read began, so a retry is safe.
+                queue.push(work, Origin::Local, completion);
             } else {
                 // Fail the read instead of retrying it, because a retry could return the value of a write that the
                 // client sent after this read.
@@ -137,12 +111,22 @@ async fn confirm_leadership(node: &Node) -> Option<u64> {
     Some(**confirmed.ok()?.ok()?.read_log_id().committed_leader_id())
 }
 
-/// Fails the operations whose results have timed out.
+/// Fails the requests whose results have timed out. The time in which the leader runs rounds does not count for
+/// forwarded requests, because they may wait behind any number of scripts.
 pub(crate) async fn fail_timed_out(node: Arc<Node>) {
-    let timing = node.own.timing;
+    let (timing, queue) = (node.own.timing, &node.frontend.queue);
+    // The leader at the last check, and its `rounds_ms`.
+    let mut reported: Option<(u64, u64)> = None;
     loop {
         sleep(TIMEOUT_CHECK).await;
-        let has_leader = !matches!(node.leader(), Leader::Unknown);
-        node.frontend.queue.fail_timed_out(if has_leader { timing.outage() } else { timing.patience() });
+        let leader = node.leader();
+        if let Leader::Remote { node: leader, address } = &leader
+            && let Some(rounds_ms) = node.network.contact(address).and_then(|contact| contact.hello.rounds_ms)
+            && let Some((former, before_ms)) = reported.replace((*leader, rounds_ms))
+            && former == *leader
+        {
+            queue.extend_timeouts(Duration::from_millis(rounds_ms.saturating_sub(before_ms)));
+        }
+        queue.fail_timed_out(if matches!(leader, Leader::Unknown) { timing.patience() } else { timing.outage() });
     }
 }

@@ -8,7 +8,8 @@ use std::io;
 use openraft::{BasicNode, EntryPayload};
 use serde::{Deserialize, Serialize};
 
-use crate::types::{Entry, LogId, Membership, Proposal};
+use crate::proposal::Proposal;
+use crate::types::{Entry, LogId, Membership};
 
 /// An unknown field is an error, because an unknown kind of entry would otherwise look like a no-op.
 #[derive(Serialize, Deserialize)]

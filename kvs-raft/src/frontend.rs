@@ -1,16 +1,18 @@
-//! Accepts operations from client threads. The leader serves most reads directly from its local store. All other
-//! operations are queued for the Raft thread.
+//! Accepts requests from client threads. The leader serves most reads directly from its local store. All other requests
+//! are queued for the Raft thread.
 
 use std::sync::Arc;
 
 use kvs_engine::log::FramedLog;
-use kvs_engine::{Completion, Error, KvStore, KvsEngine as _, Mutation, Operation};
+use kvs_engine::{Completion, Error, KvsEngine as _, Operation, Outcome, Result};
 use tokio::sync::Notify;
 
+use crate::busy::Counters;
+use crate::keys::POSITION_KEY;
 use crate::leadership::Leadership;
 use crate::queue::{DirectRead, Origin, Queue};
-use crate::state::POSITION_KEY;
 use crate::store::CurrentStore;
+use crate::work::Work;
 
 /// The state that client threads share with the Raft thread.
 pub(crate) struct Frontend {
@@ -30,31 +32,55 @@ impl Frontend {
         Self { store, log, queue, leadership: Arc::default(), stop: Notify::new(), unconfirmed: Arc::default() }
     }
 
-    /// Submits an operation. The leader reads a key directly from its store if no write of the key is in progress. All
-    /// other operations are queued. A read of `POSITION_KEY` is always queued, because every write changes that key. If
-    /// the leader's disk is full, the leader refuses operations that need more space.
-    pub(crate) fn enqueue(self: &Arc<Self>, operation: Operation, origin: Origin, completion: Completion) {
+    /// Submits a request. The leader serves a read directly from its store if its keys are idle. All other requests are
+    /// queued.
+    pub(crate) fn enqueue(self: &Arc<Self>, work: Work, origin: Origin, completion: Completion) {
         if self.store.local.failure().is_some() {
             return completion.complete(Err(Error::NoLeader));
         }
-        let store = self.store.get();
-        let Some(term) = self.leadership.leader_term() else {
-            return self.queue.push(&operation, 0, origin, completion);
+        let Some((term, counters, write_count)) = self.may_read_directly(&work) else {
+            return self.queue.push(work, origin, completion);
         };
-        if let Operation::Get { key } = &operation
-            && key != POSITION_KEY
-            && !self.leadership.has_handed_over(term)
-            && self.queue.busy.is_idle(key)
-        {
-            let write_count = self.queue.busy.write_count(key);
-            let (frontend, key, unconfirmed) = (Arc::clone(self), key.clone(), Arc::clone(&self.unconfirmed));
-            let read = move |result| DirectRead { term, key, write_count, result, completion, unconfirmed };
-            return store.submit(operation, Completion::call(move |result| frontend.confirm_later(read(result))));
+        let unconfirmed = Arc::clone(&self.unconfirmed);
+        if let Work::Operation(get) = &work {
+            let (frontend, get) = (Arc::clone(self), get.clone());
+            let read = move |result| DirectRead { term, work, write_count, result, completion, unconfirmed };
+            return self.store.get().submit(get, Completion::call(move |result| frontend.confirm_later(read(result))));
         }
-        if !is_allowed_on_full_disk(&operation) && !self.has_space() {
-            return completion.complete(Err(Error::NoSpace));
+        // A write that began during the program may have changed some of its keys, and not yet the others.
+        match self.run_directly(&work).filter(|_| self.queue.busy.write_count(&counters) == write_count) {
+            Some(result) => self.confirm_later(DirectRead { term, work, write_count, result, completion, unconfirmed }),
+            None => self.queue.push(work, origin, completion),
         }
-        self.queue.push(&operation, stored_bytes(&store, &operation), origin, completion);
+    }
+
+    /// If `work` can be a direct read, returns the term, the counters of its keys, and their write count. A read of
+    /// `POSITION_KEY` never can, because every write changes that key.
+    fn may_read_directly(&self, work: &Work) -> Option<(u64, Counters, u64)> {
+        if !work.is_read_only() || matches!(work, Work::Operation(Operation::Get { key }) if key == POSITION_KEY) {
+            return None;
+        }
+        let term = self.leadership.leader_term().filter(|term| !self.leadership.has_handed_over(*term))?;
+        let counters = Some(Counters::of(work)).filter(|counters| !counters.is_all())?;
+        let write_count = self.queue.busy.write_count_if_idle(&counters)?;
+        Some((term, counters, write_count))
+    }
+
+    /// Runs a read-only program on the store. Returns `None` if one of its keys has expired by the end, because only a
+    /// round can remove that key.
+    fn run_directly(&self, work: &Work) -> Option<Result<Outcome>> {
+        let (store, options, mut first_expiry) = (self.store.get(), &self.store.options, u64::MAX);
+        let read = |key: &[u8], wants_value| {
+            let held = store.read(key, wants_value)?;
+            first_expiry = first_expiry.min(held.as_ref().and_then(|held| held.expires_at).unwrap_or(u64::MAX));
+            Ok(held)
+        };
+        match work.run(read, options.limits, options.clock.now()) {
+            Ok((result, effects)) => {
+                (effects.changes.is_empty() && first_expiry > options.clock.now()).then_some(result)
+            }
+            Err(error) => Some(Err(error)),
+        }
     }
 
     /// Queues the result of a direct read until a majority has confirmed the leader.
@@ -79,21 +105,5 @@ impl Frontend {
     /// Whether this member accepts operations.
     pub(crate) fn is_open(&self) -> bool {
         !self.queue.is_closed() && self.store.local.failure().is_none()
-    }
-}
-
-fn is_allowed_on_full_disk(operation: &Operation) -> bool {
-    match operation {
-        Operation::Get { .. } | Operation::Remove { .. } | Operation::Take { .. } => true,
-        Operation::Batch(mutations) => mutations.iter().all(|mutation| matches!(mutation, Mutation::Remove { .. })),
-        _ => false,
-    }
-}
-
-/// The size of the stored values that an operation may read or rewrite, in bytes.
-fn stored_bytes(store: &KvStore, operation: &Operation) -> usize {
-    match operation {
-        Operation::Set { .. } | Operation::Remove { .. } | Operation::Batch(_) => 0,
-        operation => operation.keys().into_iter().map(|key| store.value_bytes_at_most(key)).sum(),
     }
 }

@@ -9,10 +9,10 @@ use std::time::Duration;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use serde::Serialize;
 
+use crate::level::FIRST_LEVEL;
 use crate::lock::Lock as _;
 use crate::node::Node;
 use crate::peers::dial::Unreachable;
-use crate::peers::hello::{FIRST_LEVEL, LEVEL};
 use crate::status::is_voter;
 use crate::tasks::sleep;
 
@@ -52,8 +52,6 @@ struct Peer {
 impl Health {
     pub(crate) fn of(node: &Node) -> Self {
         let (contacts, metrics) = (node.network.contacts(), node.raft.metrics().borrow_watched().clone());
-        let others = metrics.membership_config.membership().nodes().filter(|(member, _)| **member != metrics.id);
-        let levels = others.map(|(_, at)| contacts.get(&at.addr).map_or(FIRST_LEVEL, |contact| contact.hello.level()));
         let slowest = metrics.replication.iter().flatten().map(|(_, last)| last.map_or(0, |last| last.index())).min();
         let peers = contacts.iter().map(|(address, contact)| Peer {
             address: address.clone(),
@@ -67,7 +65,7 @@ impl Health {
                 Some(index) => metrics.last_log_index.unwrap_or(0).saturating_sub(index),
                 None => node.frontend.leadership.lag(),
             },
-            level: levels.fold(LEVEL, u32::min),
+            level: node.lowest_level(&metrics).unwrap_or(FIRST_LEVEL),
             problem: node.problem.locked().clone(),
             unreachable: node.network.unreachable(),
             peers: peers.collect(),

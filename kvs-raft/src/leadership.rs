@@ -6,7 +6,7 @@
 //! of that term. The confirmation proves that no other leader accepted a newer write before the value was fetched.
 
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 
 use crate::lock::Lock as _;
 use crate::types::EntryId;
@@ -24,6 +24,8 @@ pub(crate) struct Leadership {
     /// The term and the index of the last applied entry.
     applied_term: AtomicU64,
     applied_index: AtomicU64,
+    /// The highest level that an applied entry has needed; 0 if all members could apply all entries.
+    used_level: AtomicU32,
     /// The last entry in the log, or else the last purged one.
     logged: Mutex<Option<EntryId>>,
     /// The leader's commit index, as of its last message.
@@ -41,6 +43,14 @@ impl Leadership {
     /// The index of the last entry that this member applied.
     pub(crate) fn applied_index(&self) -> u64 {
         self.applied_index.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn record_used_level(&self, level: Option<u32>) {
+        self.used_level.store(level.unwrap_or(0), Ordering::Relaxed);
+    }
+
+    pub(crate) fn used_level(&self) -> u32 {
+        self.used_level.load(Ordering::Relaxed)
     }
 
     /// Records the end of the log.

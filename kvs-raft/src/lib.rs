@@ -2,8 +2,8 @@
 //! *member* is one server, and the *group* is the Raft cluster that the members form.
 //!
 //! [`ReplicatedStore`] implements the engine interface. Every member accepts every request, and forwards it to the
-//! leader. The leader appends the request to the log of all members. When a majority has fsynced the entry, each member
-//! applies it to its own [`KvStore`](kvs_engine::KvStore).
+//! leader. The leader runs the request, and appends its effects to the log of all members. When a majority has fsynced
+//! the entry, each member applies it to its own [`KvStore`](kvs_engine::KvStore).
 //!
 //! Each member keeps its Raft log and its vote in the subdirectory `raft` of its data directory. It listens for the
 //! other members on the TCP port of its configured address. Raft runs on a thread of its own, the *Raft thread*.
@@ -21,7 +21,9 @@ mod frontend;
 mod group_id;
 mod hand_over;
 mod health;
+mod keys;
 mod leadership;
+mod level;
 mod liveness;
 mod local_state;
 mod lock;
@@ -30,14 +32,20 @@ mod log_compaction;
 mod member;
 mod membership;
 mod node;
+mod old_leader;
+mod overlay;
 mod panics;
+mod peer_server;
 mod peers;
 #[cfg_attr(test, path = "simulation/platform.rs")]
 mod platform;
+mod proposal;
+mod propose;
 mod queue;
 mod rebuild;
 mod recover;
 mod replicated;
+mod round;
 mod run;
 #[cfg(test)]
 mod simulation;
@@ -45,11 +53,13 @@ mod snapshot;
 mod state;
 mod status;
 mod store;
+mod submit;
 mod tasks;
 mod timing;
 mod types;
 mod verify;
 mod wire_result;
+mod work;
 
 #[doc(hidden)]
 pub use health::Health;
@@ -59,3 +69,5 @@ pub use replicated::ReplicatedStore;
 pub use status::{MemberStatus, Role, Status};
 #[doc(hidden)]
 pub use verify::verify_member;
+#[doc(hidden)]
+pub use work::ReadProgram;

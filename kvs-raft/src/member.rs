@@ -28,6 +28,7 @@ use crate::rebuild::{self, Inspection};
 use crate::recover::{self, leave_if_requested};
 use crate::store::CurrentStore;
 use crate::timing::Timing;
+use crate::work::Work;
 
 /// The replication settings: the members of the group, and how they authenticate each other.
 #[derive(Clone, PartialEq, Eq)]
@@ -141,7 +142,7 @@ fn store_options(options: &Options, queue: &Arc<Queue>) -> Options {
         // crash.
         sync: SyncPolicy::Os,
         remove_expired: Some(Arc::new(move |operation, completion| {
-            queue.push(&operation, 0, Origin::Local, completion);
+            queue.push(Work::Operation(operation), Origin::Local, completion);
             queue.wake();
         })),
         ..options.clone()

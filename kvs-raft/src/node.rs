@@ -15,10 +15,12 @@ use openraft::{Instant as _, Raft, RaftMetrics};
 
 use crate::frontend::Frontend;
 use crate::leadership::MAX_LAG_ENTRIES;
+use crate::level::LEVEL;
 use crate::local_state::LocalState;
+use crate::lock::Lock as _;
 use crate::log::RaftLog;
 use crate::peers::client::Peers;
-use crate::peers::hello::{Hello, LEVEL, Time};
+use crate::peers::hello::{Hello, Time};
 use crate::peers::local_member::LocalMember;
 use crate::peers::network::Network;
 use crate::state::State;
@@ -38,6 +40,8 @@ pub(crate) struct Node {
     pub(crate) elections: AtomicU64,
     /// The highest term for which another member has requested a vote.
     pub(crate) requested_term: AtomicU64,
+    /// How long this member has run rounds outside of the Raft thread.
+    rounds_time: Mutex<Duration>,
     /// Why this member can't found, join or change its group.
     pub(crate) problem: Mutex<Option<String>>,
 }
@@ -79,6 +83,7 @@ impl Node {
             started_at: Instant::now(),
             elections: AtomicU64::new(0),
             requested_term: AtomicU64::new(0),
+            rounds_time: Mutex::default(),
             problem: Mutex::default(),
         }))
     }
@@ -107,6 +112,17 @@ impl Node {
         }
     }
 
+    /// The lowest level of all voters and learners; `None` if one of them does not respond.
+    pub(crate) fn lowest_level(&self, metrics: &RaftMetrics<Types>) -> Option<u32> {
+        let mut others = metrics.membership_config.membership().nodes().filter(|(member, _)| **member != metrics.id);
+        others.try_fold(LEVEL, |level, (_, at)| Some(level.min(self.network.contact(&at.addr)?.hello.level())))
+    }
+
+    /// Records the duration of a round, for [`Hello::rounds_ms`].
+    pub(crate) fn record_round(&self, took: Duration) {
+        *self.rounds_time.locked() += took;
+    }
+
     /// The state that this member reports to other members.
     pub(crate) fn hello(&self) -> Hello {
         let Frontend { store, leadership, .. } = &*self.frontend;
@@ -131,6 +147,7 @@ impl Node {
             level: Some(LEVEL),
             last_entry: leadership.last_entry(),
             lead: self.own.lead(),
+            rounds_ms: u64::try_from(self.rounds_time.locked().as_millis()).ok(),
             time: Some(Time { machine: clock.machine_time(), store: clock.now(), lead_ms: clock.lead_ms() }),
         }
     }

@@ -2,7 +2,7 @@
 //! response, and the responses are sent in the order of the requests.
 
 pub(crate) mod client;
-mod connection;
+pub(crate) mod connection;
 pub(crate) mod dial;
 pub(crate) mod forward;
 pub(crate) mod hello;
@@ -11,8 +11,7 @@ pub(crate) mod network;
 mod probe;
 mod route;
 pub(crate) mod secure;
-pub(crate) mod server;
-mod snapshot;
+pub(crate) mod snapshot;
 
 use std::io;
 
@@ -30,7 +29,7 @@ use crate::wire_result::WireResult;
 use hello::{Hello, Lead};
 
 /// The version of the protocol between members. A member refuses a version that it does not support. Compatible changes
-/// raise the [level](hello::LEVEL) instead.
+/// raise the [level](crate::level) instead.
 pub(crate) const VERSION: u32 = 1;
 /// A connection keeps at most this many bytes of its buffer between two messages.
 const BUFFER_BYTES: usize = 2 * 1024 * 1024;
@@ -54,7 +53,7 @@ pub(crate) enum Request {
         meta: SnapshotMetaOf<Types>,
         files: Vec<(String, u64)>,
     },
-    /// Client operations that a member forwards to the leader.
+    /// The operations and programs that a member forwards to the leader.
     Submit(Vec<Box<RawValue>>),
 }
 

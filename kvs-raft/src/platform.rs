@@ -38,6 +38,17 @@ pub(crate) async fn blocking<T: Send + 'static>(
     tokio::task::spawn_blocking(work).await?
 }
 
+/// Runs a long computation on another thread, so that it does not delay heartbeats.
+pub(crate) async fn compute<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    tokio::task::spawn_blocking(work).await.expect("the computation does not panic")
+}
+
+/// Returns a function that measures the time since this call, within a computation.
+pub(crate) fn stopwatch() -> impl Fn() -> Duration {
+    let began = std::time::Instant::now();
+    move || began.elapsed()
+}
+
 /// Runs `work` on another thread, like [`blocking`], but does not wait for it to finish.
 pub(crate) fn in_background(work: impl FnOnce() + Send + 'static) {
     let _ = std::thread::Builder::new().name("kvs-raft-remove".to_owned()).spawn(work);

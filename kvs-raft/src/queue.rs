@@ -1,4 +1,5 @@
-//! Queues client operations for the Raft thread, and groups them into batches. Each batch becomes one log entry.
+//! Queues the requests of clients for the Raft thread, and groups them into batches. The leader runs a batch as a round,
+//! or as several rounds if it is large or slow.
 //!
 //! A batch is first *queued*. It is *sent* once this member has proposed it or has forwarded it to the leader. A sent
 //! batch completes, times out, or is requeued. The queue also holds the results of direct reads, which bypass the log,
@@ -12,41 +13,38 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use kvs_engine::{Completion, Error, Operation, Outcome, Result};
+use kvs_engine::{Completion, Error, Outcome, Result};
 use openraft::Instant as _;
-use serde_json::value::{RawValue, to_raw_value};
 use tokio::sync::Notify;
 
 use crate::busy::{BusyGuard, BusyKeys};
 use crate::lock::Lock as _;
 use crate::tasks::Instant;
 use crate::timing::allowance;
+use crate::work::Work;
 
-/// Maximum number of operations and of bytes in one log entry.
-const MAX_OPERATIONS: usize = 1024;
-const MAX_BYTES: usize = 256 * 1024;
+/// Maximum number of requests in a batch.
+const MAX_REQUESTS: usize = 1024;
+/// A round, or a message with forwarded requests, takes no further request when it has this many bytes.
+pub(crate) const MAX_BYTES: usize = 256 * 1024;
 
-/// Operations for one log entry, and the completions for their results.
-#[derive(Debug)]
+/// Requests that are run or forwarded together.
 pub(crate) struct PendingBatch {
-    pub(crate) operations: Vec<Box<RawValue>>,
     waiters: Vec<Waiter>,
-    /// The size of the operations, and of the stored values that they may read or rewrite.
-    pub(crate) bytes: usize,
-    /// Whether the batch is read-only, and so can be retried safely.
-    pub(crate) is_read_only: bool,
+    /// The size of the operations. That of a program is unknown until it is encoded.
+    bytes: usize,
     pub(crate) created_at: Instant,
-    /// Whether the batch was requeued. It then takes no more operations, because later batches may be on their way.
+    /// Whether the batch was requeued. It then takes no more requests, because later batches may be on their way.
     is_requeued: bool,
-    /// The position of the batch in the order of arrival.
+    /// The position of the batch's first request in the order of arrival; 0 for a batch that precedes all others.
     number: u64,
 }
 
-/// The receiver of an operation's result.
-#[derive(Debug)]
+/// A request, and the receiver of its result.
 struct Waiter {
+    work: Work,
     completion: Completion,
-    busy: BusyGuard,
+    busy: Option<BusyGuard>,
     origin: Origin,
 }
 
@@ -74,25 +72,33 @@ impl Waiter {
         // Mark the key as idle before completing the operation, because the client may send its next request
         // immediately.
         drop(self.busy);
-        self.completion.complete(result);
+        self.completion.complete(match result {
+            Err(Error::OutcomeUnknown) if self.work.is_read_only() => Err(Error::NoLeader),
+            result => result,
+        });
     }
 }
 
 impl PendingBatch {
     fn new(number: u64) -> Self {
-        Self {
-            operations: Vec::new(),
-            waiters: Vec::new(),
-            bytes: 0,
-            is_read_only: true,
-            created_at: Instant::now(),
-            is_requeued: false,
-            number,
-        }
+        Self { waiters: Vec::new(), bytes: 0, created_at: Instant::now(), is_requeued: false, number }
     }
 
-    /// Completes each operation with its result.
-    pub(crate) fn complete(self, results: Vec<Result<Outcome>>) {
+    pub(crate) fn requests(&self) -> impl Iterator<Item = &Work> {
+        self.waiters.iter().map(|waiter| &waiter.work)
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.waiters.is_empty()
+    }
+
+    /// Whether the batch is read-only, and so can be retried safely.
+    pub(crate) fn is_read_only(&self) -> bool {
+        self.requests().all(Work::is_read_only)
+    }
+
+    /// Completes each request with its result.
+    pub(crate) fn complete(self, results: impl IntoIterator<Item = Result<Outcome>>) {
         self.waiters.into_iter().zip(results).for_each(|(waiter, result)| waiter.complete(result));
     }
 
@@ -123,25 +129,40 @@ impl PendingBatch {
         if !self.waiters.iter().any(is_selected) {
             return None;
         }
-        let mut selected = Self { operations: Vec::new(), waiters: Vec::new(), is_requeued: true, number: 0, ..*self };
-        for (operation, waiter) in take(&mut self.operations).into_iter().zip(take(&mut self.waiters)) {
-            let batch = if is_selected(&waiter) { &mut selected } else { &mut *self };
-            batch.operations.push(operation);
-            batch.waiters.push(waiter);
-        }
-        Some(selected)
+        let (selected, others) = take(&mut self.waiters).into_iter().partition(is_selected);
+        self.waiters = others;
+        Some(Self { waiters: selected, is_requeued: true, number: 0, ..*self })
     }
 }
 
 /// A batch that was proposed or forwarded. The response handler and the timeout check both hold this handle. The first
-/// of them to call `take` completes the batch.
-#[derive(Debug, Clone)]
-pub(crate) struct SentBatch(Arc<Mutex<Option<PendingBatch>>>);
+/// of them to take the batch completes it.
+#[derive(Clone)]
+pub(crate) struct SentBatch(Arc<Mutex<Sent>>);
+
+struct Sent {
+    batch: Option<PendingBatch>,
+    /// The keys of a batch that has timed out. They stay busy until the response handler ends, because the batch may
+    /// still take effect during a direct read.
+    busy: Vec<BusyGuard>,
+}
 
 impl SentBatch {
     /// Takes the batch to complete it; `None` if it was already taken.
     pub(crate) fn take(&self) -> Option<PendingBatch> {
-        self.0.locked().take()
+        self.0.locked().batch.take()
+    }
+
+    /// Whether the batch still waits for its results.
+    pub(crate) fn is_pending(&self) -> bool {
+        self.0.locked().batch.is_some()
+    }
+
+    fn take_timed_out(&self) -> Option<PendingBatch> {
+        let mut sent = self.0.locked();
+        let mut batch = sent.batch.take()?;
+        sent.busy = batch.waiters.iter_mut().filter_map(|waiter| waiter.busy.take()).collect();
+        Some(batch)
     }
 }
 
@@ -149,8 +170,8 @@ impl SentBatch {
 /// majority confirms that this member is still the leader of `term`.
 pub(crate) struct DirectRead {
     pub(crate) term: u64,
-    pub(crate) key: Vec<u8>,
-    /// The write count of the key before the read; see [`BusyKeys::write_count`].
+    pub(crate) work: Work,
+    /// The write count of the keys before the read; see [`BusyKeys::write_count`].
     pub(crate) write_count: u64,
     pub(crate) result: Result<Outcome>,
     pub(crate) completion: Completion,
@@ -179,33 +200,36 @@ pub(crate) struct Queue {
 }
 
 impl Queue {
-    /// Adds an operation. `stored_bytes` is the size of the stored values that the operation may read or rewrite. Call
-    /// [`wake`](Self::wake) afterwards.
-    pub(crate) fn push(&self, operation: &Operation, stored_bytes: usize, origin: Origin, completion: Completion) {
-        // Serialize outside the lock, because serializing is the slowest step.
-        let text = to_raw_value(operation).expect("keys, values and numbers can be written as JSON");
-        let busy = self.busy.begin(operation);
+    /// Adds a request. Call [`wake`](Self::wake) afterwards.
+    pub(crate) fn push(&self, work: Work, origin: Origin, completion: Completion) {
+        let busy = Some(self.busy.begin(&work));
+        let bytes = if let Work::Operation(operation) = &work { operation.payload_bytes() } else { 0 };
         let mut state = self.state.locked();
         if state.is_closed {
             drop(state);
             return completion.complete(Err(Error::Closed));
         }
-        let is_full = |batch: &PendingBatch| {
-            batch.is_requeued || batch.operations.len() >= MAX_OPERATIONS || batch.bytes >= MAX_BYTES
-        };
+        let is_full =
+            |batch: &PendingBatch| batch.is_requeued || batch.waiters.len() >= MAX_REQUESTS || batch.bytes >= MAX_BYTES;
+        state.next_number += 1;
         if state.batches.back().is_none_or(is_full) {
-            state.next_number += 1;
             let batch = PendingBatch::new(state.next_number);
             state.batches.push_back(batch);
         }
         let batch = state.batches.back_mut().expect("a batch was added above");
-        batch.bytes += text.get().len() + stored_bytes;
-        batch.is_read_only &= matches!(operation, Operation::Get { .. });
-        batch.operations.push(text);
-        batch.waiters.push(Waiter { completion, busy, origin });
+        batch.bytes += bytes;
+        batch.waiters.push(Waiter { work, completion, busy, origin });
     }
 
-    /// Puts a batch back at its original position, after a change of the leader.
+    /// Leaves the first `count` requests in a batch, and puts the others back.
+    pub(crate) fn requeue_after(&self, batch: &mut PendingBatch, count: usize) {
+        if count < batch.waiters.len() {
+            let number = if batch.number == 0 { 0 } else { batch.number + count as u64 };
+            self.requeue(PendingBatch { waiters: batch.waiters.split_off(count), number, ..*batch });
+        }
+    }
+
+    /// Puts a batch back at its original position.
     pub(crate) fn requeue(&self, mut batch: PendingBatch) {
         batch.is_requeued = true;
         let mut state = self.state.locked();
@@ -236,8 +260,7 @@ impl Queue {
     /// Fails a sent batch whose results will not arrive.
     pub(crate) fn give_up(&self, batch: PendingBatch) {
         self.failures.fetch_add(1, Ordering::Relaxed);
-        let error = if batch.is_read_only { Error::NoLeader } else { Error::OutcomeUnknown };
-        batch.fail(&error);
+        batch.fail(&Error::OutcomeUnknown);
     }
 
     /// The number of batches that were refused or given up.
@@ -270,12 +293,17 @@ impl Queue {
         }
     }
 
-    /// Starts the timeout of a batch that the caller is about to propose or forward.
-    pub(crate) fn mark_sent(&self, batch: PendingBatch) -> SentBatch {
-        let timed_from = Instant::now() + allowance(batch.bytes);
-        let sent = SentBatch(Arc::new(Mutex::new(Some(batch))));
+    /// Starts the timeout of a batch that the caller is about to propose or forward, in `bytes` bytes.
+    pub(crate) fn mark_sent(&self, batch: PendingBatch, bytes: usize) -> SentBatch {
+        let timed_from = Instant::now() + allowance(bytes);
+        let sent = SentBatch(Arc::new(Mutex::new(Sent { batch: Some(batch), busy: Vec::new() })));
         self.state.locked().sent.push_back((timed_from, sent.clone()));
         sent
+    }
+
+    /// Gives all sent batches more time.
+    pub(crate) fn extend_timeouts(&self, by: Duration) {
+        self.state.locked().sent.iter_mut().for_each(|(from, _)| *from += by);
     }
 
     /// Fails the batches that were sent more than `time_limit` ago. This happens if the majority is lost or the leader
@@ -284,9 +312,9 @@ impl Queue {
         let mut expired = Vec::new();
         {
             let (mut state, now) = (self.state.locked(), Instant::now());
-            let has_ended = |(from, sent): &(Instant, SentBatch)| *from + time_limit < now || sent.0.locked().is_none();
+            let has_ended = |(from, sent): &(Instant, SentBatch)| *from + time_limit < now || !sent.is_pending();
             while state.sent.front().is_some_and(has_ended) {
-                expired.extend(state.sent.pop_front().and_then(|(_, sent)| sent.take()));
+                expired.extend(state.sent.pop_front().and_then(|(_, sent)| sent.take_timed_out()));
             }
         }
         expired.into_iter().for_each(|batch| self.give_up(batch));

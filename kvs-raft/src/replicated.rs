@@ -8,11 +8,15 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use kvs_engine::backup::Backup;
+use kvs_engine::database::DatabaseStats;
 use kvs_engine::storage::Storage;
-use kvs_engine::{Completion, Error, KvStore, KvsEngine, Operation, Options, Outcome, Page, Result, Scan, Stats};
+use kvs_engine::{
+    Completion, Error, KvStore, KvsEngine, Operation, Options, Outcome, Page, Program, Result, Scan, Stats,
+};
 
 use crate::frontend::Frontend;
 use crate::health::{Health, not_ready};
+use crate::keys::{POSITION_KEY, RESERVED_PREFIX, check_operation};
 use crate::lock::Lock as _;
 use crate::member::{Group, Member};
 use crate::node::Node;
@@ -20,9 +24,10 @@ use crate::panics::fail_on_panic;
 use crate::platform::Listener;
 use crate::queue::Origin;
 use crate::run::run;
-use crate::state::{POSITION_KEY, Position, RESERVED_PREFIX};
+use crate::state::Position;
 use crate::status::Status;
 use crate::timing::{DEFAULT_ROUND_TRIP, Timing};
+use crate::work::{ReadProgram, Work};
 
 /// How often a scan checks whether this member has applied the newest entries.
 const CATCH_UP_CHECK: Duration = Duration::from_micros(200);
@@ -61,11 +66,12 @@ impl ReplicatedStore {
         group: Group,
         round_trip: Duration,
     ) -> Result<Self> {
-        Self::open_in_domain(directory, options, group, round_trip, None)
+        let refuse: ReadProgram = Arc::new(|_| Err("this member runs only operations".to_owned()));
+        Self::open_in_domain(directory, options, group, round_trip, None, refuse)
     }
 
     /// Like [`open_with_round_trip`](Self::open_with_round_trip). The members are looked up in `domain`, in place of
-    /// the domain in their addresses.
+    /// the domain in their addresses. As the leader, this member reads forwarded programs with `read_program`.
     ///
     /// # Errors
     /// As [`open`](Self::open).
@@ -76,6 +82,7 @@ impl ReplicatedStore {
         group: Group,
         round_trip: Duration,
         domain: Option<String>,
+        read_program: ReadProgram,
     ) -> Result<Self> {
         let (sender, started) = mpsc::channel();
         let directory = directory.to_owned();
@@ -83,7 +90,7 @@ impl ReplicatedStore {
             match start(&directory, &options, group, Timing { round_trip }, domain).await {
                 Ok((node, listener)) => {
                     let _ = sender.send(Ok(Arc::clone(&node)));
-                    run(node, listener).await;
+                    run(node, listener, read_program).await;
                 }
                 Err(error) => drop(sender.send(Err(error))),
             }
@@ -127,7 +134,7 @@ impl ReplicatedStore {
     /// acknowledged it or it was submitted to this member.
     fn catch_up(&self) -> Result<()> {
         let (sender, receiver) = mpsc::channel();
-        let read = Operation::Get { key: POSITION_KEY.to_vec() };
+        let read = Work::Operation(Operation::Get { key: POSITION_KEY.to_vec() });
         self.shared.frontend.enqueue(read, Origin::Local, Completion::call(move |result| drop(sender.send(result))));
         self.kick();
         let Outcome::Value(Some(position)) = receiver.recv().map_err(|_| Error::Closed)?? else { return Ok(()) };
@@ -150,19 +157,6 @@ impl ReplicatedStore {
         let store = &self.shared.frontend.store;
         store.local.fail_on_corruption(read(&store.get()))
     }
-
-    /// Refuses operations that are too large, or that access a reserved key.
-    fn check(&self, operation: &Operation) -> Result<()> {
-        self.shared.frontend.store.options.limits.check_operation(operation)?;
-        let is_reserved = match operation {
-            Operation::Get { key } | Operation::Set { key, .. } => key.starts_with(RESERVED_PREFIX),
-            operation => operation.keys().iter().any(|key| key.starts_with(RESERVED_PREFIX)),
-        };
-        if is_reserved {
-            return Err(Error::WrongValue { reason: "keys that begin with \\0raft/ belong to the replication" });
-        }
-        Ok(())
-    }
 }
 
 async fn start(
@@ -175,6 +169,11 @@ async fn start(
     let Member { frontend, own, network, listener } = Member::open(directory, options, group, timing, domain).await?;
     fail_on_panic(&frontend.store.local);
     Ok((Node::start(frontend, own, network).await.map_err(not_started)?, listener))
+}
+
+/// How many keys of a database belong to the replication.
+fn group_keys(store: &KvStore, database: u8) -> u64 {
+    if database == 0 { store.group_keys() } else { 0 }
 }
 
 fn not_started(error: io::Error) -> Error {
@@ -190,10 +189,14 @@ impl KvsEngine for ReplicatedStore {
     }
 
     fn enqueue(&self, operation: Operation, completion: Completion) {
-        if let Err(error) = self.check(&operation) {
+        if let Err(error) = check_operation(&operation, self.shared.frontend.store.options.limits) {
             return completion.complete(Err(error));
         }
-        self.shared.frontend.enqueue(operation, Origin::Local, completion);
+        self.shared.frontend.enqueue(Work::Operation(operation), Origin::Local, completion);
+    }
+
+    fn run(&self, program: Box<dyn Program>, completion: Completion) {
+        self.shared.frontend.enqueue(Work::Program(program), Origin::Local, completion);
     }
 
     fn kick(&self) {
@@ -224,6 +227,29 @@ impl KvsEngine for ReplicatedStore {
     fn count(&self) -> Result<u64> {
         self.catch_up()?;
         self.read(|store| Ok(store.count()?.saturating_sub(store.group_keys())))
+    }
+
+    fn scan_database(&self, database: u8, scan: &Scan) -> Result<Page> {
+        self.catch_up()?;
+        let mut page = self.read(|store| store.scan_database(database, scan))?;
+        page.entries.retain(|entry| database != 0 || !entry.key.starts_with(RESERVED_PREFIX));
+        Ok(page)
+    }
+
+    fn count_database(&self, database: u8) -> Result<u64> {
+        self.catch_up()?;
+        self.read(|store| Ok(store.count_database(database)?.saturating_sub(group_keys(store, database))))
+    }
+
+    fn database_stats(&self) -> Option<Vec<DatabaseStats>> {
+        let store = self.shared.frontend.store.get();
+        let mut databases = store.database_stats()?;
+        databases.retain_mut(|stats| {
+            stats.keys = stats.keys.saturating_sub(group_keys(&store, stats.database));
+            stats.expiring_keys = stats.expiring_keys.min(stats.keys);
+            stats.keys > 0
+        });
+        Some(databases)
     }
 
     /// The backup has every write that was acknowledged before the call.

@@ -4,15 +4,15 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::node::Node;
-use crate::peers::server;
 use crate::platform::Listener;
 use crate::tasks::Task;
-use crate::{dispatch, election, hand_over, health, log_compaction, membership};
+use crate::work::ReadProgram;
+use crate::{dispatch, election, hand_over, health, log_compaction, membership, peer_server};
 
 /// Serves clients and other members until the member is asked to stop.
-pub(crate) async fn run(node: Arc<Node>, listener: Listener) {
+pub(crate) async fn run(node: Arc<Node>, listener: Listener, read_program: ReadProgram) {
     let tasks = [
-        Task::spawn(server::accept(listener, Arc::clone(&node))),
+        Task::spawn(peer_server::accept(listener, Arc::clone(&node), read_program)),
         Task::spawn(Arc::clone(&node).watch_leader()),
         Task::spawn(election::watch(Arc::clone(&node))),
         Task::spawn(dispatch::confirm_reads(Arc::clone(&node))),

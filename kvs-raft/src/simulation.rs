@@ -1,14 +1,16 @@
 //! Runs real members on a simulated machine, with random faults, and checks that their clients get linearizable
-//! results, and that pipelined writes keep their order.
+//! results, that pipelined writes keep their order, and that programs are atomic.
 //!
 //! Invariant: the same seed always produces the same history. `KVS_SEED=7 cargo test -p kvs-raft --lib simulation`
 //! repeats a failure, and `KVS_TORTURE=full` runs many more seeds.
 
+pub(crate) mod bank;
 mod chance;
 #[path = "../../kvs-engine/tests/contract/history.rs"]
 #[allow(dead_code, reason = "the engine's tests use the rest")]
 mod history;
 mod pipeline;
+mod rounds;
 mod scenarios;
 mod servers;
 
@@ -19,7 +21,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use futures::future::{join, join_all, join3};
+use futures::future::{join, join_all, join4};
 use kvs_engine::{Condition, Error, Expected, Operation, Outcome};
 
 use crate::health::not_ready;
@@ -93,7 +95,9 @@ impl History {
             let pipelines = Pipelines::default();
             let pipelining =
                 join_all((0..PIPELINING_CLIENTS).map(|_| pipelines.run_client(&servers, &history.is_over)));
-            join3(clients, pipelining, history.inject_faults(&servers)).await;
+            let banking = bank::run_client(&servers, &history.is_over);
+            let (_, _, sums, ()) = join4(clients, pipelining, banking, history.inject_faults(&servers)).await;
+            assert!(sums > 0, "no sum was checked");
             pipelines.check(&servers).await;
             let keys: Vec<u64> = history.events.borrow().keys().copied().collect();
             for key in keys {

@@ -12,27 +12,24 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{Stream, StreamExt as _};
-use kvs_engine::backup::GROUP_KEYS;
-use kvs_engine::{Error, KvsEngine as _, Limits, Operation};
+use kvs_engine::{Error, KvsEngine as _, Limits, Operation, Outcome};
 use openraft::alias::{SnapshotMetaOf, SnapshotOf};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder as _};
 use serde::{Deserialize, Serialize};
 
 use crate::entry::Members;
+use crate::keys::{MEMBERS_KEY, POSITION_KEY};
 use crate::leadership::Leadership;
 use crate::platform;
+use crate::proposal::Batch;
 use crate::snapshot::{Builder, Snapshot};
 use crate::store::CurrentStore;
 use crate::tasks::sleep;
-use crate::types::{Batch, Entry, LogId, Membership, Results, StoredMembership, Types};
+use crate::types::{Entry, LogId, Membership, Results, StoredMembership, Types, proposed_bytes};
 
-/// The prefix of the keys that are reserved for the replication. Clients can't read or change these keys.
-pub(crate) const RESERVED_PREFIX: &[u8] = b"\0raft/";
-/// The key of the [`Position`].
-pub(crate) const POSITION_KEY: &[u8] = GROUP_KEYS[1];
-/// The key of the [`StoredMembers`].
-const MEMBERS_KEY: &[u8] = GROUP_KEYS[0];
+/// A larger entry is applied on another thread, so that it does not delay heartbeats.
+const MAX_QUICK_BYTES: usize = 512 * 1024;
 /// Time between two attempts to apply an entry while the disk is full.
 const DISK_FULL_RETRY: Duration = Duration::from_millis(200);
 
@@ -44,6 +41,9 @@ pub(crate) struct Position {
     /// The highest timestamp of all applied entries, in milliseconds since 1970. Expiry uses this time, so it must
     /// never decrease.
     at: u64,
+    /// The highest level that an applied entry has needed; `None` if all members could apply all entries.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    level: Option<u32>,
 }
 
 /// The membership, with the id of the entry that set it.
@@ -74,6 +74,33 @@ fn set(key: &[u8], value: &impl Serialize) -> Operation {
     Operation::Set { key: key.to_vec(), value }
 }
 
+/// Writes the changes of an entry to the store, together with the new position. `position` has the id of the entry,
+/// and otherwise describes the entries before it. Returns `None` if the disk is full.
+fn write(
+    store: &CurrentStore,
+    entry: &Entry,
+    mut position: Position,
+) -> io::Result<Option<(Position, Vec<kvs_engine::Result<Outcome>>)>> {
+    let (Position { term, index, .. }, mut limits) = (position, Limits::default());
+    let mut operations = match &entry.payload {
+        EntryPayload::Normal(proposal) => {
+            let Batch { at, max_value_bytes, operations, level } = proposal.batch()?;
+            (position.at, position.level) = (position.at.max(at), position.level.max(level));
+            limits.value_bytes = max_value_bytes;
+            operations
+        }
+        EntryPayload::Membership(members) => {
+            vec![set(MEMBERS_KEY, &StoredMembers { term, index, members: members.into() })]
+        }
+        EntryPayload::Blank => Vec::new(),
+    };
+    operations.push(set(POSITION_KEY, &position));
+    match store.get().apply(operations, position.at, limits) {
+        Err(Error::NoSpace | Error::TooManyFiles) => Ok(None),
+        applied => Ok(Some((position, store.local.fail_on_corruption(applied).map_err(io::Error::other)?))),
+    }
+}
+
 impl State {
     /// # Errors
     /// I/O errors of the store.
@@ -93,11 +120,19 @@ impl State {
 
     fn read_position(&mut self) -> io::Result<()> {
         self.position = read(&self.store, POSITION_KEY)?;
-        if let Some(Position { term, index, at }) = self.position {
-            self.store.options.clock.advance_to(at);
-            self.leadership.record_applied(term, index);
+        if let Some(position) = self.position {
+            self.record(position);
         }
         Ok(())
+    }
+
+    /// Publishes the position of the store.
+    fn record(&self, Position { term, index, at, level }: Position) {
+        // Advance the local clock to the group's time. Otherwise a member with a slow clock could give a new key an
+        // expiry time that has already passed for the group.
+        self.store.options.clock.advance_to(at);
+        self.leadership.record_used_level(level);
+        self.leadership.record_applied(term, index);
     }
 
     pub(crate) fn applied(&self) -> Option<LogId> {
@@ -122,33 +157,21 @@ impl State {
             self.leadership.record_applied(term, index);
             return Ok(Results::default());
         }
-        let at = self.position.map_or(0, |position| position.at);
-        let mut position = Position { term, index, at };
-        let mut results = loop {
-            let mut limits = Limits::default();
-            let mut operations = match &entry.payload {
-                EntryPayload::Normal(proposal) => {
-                    let Batch { at, max_value_bytes, operations } = proposal.batch()?;
-                    position.at = position.at.max(at);
-                    limits.value_bytes = max_value_bytes;
-                    operations
-                }
-                EntryPayload::Membership(members) => {
-                    vec![set(MEMBERS_KEY, &StoredMembers { term, index, members: members.into() })]
-                }
-                EntryPayload::Blank => Vec::new(),
+        let position = Position { term, index, ..self.position.unwrap_or_default() };
+        let (position, mut results) = loop {
+            let written = if proposed_bytes(entry) > MAX_QUICK_BYTES {
+                let (store, entry) = (Arc::clone(&self.store), entry.clone());
+                platform::blocking(move || write(&store, &entry, position)).await?
+            } else {
+                write(&self.store, entry, position)?
             };
-            operations.push(set(POSITION_KEY, &position));
-            match self.store.get().apply(operations, position.at, limits) {
-                Err(Error::NoSpace | Error::TooManyFiles) => sleep(DISK_FULL_RETRY).await,
-                applied => break self.store.local.fail_on_corruption(applied).map_err(io::Error::other)?,
+            match written {
+                Some(written) => break written,
+                None => sleep(DISK_FULL_RETRY).await,
             }
         };
         self.position = Some(position);
-        // Advance the local clock to the group's time. Otherwise a member with a slow clock could give a new key an
-        // expiry time that has already passed for the group.
-        self.store.options.clock.advance_to(position.at);
-        self.leadership.record_applied(term, index);
+        self.record(position);
         // The last result belongs to the write of `POSITION_KEY`.
         results.pop();
         Ok(Results { of_operations: results })

@@ -1,17 +1,12 @@
-//! Defines the types with which openraft is configured, and the payload of log entries.
+//! Defines the types with which openraft is configured.
 
-use std::fmt;
-use std::io;
-use std::sync::{Arc, Mutex};
-
-use kvs_engine::{Operation, Outcome};
+use kvs_engine::Outcome;
 use openraft::raft::responder::Responder;
 use openraft::{BasicNode, EntryPayload, OptionalSend, RaftTypeConfig};
 use serde::{Deserialize, Serialize};
-use serde_json::value::{RawValue, to_raw_value};
 
-use crate::lock::Lock as _;
 use crate::platform::Runtime;
+use crate::proposal::Proposal;
 
 /// The type configuration of openraft.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -52,66 +47,6 @@ pub(crate) type EntryId = (u64, u64);
 
 pub(crate) fn entry_id(id: LogId) -> EntryId {
     (**id.committed_leader_id(), id.index())
-}
-
-/// Client operations, as the JSON text of a [`Batch`]. The leader encodes the batch once, and all members store that
-/// text in their logs.
-#[derive(Clone, Serialize, Deserialize)]
-#[serde(transparent)]
-pub(crate) struct Proposal {
-    text: Arc<RawValue>,
-    /// The result of [`check`](Self::check), until the entry is applied.
-    #[serde(skip)]
-    decoded: Arc<Mutex<Option<Batch<Operation>>>>,
-}
-
-/// Operations that are applied together.
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub(crate) struct Batch<O> {
-    /// The leader's time in milliseconds since 1970. All members use this time for expiry.
-    pub(crate) at: u64,
-    /// The maximum value size in the leader's configuration, in bytes.
-    pub(crate) max_value_bytes: usize,
-    pub(crate) operations: Vec<O>,
-}
-
-impl Proposal {
-    pub(crate) fn new(batch: &Batch<&RawValue>) -> Self {
-        let text = to_raw_value(batch).expect("numbers and JSON texts can be written as JSON").into();
-        Self { text, decoded: Arc::default() }
-    }
-
-    /// # Errors
-    /// `InvalidData` if the entry can't be decoded, for example because a newer server version wrote it.
-    pub(crate) fn batch(&self) -> io::Result<Batch<Operation>> {
-        let decoded = self.decoded.locked().take();
-        Ok(decoded.map_or_else(|| serde_json::from_str(self.text.get()), Ok)?)
-    }
-
-    /// Decodes the batch in advance.
-    ///
-    /// # Errors
-    /// As [`batch`](Self::batch).
-    pub(crate) fn check(&self) -> io::Result<()> {
-        self.batch().map(|batch| *self.decoded.locked() = Some(batch))
-    }
-
-    pub(crate) fn bytes(&self) -> usize {
-        self.text.get().len()
-    }
-}
-
-impl fmt::Display for Proposal {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{} bytes", self.bytes())
-    }
-}
-
-impl fmt::Debug for Proposal {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, formatter)
-    }
 }
 
 /// The size of the operations in an entry, in bytes.

@@ -1,4 +1,5 @@
-//! Tests that a member stops when it can't go on: after a panic, and when a newer member sends what it does not know.
+//! Tests that a member stops when it can't go on: after a panic, and when a newer member sends what it does not know. A
+//! panic in the code of a program is the exception.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpStream;
@@ -6,16 +7,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_engine::{Completion, KvsEngine as _, Observer, Operation, Options};
-use kvs_raft::{Group, ReplicatedStore};
+use kvs_raft::{Group, ReadProgram, ReplicatedStore};
 use serde_json::{Value, json};
 
 use crate::group::{Members, retry, wait_for};
 
 /// Opens the only member of a group, without a secret.
 fn open(members: &Members, options: Options) -> ReplicatedStore {
+    let read_program: ReadProgram = Arc::new(|_| panic!("a planted bug"));
     let own = members.addresses[0].clone();
     let group = Group { members: vec![own.clone()], own, secrets: Vec::new(), is_founded: false };
-    let store = ReplicatedStore::open(&members.data(0), options, group).unwrap();
+    let round_trip = Duration::from_millis(50);
+    let store =
+        ReplicatedStore::open_in_domain(&members.data(0), options, group, round_trip, None, read_program).unwrap();
     wait_for("the member is ready", || store.is_ready());
     store
 }
@@ -43,6 +47,17 @@ fn a_panic_in_a_task_of_openraft_is_fatal() {
     wait_for("the member fails", || store.fatal().is_some());
     assert!(store.fatal().unwrap().to_string().contains("a panic at"), "{:?}", store.fatal());
     assert!(!store.is_ready());
+}
+
+#[test]
+fn a_panic_in_a_forwarded_program_fails_only_that_request() {
+    let members = Members::new(1);
+    let store = open(&members, Options::default());
+    retry(|| store.set("key", "value"));
+    let response = call(&members, &json!({"submit": [{"program": []}, {"get": {"key": "key"}}]}));
+    assert!(response["submit"][0]["failed"].as_str().unwrap().contains("panicked"), "{response}");
+    assert_eq!((&response["submit"][1], store.fatal()), (&json!({"value": "value"}), None));
+    store.close().unwrap();
 }
 
 #[test]

@@ -105,7 +105,8 @@ fn open_member(path: &Path, options: Options, settings: &ReplicationSettings) ->
     let ReplicationSettings { members, own, is_founded, domain, .. } = settings.clone();
     let group = kvs_raft::Group { members, own, secrets: settings.secrets()?, is_founded };
     let round_trip = Duration::from_millis(settings.round_trip_ms.unwrap_or(crate::settings::DEFAULT_ROUND_TRIP_MS));
-    let member = kvs_raft::ReplicatedStore::open_in_domain(path, options, group, round_trip, domain)?;
+    let refuse: kvs_raft::ReadProgram = Arc::new(|_| Err("this member runs only operations".to_owned()));
+    let member = kvs_raft::ReplicatedStore::open_in_domain(path, options, group, round_trip, domain, refuse)?;
     let store = Arc::new(member.clone());
     let source = move || {
         let identity = member.received_identity().and_then(|text| serde_json::from_slice::<Identity>(&text).ok());

@@ -14,6 +14,7 @@ use super::hello::Hello;
 use super::local_member::LocalMember;
 use super::secure::Link;
 use super::{Request, Response, VERSION, read_message, write_line};
+use crate::level::FIRST_LEVEL;
 use crate::platform::{self, Endpoint};
 use crate::tasks::{Instant, timeout};
 
@@ -24,6 +25,8 @@ pub(crate) type Writer = WriteHalf<Box<dyn Link>>;
 pub(crate) struct Connection {
     pub(super) reader: Reader,
     pub(super) writer: Writer,
+    /// The level of the other member.
+    pub(super) level: u32,
     line: Vec<u8>,
     /// The number of requests without a response.
     unanswered: usize,
@@ -43,10 +46,11 @@ impl Connection {
     pub(crate) async fn open(endpoint: &Endpoint, own: &LocalMember) -> io::Result<(Self, Hello)> {
         let opening = async {
             let (reader, writer) = halves(own.security.connect(platform::connect(endpoint).await?).await?);
-            let (line, waiting_since) = (Vec::new(), Instant::now());
+            let (level, line, waiting_since) = (FIRST_LEVEL, Vec::new(), Instant::now());
             let mut connection =
-                Self { reader, writer, line, unanswered: 0, abandoned: 0, waiting_since, is_broken: false };
+                Self { reader, writer, level, line, unanswered: 0, abandoned: 0, waiting_since, is_broken: false };
             let hello = connection.request_hello(own).await?;
+            connection.level = hello.level();
             Ok((connection, hello))
         };
         timeout(own.timing.patience(), opening).await?
@@ -109,7 +113,7 @@ impl Connection {
 }
 
 /// Splits an authenticated stream.
-pub(super) fn halves(stream: Box<dyn Link>) -> (Reader, Writer) {
+pub(crate) fn halves(stream: Box<dyn Link>) -> (Reader, Writer) {
     let (reader, writer) = split(stream);
     (BufReader::new(reader), writer)
 }

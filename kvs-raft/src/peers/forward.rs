@@ -1,4 +1,4 @@
-//! Forwards the operations of this member's clients to the leader, and completes them with the leader's responses.
+//! Forwards the requests of this member's clients to the leader, and completes them with the leader's responses.
 //!
 //! Invariants:
 //! * if the response to a batch is lost, the forwarder resends the batch only if it is read-only, and no later batch has
@@ -11,26 +11,21 @@ use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use kvs_engine::{Conversion, Limits};
 use openraft::async_runtime::watch::WatchReceiver as _;
-use serde::Serialize;
-use serde_json::value::RawValue;
 use tokio::io::AsyncWriteExt as _;
 
 use super::Response;
 use super::connection::{Connection, Reader, Writer, receive};
 use super::local_member::LocalMember;
 use super::network::Network;
+use crate::level::PROGRAM_LEVEL;
 use crate::lock::Lock as _;
-use crate::queue::{PendingBatch, Queue, SentBatch};
-use crate::tasks::{Task, sleep, timeout};
-use crate::timing::allowance;
+use crate::old_leader;
+use crate::queue::{MAX_BYTES, PendingBatch, Queue, SentBatch};
+use crate::tasks::{Task, sleep};
 use crate::types::Metrics;
-
-/// Serializes like [`Request::Submit`](super::Request::Submit), but borrows the operations instead of copying them.
-#[derive(Serialize)]
-struct Submit<'a> {
-    submit: &'a [Box<RawValue>],
-}
+use crate::work::Work;
 
 /// How often the forwarder checks whether its leader is still the leader.
 const LEADER_CHECK: Duration = Duration::from_millis(25);
@@ -41,11 +36,13 @@ pub(crate) struct Forwarder {
     network: Arc<Network>,
     queue: Arc<Queue>,
     metrics: Metrics,
+    limits: Limits,
     connection: Option<LeaderConnection>,
 }
 
 struct LeaderConnection {
     leader: u64,
+    level: u32,
     writer: Writer,
     in_flight: Arc<Mutex<InFlight>>,
     _receiving: Task,
@@ -57,9 +54,12 @@ impl Drop for LeaderConnection {
     }
 }
 
+/// For each request of a batch, the conversion of its result if the request was adapted to an old leader.
+type Conversions = Vec<Option<Conversion>>;
+
 /// The batches that wait for their responses.
 struct InFlight {
-    batches: VecDeque<SentBatch>,
+    batches: VecDeque<(SentBatch, Conversions)>,
     queue: Arc<Queue>,
     is_broken: bool,
 }
@@ -69,8 +69,8 @@ impl InFlight {
     fn abort(&mut self, were_refused: bool) {
         self.is_broken = true;
         let mut may_resend = true;
-        for batch in self.batches.drain(..).rev().filter_map(|sent| sent.take()) {
-            may_resend &= were_refused || batch.is_read_only;
+        for batch in self.batches.drain(..).rev().filter_map(|(sent, _)| sent.take()) {
+            may_resend &= were_refused || batch.is_read_only();
             if may_resend {
                 self.queue.requeue(batch);
             } else {
@@ -81,8 +81,14 @@ impl InFlight {
 }
 
 impl Forwarder {
-    pub(crate) fn new(own: Arc<LocalMember>, network: Arc<Network>, queue: Arc<Queue>, metrics: Metrics) -> Self {
-        Self { own, network, queue, metrics, connection: None }
+    pub(crate) fn new(
+        own: Arc<LocalMember>,
+        network: Arc<Network>,
+        queue: Arc<Queue>,
+        metrics: Metrics,
+        limits: Limits,
+    ) -> Self {
+        Self { own, network, queue, metrics, limits, connection: None }
     }
 
     /// Whether all forwarded batches have ended.
@@ -91,7 +97,12 @@ impl Forwarder {
     }
 
     /// Sends a batch to the leader. Returns the batch as the error if it can't be sent.
-    pub(crate) async fn send(&mut self, leader: u64, address: &str, batch: PendingBatch) -> Result<(), PendingBatch> {
+    pub(crate) async fn send(
+        &mut self,
+        leader: u64,
+        address: &str,
+        mut batch: PendingBatch,
+    ) -> Result<(), PendingBatch> {
         let is_usable = |open: &LeaderConnection| open.leader == leader && !open.in_flight.locked().is_broken;
         if !self.connection.as_ref().is_some_and(is_usable) {
             if !self.is_idle() {
@@ -106,23 +117,30 @@ impl Forwarder {
                 connected.inspect_err(|error| tracing::debug!(%error, leader, "the leader can't be reached")).ok();
         }
         let Some(connection) = &mut self.connection else { return Err(batch) };
-        let mut line =
-            serde_json::to_vec(&Submit { submit: &batch.operations }).expect("the operations are valid JSON");
-        line.push(b'\n');
-        {
+        let (line, conversions) = encode(&batch, connection.level, self.limits);
+        self.queue.requeue_after(&mut batch, conversions.len());
+        let sent = {
             let mut in_flight = connection.in_flight.locked();
             if in_flight.is_broken {
                 return Err(batch);
             }
-            in_flight.batches.push_back(self.queue.mark_sent(batch));
-        }
+            let sent = self.queue.mark_sent(batch, line.len());
+            in_flight.batches.push_back((sent.clone(), conversions));
+            sent
+        };
+        let timed_out = async {
+            while sent.is_pending() {
+                sleep(LEADER_CHECK).await;
+            }
+        };
         let writing = async {
             connection.writer.write_all(&line).await?;
             connection.writer.flush().await
         };
         let is_written = tokio::select! {
             biased;
-            written = timeout(self.own.timing.outage() + allowance(line.len()), writing) => written.flatten().is_ok(),
+            written = writing => written.is_ok(),
+            () = timed_out => false,
             () = replaced(leader, &self.own, &self.metrics) => false,
         };
         if !is_written {
@@ -133,7 +151,7 @@ impl Forwarder {
 
     async fn connect(&self, leader: u64, address: &str) -> io::Result<LeaderConnection> {
         let mut metrics = self.metrics.clone();
-        let Connection { reader, writer, .. } = tokio::select! {
+        let Connection { reader, writer, level, .. } = tokio::select! {
             biased;
             taken = async { self.network.take(address, leader).await?.keep().await } => taken?,
             _ = metrics.wait_until(|metrics| metrics.current_leader != Some(leader)) => {
@@ -144,8 +162,28 @@ impl Forwarder {
         let (in_flight, own) = (Arc::new(Mutex::new(in_flight)), Arc::clone(&self.own));
         let replaced = async move { replaced(leader, &own, &metrics).await };
         let receiving = Task::spawn(receive_all(reader, replaced, Arc::clone(&in_flight)));
-        Ok(LeaderConnection { leader, writer, in_flight, _receiving: receiving })
+        Ok(LeaderConnection { leader, level, writer, in_flight, _receiving: receiving })
     }
+}
+
+/// Encodes the first requests of a batch as a line with [`Request::Submit`](super::Request::Submit), for a leader of
+/// `level`. Returns one conversion for each of these requests.
+fn encode(batch: &PendingBatch, level: u32, limits: Limits) -> (Vec<u8>, Conversions) {
+    let (mut line, mut conversions) = (br#"{"submit":["#.to_vec(), Vec::new());
+    for work in batch.requests() {
+        if line.len() >= MAX_BYTES {
+            break;
+        }
+        if !conversions.is_empty() {
+            line.push(b',');
+        }
+        let adapted = if level < PROGRAM_LEVEL { old_leader::adapt(work, limits) } else { None };
+        let (adapted, conversion) = adapted.unzip();
+        adapted.map(Work::Operation).as_ref().unwrap_or(work).encode(&mut line);
+        conversions.push(conversion);
+    }
+    line.extend_from_slice(b"]}\n");
+    (line, conversions)
 }
 
 /// Waits until no more responses can be expected from `leader`: it has become silent, or has had a successor for a
@@ -177,8 +215,72 @@ async fn receive_all(mut reader: Reader, replaced: impl Future<Output = ()>, in_
             return;
         };
         let sent = in_flight.locked().batches.pop_front();
-        if let Some(batch) = sent.and_then(|sent| sent.take()) {
-            batch.complete(results.into_iter().map(Into::into).collect());
+        if let Some((batch, conversions)) = sent.and_then(|(sent, conversions)| Some((sent.take()?, conversions))) {
+            batch.complete(results.into_iter().zip(conversions).map(|(result, conversion)| match conversion {
+                Some(convert) => convert(result.into()),
+                None => result.into(),
+            }));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+    use kvs_engine::{Completion, Operation, Outcome};
+
+    use super::*;
+    use crate::level::{LEVEL, OLD_MEMBER};
+    use crate::platform::simulate;
+    use crate::queue::Origin;
+    use crate::simulation::bank::Script;
+
+    fn queue_of(requests: impl IntoIterator<Item = Work>) -> Queue {
+        let queue = Queue::default();
+        requests.into_iter().for_each(|work| queue.push(work, Origin::Local, Completion::call(drop)));
+        queue
+    }
+
+    fn write(key: &str) -> Work {
+        Work::Program(Box::new(Script::Write(key.to_owned(), None)))
+    }
+
+    #[test]
+    fn each_leader_gets_the_form_of_its_level() {
+        simulate(0, async {
+            let get = Work::Operation(Operation::Get { key: b"k".into() });
+            let batch = queue_of([write("k"), get]).next_batch().await.unwrap();
+            let line = |level| String::from_utf8(encode(&batch, level, Limits::default()).0).unwrap();
+            assert!(include_str!("../../tests/fixtures/messages-3.jsonl").ends_with(&line(LEVEL)));
+            assert_eq!(line(2).trim_end(), r#"{"submit":[{"set":{"key":"k","value":"1"}},{"get":{"key":"k"}}]}"#);
+        });
+    }
+
+    #[test]
+    fn an_old_leader_gets_no_reserved_key_and_no_key_of_another_database() {
+        simulate(0, async {
+            let set = Work::Operation(Operation::Set { key: b"\0kvs/1/k".into(), value: Vec::new() });
+            let batch = queue_of([write("k"), write("\0kvs/1/k"), set, write("\0raft/k")]).next_batch().await.unwrap();
+            let (line, conversions) = encode(&batch, 1, Limits::default());
+            assert!(!String::from_utf8(line).unwrap().contains("/k"));
+            let results: Vec<_> = conversions.into_iter().map(|convert| convert.unwrap()(Ok(Outcome::Done))).collect();
+            assert_eq!(results[..3], [Ok(Outcome::Number(1)), Err(OLD_MEMBER), Err(OLD_MEMBER)]);
+            assert!(results[3].is_err());
+        });
+    }
+
+    #[test]
+    fn the_parts_of_a_large_batch_return_to_the_queue_in_their_order() {
+        simulate(0, async {
+            let queue = queue_of([write(&"k".repeat(MAX_BYTES)), write("a"), write("b")]);
+            let mut first = queue.next_batch().await.unwrap();
+            let count = encode(&first, LEVEL, Limits::default()).1.len();
+            queue.requeue_after(&mut first, count);
+            let second = queue.next_batch().await.unwrap();
+            queue.requeue(first);
+            queue.requeue(second);
+            let batches = std::iter::from_fn(|| queue.next_batch().now_or_never().flatten());
+            assert_eq!(batches.map(|batch| batch.requests().count()).collect::<Vec<_>>(), [1, 2]);
+        });
     }
 }

@@ -9,17 +9,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::group_id::GroupId;
+use crate::level::FIRST_LEVEL;
 use crate::types::EntryId;
-
-/// The level of this member. A group may use an entry or an operation only if the lowest level of its members has it.
-///
-/// | level | adds |
-/// |--:|---|
-/// | 1 | all current kinds of entries and operations |
-/// | 2 | the optional fields of [`Hello`]; the member refuses entries and operations that it does not know |
-pub(crate) const LEVEL: u32 = 2;
-/// The level of a member that reports none.
-pub(crate) const FIRST_LEVEL: u32 = 1;
 
 /// The state that a member reports.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -49,6 +40,9 @@ pub(crate) struct Hello {
     pub(crate) time: Option<Time>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) lead: Option<Lead>,
+    /// How long the member has run rounds since it started, in milliseconds. Forwarded requests wait meanwhile.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) rounds_ms: Option<u64>,
 }
 
 impl Hello {

@@ -60,7 +60,7 @@ pub(super) async fn send_snapshot(
 
 /// Receives the files of a snapshot into a new directory. If they don't fit on the disk, this member stops with a fatal
 /// error, and requests a rebuild if it has an outdated store.
-pub(super) async fn receive_files(
+pub(crate) async fn receive_files(
     reader: &mut (impl AsyncRead + Send + Unpin),
     files: &[(String, u64)],
     store: &CurrentStore,

@@ -56,6 +56,8 @@ struct World {
     conditions: Conditions,
     attempts: Attempts,
     random: u64,
+    /// The time that all computations have spent.
+    spent: Duration,
     /// The process of the running task.
     current: Option<Arc<Process>>,
     listeners: BTreeMap<String, mpsc::UnboundedSender<Stream>>,
@@ -238,6 +240,26 @@ fn delay(added: Duration, usual_us: u64) -> Duration {
 pub(crate) async fn blocking<T>(work: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
     SimRuntime::sleep(delay(conditions().fsync, 2_000)).await;
     work()
+}
+
+/// The result arrives after the time that `work` has [spent](spend).
+pub(crate) async fn compute<T>(work: impl FnOnce() -> T) -> T {
+    SimRuntime::sleep(delay(Duration::ZERO, 100)).await;
+    let elapsed = stopwatch();
+    let result = work();
+    SimRuntime::sleep(delay(elapsed(), 100)).await;
+    result
+}
+
+/// Makes the current computation take longer.
+pub(crate) fn spend(time: Duration) {
+    WORLD.with_borrow_mut(|world| world.spent += time);
+}
+
+pub(crate) fn stopwatch() -> impl Fn() -> Duration {
+    let spent = || WORLD.with_borrow(|world| world.spent);
+    let before = spent();
+    move || spent().saturating_sub(before)
 }
 
 pub(crate) fn spawn_apart(work: impl Future<Output = ()> + Send + 'static) {

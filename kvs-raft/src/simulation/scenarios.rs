@@ -18,12 +18,12 @@ use crate::platform::{self, Attempts, Conditions, simulate};
 use crate::status::Status;
 use crate::tasks::{Instant, sleep};
 
-const fn ms(milliseconds: u64) -> Duration {
+pub(super) const fn ms(milliseconds: u64) -> Duration {
     Duration::from_millis(milliseconds)
 }
 
 /// Runs a scenario with several seeds. It gets a whole group, and the machine of its leader.
-fn with_group(members: usize, seeds: u64, scenario: impl AsyncFn(&Servers, usize)) {
+pub(super) fn with_group(members: usize, seeds: u64, scenario: impl AsyncFn(&Servers, usize)) {
     for seed in (0..seeds).map(Seed) {
         simulate(seed.0, async {
             let servers = Servers::new(members);
@@ -41,7 +41,7 @@ async fn write(servers: &Servers, machine: usize) -> bool {
     servers.execute(machine, set).await == Some(Ok(Outcome::Done))
 }
 
-fn term(servers: &Servers) -> u64 {
+pub(super) fn term(servers: &Servers) -> u64 {
     (0..MACHINES).filter_map(|machine| Some(servers.node(machine)?.local().term())).max().unwrap()
 }
 
@@ -55,7 +55,7 @@ fn partition(pairs: impl IntoIterator<Item = (usize, usize)>) {
     platform::cut(routes.map(|(from, to)| (address(from), address(to))).collect());
 }
 
-fn isolate(machine: usize) {
+pub(super) fn isolate(machine: usize) {
     partition((0..MACHINES).map(|other| (machine, other)));
 }
 

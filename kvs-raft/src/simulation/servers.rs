@@ -8,11 +8,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use kvs_engine::{Clock, Completion, Error, KvStore, KvsEngine as _, Operation, Options, Outcome, Result, Scan};
+use kvs_engine::{
+    Clock, Completion, Error, KvStore, KvsEngine as _, Operation, Options, Outcome, Program, Result, Scan,
+};
 use openraft::async_runtime::watch::WatchReceiver as _;
 use tempfile::TempDir;
 use tokio::sync::{Notify, oneshot};
 
+use super::bank::Script;
 use crate::health::not_ready;
 use crate::local_state::DIRECTORY;
 use crate::log_compaction::purge_first_entries;
@@ -23,11 +26,12 @@ use crate::queue::Origin;
 use crate::run::run;
 use crate::tasks::{sleep, spawn, timeout};
 use crate::timing::{DEFAULT_ROUND_TRIP, Timing};
+use crate::work::Work;
 
 pub(super) const MACHINES: usize = 5;
 /// How long to wait for the members to recover from the faults, in virtual time.
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// How long a client waits for a result.
+/// How long a client waits for a result, unless a test changes it.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// A running member.
@@ -46,6 +50,7 @@ pub(super) struct Servers {
     pub(super) listed: Cell<usize>,
     /// The setting `roundTripMs` of a newly started server.
     pub(super) round_trip: Cell<Duration>,
+    pub(super) client_timeout: Cell<Duration>,
     /// The clock of each machine, in milliseconds. Time does not pass by itself, so a clock shows only its jumps.
     pub(super) times: [Arc<AtomicU64>; MACHINES],
     running: RefCell<[Option<Server>; MACHINES]>,
@@ -60,7 +65,8 @@ impl Servers {
         // Uses tmpfs, because the simulation decides which writes survive a power loss.
         let directory = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
         let (listed, round_trip) = (Cell::new(listed), Cell::new(DEFAULT_ROUND_TRIP));
-        Self { directory, listed, round_trip, times: Default::default(), running: RefCell::default() }
+        let client_timeout = Cell::new(CLIENT_TIMEOUT);
+        Self { directory, listed, round_trip, client_timeout, times: Default::default(), running: RefCell::default() }
     }
 
     fn data(&self, machine: usize) -> PathBuf {
@@ -105,7 +111,7 @@ impl Servers {
             let server = Server { process: Arc::clone(&process), node, first_store, stopped };
             let Server { node, stopped, .. } = server.clone();
             drop(spawn(async move {
-                run(node, listener).await;
+                run(node, listener, Arc::new(Script::read)).await;
                 stopped.notify_one();
             }));
             Ok(server)
@@ -220,18 +226,28 @@ impl Servers {
         machine: usize,
         operation: Operation,
     ) -> impl Future<Output = Option<Result<Outcome>>> + use<> {
+        self.submit(machine, Work::Operation(operation))
+    }
+
+    /// Like [`execute`](Self::execute), for a program.
+    pub(super) fn run(&self, machine: usize, script: Script) -> impl Future<Output = Option<Result<Outcome>>> + use<> {
+        self.submit(machine, Work::Program(Box::new(script) as Box<dyn Program>))
+    }
+
+    fn submit(&self, machine: usize, work: Work) -> impl Future<Output = Option<Result<Outcome>>> + use<> {
+        let client_timeout = self.client_timeout.get();
         let result_task = self.server(machine).map(|Server { process, node, .. }| {
             spawn(process.run(async move {
                 let (sender, result) = oneshot::channel();
                 let completion = Completion::call(move |result| drop(sender.send(result)));
-                node.frontend.enqueue(operation, Origin::Local, completion);
+                node.frontend.enqueue(work, Origin::Local, completion);
                 node.frontend.queue.wake();
                 result.await.ok()
             }))
         });
         async move {
             let Some(result_task) = result_task else { return Some(Err(Error::Closed)) };
-            timeout(CLIENT_TIMEOUT, result_task).await.ok()?.ok()??
+            timeout(client_timeout, result_task).await.ok()?.ok()??
         }
     }
 

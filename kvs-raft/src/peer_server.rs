@@ -10,47 +10,43 @@ use std::fmt::Display;
 use std::future::{Future, ready};
 use std::io;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use kvs_engine::{Complete, Completion, Error, KvsEngine as _, Operation, Outcome};
+use kvs_engine::Error;
 use openraft::EntryPayload;
 use openraft::alias::SnapshotOf;
 use openraft::errors::RaftError;
 use openraft::raft::AppendEntriesRequest;
-use serde_json::value::RawValue;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::mpsc;
 
-use super::connection::halves;
-use super::hello::Lead;
-use super::snapshot::receive_files;
-use super::{Request, Response, VERSION, read_message, write_line};
 use crate::election::may_vote_for;
-use crate::lock::Lock as _;
-use crate::node::{Leader, Node};
+use crate::node::Node;
+use crate::peers::connection::halves;
+use crate::peers::hello::Lead;
+use crate::peers::snapshot::receive_files;
+use crate::peers::{Request, Response, VERSION, read_message, write_line};
 use crate::platform::{Listener, Stream};
-use crate::queue::{Forwarding, Origin};
 use crate::snapshot::Snapshot;
+use crate::submit::submit;
 use crate::tasks::{sleep, spawn, timeout};
 use crate::types::{Entry, Types, entry_id};
-use crate::wire_result::WireResult;
+use crate::work::ReadProgram;
 
 /// Maximum number of pending requests of one connection.
 const REQUESTS_IN_FLIGHT: usize = 64;
 
-const NOT_LEADER: &str = "this member is not the leader";
-
 type ResponseFuture = Pin<Box<dyn Future<Output = Response> + Send>>;
 
 /// Accepts connections until the member stops.
-pub(crate) async fn accept(mut listener: Listener, node: Arc<Node>) {
+pub(crate) async fn accept(mut listener: Listener, node: Arc<Node>, read_program: ReadProgram) {
     loop {
         match listener.accept().await {
             Ok(stream) => {
-                let node = Arc::clone(&node);
+                let (node, read_program) = (Arc::clone(&node), Arc::clone(&read_program));
                 spawn(async move {
-                    if let Err(error) = serve(stream, &node).await {
+                    if let Err(error) = serve(stream, &node, &read_program).await {
                         tracing::debug!(%error, "the connection of another member broke");
                     }
                 });
@@ -63,7 +59,7 @@ pub(crate) async fn accept(mut listener: Listener, node: Arc<Node>) {
     }
 }
 
-async fn serve(stream: Stream, node: &Arc<Node>) -> io::Result<()> {
+async fn serve(stream: Stream, node: &Arc<Node>, read_program: &ReadProgram) -> io::Result<()> {
     let stream = timeout(node.own.timing.outage(), node.own.security.accept(stream)).await??;
     node.network.hurry();
     let ((mut reader, mut writer), mut line, mut forwarded_in) = (halves(stream), Vec::new(), None);
@@ -104,8 +100,8 @@ async fn serve(stream: Stream, node: &Arc<Node>) -> io::Result<()> {
                 let snapshot = SnapshotOf::<Types, _> { meta, snapshot };
                 start(async move { raft.install_full_snapshot(vote, snapshot).await.map(Response::Snapshot) })
             }
-            Request::Submit(operations) => match submit(&operations, node, &mut forwarded_in) {
-                Ok(response) => response,
+            Request::Submit(texts) => match submit(texts, node, read_program, &mut forwarded_in).await {
+                Ok(response) => Box::pin(response),
                 Err(cause) => {
                     // Stop reading from this connection. The other member resends this batch and all later batches, so
                     // none of the later batches may run here.
@@ -168,60 +164,4 @@ async fn append(request: AppendEntriesRequest<Types>, node: Arc<Node>) -> Result
         node.frontend.leadership.record_committed(committed);
     }
     Ok(Response::Append(response))
-}
-
-/// Submits forwarded operations in the same way as operations of local clients. An error means that none of the
-/// operations was submitted. A connection forwards operations for only one term, which `forwarded_in` records.
-fn submit(texts: &[Box<RawValue>], node: &Node, forwarded_in: &mut Option<u64>) -> Result<ResponseFuture, String> {
-    let forwarding = match node.leader() {
-        Leader::Local { term } if *forwarded_in.get_or_insert(term) == term && node.frontend.is_open() => {
-            Arc::new(Forwarding { term, is_too_late: AtomicBool::new(false) })
-        }
-        _ => return Err(NOT_LEADER.to_owned()),
-    };
-    let operations: Result<Vec<Operation>, _> = texts.iter().map(|text| serde_json::from_str(text.get())).collect();
-    let operations = operations.map_err(|error| error.to_string())?;
-    let (sender, receiver) = oneshot::channel();
-    let count = operations.len();
-    let are_reads: Vec<bool> = operations.iter().map(|operation| matches!(operation, Operation::Get { .. })).collect();
-    let results = Mutex::new(vec![WireResult::OutcomeUnknown; count]);
-    let collector = Arc::new(ResultCollector { results, sender: Some(sender) });
-    for (number, operation) in (0..).zip(operations) {
-        let origin = Origin::Forwarded(Arc::clone(&forwarding));
-        node.frontend.enqueue(operation, origin, Completion::new(Arc::clone(&collector) as Arc<dyn Complete>, number));
-    }
-    node.frontend.queue.wake();
-    node.frontend.store.get().kick();
-    let forwarded = Arc::clone(&node.forwarded);
-    Ok(Box::pin(async move {
-        let results = receiver.await.unwrap_or_else(|_| vec![WireResult::OutcomeUnknown; count]);
-        drop(forwarded);
-        let has_no_effect =
-            || results.iter().zip(are_reads).all(|(result, is_read)| is_read || *result == WireResult::NoLeader);
-        if forwarding.is_too_late.load(Ordering::Acquire) && has_no_effect() {
-            return Response::Refused(NOT_LEADER.to_owned());
-        }
-        Response::Submit(results)
-    }))
-}
-
-/// Collects the results of forwarded operations. Each completion holds a reference to the collector. When the last
-/// reference is dropped, the collector sends all results.
-struct ResultCollector {
-    results: Mutex<Vec<WireResult>>,
-    sender: Option<oneshot::Sender<Vec<WireResult>>>,
-}
-
-impl Complete for ResultCollector {
-    fn complete(&self, token: u64, result: kvs_engine::Result<Outcome>) {
-        let index = usize::try_from(token).expect("the token is an index into the results");
-        self.results.locked()[index] = result.into();
-    }
-}
-
-impl Drop for ResultCollector {
-    fn drop(&mut self) {
-        // The other member may have disconnected.
-        let _ = self.sender.take().map(|sender| sender.send(std::mem::take(&mut *self.results.locked())));
-    }
 }

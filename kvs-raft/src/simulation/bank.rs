@@ -1,0 +1,113 @@
+//! The programs of the simulation, and clients that move amounts between accounts. The sum of the accounts is always
+//! zero, so a reader notices a transfer that is half done, or that has read an outdated balance.
+
+use std::borrow::Cow;
+use std::cell::Cell;
+use std::time::Duration;
+
+use kvs_engine::{Conversion, Draft, Error, Held, Operation, Outcome, Program, Result};
+use serde::{Deserialize, Serialize};
+use serde_json::value::{RawValue, to_raw_value};
+
+use super::chance::{random_below, wait_up_to};
+use super::servers::Servers;
+use crate::platform::spend;
+
+const ACCOUNTS: [&str; 3] = ["account a", "account b", "account c"];
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum Script {
+    /// Moves one unit between two accounts.
+    Transfer(usize, usize),
+    /// Returns the sum of the accounts.
+    Sum,
+    /// Takes this many milliseconds, and then increments and returns the key `count`. It declares no keys.
+    Slow(u64),
+    /// Reads a number.
+    Read(String),
+    /// Sets a key to 1 without reading it, with an expiry.
+    Write(String, Option<u64>),
+    /// Increments the key `count`, and panics.
+    Panic,
+}
+
+impl Script {
+    pub(crate) fn read(text: &RawValue) -> std::result::Result<Box<dyn Program>, String> {
+        Ok(Box::new(serde_json::from_str::<Self>(text.get()).map_err(|error| error.to_string())?))
+    }
+}
+
+fn number(draft: &mut Draft<'_>, key: &str) -> Result<i64> {
+    Ok(draft.get(key.as_bytes())?.map_or(0, |held| String::from_utf8(held.value).unwrap().parse().unwrap()))
+}
+
+fn add(draft: &mut Draft<'_>, key: &str, by: i64) -> Result<i64> {
+    let sum = number(draft, key)? + by;
+    draft.put(key.into(), Held::new(sum.to_string().into(), None)).map(|()| sum)
+}
+
+impl Program for Script {
+    fn keys(&self) -> Option<Vec<Cow<'_, [u8]>>> {
+        let keys = match self {
+            Self::Transfer(from, to) => vec![ACCOUNTS[*from], ACCOUNTS[*to]],
+            Self::Sum => ACCOUNTS.to_vec(),
+            Self::Read(key) | Self::Write(key, _) => vec![key.as_str()],
+            Self::Slow(_) | Self::Panic => return None,
+        };
+        Some(keys.into_iter().map(|key| key.as_bytes().into()).collect())
+    }
+
+    fn is_read_only(&self) -> bool {
+        matches!(self, Self::Sum | Self::Read(_))
+    }
+
+    fn run(&self, draft: &mut Draft<'_>) -> Result<Outcome> {
+        let result = match self {
+            Self::Transfer(from, to) => add(draft, ACCOUNTS[*from], -1).and_then(|_| add(draft, ACCOUNTS[*to], 1)),
+            Self::Sum => ACCOUNTS.iter().map(|key| number(draft, key)).sum(),
+            Self::Slow(milliseconds) => {
+                spend(Duration::from_millis(*milliseconds));
+                add(draft, "count", 1)
+            }
+            Self::Read(key) => number(draft, key),
+            Self::Write(key, expiry) => draft.put(key.clone().into(), Held::new(b"1".into(), *expiry)).map(|()| 1),
+            Self::Panic => panic!("a planted bug after {:?}", add(draft, "count", 1)),
+        };
+        result.map(Outcome::Number)
+    }
+
+    fn to_json(&self) -> Box<RawValue> {
+        to_raw_value(self).unwrap()
+    }
+
+    fn to_operation(&self) -> (Operation, Conversion) {
+        let operation = match self {
+            Self::Write(key, None) => Operation::Set { key: key.clone().into(), value: b"1".into() },
+            other => panic!("no test sends {other:?} to an old leader"),
+        };
+        (operation, Box::new(|result| result.map(|_| Outcome::Number(1))))
+    }
+}
+
+/// Sends transfers, sums and a few slow programs to random members. Returns the number of sums that it has checked.
+pub(super) async fn run_client(servers: &Servers, is_over: &Cell<bool>) -> u64 {
+    let mut sums = 0;
+    while !is_over.get() {
+        let transfer = || Script::Transfer(random_below(ACCOUNTS.len()), random_below(ACCOUNTS.len()));
+        let machine = || random_below(servers.listed.get());
+        // The requests are in flight together, so they read each other's unapplied effects.
+        drop([transfer(), transfer()].map(|transfer| servers.run(machine(), transfer)));
+        if random_below(20) == 0 {
+            drop(servers.run(machine(), Script::Slow(300)));
+        }
+        wait_up_to(10).await;
+        match servers.run(machine(), Script::Sum).await {
+            Some(Ok(Outcome::Number(0))) => sums += 1,
+            Some(Err(Error::NoLeader | Error::Closed)) | None => {}
+            other => panic!("the sum of the accounts is {other:?}"),
+        }
+        wait_up_to(500).await;
+    }
+    sums
+}

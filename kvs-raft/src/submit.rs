@@ -1,0 +1,94 @@
+//! Submits the requests that another member has forwarded to this leader, and collects their results.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+
+use kvs_engine::{Complete, Completion, KvsEngine as _, Outcome};
+use serde_json::value::RawValue;
+use tokio::sync::oneshot;
+
+use crate::lock::Lock as _;
+use crate::node::{Leader, Node};
+use crate::peers::Response;
+use crate::platform;
+use crate::queue::{Forwarding, Origin};
+use crate::wire_result::WireResult;
+use crate::work::{ReadProgram, Work};
+
+const NOT_LEADER: &str = "this member is not the leader";
+/// A longer program is read on another thread, because reading may compile a script.
+const MAX_QUICK_PROGRAM_BYTES: usize = 4096;
+
+/// Submits forwarded requests in the same way as requests of local clients. An error means that none of the requests
+/// was submitted. A connection forwards requests for only one term, which `forwarded_in` records.
+pub(crate) async fn submit(
+    texts: Vec<Box<RawValue>>,
+    node: &Node,
+    read_program: &ReadProgram,
+    forwarded_in: &mut Option<u64>,
+) -> Result<impl Future<Output = Response> + use<>, String> {
+    // The request counts as in progress while it is decoded, so that a leader that stops still responds to it.
+    let forwarded = Arc::clone(&node.forwarded);
+    let requests = decode(texts, Arc::clone(read_program)).await.map_err(|error| error.to_string())?;
+    let forwarding = match node.leader() {
+        Leader::Local { term } if *forwarded_in.get_or_insert(term) == term && node.frontend.is_open() => {
+            Arc::new(Forwarding { term, is_too_late: AtomicBool::new(false) })
+        }
+        _ => return Err(NOT_LEADER.to_owned()),
+    };
+    let (sender, receiver) = oneshot::channel();
+    let count = requests.len();
+    let are_harmless: Vec<bool> =
+        requests.iter().map(|work| work.as_ref().ok().is_none_or(Work::is_read_only)).collect();
+    let results = Mutex::new(vec![WireResult::OutcomeUnknown; count]);
+    let collector = Arc::new(ResultCollector { results, sender: Some(sender) });
+    for (number, work) in (0..).zip(requests) {
+        let completion = Completion::new(Arc::clone(&collector) as Arc<dyn Complete>, number);
+        match work {
+            Ok(work) => node.frontend.enqueue(work, Origin::Forwarded(Arc::clone(&forwarding)), completion),
+            Err(error) => completion.complete(Err(error)),
+        }
+    }
+    node.frontend.queue.wake();
+    node.frontend.store.get().kick();
+    Ok(async move {
+        let results = receiver.await.unwrap_or_else(|_| vec![WireResult::OutcomeUnknown; count]);
+        drop(forwarded);
+        let has_no_effect =
+            || results.iter().zip(are_harmless).all(|(result, harmless)| harmless || *result == WireResult::NoLeader);
+        if forwarding.is_too_late.load(Ordering::Acquire) && has_no_effect() {
+            return Response::Refused(NOT_LEADER.to_owned());
+        }
+        Response::Submit(results)
+    })
+}
+
+async fn decode(
+    texts: Vec<Box<RawValue>>,
+    read_program: ReadProgram,
+) -> serde_json::Result<Vec<kvs_engine::Result<Work>>> {
+    let is_slow = texts.iter().any(|text| text.get().len() > MAX_QUICK_PROGRAM_BYTES && Work::is_program(text));
+    let decode_all = move || texts.iter().map(|text| Work::decode(text, &read_program)).collect();
+    if is_slow { platform::compute(decode_all).await } else { decode_all() }
+}
+
+/// Collects the results of forwarded operations. Each completion holds a reference to the collector. When the last
+/// reference is dropped, the collector sends all results.
+struct ResultCollector {
+    results: Mutex<Vec<WireResult>>,
+    sender: Option<oneshot::Sender<Vec<WireResult>>>,
+}
+
+impl Complete for ResultCollector {
+    fn complete(&self, token: u64, result: kvs_engine::Result<Outcome>) {
+        let index = usize::try_from(token).expect("the token is an index into the results");
+        self.results.locked()[index] = result.into();
+    }
+}
+
+impl Drop for ResultCollector {
+    fn drop(&mut self) {
+        // The other member may have disconnected.
+        let _ = self.sender.take().map(|sender| sender.send(std::mem::take(&mut *self.results.locked())));
+    }
+}
