@@ -1,7 +1,49 @@
-//! Implements the commands of Redis.
+//! Implements the commands of Redis. A command is one function and one row of the table, in a file of `table/`.
+//!
+//! A command takes this way:
+//! * a connection's [`Session`] finds the row for the words, and returns a [`Request`];
+//! * a command about keys becomes a [`Batch`], which the engine runs atomically on a draft. A command about the
+//!   connection or the server runs with a [`Host`];
+//! * the function returns a `Value`, which is encoded at once. [`Replies`] writes it to the connection.
+//!
+//! The row also determines the checks of arguments and roles, the locks, the metric label and the reply of `COMMAND`.
+//! [`json`] gives the requests of the JSON protocol their rows and their operations.
+//!
+//! Only `kvs-server` uses this crate, so its items may change in any release.
 
 #![forbid(unsafe_code)]
+#![allow(elided_lifetimes_in_paths, reason = "every command takes a `Draft` and `Args`, and keeps neither")]
 
+mod args;
+mod batch;
+mod clients;
+mod command;
+mod draft;
+mod encoding;
+mod errors;
+mod host;
+pub mod json;
+mod label;
+pub mod limits;
+mod lua;
+mod replies;
+mod row;
+mod session;
+mod table;
+#[cfg(test)]
+mod tests;
 mod value;
 
+pub use batch::Batch;
+pub use clients::{Client, Clients};
+pub use command::Command;
+pub use encoding::to_outcome;
+pub use errors::{VALUE_LIMIT_ADVICE, wire_error};
+pub use host::{Host, Section, SlowEntry};
+pub use label::Label;
+pub use lua::Scripts;
+pub use replies::{Format, Replies};
+pub use row::Row;
+pub use session::{Accepted, Request, Session};
+pub use table::rows;
 pub use value::{Failure, Value};

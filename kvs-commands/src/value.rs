@@ -2,7 +2,18 @@
 
 use std::borrow::Cow;
 
-use kvs_protocol::ErrorCode;
+use kvs_engine::Error;
+use kvs_protocol::{ErrorCode, WireError};
+use serde::{Deserialize, Serialize};
+
+use crate::errors::wire_error;
+use crate::limits::MAX_REPLY_BYTES;
+
+/// The result of a command. An error undoes the changes of the command.
+pub(crate) type Result<T> = std::result::Result<T, Failure>;
+
+/// The reply `OK`.
+pub(crate) const OK: Value = Value::status("OK");
 
 /// The reply of a command, in the shapes of RESP3. RESP2 has a simpler shape for each.
 #[derive(Debug, Clone, PartialEq)]
@@ -35,8 +46,42 @@ pub enum Value {
     Verbatim([u8; 3], Vec<u8>),
 }
 
+impl Value {
+    pub(crate) const fn status(text: &'static str) -> Self {
+        Self::Status(Cow::Borrowed(text))
+    }
+
+    /// A number of things.
+    pub(crate) fn count(count: impl TryInto<i64>) -> Self {
+        Self::Integer(count.try_into().unwrap_or(i64::MAX))
+    }
+
+    /// 1 or 0. Redis uses these numbers instead of booleans, even in RESP3.
+    pub(crate) fn flag(is_set: bool) -> Self {
+        Self::Integer(is_set.into())
+    }
+
+    pub(crate) fn bytes(bytes: impl Into<Vec<u8>>) -> Self {
+        Self::Bytes(bytes.into())
+    }
+
+    pub(crate) fn bytes_or_nil(bytes: Option<Vec<u8>>) -> Self {
+        bytes.map_or(Self::Nil, Self::Bytes)
+    }
+
+    /// An array of strings.
+    pub(crate) fn strings(strings: impl IntoIterator<Item = impl Into<Vec<u8>>>) -> Self {
+        Self::Array(strings.into_iter().map(Self::bytes).collect())
+    }
+
+    /// A map with fixed names.
+    pub(crate) fn fields<'a>(fields: impl IntoIterator<Item = (&'a str, Self)>) -> Self {
+        Self::Map(fields.into_iter().map(|(name, value)| (Self::bytes(name), value)).collect())
+    }
+}
+
 /// The error of a command.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Failure {
     /// The kind of the error, for the metrics and the log.
     pub code: ErrorCode,
@@ -50,8 +95,51 @@ impl Failure {
         Self { code: ErrorCode::InvalidRequest, text: text.into() }
     }
 
+    /// An error in the client's request. The text begins with `ERR`, followed by `message`.
+    pub(crate) fn invalid(message: impl std::fmt::Display) -> Self {
+        Self::new(format!("ERR {message}"))
+    }
+
+    pub(crate) fn syntax() -> Self {
+        Self::invalid("syntax error")
+    }
+
+    pub(crate) fn wrong_count(command: &str) -> Self {
+        Self::invalid(format_args!("wrong number of arguments for '{command}' command"))
+    }
+
+    pub(crate) fn reply_too_large() -> Self {
+        Self::too_large(format_args!(
+            "the reply is larger than the limit of {MAX_REPLY_BYTES} bytes; nothing was changed"
+        ))
+    }
+
     /// The error for an exceeded limit. The text begins with `ERR`, followed by `message`.
     pub(crate) fn too_large(message: impl std::fmt::Display) -> Self {
         Self { code: ErrorCode::TooLarge, text: format!("ERR {message}") }
+    }
+}
+
+impl From<WireError> for Failure {
+    fn from(WireError { code, message }: WireError) -> Self {
+        let text = match code {
+            // The messages of these two errors name the verbs of JSON.
+            ErrorCode::Unauthenticated => "NOAUTH Authentication required.".to_owned(),
+            ErrorCode::Forbidden => {
+                "NOPERM the role `read` does not permit this command; use a token with the role `write`".to_owned()
+            }
+            ErrorCode::Busy => format!("BUSY {message}"),
+            ErrorCode::NoSpace | ErrorCode::Poisoned => format!("MISCONF {message}"),
+            // Redis clients retry after this error.
+            ErrorCode::NoLeader => format!("LOADING {message}"),
+            _ => format!("ERR {message}"),
+        };
+        Self { code, text }
+    }
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        wire_error(&error).into()
     }
 }

@@ -14,6 +14,8 @@ use std::hash::Hasher as _;
 
 use siphasher::sip::SipHasher13;
 
+pub use decimal::sum as decimal_sum;
+
 use crate::error::{Error, Result};
 use crate::limits::Limits;
 

@@ -63,7 +63,7 @@ mod threads;
 pub use clock::Clock;
 pub use completion::{Complete, Completion};
 #[doc(hidden)]
-pub use draft::{Change, Draft, Effects, Held, Source, version_of};
+pub use draft::{Change, Draft, Effects, Held, Source, decimal_sum, version_of};
 pub use engine::{Entries, KvsEngine};
 pub use error::{Error, Result};
 pub use kvs::{KvStore, backup, verify};

@@ -2,7 +2,7 @@
 //! the state of one client.
 //!
 //! Invariants:
-//! * [`needed_role`] matches every verb, so a new verb does not compile without a role; access is denied by default;
+//! * every request has a row in the table of commands, and every row has a role;
 //! * an unauthenticated client may use only `auth`, `ping` and RESP commands that do not access the store, such as
 //!   ECHO. A client whose token was revoked counts as unauthenticated;
 //! * the server limits an unauthenticated client's request size, pending requests, time to authenticate, and failed
@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicU8, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
 
 use kvs_protocol::names::Role;
-use kvs_protocol::{ErrorCode, Token, Verb, VerbName, WireError};
+use kvs_protocol::{ErrorCode, Token, WireError};
 use tokio::runtime::Handle;
 
 use crate::digest::{Digest, digest};
@@ -28,20 +28,6 @@ use credentials::{rank, role_of_rank};
 
 /// The error message for a client that has failed to authenticate too often.
 const LOCKED_OUT: &str = "invalid token; the connection is closed";
-
-/// The role that a verb requires; `None` for verbs that need no authentication.
-const fn needed_role(verb: VerbName) -> Option<Role> {
-    match verb {
-        VerbName::Ping | VerbName::Auth => None,
-        VerbName::Get | VerbName::Exists | VerbName::Length | VerbName::Ttl => Some(Role::Read),
-        VerbName::Scan | VerbName::Count | VerbName::Info => Some(Role::Read),
-        VerbName::Add | VerbName::Expire => Some(Role::Write),
-        // A backup needs the role `write`, because it exposes overwritten and removed values and keeps the disk busy.
-        VerbName::Set | VerbName::Take | VerbName::Remove | VerbName::Batch | VerbName::Clear | VerbName::Backup => {
-            Some(Role::Write)
-        }
-    }
-}
 
 /// The access rules of one server.
 pub(crate) struct Access {
@@ -109,44 +95,31 @@ impl Session {
         })
     }
 
-    /// Whether the client may use this verb now.
-    pub(crate) fn permits(&self, verb: VerbName) -> bool {
-        self.check(verb).is_ok()
+    /// Whether the client has this role now.
+    pub(crate) fn permits(&self, needed: Option<Role>) -> bool {
+        self.check(needed, || "").is_ok()
     }
 
-    /// Checks whether the client may use this verb, and counts a refusal in the metrics.
+    /// Checks whether the client has the role that a request needs, and counts a refusal in the metrics. `None` needs
+    /// no authentication. `verb` names the request in the error.
     ///
     /// # Errors
     /// [`ErrorCode::Unauthenticated`] and [`ErrorCode::Forbidden`].
-    pub(crate) fn authorize(&self, verb: VerbName) -> Result<(), WireError> {
-        self.check(verb).inspect_err(|_| self.access.metrics.auth_refusals.inc())
+    pub(crate) fn authorize(&self, needed: Option<Role>, verb: impl FnOnce() -> &'static str) -> Result<(), WireError> {
+        self.check(needed, verb).inspect_err(|_| self.access.metrics.auth_refusals.inc())
     }
 
-    /// Calls [`authorize`](Self::authorize) for the request and for each operation that it contains.
-    ///
-    /// # Errors
-    /// The same errors as `authorize`.
-    pub(crate) fn authorize_request(&self, verb: &Verb) -> Result<(), WireError> {
-        match verb {
-            Verb::Transaction { verbs, .. } => {
-                self.authorize(VerbName::Ping)?;
-                verbs.iter().try_for_each(|verb| self.authorize_request(verb))
-            }
-            verb => self.authorize(verb.name()),
-        }
-    }
-
-    fn check(&self, verb: VerbName) -> Result<(), WireError> {
+    fn check(&self, needed: Option<Role>, verb: impl FnOnce() -> &'static str) -> Result<(), WireError> {
         // The lockout also applies to requests that are already in the pipeline, so pipelining gives no extra guesses.
         if self.is_locked_out() {
             return Err(WireError::new(ErrorCode::Unauthenticated, LOCKED_OUT));
         }
-        let Some(needed) = needed_role(verb).filter(|_| self.access.is_required) else { return Ok(()) };
+        let Some(needed) = needed.filter(|_| self.access.is_required) else { return Ok(()) };
         match self.role() {
             Some(role) if role == needed || role == Role::Write => Ok(()),
             Some(role) => {
                 let message =
-                    format!("the role `{role}` does not permit `{verb}`; use a token with the role `{needed}`");
+                    format!("the role `{role}` does not permit `{}`; use a token with the role `{needed}`", verb());
                 Err(WireError::new(ErrorCode::Forbidden, message))
             }
             None => {
@@ -156,27 +129,35 @@ impl Session {
         }
     }
 
-    /// Checks a token and passes the result to `respond`. The result for an invalid token is delayed, to slow down
-    /// guessing. Call [`authorize`](Self::authorize) first, because it refuses a client that is locked out.
-    pub(crate) fn authenticate(&self, token: &Token, respond: impl FnOnce(Result<(), WireError>) + Send + 'static) {
+    /// Gives the client the role of a token. Call [`authorize`](Self::authorize) first, because it refuses a client
+    /// that is locked out.
+    ///
+    /// # Errors
+    /// [`ErrorCode::Unauthenticated`] for an invalid token, which must be sent with [`delay`](Self::delay);
+    /// [`ErrorCode::InvalidRequest`] if the server has no authentication.
+    pub(crate) fn authenticate(&self, token: &Token) -> Result<(), WireError> {
         if !self.access.is_required {
             let message = "authentication is not enabled on this server; connect without a token";
-            return respond(Err(WireError::new(ErrorCode::InvalidRequest, message)));
+            return Err(WireError::new(ErrorCode::InvalidRequest, message));
         }
         let digest = digest(token.as_bytes());
         if self.access.credentials().of_token(&digest).is_some() {
             let mut token = self.token.lock().unwrap_or_else(PoisonError::into_inner);
             *token = Some(digest);
             self.decided.store(0, Ordering::SeqCst);
-            drop(token);
-            return respond(Ok(()));
+            return Ok(());
         }
         self.access.metrics.auth_failures.inc();
         self.failed.fetch_add(1, Ordering::SeqCst);
         let message = if self.is_locked_out() { LOCKED_OUT } else { "invalid token" };
+        Err(WireError::new(ErrorCode::Unauthenticated, message))
+    }
+
+    /// Sends the response to an invalid token late, to slow down guessing.
+    pub(crate) fn delay(&self, respond: impl FnOnce() + Send + 'static) {
         self.access.runtime.spawn(async move {
             tokio::time::sleep(FAILED_AUTH_DELAY).await;
-            respond(Err(WireError::new(ErrorCode::Unauthenticated, message)));
+            respond();
         });
     }
 

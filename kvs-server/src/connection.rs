@@ -144,7 +144,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     /// Decodes requests, runs them, and encodes the completed responses. Returns `true` if decoding stopped at a limit
     /// while more input is waiting.
     fn process_requests(&mut self, now: Instant) -> bool {
-        let has_input = self.buffers.reader.pending_bytes() > 0;
+        let has_input = self.buffers.reader.has_input();
         let has_more = self.intake.accept_requests(&mut self.buffers, self.transport.socket(), now);
         // Report the activity before running the requests, too. With the pool `inline`, the requests run on this
         // thread, so a hung engine would prevent the report at the end of this function.
@@ -178,7 +178,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     fn is_idle(&self) -> bool {
         let needs_pass = self.buffers.writer.is_turn_over() || self.buffers.is_memory_short();
         let is_closing = self.intake.close_reason().is_some() || self.client.session.is_locked_out();
-        !(self.buffers.owes_responses() || self.buffers.reader.pending_bytes() > 0 || needs_pass || is_closing)
+        !(self.buffers.owes_responses() || self.buffers.reader.has_input() || needs_pass || is_closing)
     }
 
     /// Polls for the next event: first writes pending output, then reads input, then waits for a wake-up or the timer.

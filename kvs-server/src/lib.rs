@@ -3,7 +3,7 @@
 //! A request passes through these modules:
 //! * `listener` accepts the client, if the connection limit allows it;
 //! * `connection` decodes the request and passes it to the [`pool`];
-//! * `handler` converts the request to an operation of the engine;
+//! * `handler` passes the request to the engine, as an operation or as a batch of `kvs-commands`;
 //! * `responses` keeps the replies in order, and `connection` writes them.
 //!
 //! `server` starts and stops everything, `settings` has its configuration, and `opening` opens its store. `shared`
@@ -20,7 +20,6 @@
 
 mod access;
 mod admin;
-mod clock;
 mod close_reason;
 mod command_line;
 mod commands;
@@ -37,7 +36,6 @@ mod logging;
 mod memory;
 mod metrics;
 mod opening;
-mod operation;
 pub mod pool;
 mod protocol;
 mod responses;

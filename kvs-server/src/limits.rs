@@ -79,8 +79,8 @@ pub const SLOW_QUEUE_JOBS: usize = 1024;
 /// Maximum total size of the keys in one page of the RESP command SCAN, in bytes. The server matches the keys against
 /// the pattern while it encodes the response. Matching takes one step per byte, so this limit bounds its time.
 pub const NUMBERED_PAGE_BYTES: usize = 64 * 1024;
-/// Maximum size of the result of the RESP command KEYS, in bytes: tens of thousands of keys. Larger stores need SCAN.
-pub const KEYS_BYTES: usize = 4 * 1024 * 1024;
+/// Maximum size of the result of the RESP command KEYS, in bytes. Larger stores need SCAN.
+pub const KEYS_BYTES: usize = kvs_commands::limits::KEYS_BYTES;
 /// Maximum total size of the keys that a connection watches for its next transaction, in bytes. This is enough for one
 /// key of the maximum size.
 pub const WATCHED_BYTES: usize = 80 * 1024;

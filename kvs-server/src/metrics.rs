@@ -31,8 +31,8 @@ use pool::PoolMetrics;
 use registry::Builder;
 
 pub(crate) use figures::Figures;
-pub(crate) use load::load_section;
-pub(crate) use requests::{RequestMetrics, is_failure};
+pub(crate) use load::{load_section, redis_stats};
+pub(crate) use requests::{Reads, RequestMetrics, is_failure};
 pub(crate) use tls::TlsMetrics;
 
 /// The reasons for which an admin connection is closed.
@@ -85,6 +85,8 @@ pub(crate) struct Labels {
 /// The metrics of one listener.
 pub(crate) struct ListenerMetrics {
     pub(crate) open: IntGauge,
+    /// The maximum number of open connections.
+    pub(crate) limit: usize,
     accepted: IntCounter,
     pub(crate) accept_errors: IntCounter,
     /// Throttles the log message about failed `accept` calls.
@@ -120,6 +122,7 @@ impl Metrics {
             limit.with_label_values(&[name]).set(max.try_into().unwrap_or(i64::MAX));
             ListenerMetrics {
                 open: open.with_label_values(&[name]),
+                limit: max,
                 accepted: accepted.with_label_values(&[name]),
                 accept_errors: accept_errors.with_label_values(&[name]),
                 failed: LogThrottle::default(),

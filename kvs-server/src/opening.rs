@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use kvs_commands::Scripts;
 use kvs_engine::{KvStore, Options};
 use kvs_protocol::names::EngineName;
 use serde_json::Value;
@@ -34,6 +35,8 @@ pub(crate) struct Opened {
     /// The Unix time, in seconds, at which an earlier server process exited after a storage failure; 0 if none did.
     pub(crate) last_failure_s: u64,
     pub(crate) replication: Option<ReplicationSource>,
+    /// The scripts of this server's clients, and those that other members have sent.
+    pub(crate) scripts: Arc<Scripts>,
 }
 
 impl Opened {
@@ -69,10 +72,11 @@ pub(crate) fn open(
     options: Options,
 ) -> Result<(Arc<dyn Store>, Opened), ServerError> {
     let (path, began) = (&data_dir.path, Instant::now());
+    let scripts = Arc::<Scripts>::default();
     let (store, replication): (Arc<dyn Store>, _) = match (data_dir.engine, &settings.replication) {
         (EngineName::Sled, _) => (open_sled(path, options)?, None),
         (EngineName::Kvs, Some(group)) => {
-            open_member(path, options, group).map(|(store, source)| (store, Some(source)))?
+            open_member(path, options, group, Arc::clone(&scripts)).map(|(store, source)| (store, Some(source)))?
         }
         (EngineName::Kvs, None) => {
             let store = KvStore::open_with(path, options)?;
@@ -87,14 +91,19 @@ pub(crate) fn open(
     });
     // Writing the identity is safe here, because the open engine holds the lock on the directory.
     let identity = Some(Identity::establish(path, data_dir.engine, settings.store.as_deref())?);
-    Ok((store, Opened { identity, took, last_failure_s, replication }))
+    Ok((store, Opened { identity, took, last_failure_s, replication, scripts }))
 }
 
 /// An open member of a replicated store.
 type Member = (Arc<dyn Store>, ReplicationSource);
 
 #[cfg(feature = "replication")]
-fn open_member(path: &Path, options: Options, settings: &ReplicationSettings) -> Result<Member, ServerError> {
+fn open_member(
+    path: &Path,
+    options: Options,
+    settings: &ReplicationSettings,
+    scripts: Arc<Scripts>,
+) -> Result<Member, ServerError> {
     #[derive(serde::Serialize)]
     struct Report {
         #[serde(flatten)]
@@ -105,8 +114,9 @@ fn open_member(path: &Path, options: Options, settings: &ReplicationSettings) ->
     let ReplicationSettings { members, own, is_founded, domain, .. } = settings.clone();
     let group = kvs_raft::Group { members, own, secrets: settings.secrets()?, is_founded };
     let round_trip = Duration::from_millis(settings.round_trip_ms.unwrap_or(crate::settings::DEFAULT_ROUND_TRIP_MS));
-    let refuse: kvs_raft::ReadProgram = Arc::new(|_| Err("this member runs only operations".to_owned()));
-    let member = kvs_raft::ReplicatedStore::open_in_domain(path, options, group, round_trip, domain, refuse)?;
+    let read_batch: kvs_raft::ReadProgram =
+        Arc::new(move |json| Ok(Box::new(kvs_commands::Batch::from_json(json, Arc::clone(&scripts))?)));
+    let member = kvs_raft::ReplicatedStore::open_in_domain(path, options, group, round_trip, domain, read_batch)?;
     let store = Arc::new(member.clone());
     let source = move || {
         let identity = member.received_identity().and_then(|text| serde_json::from_slice::<Identity>(&text).ok());
@@ -118,7 +128,12 @@ fn open_member(path: &Path, options: Options, settings: &ReplicationSettings) ->
 }
 
 #[cfg(not(feature = "replication"))]
-fn open_member(_path: &Path, _options: Options, _settings: &ReplicationSettings) -> Result<Member, ServerError> {
+fn open_member(
+    _path: &Path,
+    _options: Options,
+    _settings: &ReplicationSettings,
+    _: Arc<Scripts>,
+) -> Result<Member, ServerError> {
     Err(ServerError::Configuration("this server was built without replication; leave out its settings".into()))
 }
 

@@ -15,7 +15,7 @@ pub(crate) mod reply;
 pub(crate) mod watched;
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::task::Waker;
 use std::time::Instant;
 
@@ -26,13 +26,16 @@ use kvs_protocol::WireError;
 use crate::diagnostics::slowlog::Times;
 use crate::limits::{FULL_POOL_BATCH_BYTES, TURN_BYTES};
 use crate::memory::{MemoryPool, MemoryReservation, too_many_bytes};
-use crate::operation::OperationName;
+use kvs_commands::{Client, Label};
 
 use activity::ClientActivity;
 use commit_groups::{CommitGroups, CommitTimes};
-use pending::{PendingRequest, WaitingRequests};
+use pending::{PendingRequest, ResponseFormat, WaitingRequests};
 use reply::{Reply, internal_error};
 use watched::Watched;
+
+/// A reply of at most this many bytes, such as `+QUEUED`, is never refused for lack of memory.
+const STATUS_BYTES: usize = 16;
 
 /// The running and completed requests of one connection.
 pub(crate) struct ResponseQueue {
@@ -45,6 +48,8 @@ pub(crate) struct ResponseQueue {
     connection: AtomicWaker,
     pub(crate) activity: ClientActivity,
     pub(crate) watched: Watched,
+    /// The client, once it has turned out to use RESP.
+    pub(crate) resp_client: OnceLock<Arc<Client>>,
 }
 
 struct State {
@@ -75,6 +80,7 @@ impl ResponseQueue {
             connection: AtomicWaker::default(),
             activity: ClientActivity::default(),
             watched: Watched::default(),
+            resp_client: OnceLock::new(),
         })
     }
 
@@ -120,6 +126,9 @@ impl ResponseQueue {
 
     /// Reserves memory for the value that a request reads. Returns `false` if there is no room.
     pub(crate) fn reserve(&self, number: u64, bytes: usize) -> bool {
+        if bytes == 0 {
+            return true;
+        }
         let mut state = self.lock();
         let all_bytes = state.value_bytes + bytes;
         if !state.memory.try_set(all_bytes, bytes) {
@@ -147,21 +156,24 @@ impl ResponseQueue {
     fn finish_after(&self, number: u64, reply: Reply, group: Option<CommitTimes>) {
         let mut state = self.lock();
         let Some((request, Progress::Running { began, value_bytes })) = state.request(number) else { return };
-        let (operation, began, reserved_bytes) = (request.operation, *began, *value_bytes);
-        let mut reply = reply.without_unused_value(operation);
+        let (is_write, began, reserved_bytes) = (request.is_write, *began, *value_bytes);
+        let mut reply = match (&request.format, reply) {
+            (ResponseFormat::Json(_, shape), Reply::Engine(result)) => Reply::Engine(shape.apply(result)),
+            (_, reply) => reply,
+        };
         let bytes = reply.value_bytes();
         // The value can exceed its reservation if another client has replaced it meanwhile. Without memory for the
-        // larger value, the request fails. The exception is a value that the request removed from the store: it is
-        // always kept, because the client cannot read it again.
+        // larger value, the request fails. The reply to a write is always kept, because the write has taken effect,
+        // and the client may be unable to read the value again.
         let all_bytes = state.value_bytes - reserved_bytes + bytes;
-        let is_kept = bytes <= reserved_bytes || operation.removes_returned_value();
+        let is_kept = bytes <= reserved_bytes.max(STATUS_BYTES) || is_write;
         if is_kept || state.memory.try_set(all_bytes, bytes) {
             state.set_value_bytes(|_| all_bytes);
         } else {
             reply = Reply::Refused(too_many_bytes());
             state.set_value_bytes(|_| all_bytes - bytes);
         }
-        let group = group.filter(|_| operation.is_change());
+        let group = group.filter(|_| is_write);
         let ended = group.map_or_else(Instant::now, |group| group.ended);
         let times = Times { began, ended, sync: group.map(|group| group.sync) };
         let is_first = state.requests.front().is_some_and(|(first, _)| first.number == number);
@@ -175,7 +187,7 @@ impl ResponseQueue {
     }
 
     /// The operation and the arrival time of the first request.
-    pub(crate) fn first(&self) -> Option<(OperationName, Instant)> {
+    pub(crate) fn first(&self) -> Option<(Label, Instant)> {
         self.lock().requests.front().map(|(first, _)| (first.operation, first.received))
     }
 

@@ -244,7 +244,8 @@ impl Server {
             store_id: Box::new(opened.store_id()),
             replication: Box::new(opened.replication_status()),
         };
-        let handler = Handler::new(Arc::clone(store), info, settings.replication.is_some())?;
+        let handler =
+            Handler::new(Arc::clone(store), info, Arc::clone(&opened.scripts), settings.replication.is_some())?;
         let pool = ChosenPool::open(settings.pool, options)?;
         Ok(Shared::new(handler, pool, settings.limits.clone(), Arc::clone(metrics), Arc::clone(&self.commit_groups)))
     }

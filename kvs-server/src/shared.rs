@@ -4,8 +4,8 @@ pub(crate) mod connections;
 
 use std::sync::{Arc, PoisonError, RwLock};
 
+use kvs_commands::Clients;
 use kvs_engine::LogThrottle;
-use kvs_protocol::resp::Clients;
 use tokio::sync::Notify;
 
 use crate::diagnostics::failed_requests::FailedRequests;

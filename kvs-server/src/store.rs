@@ -5,9 +5,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use kvs_engine::backup::Backup;
+use kvs_engine::database::DatabaseStats;
 use kvs_engine::storage::Storage;
 use kvs_engine::{
-    Completion, Entries, Entry, Error, KvsEngine, Mutation, Operation, Options, Outcome, Page, Result, Scan, Stats,
+    Completion, Entries, Entry, Error, KvsEngine, Mutation, Operation, Options, Outcome, Page, Program, Result, Scan,
+    Stats,
 };
 
 use crate::error::ServerError;
@@ -38,6 +40,7 @@ macro_rules! store {
 store! {
     fn submit(&self, operation: Operation, completion: Completion);
     fn enqueue(&self, operation: Operation, completion: Completion);
+    fn run(&self, program: Box<dyn Program>, completion: Completion);
     fn execute(&self, operation: Operation) -> Result<Outcome>;
     fn kick(&self);
     fn prefetch(&self, keys: &[&[u8]]);
@@ -45,8 +48,9 @@ store! {
     fn value_bytes_at_most(&self, key: &[u8]) -> usize;
     fn version(&self, key: &[u8]) -> Result<u64>;
     fn write_batch(&self, mutations: Vec<Mutation>) -> Result<()>;
-    fn scan(&self, scan: &Scan) -> Result<Page>;
-    fn count(&self) -> Result<u64>;
+    fn scan_database(&self, database: u8, scan: &Scan) -> Result<Page>;
+    fn count_database(&self, database: u8) -> Result<u64>;
+    fn database_stats(&self) -> Option<Vec<DatabaseStats>>;
     fn clear(&self) -> Result<()>;
     fn backup_into(&self, target: &dyn Storage, also: &[&str]) -> Result<Backup>;
     fn stats(&self) -> Stats;

@@ -11,6 +11,7 @@ use std::sync::{Arc, Barrier, Mutex};
 use std::time::{Duration, Instant};
 
 use hooked::Hooked;
+use kvs_engine::limits::CLEAR_BATCH_KEYS;
 use kvs_engine::storage::MemoryStorage;
 use kvs_engine::{
     Completion, Error, KvStore, KvsEngine, MemoryEngine, Operation, Options, Outcome, Page, Result, Scan, Stats,
@@ -84,15 +85,12 @@ impl KvsEngine for Switched {
     }
 
     fn scan(&self, scan: &Scan) -> Result<Page> {
-        self.memory.scan(scan)
-    }
-
-    fn clear(&self) -> Result<()> {
-        if let Some(meeting) = &self.clears {
+        // A `clear` scans for the keys that it removes.
+        if let Some(meeting) = self.clears.as_ref().filter(|_| scan.max_keys == CLEAR_BATCH_KEYS && !scan.values) {
             meeting.wait();
             meeting.wait();
         }
-        self.memory.clear()
+        self.memory.scan(scan)
     }
 
     fn stats(&self) -> Stats {

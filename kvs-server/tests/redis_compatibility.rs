@@ -3,8 +3,10 @@
 
 use crate::support;
 
+use kvs_commands::limits::{MAX_ATOMIC_KEYS, MAX_NAME_BYTES};
+use kvs_commands::rows;
 use kvs_protocol::limits::{DEFAULT_MAX_FRAME_BYTES, DEFAULT_MAX_VALUE_BYTES, MAX_BATCH_CHANGES, MAX_PAGE_ENTRIES};
-use kvs_protocol::resp::{COMMANDS, MAX_ARGUMENTS, MAX_NAME_BYTES, MAX_PATTERN_BYTES};
+use kvs_protocol::resp::{COMMANDS, MAX_ARGUMENTS, MAX_PATTERN_BYTES};
 use kvs_server::limits::{Limits, MAX_NUMBERED_CURSORS, MAX_PIPELINE_REQUESTS, UNREAD_SHARE};
 use support::Process;
 use support::resp::{Client, error, is_error};
@@ -26,10 +28,17 @@ fn documented() -> Vec<String> {
 #[test]
 fn every_command_has_a_row_and_every_row_is_a_command() {
     let documented = documented();
-    for command in COMMANDS {
+    for command in rows() {
         assert!(documented.iter().any(|name| name == command.name), "{} has no row", command.name);
     }
-    assert_eq!(documented.len(), COMMANDS.len());
+    assert_eq!(documented.len(), rows().count());
+}
+
+#[test]
+fn every_released_command_keeps_its_arity() {
+    for released in COMMANDS {
+        assert!(rows().any(|row| (row.name, row.arity) == (released.name, released.arity)), "{}", released.name);
+    }
 }
 
 #[test]
@@ -37,7 +46,7 @@ fn the_server_supports_exactly_the_documented_commands() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &[]);
     let mut client = Client::connect(server.addr);
-    for command in COMMANDS.iter().filter(|command| command.name != "quit" && command.name != "multi") {
+    for command in rows().filter(|command| command.name != "quit" && command.name != "multi") {
         // Send the minimum number of arguments. They may be invalid, but the server must recognize the command.
         let words = usize::try_from(command.arity.abs()).unwrap();
         let mut sent = vec![command.name];
@@ -68,6 +77,7 @@ fn the_server_supports_exactly_the_documented_commands() {
 fn documented_limits_match_the_code() {
     for (number, what) in [
         (MAX_BATCH_CHANGES, "10,000 pairs"),
+        (MAX_ATOMIC_KEYS, "atomic up to 10,000 keys"),
         (MAX_PAGE_ENTRIES as usize, "10,000 keys"),
         (MAX_PATTERN_BYTES, "128 bytes"),
         (MAX_NAME_BYTES, "256 bytes"),

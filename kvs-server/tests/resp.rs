@@ -8,10 +8,11 @@ use std::io::Write as _;
 use std::net::Shutdown;
 use std::time::{Duration, Instant};
 
+use kvs_commands::limits::MAX_ATOMIC_KEYS;
 use kvs_engine::MemoryEngine;
 use kvs_protocol::limits::MAX_BATCH_CHANGES;
 use kvs_protocol::names::PoolStrategy;
-use kvs_server::limits::MAX_PIPELINE_REQUESTS;
+use kvs_server::limits::KEYS_BYTES;
 use support::resp::{Client, Reply, bulk, command, is_error, ok};
 use support::{Embedded, PATIENCE, Process, Wire, until};
 use tempfile::tempdir;
@@ -183,15 +184,15 @@ fn a_command_with_more_keys_than_the_pipeline_limit_does_not_stall() {
     let mut client = Client::connect(server.addr);
     let began = Instant::now();
     // DEL and EXISTS send one response after the last key, so no socket write wakes the connection before then. The
-    // server must still process all keys, even if there are more than `MAX_PIPELINE_REQUESTS`.
-    for keys in [MAX_PIPELINE_REQUESTS, MAX_PIPELINE_REQUESTS + 1, 2 * MAX_PIPELINE_REQUESTS + 1] {
+    // server must still process all keys, even if it runs them one at a time.
+    for keys in [MAX_ATOMIC_KEYS, MAX_ATOMIC_KEYS + 1, 2 * MAX_ATOMIC_KEYS + 1] {
         for name in ["DEL", "EXISTS"] {
             let reply = client.ask(&[vec![name], vec!["k"; keys]].concat());
             assert_eq!(reply, Reply::Number(0), "{name} of {keys} keys");
         }
     }
     // The command also completes after the client has closed its side.
-    client.send(command(&[vec!["DEL"], vec!["k"; 2 * MAX_PIPELINE_REQUESTS]].concat()));
+    client.send(command(&[vec!["DEL"], vec!["k"; 2 * MAX_ATOMIC_KEYS]].concat()));
     client.stream.shutdown(Shutdown::Write).unwrap();
     assert_eq!(client.reply(), Some(Reply::Number(0)));
     assert!(began.elapsed() < PATIENCE / 2, "{:?}", began.elapsed());
@@ -252,6 +253,64 @@ fn a_scan_finds_every_key_once_on_both_engines() {
 }
 
 #[test]
+fn each_database_is_scanned_counted_and_flushed_alone() {
+    for engine in ["kvs", "sled"] {
+        let here = tempdir().unwrap();
+        let server = Process::start(here.path(), &["--engine", engine]);
+        let (mut client, mut json) = (Client::connect(server.addr), Wire::connect(server.addr));
+        for database in ["0", "1", "12"] {
+            assert_eq!((client.ask(&["SELECT", database]), client.ask(&["SET", database, "v"])), (ok(), ok()));
+        }
+        assert_eq!(json.ask(r#"{"set":{"key":"json","value":"v","ttlMs":100000},"db":12}"#), r#"{"ok":null}"#);
+        let Reply::Bulk(info) = client.ask(&["INFO", "keyspace"]) else { panic!("no text") };
+        let info = String::from_utf8(info).unwrap();
+        assert!(info.contains("db1:keys=1,expires=0,avg_ttl=0\r\ndb12:keys=2,expires=1,avg_ttl="), "{engine}: {info}");
+        assert_eq!(client.ask(&["KEYS", "j*"]), array([bulk("json")]), "{engine}");
+        assert_eq!((client.ask(&["FLUSHDB"]), client.ask(&["DBSIZE"])), (ok(), Reply::Number(0)), "{engine}");
+        assert_eq!(json.ask(r#"{"clear":{}}"#), r#"{"ok":null}"#);
+        assert_eq!(json.ask(r#"{"count":{},"db":1}"#), r#"{"ok":1}"#, "{engine}");
+        assert_eq!(client.ask(&["SELECT", "1"]), ok());
+        assert_eq!(client.ask(&["SCAN", "0"]), array([bulk("0"), array([bulk("1")])]), "{engine}");
+        assert_eq!((client.ask(&["FLUSHALL"]), client.ask(&["RANDOMKEY"])), (ok(), Reply::Nil), "{engine}");
+        server.stop();
+    }
+}
+
+#[test]
+fn keys_reaches_its_documented_limit() {
+    let server = Embedded::start(MemoryEngine::new(), PoolStrategy::Inline);
+    let mut client = Client::connect(server.addr);
+    // Each key takes 64 bytes of the reply.
+    let keys: Vec<String> = (0..KEYS_BYTES / 64).map(|number| format!("{number:057}")).collect();
+    for keys in keys.chunks(MAX_BATCH_CHANGES) {
+        let pairs = keys.iter().flat_map(|key| [key.as_str(), ""]);
+        assert_eq!(client.ask(&["MSET"].into_iter().chain(pairs).collect::<Vec<_>>()), ok());
+    }
+    assert!(matches!(client.ask(&["KEYS", "*"]), Reply::Array(found) if found.len() == keys.len()));
+    assert_eq!(client.ask(&["SET", "one more", ""]), ok());
+    assert!(is_error(&client.ask(&["KEYS", "*"]), "ERR the matching keys take more than 4194304 bytes"));
+    server.stop().unwrap();
+}
+
+#[test]
+fn info_slowlog_and_the_metrics_count_what_happened() {
+    let here = tempdir().unwrap();
+    let server = Process::start(here.path(), &[]);
+    let mut client = Client::connect(server.addr);
+    assert_eq!((client.ask(&["SET", "short", "v", "PX", "1"]), client.ask(&["SET", "k", "$-1\r\n"])), (ok(), ok()));
+    until("the key is removed", || (server.metric("kvs_expired_keys_total") == 1.0).then_some(()));
+    client.ask(&["MGET", "k", "short", "k"]);
+    let Reply::Bulk(info) = client.ask(&["INFO", "stats"]) else { panic!("no text") };
+    let info = String::from_utf8(info).unwrap();
+    assert!(info.ends_with("expired_keys:1\r\nevicted_keys:0\r\nkeyspace_hits:2\r\nkeyspace_misses:1\r\n"), "{info}");
+    assert!(is_error(&client.ask(&["EVAL", "while true do end", "0"]), "ERR"));
+    let Reply::Array(slow) = client.ask(&["SLOWLOG", "GET", "1"]) else { panic!("no array") };
+    assert!(matches!(&slow[..], [Reply::Array(entry)] if entry[3] == array([bulk("transaction")])), "{slow:?}");
+    assert_eq!((client.ask(&["SLOWLOG", "RESET"]), client.ask(&["WAIT", "1", "0"])), (ok(), Reply::Number(0)));
+    server.stop();
+}
+
+#[test]
 fn error_messages_match_those_of_redis() {
     let server = Embedded::start(MemoryEngine::new(), PoolStrategy::Inline);
     let mut client = Client::connect(server.addr);
@@ -266,9 +325,6 @@ fn error_messages_match_those_of_redis() {
         (&["HELLO", "1"], "NOPROTO unsupported protocol version"),
         (&["HELLO", "two"], "ERR Protocol version is not an integer"),
         (&["HELLO", "2", "AUTH", "secret"], "ERR Syntax error in HELLO option 'AUTH'"),
-        (&["SELECT", "1"], "ERR DB index is out of range"),
-        (&["SELECT", "-1"], "ERR DB index is out of range"),
-        (&["SELECT", "-"], "ERR value is not an integer or out of range"),
         (&["SCAN", "0", "COUNT", "-1"], "ERR syntax error"),
         (&["CLIENT", "KILL", "all"], "ERR unknown subcommand 'KILL'. Try CLIENT HELP."),
         (&["CLIENT", "setname"], "ERR wrong number of arguments for 'client|setname' command"),
@@ -291,10 +347,15 @@ fn error_messages_match_those_of_redis() {
             "ERR AUTH <password> called without any password configured for the default user. Are you sure",
         ),
         (&["HELLO", "2", "AUTH", "default", "secret"], "ERR AUTH <password> called without any password configured"),
+        (&["SELECT", "16"], "ERR DB index is out of range"),
+        (&["SELECT", "-1"], "ERR DB index is out of range"),
+        (&["SELECT", "-"], "ERR value is not an integer or out of range"),
+        (&["FLUSHDB"], "ERR the last SELECT was refused"),
     ] {
         let reply = client.ask(sent);
         assert!(is_error(&reply, beginning), "{sent:?}: {reply:?}");
     }
+    assert_eq!(client.ask(&["SELECT", "0"]), ok());
     for command in ["CLIENT", "COMMAND", "CONFIG"] {
         let reply = client.ask(&[command, "HELP"]);
         assert!(matches!(&reply, Reply::Array(forms) if forms.contains(&Reply::Word("HELP".into()))), "{reply:?}");

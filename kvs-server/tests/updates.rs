@@ -143,13 +143,12 @@ fn transactions_enforce_their_limits_and_release_their_memory() {
 
 #[test]
 fn a_failed_script_in_a_transaction_returns_one_error() {
-    // The digest of the script with which rate-limit-redis 3 counts a request.
-    let script = "3f424a504987d231baa2e19159bb5def8ad32f87";
+    let script = "return redis.call('incr', KEYS[1])";
     let server = Embedded::start(MemoryEngine::new(), PoolStrategy::Inline);
     let mut client = Client::connect(server.addr);
     client.ask(&["MULTI"]);
     client.ask(&["SET", "k", "text"]);
-    client.ask(&["EVALSHA", script, "1", "k", "0", "1000"]);
+    client.ask(&["EVAL", script, "1", "k"]);
     client.ask(&["GET", "k"]);
     let Reply::Array(replies) = client.ask(&["EXEC"]) else { panic!("no array") };
     assert_eq!((replies.len(), &replies[0], &replies[2]), (3, &ok(), &bulk("text")));
@@ -185,16 +184,13 @@ fn a_transaction_needs_the_role_of_each_of_its_commands() {
 }
 
 #[test]
-fn each_unsupported_command_and_script_is_logged_once_with_its_library() {
+fn each_unsupported_command_is_logged_once_with_its_library() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &[]);
     let mut client = Client::connect(server.addr);
     client.ask(&["CLIENT", "SETINFO", "LIB-NAME", "some-library"]);
     for _ in 0..3 {
         assert!(is_error(&client.ask(&["HGETALL", "secret-key"]), "ERR unknown command 'HGETALL'"));
-        assert!(is_error_with(&client.ask(&["EVAL", "return 1", "0"]), &["Lua"]));
-        assert!(is_error_with(&client.ask(&["SCRIPT", "LOAD", "return\n  2"]), &["Lua"]));
-        assert!(is_error(&client.ask(&["SELECT", "1"]), "ERR DB index is out of range"));
         assert!(is_error(&client.ask(&["CONFIG", "SET", "save", "secret-key"]), "ERR unknown subcommand 'SET'"));
         client.ask(&["MULTI"]);
         assert!(error(&client.ask(&["DBSIZE"])).is_some_and(|text| text.contains("without MULTI")));
@@ -203,18 +199,10 @@ fn each_unsupported_command_and_script_is_logged_once_with_its_library() {
         client.ask(&["CONFIG", "NONSENSE"]);
     }
     let log = server.stop();
-    for script in ["return 1", "return 2"] {
-        assert_eq!(log.matches(&format!(r#""script":"{script}""#)).count(), 1, "{log}");
-    }
-    for command in ["hgetall", "eval", "script load", "select", "config set", "dbsize in multi"] {
+    for command in ["hgetall", "config set", "dbsize in multi"] {
         let line = format!(r#""command":"{command}","library":"some-library""#);
         assert_eq!(log.matches(&line).count(), 1, "{log}");
     }
-    // The server logs at most 100 unsupported scripts, so that a client that generates scripts can't flood the log.
-    let server = Process::start(here.path(), &[]);
-    let mut client = Client::connect(server.addr);
-    (0..200).for_each(|number| drop(client.ask(&["EVAL", &format!("return {number}"), "0"])));
-    assert_eq!(server.stop().matches(r#""command":"eval""#).count(), 100);
     assert!(!log.contains("secret-key") && !log.to_lowercase().contains("nonsense"), "{log}");
 }
 

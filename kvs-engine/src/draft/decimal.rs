@@ -6,7 +6,8 @@ const ONE: i128 = 10_i128.pow(DIGITS);
 
 /// Returns the sum of two numbers as text, without trailing zeros. Returns `None` if an operand is not a number, or has
 /// more than about 20 digits before the decimal point.
-pub(crate) fn sum(first: &str, second: &str) -> Option<String> {
+#[must_use]
+pub fn sum(first: &str, second: &str) -> Option<String> {
     let sum = parse(first)?.checked_add(parse(second)?)?;
     let (whole, part) = (sum.unsigned_abs() / ONE.unsigned_abs(), sum.unsigned_abs() % ONE.unsigned_abs());
     let sign = if sum < 0 { "-" } else { "" };

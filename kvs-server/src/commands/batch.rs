@@ -4,13 +4,13 @@
 use std::io::{self, BufRead, Write};
 
 use clap::Args;
+use kvs_commands::json::batch;
 use kvs_engine::Outcome;
 use kvs_protocol::BatchInput;
 
 use super::data_dir::{DataDirArguments, Mode};
 use super::result::{Verdict, succeed};
 use crate::error::ServerError;
-use crate::handler::operations::batch;
 
 /// See [`Command::Batch`](super::Command::Batch).
 #[derive(Debug, Args)]

@@ -81,8 +81,8 @@ impl Buffers {
         let max_requests = if is_unauthenticated { 1 } else { limits.pipeline_requests };
         let max_bytes = if is_full { limits.pipeline_bytes.min(FULL_POOL_BATCH_BYTES) } else { limits.pipeline_bytes };
         let must_read = (is_unauthenticated || is_full) && !self.writer.output.is_empty();
-        let follows_backup = self.writer.is_sending_backup() || self.pipeline.ends_with_backup();
-        !must_read && !follows_backup && self.pipeline.len() < max_requests && self.pipeline.bytes() < max_bytes
+        let follows_barrier = self.writer.is_sending_backup() || self.pipeline.ends_with_barrier();
+        !must_read && !follows_barrier && self.pipeline.len() < max_requests && self.pipeline.bytes() < max_bytes
     }
 
     /// Reserves the additional memory that the input buffer needs for the next read. Returns `false` if the memory pool

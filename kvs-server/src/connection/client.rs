@@ -4,12 +4,14 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use kvs_protocol::{Answer, ErrorCode, WireError};
+use kvs_commands::Label;
+use kvs_protocol::ErrorCode;
 
 use crate::access::Session;
 use crate::diagnostics::failed_requests::RequestName;
 use crate::diagnostics::slowlog::{Latency, SlowRequest, Times};
 use crate::limits::Limits;
+use crate::metrics::Reads;
 use crate::responses::pending::PendingRequest;
 use crate::shared::Shared;
 
@@ -34,18 +36,27 @@ impl Client {
         &self,
         request: &PendingRequest,
         times: Times,
-        body: &Result<Answer, WireError>,
+        error: Option<(ErrorCode, &str)>,
         stalled_until: Instant,
         now: Instant,
     ) {
         let took = now.duration_since(request.received);
         let server_time = if stalled_until > request.received { now.duration_since(stalled_until) } else { took };
-        self.shared.metrics.requests.completed(request.operation, body, server_time);
-        if let Err(error) = body {
-            self.shared.failed_requests.note(request.operation, error, || self.name_of(request));
+        let code = error.map(|(code, _)| code);
+        self.shared.metrics.requests.ended(request.operation, request.weight, code, server_time);
+        if let Some((code, message)) = error {
+            self.shared.failed_requests.note(request.operation, code, message, || self.name_of(request));
         }
         if took >= self.limits.slow_request {
-            self.log_slow(request, times, body.as_ref().err().map(|error| error.code), now);
+            self.log_slow(request, times, code, now);
+        }
+    }
+
+    /// Records how many of its values a completed request has missed, if it is a `get`.
+    pub(super) fn record_reads(&self, request: &PendingRequest, misses: impl FnOnce() -> u64) {
+        if request.operation == Label::Get {
+            let misses = misses();
+            self.shared.metrics.requests.read(Reads { hits: u64::from(request.weight).saturating_sub(misses), misses });
         }
     }
 

@@ -58,8 +58,10 @@ impl Dispatcher {
         self.backoff = (!gives_up).then_some((since, now + QUEUE_RETRY));
         if gives_up {
             shared.metrics.pool.refused();
-            for (_, verb) in pipeline.waiting.iter_mut().filter(|(_, verb)| verb.is_ok()) {
-                *verb = Err(queue_is_full());
+            for (_, work) in &mut pipeline.waiting {
+                if work.as_ref().is_ok_and(|request| !request.has_taken_effect()) {
+                    *work = Err(queue_is_full());
+                }
             }
             pipeline.complete_refused(now);
         }

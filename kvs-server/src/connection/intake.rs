@@ -11,7 +11,6 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use kvs_protocol::resp::{Decoder, Replies};
 use kvs_protocol::{ErrorCode, WireError};
 use tokio::net::TcpStream;
 
@@ -20,9 +19,9 @@ use super::client::Client;
 use super::clock;
 use super::reader::Received;
 use crate::close_reason::CloseReason;
-use crate::operation::OperationName;
 use crate::responses::pending::ResponseFormat;
 use crate::socket::canonical;
+use kvs_commands::Label;
 
 /// If the undecoded input exceeds this size in bytes, the thread first commits the writes that it has already enqueued
 /// in the engine. Decoding that much input would delay their commit for too long.
@@ -144,14 +143,14 @@ impl Intake {
     /// Before decoding, requests a commit if this thread's enqueued writes have waited long enough, or if the undecoded
     /// input exceeds `COMMIT_FIRST_BYTES`.
     pub(super) fn accept_requests(&mut self, buffers: &mut Buffers, socket: Option<&TcpStream>, now: Instant) -> bool {
-        let decoder = || {
+        let register = || {
             let addresses = socket.and_then(|socket| socket.peer_addr().ok().zip(socket.local_addr().ok()));
             let addresses = addresses.map(|(peer, own)| (canonical(peer), canonical(own)));
-            let resp_client = self.client.shared.resp_clients.add(addresses);
-            buffers.writer.use_resp(Replies::of_client(Arc::clone(&resp_client)));
-            Decoder::of_client(resp_client)
+            Arc::clone(
+                buffers.pipeline.responses.resp_client.get_or_init(|| self.client.shared.resp_clients.add(addresses)),
+            )
         };
-        let Some(protocol) = buffers.reader.choose_protocol(decoder) else {
+        let Some(protocol) = buffers.reader.choose_protocol(register) else {
             // More input is needed to detect the protocol. The received input counts as an incomplete request.
             self.await_rest_of_request(buffers, now);
             return false;
@@ -160,7 +159,7 @@ impl Intake {
             if self.close_reason != Some(CloseReason::Protocol) {
                 buffers.writer.output.tail().extend_from_slice(&refusal);
                 let code = Some(ErrorCode::WrongProtocol);
-                self.client.shared.metrics.requests.ended(OperationName::Invalid, code, Duration::ZERO);
+                self.client.shared.metrics.requests.ended(Label::Invalid, 1, code, Duration::ZERO);
                 self.close_reason = Some(CloseReason::Protocol);
             }
             return false;
@@ -181,29 +180,32 @@ impl Intake {
         while matches!(self.close_reason, None | Some(CloseReason::Client | CloseReason::Drain)) {
             if !buffers.may_accept_request() {
                 self.request_began = None;
-                return buffers.reader.pending_bytes() > 0;
+                return buffers.reader.has_input();
             }
             if buffers.reader.pending_bytes() > COMMIT_FIRST_BYTES {
                 self.client.shared.handler.commit();
             }
             let is_authenticated = !self.client.session.is_unauthenticated();
-            let Some(received) = buffers.reader.next(is_authenticated) else {
+            let value_bytes =
+                |key: &[u8]| if is_authenticated { self.client.shared.handler.value_bytes(key) } else { 0 };
+            let Some(received) = buffers.reader.next(is_authenticated, &value_bytes) else {
                 self.await_rest_of_request(buffers, now);
                 return false;
             };
             match received {
                 Received::Nothing => {}
-                Received::Request(verb, format) => buffers.pipeline.push(Ok(verb), format, now),
-                Received::LastRequest(verb, format) => {
-                    buffers.pipeline.push(Ok(verb), format, now);
-                    self.close_reason = Some(CloseReason::Quit);
+                Received::Request(request, format) => {
+                    if request.is_last() {
+                        self.close_reason = Some(CloseReason::Quit);
+                    }
+                    buffers.pipeline.push(Ok(request), format, now);
                 }
                 Received::Refused(error, format) => buffers.pipeline.push(Err(error), format, now),
-                Received::Unsupported(missing, error) => {
-                    if is_authenticated {
-                        self.client.shared.unsupported.note(missing, &buffers.reader.library(), self.client.number);
+                Received::Unsupported(name, request, format) => {
+                    if is_authenticated && let Some(client) = buffers.pipeline.responses.resp_client.get() {
+                        self.client.shared.unsupported.note(name, &client.library(), self.client.number);
                     }
-                    buffers.pipeline.push(Err(error), buffers.reader.plain_format(), now);
+                    buffers.pipeline.push(Ok(request), format, now);
                 }
                 Received::Unreadable(error, format) => {
                     self.end_with(buffers, CloseReason::Protocol, error, format, now)

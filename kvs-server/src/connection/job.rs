@@ -7,6 +7,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use kvs_commands::Request;
 use kvs_protocol::{ErrorCode, Verb, WireError};
 
 use super::client::Client;
@@ -43,10 +44,10 @@ impl Job {
         let mut now = began;
         for count in 0.. {
             if count % PREFETCHED_REQUESTS == 0 {
-                self.handler.prefetch(self.waiting.iter().take(PREFETCHED_REQUESTS).flat_map(|(_, verb)| verb));
+                self.handler.prefetch(self.waiting.iter().take(PREFETCHED_REQUESTS).flat_map(|(_, work)| work));
             }
-            let (request, verb) = match self.waiting.pop_front() {
-                Some((request, Ok(verb))) => (request, verb),
+            let (request, work) = match self.waiting.pop_front() {
+                Some((request, Ok(work))) => (request, work),
                 Some((request, Err(error))) => {
                     self.responses.refuse(request, error, now);
                     continue;
@@ -56,12 +57,12 @@ impl Job {
             let number = request.number;
             self.responses.begin(request, now);
             self.current = Some(number);
-            if self.handler.is_slow(&verb) {
-                return self.run_slowly(number, verb);
+            if self.handler.is_slow(&work) {
+                return self.run_slowly(number, work);
             }
             // Skip `has_room` after a `set`. The check takes a lock, and the response to a `set` contains no value.
-            let has_value = !matches!(verb, Verb::Set { .. });
-            self.do_request(number, verb);
+            let has_value = !matches!(work, Request::Verb(Verb::Set { .. }, _));
+            self.do_request(number, work);
             if self.waiting.is_empty() || has_value && !self.responses.has_room() {
                 return;
             }
@@ -75,16 +76,16 @@ impl Job {
         }
     }
 
-    fn do_request(&mut self, number: u64, verb: Verb) {
-        self.handler.handle(verb, number, &self.session, &self.responses);
+    fn do_request(&mut self, number: u64, work: Request) {
+        self.handler.handle(work, number, &self.session, &self.responses);
         self.current = None;
     }
 
     /// Runs a request that may wait for the disk, on a thread that may block. Later requests wait for the next job.
-    fn run_slowly(mut self, number: u64, verb: Verb) {
+    fn run_slowly(mut self, number: u64, work: Request) {
         self.handler.commit();
         let handler = Arc::clone(&self.handler);
-        handler.spawn_slow(move || self.do_request(number, verb));
+        handler.spawn_slow(move || self.do_request(number, work));
     }
 }
 

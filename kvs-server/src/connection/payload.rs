@@ -1,21 +1,14 @@
 //! Computes the memory that the keys and values of a request use, for the limits of a connection.
 
+use kvs_commands::Request;
 use kvs_protocol::{Action, Change, Expected, Update, Verb};
 
 /// The size of the keys and values in a request, in bytes.
-pub(super) fn payload_bytes(verb: &Verb) -> usize {
+pub(super) fn payload_bytes(request: &Request) -> usize {
+    let Request::Verb(verb, _) = request else { return request.command_bytes() };
     match verb {
-        Verb::Ping | Verb::Count | Verb::Backup | Verb::Unwatch => 0,
         Verb::Clear { prefix } => prefix.len(),
-        Verb::Keys { pattern } | Verb::ClearMatching { pattern } => pattern.held_bytes(),
-        Verb::Watch { keys } => keys.iter().map(|key| size_of_val(key) + key.len()).sum(),
         Verb::Update(update) => update_bytes(update),
-        Verb::Transaction { conditions, verbs, .. } => {
-            let conditions =
-                conditions.iter().map(|(key, condition)| size_of::<Update>() + key.len() + expected_bytes(condition));
-            let verbs = verbs.iter().map(|verb| size_of::<Verb>() + payload_bytes(verb));
-            conditions.sum::<usize>() + verbs.sum::<usize>()
-        }
         Verb::Get { key } | Verb::Exists { key } | Verb::Length { key } | Verb::Take { key } | Verb::Remove { key } => {
             key.len()
         }
@@ -31,6 +24,7 @@ pub(super) fn payload_bytes(verb: &Verb) -> usize {
                 Change::Update(update) => size_of::<Change>() + update_bytes(update),
             })
             .sum(),
+        _ => 0,
     }
 }
 

@@ -8,15 +8,14 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use kvs_protocol::resp::Reply as RespReply;
 use kvs_protocol::{Verb, WireError};
 
 use super::payload::payload_bytes;
 use crate::diagnostics::slowlog::Times;
-use crate::operation::OperationName;
 use crate::responses::ResponseQueue;
 use crate::responses::pending::{PendingRequest, ResponseFormat, WaitingRequests};
 use crate::responses::reply::Reply;
+use kvs_commands::{Label, Request};
 
 /// The memory that the queue entries of a pending request use, in bytes. It excludes the key and the value.
 const REQUEST_OVERHEAD_BYTES: usize = 256;
@@ -28,14 +27,14 @@ pub(super) struct Pipeline {
     pub(super) waiting: WaitingRequests,
     pub(super) responses: Arc<ResponseQueue>,
     /// The operation and arrival time of the first request that a job has borrowed; `None` if there is no job.
-    lent: Option<(OperationName, Instant)>,
+    lent: Option<(Label, Instant)>,
     /// The number of pending requests in both queues and in the job.
     len: usize,
     /// The memory of all pending requests, in bytes.
     bytes: usize,
     /// The sequence number of the last request.
     last: u64,
-    last_is_backup: bool,
+    last_is_barrier: bool,
 }
 
 impl Pipeline {
@@ -47,20 +46,21 @@ impl Pipeline {
             len: 0,
             bytes: 0,
             last: 0,
-            last_is_backup: false,
+            last_is_barrier: false,
         }
     }
 
     /// Adds a request. A refused request is queued too, as an `Err`, so that its error response is sent in order.
-    pub(super) fn push(&mut self, verb: Result<Verb, WireError>, format: ResponseFormat, received: Instant) {
-        let operation = verb.as_ref().map_or(OperationName::Invalid, OperationName::of);
-        let own_bytes = verb.as_ref().map_or_else(|error| error.message.len(), payload_bytes);
-        let bytes = REQUEST_OVERHEAD_BYTES + own_bytes + format.held_bytes();
+    pub(super) fn push(&mut self, work: Result<Request, WireError>, format: ResponseFormat, received: Instant) {
+        let (operation, weight) = work.as_ref().map_or((Label::Invalid, 1), Request::label);
+        let is_write = work.as_ref().is_ok_and(Request::is_write);
+        let bytes = REQUEST_OVERHEAD_BYTES + work.as_ref().map_or_else(|error| error.message.len(), payload_bytes);
         self.last += 1;
-        self.last_is_backup = operation == OperationName::Backup;
+        self.last_is_barrier = work.as_ref().is_ok_and(Request::is_barrier);
         self.len += 1;
         self.bytes += bytes;
-        self.waiting.push_back((PendingRequest { number: self.last, operation, format, bytes, received }, verb));
+        let request = PendingRequest { number: self.last, operation, weight, is_write, format, bytes, received };
+        self.waiting.push_back((request, work));
     }
 
     /// Whether the first waiting request can run in a new job.
@@ -112,10 +112,9 @@ impl Pipeline {
     /// The keys of the consecutive plain gets among the waiting requests, from index `first` on. A plain get is a `get`
     /// whose response contains only the value.
     pub(super) fn plain_gets(&self, first: usize) -> impl Iterator<Item = &[u8]> {
-        self.waiting.range(first..).map_while(|(request, verb)| match (verb, &request.format) {
-            (Ok(Verb::Get { key }), ResponseFormat::Json(_) | ResponseFormat::Resp(RespReply::Value)) => {
-                Some(key.as_slice())
-            }
+        self.waiting.range(first..).map_while(|(request, work)| match (work, &request.format) {
+            (_, ResponseFormat::Resp(format)) if !format.is_plain_value() => None,
+            (Ok(Request::Verb(Verb::Get { key }, _)), _) => Some(key.as_slice()),
             _ => None,
         })
     }
@@ -140,10 +139,9 @@ impl Pipeline {
             || is_in_progress && self.responses.has_work(may_write)
     }
 
-    /// Whether the last pending request is a backup. The connection then accepts no requests until the backup is sent.
-    /// A backup runs on its own thread, so later requests would overtake it.
-    pub(super) fn ends_with_backup(&self) -> bool {
-        self.last_is_backup && !self.is_empty()
+    /// Whether the last pending request is a [barrier](Request::is_barrier), behind which no request is accepted.
+    pub(super) fn ends_with_barrier(&self) -> bool {
+        self.last_is_barrier && !self.is_empty()
     }
 
     pub(super) fn len(&self) -> usize {

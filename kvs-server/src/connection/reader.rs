@@ -3,13 +3,16 @@
 //! Invariants: the first bytes choose the protocol of a connection; after input that can't be decoded, nothing more is
 //! read.
 
-use kvs_protocol::resp::{Decoder, Missing, ProtocolError, Reply as RespReply, Step, What};
-use kvs_protocol::{ErrorCode, FrameBuffer, Request, Verb, WireError};
+use std::sync::Arc;
+
+use kvs_commands::json::{Shape, store_keys_in};
+use kvs_commands::{Accepted, Client, Request, Session, VALUE_LIMIT_ADVICE};
+use kvs_protocol::resp::{ProtocolError, Splitter};
+use kvs_protocol::{ErrorCode, FrameBuffer, Verb, WireError};
 
 use crate::limits::{CONNECTION_ALLOWANCE_BYTES, READ_AHEAD_BYTES, UNAUTHENTICATED_FRAME_BYTES};
 use crate::protocol::{NO_HTTP, Protocol, without_preamble};
 use crate::responses::pending::ResponseFormat;
-use crate::responses::reply::VALUE_LIMIT_ADVICE;
 
 /// Maximum amount of white space before the JSON object on a line, in bytes. The reader rescans this white space after
 /// each read, so an unlimited amount would waste CPU time.
@@ -26,11 +29,11 @@ pub(super) struct RequestReader {
     /// The longest request of an authenticated client, in bytes.
     frame_bytes: usize,
     pub(super) protocol: Option<Protocol>,
-    /// The decoder, if the connection uses RESP.
-    resp: Option<Box<Decoder>>,
+    /// The framing and the session, if the connection uses RESP.
+    resp: Option<Box<(Splitter, Session)>>,
     /// Whether a RESP command has been decoded. Until then, the client may turn out to speak HTTP.
     has_sent_command: bool,
-    /// The memory that the commands queued after `MULTI` use, in bytes.
+    /// The memory of the commands that the session holds, such as those after `MULTI`, in bytes.
     pub(super) queued_bytes: usize,
     /// Whether the client has closed its side of the connection.
     pub(super) has_ended: bool,
@@ -40,17 +43,25 @@ pub(super) struct RequestReader {
 
 /// The result of decoding one request.
 pub(super) enum Received {
-    Request(Verb, ResponseFormat),
-    /// A request after which the client wants the connection to be closed.
-    LastRequest(Verb, ResponseFormat),
+    Request(Request, ResponseFormat),
     /// A request that gets an error.
     Refused(WireError, ResponseFormat),
-    /// A Redis command that this server does not support, with its error.
-    Unsupported(Missing, WireError),
+    /// A Redis command that this server does not support, with its name.
+    Unsupported(&'static str, Request, ResponseFormat),
     /// Invalid input, after which nothing can be decoded.
     Unreadable(WireError, ResponseFormat),
     /// Input that needs no response.
     Nothing,
+}
+
+impl Received {
+    #[inline]
+    fn of(Accepted { request, format, unsupported, .. }: Accepted) -> Self {
+        match unsupported {
+            None => Self::Request(request, ResponseFormat::Resp(format)),
+            Some(name) => Self::Unsupported(name, request, ResponseFormat::Resp(format)),
+        }
+    }
 }
 
 impl RequestReader {
@@ -68,22 +79,27 @@ impl RequestReader {
         }
     }
 
-    /// Detects the protocol, if enough input has arrived. For a RESP client, calls `decoder` to create the decoder.
-    pub(super) fn choose_protocol(&mut self, decoder: impl FnOnce() -> Decoder) -> Option<Protocol> {
+    /// Detects the protocol, if enough input has arrived. For a RESP client, calls `register`.
+    pub(super) fn choose_protocol(&mut self, register: impl FnOnce() -> Arc<Client>) -> Option<Protocol> {
         if self.protocol.is_none() {
             self.frames.consume(self.pending_bytes() - without_preamble(self.frames.pending()).len());
             self.protocol = Protocol::of(self.frames.pending());
             if self.protocol == Some(Protocol::Resp) {
-                self.resp = Some(Box::new(decoder()));
+                self.resp = Some(Box::new((Splitter::default(), Session::new(register()))));
             }
         }
         self.protocol
     }
 
-    /// The next request; `None` if more bytes must arrive.
-    pub(super) fn next(&mut self, is_authenticated: bool) -> Option<Received> {
+    /// The next request; `None` if more bytes must arrive. `value_bytes` returns an upper bound for the size of a
+    /// key's value.
+    pub(super) fn next(&mut self, is_authenticated: bool, value_bytes: &dyn Fn(&[u8]) -> usize) -> Option<Received> {
         self.frames.set_limit(if is_authenticated { self.frame_bytes } else { UNAUTHENTICATED_FRAME_BYTES });
-        if self.resp.is_some() { self.next_command(is_authenticated) } else { self.next_line(is_authenticated) }
+        if self.resp.is_some() {
+            self.next_command(is_authenticated, value_bytes)
+        } else {
+            self.next_line(is_authenticated)
+        }
     }
 
     fn next_line(&mut self, is_authenticated: bool) -> Option<Received> {
@@ -100,11 +116,17 @@ impl RequestReader {
                 if line.trim_ascii_start().is_empty() {
                     return Some(Received::Nothing);
                 }
-                match Request::decode(line) {
-                    Ok(Request { verb, id }) => Received::Request(verb, ResponseFormat::Json(id)),
+                match kvs_protocol::Request::decode_in_database(line) {
+                    Ok((kvs_protocol::Request { mut verb, id }, database)) => {
+                        let format = ResponseFormat::Json(id, Shape::of(&verb));
+                        match store_keys_in(database, &mut verb) {
+                            Ok(()) => Received::Request(Request::Verb(verb, database), format),
+                            Err(error) => Received::Refused(error, format),
+                        }
+                    }
                     Err(refusal) => {
                         let mut error = refusal.body.expect_err("a refusal is an error");
-                        let format = ResponseFormat::Json(refusal.id);
+                        let format = ResponseFormat::json_error(refusal.id);
                         if error.code.closes_connection() {
                             error.message.push_str("; the connection is closed");
                             Received::Unreadable(error, format)
@@ -127,17 +149,27 @@ impl RequestReader {
             }
         };
         self.received += 1;
-        if matches!(received, Received::Request(Verb::Auth { .. }, _)) {
+        if matches!(received, Received::Request(Request::Verb(Verb::Auth { .. }, _), _)) {
             self.frames.wipe_taken();
         }
         Some(received)
     }
 
-    fn next_command(&mut self, is_authenticated: bool) -> Option<Received> {
-        let decoder = self.resp.as_mut().expect("the protocol is RESP");
+    fn next_command(&mut self, is_authenticated: bool, value_bytes: &dyn Fn(&[u8]) -> usize) -> Option<Received> {
+        let (splitter, session) = &mut **self.resp.as_mut().expect("the protocol is RESP");
+        if session.has_parts() {
+            let part = session.next_part();
+            self.queued_bytes = session.held_bytes();
+            return part.map(Received::of);
+        }
         let limit_bytes = self.frames.limit_bytes();
-        let Step { taken_bytes, what } = match decoder.next(self.frames.pending(), limit_bytes) {
-            Ok(Some(step)) => step,
+        let next = splitter.next(self.frames.pending(), limit_bytes, |words| match words {
+            Some(words) => session.accept(words, limit_bytes, value_bytes),
+            None => Some(session.refuse_quotes()),
+        });
+        self.queued_bytes = session.held_bytes();
+        let (command_bytes, accepted) = match next {
+            Ok(Some(next)) => next,
             Ok(None) if self.has_ended && !self.frames.pending().is_empty() => {
                 let message = "Protocol error: the connection ended inside a command";
                 return Some(self.unreadable(ErrorCode::Malformed, message.to_owned()));
@@ -146,7 +178,7 @@ impl RequestReader {
             // The first byte has chosen this protocol, so the decoder refuses the first line only if it is HTTP.
             Err(ProtocolError::Expected { expected: '*', .. }) if !self.has_sent_command => {
                 let error = WireError::new(ErrorCode::WrongProtocol, NO_HTTP);
-                return Some(Received::Unreadable(error, ResponseFormat::Json(None)));
+                return Some(Received::Unreadable(error, ResponseFormat::json_error(None)));
             }
             Err(error @ ProtocolError::TooLarge { limit_bytes: exceeded }) => {
                 let advice = match is_authenticated {
@@ -158,39 +190,24 @@ impl RequestReader {
             }
             Err(error) => return Some(self.unreadable(ErrorCode::Malformed, error.to_string())),
         };
-        // A command with many keys is decoded into one request per key. Only the last of these requests consumes the
-        // command's bytes, so the command is counted once.
-        self.received += u64::from(taken_bytes > 0 && !matches!(what, What::Nothing));
+        self.received += u64::from(accepted.is_some());
         self.has_sent_command = true;
-        self.queued_bytes = decoder.queued_bytes();
-        self.frames.consume(taken_bytes);
-        let is_secret = matches!(what, What::Ask(Verb::Auth { .. }, _));
-        if is_secret {
+        self.frames.consume(command_bytes);
+        if accepted.as_ref().is_some_and(|accepted| accepted.is_secret) {
             self.frames.wipe_taken();
         }
-        Some(match what {
-            What::Nothing => Received::Nothing,
-            What::Ask(verb, reply) => Received::Request(verb, ResponseFormat::Resp(reply)),
-            What::Last(verb, reply) => Received::LastRequest(verb, ResponseFormat::Resp(reply)),
-            What::Refuse(error) => Received::Refused(error, ResponseFormat::Resp(RespReply::Value)),
-            What::Unsupported(missing, error) => Received::Unsupported(missing, error),
-        })
+        Some(accepted.map_or(Received::Nothing, Received::of))
     }
 
     /// Discards the commands queued after `MULTI`, if they use more than `CONNECTION_ALLOWANCE_BYTES`. `EXEC` then
     /// returns an error.
     pub(super) fn abandon_large_transaction(&mut self) {
         if self.queued_bytes > CONNECTION_ALLOWANCE_BYTES
-            && let Some(decoder) = &mut self.resp
+            && let Some((_, session)) = self.resp.as_deref_mut()
         {
-            decoder.abandon_transaction();
-            self.queued_bytes = 0;
+            session.abandon_transaction();
+            self.queued_bytes = session.held_bytes();
         }
-    }
-
-    /// The name of the client's library, if it sent one.
-    pub(super) fn library(&self) -> Vec<u8> {
-        self.resp.as_ref().map(|decoder| decoder.library()).unwrap_or_default()
     }
 
     fn unreadable(&mut self, code: ErrorCode, message: String) -> Received {
@@ -200,9 +217,9 @@ impl RequestReader {
 
     /// The format of an error that does not belong to a request.
     pub(super) fn plain_format(&self) -> ResponseFormat {
-        match self.resp {
-            Some(_) => ResponseFormat::Resp(RespReply::Value),
-            None => ResponseFormat::Json(None),
+        match self.resp.as_deref() {
+            Some((_, session)) => ResponseFormat::Resp(session.format()),
+            None => ResponseFormat::json_error(None),
         }
     }
 
@@ -224,6 +241,11 @@ impl RequestReader {
     /// The number of received bytes that are not decoded yet.
     pub(super) fn pending_bytes(&self) -> usize {
         self.frames.pending().len()
+    }
+
+    /// Whether there is input that has not become requests yet.
+    pub(super) fn has_input(&self) -> bool {
+        self.pending_bytes() > 0 || self.resp.as_deref().is_some_and(|(_, session)| session.has_parts())
     }
 
     /// Whether the read-ahead limit is reached, because the client sends requests without reading responses.

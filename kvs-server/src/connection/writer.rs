@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Instant;
 
-use kvs_protocol::resp::Replies;
-use kvs_protocol::{Answer, BackupPart, ErrorCode, Response, VerbName, WireError};
+use kvs_commands::json::BACKUP;
+use kvs_commands::{Format, Replies};
+use kvs_protocol::{Answer, BackupPart, ErrorCode, Response, WireError};
 
 use super::client::Client;
 use super::output::Output;
@@ -50,10 +51,6 @@ impl ResponseWriter {
         }
     }
 
-    pub(super) fn use_resp(&mut self, resp: Replies) {
-        self.resp = resp;
-    }
-
     /// Writes the responses to the completed requests at the front of the pipeline, until their values exceed
     /// `room_bytes`. Calls `now` only if a request is completed.
     pub(super) fn write_completed(&mut self, pipeline: &mut Pipeline, room_bytes: usize, now: impl Fn() -> Instant) {
@@ -66,15 +63,20 @@ impl ResponseWriter {
                 self.client.shared.fatal_error.notify_one();
             }
             self.turn_bytes += reply.value_bytes();
+            if let ResponseFormat::Resp(format) = request.format {
+                pipeline.release(&request);
+                self.finish_resp(&request, format, times, reply, now);
+                continue;
+            }
             match reply.into_body() {
-                Ok(body) => self.finish(pipeline, request, times, body, now),
+                Ok(body) => self.finish_json(pipeline, request, times, body, now),
                 Err(parts) => self.backup = Some(BackupResponse { parts, request, times }),
             }
         }
     }
 
-    /// Writes the response to a request, and records it in the metrics. For a backup, writes the last part.
-    fn finish(
+    /// Writes a response in JSON, and records it in the metrics. For a backup, writes the last part.
+    fn finish_json(
         &mut self,
         pipeline: &mut Pipeline,
         request: PendingRequest,
@@ -83,16 +85,26 @@ impl ResponseWriter {
         now: Instant,
     ) {
         pipeline.release(&request);
-        let body = request.format.without_expected_error(body);
-        self.client.record_response(&request, times, &body, self.stalled_until, now);
-        match request.format {
-            ResponseFormat::Json(id) => Response { body, id }.encode(self.output.tail()),
-            ResponseFormat::Resp(reply) => {
-                self.has_unknown_outcome |= body.as_ref().is_err_and(|error| error.code == ErrorCode::OutcomeUnknown);
-                if !self.has_unknown_outcome {
-                    self.resp.encode(reply, body, self.output.tail());
-                }
-            }
+        if let Ok(answer) = &body {
+            self.client.record_reads(&request, || u64::from(matches!(answer, Answer::Null)));
+        }
+        let error = body.as_ref().err().map(|error| (error.code, &error.message[..]));
+        self.client.record_response(&request, times, error, self.stalled_until, now);
+        let id = if let ResponseFormat::Json(id, _) = request.format { id } else { None };
+        Response { body, id }.encode(self.output.tail());
+    }
+
+    /// Writes a response in RESP, and records it in the metrics.
+    fn finish_resp(&mut self, request: &PendingRequest, format: Format, times: Times, reply: Reply, now: Instant) {
+        let result = reply.into_resp(format);
+        if let Ok(outcome) = &result {
+            self.client.record_reads(request, || format.misses(outcome));
+        }
+        let error = result.as_ref().err().map(|failure| (failure.code, &failure.text[..]));
+        self.client.record_response(request, times, error, self.stalled_until, now);
+        self.has_unknown_outcome |= error.is_some_and(|(code, _)| code == ErrorCode::OutcomeUnknown);
+        if !self.has_unknown_outcome {
+            self.resp.write(format, result, self.output.tail());
         }
     }
 
@@ -100,8 +112,8 @@ impl ResponseWriter {
     pub(super) fn write_value(&mut self, format: &ResponseFormat, value: Option<&[u8]>) {
         self.turn_bytes += value.map_or(0, <[u8]>::len);
         match format {
-            ResponseFormat::Json(id) => Response::encode_value(value, id.as_ref(), self.output.tail()),
-            ResponseFormat::Resp(_) => self.resp.encode_value(value, self.output.tail()),
+            ResponseFormat::Json(id, _) => Response::encode_value(value, id.as_ref(), self.output.tail()),
+            ResponseFormat::Resp(format) => Replies::write_value(*format, value, self.output.tail()),
         }
     }
 
@@ -111,11 +123,11 @@ impl ResponseWriter {
         let has_room = self.output.unread().len() < STREAM_OUTPUT_BYTES;
         let Some(backup) = self.backup.as_mut().filter(|_| has_room) else { return Poll::Pending };
         let part = ready!(backup.parts.poll_recv(context)).unwrap_or_else(|| Err(internal_error()));
-        let part = part.and_then(|part| self.client.session.authorize(VerbName::Backup).map(|()| part));
+        let part = part.and_then(|part| self.client.session.authorize(BACKUP.role(), || BACKUP.name).map(|()| part));
         if let Ok(part @ (BackupPart::File(_) | BackupPart::Data(_))) = part {
             Response { body: Ok(Answer::Part(part)), id: backup.request.format.id() }.encode(self.output.tail());
         } else if let Some(BackupResponse { request, times, .. }) = self.backup.take() {
-            self.finish(pipeline, request, times, part.map(Answer::Part), Instant::now());
+            self.finish_json(pipeline, request, times, part.map(Answer::Part), Instant::now());
         }
         Poll::Ready(())
     }

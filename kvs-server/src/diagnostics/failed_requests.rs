@@ -4,10 +4,10 @@
 //! Invariants: no line contains a key or a value; each error code is logged at most once in ten seconds.
 
 use kvs_engine::LogThrottle;
-use kvs_protocol::{ErrorCode, RequestId, WireError};
+use kvs_protocol::{ErrorCode, RequestId};
 
 use crate::metrics::is_failure;
-use crate::operation::OperationName;
+use kvs_commands::Label;
 
 /// Identifies a request.
 #[derive(Debug, Clone)]
@@ -28,16 +28,15 @@ pub(crate) struct FailedRequests([LogThrottle; ErrorCode::ALL.len()]);
 impl FailedRequests {
     /// Logs a failed request, if the server caused the failure and is not shutting down. Further failures with the same
     /// error code are counted, and logged at most once in ten seconds.
-    pub(crate) fn note(&self, operation: OperationName, error: &WireError, name: impl FnOnce() -> RequestName) {
-        if !is_failure(error.code) || error.code == ErrorCode::ShuttingDown {
+    pub(crate) fn note(&self, operation: Label, code: ErrorCode, error: &str, name: impl FnOnce() -> RequestName) {
+        if !is_failure(code) || code == ErrorCode::ShuttingDown {
             return;
         }
-        let Some(failed) = self.0.get(error.code as usize).and_then(LogThrottle::count) else { return };
+        let Some(failed) = self.0.get(code as usize).and_then(LogThrottle::count) else { return };
         let RequestName { connection, request, id } = name();
-        let (op, code, id) = (operation.into_str(), error.code.as_str(), id.as_ref().map(tracing::field::display));
         // These errors end when the load decreases or space is freed.
-        let is_temporary = matches!(error.code, ErrorCode::Busy | ErrorCode::NoSpace | ErrorCode::NoLeader);
-        let error = error.message.as_str();
+        let is_temporary = matches!(code, ErrorCode::Busy | ErrorCode::NoSpace | ErrorCode::NoLeader);
+        let (op, code, id) = (operation.into_str(), code.as_str(), id.as_ref().map(tracing::field::display));
         if is_temporary {
             tracing::warn!(
                 failed,

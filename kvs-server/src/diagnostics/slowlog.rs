@@ -24,7 +24,7 @@ use kvs_protocol::{ErrorCode, RequestId};
 use serde_json::{Value, json};
 
 use super::failed_requests::RequestName;
-use crate::operation::OperationName;
+use kvs_commands::{Label, SlowEntry};
 
 /// Maximum number of requests in the log: enough to analyse an incident, at a few hundred bytes each.
 const ENTRIES: usize = 128;
@@ -68,7 +68,7 @@ impl Latency {
 /// One slow request.
 #[derive(Debug, Clone)]
 pub(crate) struct SlowRequest {
-    pub(crate) operation: OperationName,
+    pub(crate) operation: Label,
     pub(crate) error: Option<ErrorCode>,
     pub(crate) name: RequestName,
     pub(crate) latency: Latency,
@@ -124,6 +124,22 @@ impl SlowLog {
         }
     }
 
+    /// The entries for `SLOWLOG`, with the newest request first.
+    pub(crate) fn entries(&self) -> Vec<SlowEntry> {
+        let entry = |(number, at, request): &(u64, SystemTime, SlowRequest)| SlowEntry {
+            number: *number,
+            at_s: at.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs(),
+            took_us: request.latency.took_us,
+            operation: request.operation.into_str(),
+        };
+        self.last.lock().unwrap_or_else(PoisonError::into_inner).requests.iter().rev().map(entry).collect()
+    }
+
+    /// Removes all entries. Their numbers are not used again.
+    pub(crate) fn clear(&self) {
+        self.last.lock().unwrap_or_else(PoisonError::into_inner).requests.clear();
+    }
+
     /// Builds the section `slowlog` of the `info` response, with the newest request first.
     pub(crate) fn section(&self) -> Value {
         let last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
@@ -175,7 +191,7 @@ mod tests {
         let times = Times { began: at(began_ms), ended: at(ended_ms), sync: sync_ms.map(Duration::from_millis) };
         let name = RequestName { connection: 3, request: 9, id: Some(RequestId::Number(7)) };
         let latency = Latency::new(received, times, at(took_ms));
-        SlowRequest { operation: OperationName::Set, error: None, name, latency }
+        SlowRequest { operation: Label::Set, error: None, name, latency }
     }
 
     fn parts_ms(request: SlowRequest) -> [u64; 5] {

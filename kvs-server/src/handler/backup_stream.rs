@@ -13,6 +13,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 
+use kvs_commands::wire_error;
 use kvs_engine::Error;
 use kvs_engine::storage::{MemoryStorage, Storage, StorageFile};
 use kvs_protocol::limits::BACKUP_PART_BYTES;
@@ -22,7 +23,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::data_dir::identity::IDENTITY_NAME;
 use crate::limits::STREAM_PARTS;
-use crate::responses::reply::{BackupParts, wire_error};
+use crate::responses::reply::BackupParts;
 use crate::store::Store;
 
 type Part = Result<BackupPart, WireError>;

@@ -8,7 +8,7 @@
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
 
-use kvs_engine::{Cursor, Error};
+use kvs_engine::Cursor;
 
 use crate::limits::MAX_NUMBERED_CURSORS;
 
@@ -41,14 +41,13 @@ impl Cursors {
         known.expired + known.cursors.len() as u64
     }
 
-    /// Converts the number in `text` to a cursor. If no stored cursor has this number, returns a numeric cursor, which
-    /// the engine validates.
-    pub(crate) fn parse(&self, text: &str) -> Result<Cursor, Error> {
-        let number: u64 = text.parse().map_err(|_| Error::WrongCursor)?;
+    /// Converts a number to a cursor. If no stored cursor has this number, returns a numeric cursor, which the engine
+    /// validates.
+    pub(crate) fn cursor_of(&self, number: u64) -> Cursor {
         let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         let index = number.checked_sub(known.expired + 1).and_then(|index| usize::try_from(index).ok());
         let found = index.and_then(|index| known.cursors.get(index)).cloned();
-        Ok(found.unwrap_or_else(|| Cursor::from_number(number)))
+        found.unwrap_or_else(|| Cursor::from_number(number))
     }
 }
 
@@ -59,7 +58,7 @@ mod tests {
     #[test]
     fn non_numeric_cursors_get_numbers_and_the_oldest_expires() {
         let cursors = Cursors::default();
-        let cursor_of = |number: u64| cursors.parse(&number.to_string()).unwrap();
+        let cursor_of = |number: u64| cursors.cursor_of(number);
         let cursor = |number: usize| Cursor::from_bytes(format!("k{number}"));
         let numbers: Vec<u64> = (0..MAX_NUMBERED_CURSORS + 1).map(|number| cursors.number_of(cursor(number))).collect();
         assert!(!numbers.contains(&0));

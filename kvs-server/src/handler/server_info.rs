@@ -53,7 +53,12 @@ impl ServerInfo {
         Reply::Direct(Answer::Info(Info { sections }))
     }
 
-    fn server_section(&self) -> Value {
+    /// How many further members have every acknowledged write: the rest of a majority.
+    pub(super) fn replicas(&self) -> u64 {
+        (self.replication)().and_then(|status| replication_section(&status)["members"].as_u64()).unwrap_or(0) / 2
+    }
+
+    pub(super) fn server_section(&self) -> Value {
         let Labels { engine, pool, sync } = self.metrics.labels;
         let mut server = json!({
             "version": env!("CARGO_PKG_VERSION"),

@@ -14,8 +14,6 @@ use std::cell::Cell;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
-use kvs_engine::{Completion, Operation};
-
 use crate::store::Store;
 
 /// The maximum time that a write waits for its commit while its thread serves other clients. A shorter wait causes more
@@ -52,12 +50,11 @@ impl WriteCoalescer {
     }
 }
 
-/// Passes a write to the store without requesting a commit.
-pub(super) fn enqueue(store: &dyn Store, operation: Operation, completion: Completion) {
+/// Records that this thread passes a write to the store without requesting a commit.
+pub(super) fn begin_write() {
     if UNCOMMITTED_SINCE.get().is_none() {
         UNCOMMITTED_SINCE.set(Some(Instant::now()));
     }
-    store.enqueue(operation, completion);
 }
 
 /// Requests a commit of this thread's writes.
@@ -80,7 +77,7 @@ mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
     use std::thread;
 
-    use kvs_engine::{Complete, Error, KvsEngine, Outcome, Page, Result, Scan, Stats};
+    use kvs_engine::{Complete, Completion, Error, KvsEngine, Operation, Outcome, Page, Result, Scan, Stats};
 
     use super::*;
 
@@ -145,7 +142,8 @@ mod tests {
             coalescer.set_store(&store);
             let set = || {
                 let operation = Operation::Set { key: b"k".to_vec(), value: b"v".to_vec() };
-                enqueue(&*store, operation, Completion::new(Arc::clone(&responses) as Arc<dyn Complete>, 0));
+                begin_write();
+                store.enqueue(operation, Completion::new(Arc::clone(&responses) as Arc<dyn Complete>, 0));
             };
             let seen = || (responses.0.load(Ordering::SeqCst), waiting.kicks.load(Ordering::SeqCst));
             coalescer.before_park();

@@ -156,7 +156,9 @@ catalogue! {
         "When did the last compaction succeed?");
 
     ENGINE_KEYS = gauge("kvs_engine_keys", Count, &[],
-        "Keys in the store. Not available with the engine sled.", "How many keys does the store have?");
+        "Keys in all databases. Not available with the engine sled.", "How many keys does the store have?");
+    EXPIRED_KEYS = counter("kvs_expired_keys_total", Count, &[],
+        "Keys that were removed because they had expired.", "How many keys expire?");
     ENGINE_LOG_BYTES = gauge("kvs_engine_log_bytes", Bytes, &["kind"],
         "Bytes of the log, by kind: live (current values) or dead (reclaimable by compaction).",
         "How much of the log is current data?");

@@ -1,4 +1,4 @@
-//! Records the events that the engine reports: writes, fsyncs and compactions.
+//! Records the events that the engine reports: writes, fsyncs, expired keys and compactions.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -19,6 +19,7 @@ pub(crate) struct EngineMetrics {
     append_duration: Histogram,
     pub(super) sync_duration: Histogram,
     group_records: Histogram,
+    pub(super) expired_keys: IntCounter,
     /// Only a member of a replicated store exports this histogram.
     pub(super) commit_duration: Histogram,
 }
@@ -36,6 +37,7 @@ impl EngineMetrics {
             append_duration: builder.histogram(&catalogue::WAL_APPEND_DURATION),
             sync_duration: builder.histogram(&catalogue::WAL_FSYNC_DURATION),
             group_records: builder.histogram(&catalogue::WAL_GROUP_RECORDS),
+            expired_keys: builder.counter(&catalogue::EXPIRED_KEYS),
             commit_duration: Builder::default().histogram(&catalogue::REPLICATION_COMMIT_DURATION),
         }
     }
@@ -53,6 +55,10 @@ impl Observer for EngineMetrics {
 
     fn replicated(&self, took: Duration) {
         self.commit_duration.observe(took.as_secs_f64());
+    }
+
+    fn expired(&self, keys: u64) {
+        self.expired_keys.inc_by(keys);
     }
 
     fn compacted(&self, took: Duration, read_bytes: u64, written_bytes: u64) {

@@ -27,6 +27,22 @@ pub(crate) fn load_section(metrics: &Metrics, threads: u32) -> Value {
     })
 }
 
+/// The counters of the section `stats` of Redis' `INFO`.
+pub(crate) fn redis_stats(metrics: &Metrics) -> [(&'static str, u64); 9] {
+    let ([done, refused, failed], reads) = (metrics.requests.totals(), metrics.requests.reads());
+    [
+        ("total_connections_received", metrics.clients.accepted.get()),
+        ("total_commands_processed", done + refused + failed),
+        ("total_net_input_bytes", metrics.received_bytes.get()),
+        ("total_net_output_bytes", metrics.sent_bytes.get()),
+        ("total_error_replies", refused + failed),
+        ("expired_keys", metrics.engine.expired_keys.get()),
+        ("evicted_keys", 0),
+        ("keyspace_hits", reads.hits),
+        ("keyspace_misses", reads.misses),
+    ]
+}
+
 /// Adds up histograms with the same buckets. Returns each bucket's upper bound and cumulative count. The last bucket
 /// has no upper bound.
 fn sum_buckets<'a>(histograms: impl IntoIterator<Item = &'a Histogram>) -> Value {

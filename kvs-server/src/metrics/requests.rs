@@ -5,18 +5,18 @@
 
 use std::time::Duration;
 
-use kvs_protocol::{Answer, ErrorCode, WireError};
+use kvs_protocol::ErrorCode;
 use prometheus::{Histogram, IntCounter};
 use strum::{IntoStaticStr, VariantArray};
 
 use super::catalogue;
 use super::registry::Builder;
-use crate::operation::OperationName;
 use crate::protocol::Protocol;
+use kvs_commands::Label;
 
 /// The metrics of requests.
 pub(crate) struct RequestMetrics {
-    /// The metrics of each operation, in the order of [`OperationName::VARIANTS`].
+    /// The metrics of each operation, in the order of [`Label::VARIANTS`].
     operations: Vec<OperationMetrics>,
     /// One counter for each error code, in the order of [`ErrorCode::ALL`].
     errors: Vec<IntCounter>,
@@ -31,6 +31,13 @@ struct OperationMetrics {
     /// One counter for each outcome, in the order of [`Outcome`].
     outcomes: Vec<IntCounter>,
     duration: Histogram,
+}
+
+/// How many values were found, and how many were missing.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Reads {
+    pub(crate) hits: u64,
+    pub(crate) misses: u64,
 }
 
 /// The result of a request, as the label `outcome`.
@@ -76,7 +83,7 @@ impl RequestMetrics {
         let durations = builder.histograms(&catalogue::REQUEST_DURATION);
         let errors = builder.counters(&catalogue::REQUEST_ERRORS);
         let errors = ErrorCode::ALL.iter().map(|code| errors.with_label_values(&[code.as_str()])).collect();
-        let operations = OperationName::VARIANTS
+        let operations = Label::VARIANTS
             .iter()
             .map(|name| OperationMetrics {
                 outcomes: Outcome::VARIANTS
@@ -99,39 +106,38 @@ impl RequestMetrics {
         }
     }
 
-    /// Records a completed request.
-    pub(crate) fn completed(&self, operation: OperationName, body: &Result<Answer, WireError>, took: Duration) {
-        match (operation, body) {
-            (OperationName::Get, Ok(Answer::Null)) => self.misses.inc(),
-            (OperationName::Get, Ok(_)) => self.hits.inc(),
-            _ => {}
-        }
-        self.ended(operation, body.as_ref().err().map(|error| error.code), took);
+    /// Records the values that a completed read has found and missed.
+    pub(crate) fn read(&self, Reads { hits, misses }: Reads) {
+        self.hits.inc_by(hits);
+        self.misses.inc_by(misses);
+    }
+
+    pub(super) fn reads(&self) -> Reads {
+        Reads { hits: self.hits.get(), misses: self.misses.get() }
     }
 
     /// Records a batch of completed `get` requests. `hits` is the number of requests that found a value, and `took` has
     /// the durations of all requests in the batch.
     pub(crate) fn gets_completed(&self, hits: u64, took: impl ExactSizeIterator<Item = Duration>) {
         let count = took.len() as u64;
-        let metrics = &self.operations[OperationName::Get as usize];
+        let metrics = &self.operations[Label::Get as usize];
         // The durations are added up in a local histogram first, to avoid contention on the histogram that all threads
         // share.
         let durations = metrics.duration.local();
         took.for_each(|took| durations.observe(took.as_secs_f64()));
         durations.flush();
         metrics.outcomes[Outcome::Ok as usize].inc_by(count);
-        self.hits.inc_by(hits);
-        self.misses.inc_by(count - hits);
+        self.read(Reads { hits, misses: count - hits });
     }
 
-    /// Records a completed request, with its error code if it failed.
-    pub(crate) fn ended(&self, operation: OperationName, error: Option<ErrorCode>, took: Duration) {
+    /// Records a completed request that counts `times`, with its error code if it failed.
+    pub(crate) fn ended(&self, operation: Label, times: u32, error: Option<ErrorCode>, took: Duration) {
         let metrics = &self.operations[operation as usize];
-        metrics.duration.observe(took.as_secs_f64());
-        metrics.outcomes[Outcome::of(error) as usize].inc();
+        (0..times).for_each(|_| metrics.duration.observe(took.as_secs_f64()));
+        metrics.outcomes[Outcome::of(error) as usize].inc_by(times.into());
         // Only `ErrorCode::Other` has no counter, and the server never sends it.
         if let Some(errors) = error.and_then(|code| self.errors.get(code as usize)) {
-            errors.inc();
+            errors.inc_by(times.into());
         }
     }
 
@@ -142,8 +148,8 @@ impl RequestMetrics {
 
     /// The duration histograms, except the one labelled `other`. A histogram that operations share appears only once.
     pub(super) fn durations(&self) -> impl Iterator<Item = &Histogram> {
-        let of_keys = |(name, _): &(&OperationName, _)| name.duration_label() == name.into_str();
-        OperationName::VARIANTS.iter().zip(&self.operations).filter(of_keys).map(|(_, operation)| &operation.duration)
+        let of_keys = |(name, _): &(&Label, _)| name.duration_label() == name.into_str();
+        Label::VARIANTS.iter().zip(&self.operations).filter(of_keys).map(|(_, operation)| &operation.duration)
     }
 
     /// Counts a request that exceeded the slow log's threshold.

@@ -29,6 +29,10 @@ impl Observer for Observers {
         self.0.iter().for_each(|observer| observer.replicated(took));
     }
 
+    fn expired(&self, keys: u64) {
+        self.0.iter().for_each(|observer| observer.expired(keys));
+    }
+
     fn compacted(&self, took: Duration, read_bytes: u64, written_bytes: u64) {
         self.0.iter().for_each(|observer| observer.compacted(took, read_bytes, written_bytes));
     }

@@ -2,14 +2,13 @@
 //!
 //! Invariant: relative expiry times become absolute here, so the engine stores only absolute times.
 
-use kvs_engine::{Condition, Mutation, Operation};
+use kvs_engine::{Clock, Condition, Mutation, Operation};
 use kvs_protocol::{Action, Change, Expected, Expiry, ExpiryCondition, Update, Verb};
-
-use crate::clock::{clock_lead_ms, now_ms};
 
 /// The operation for a request; `None` for requests without specific keys, such as `scan`.
 #[inline]
-pub(super) fn operation(verb: Verb) -> Option<Operation> {
+#[must_use]
+pub fn operation_of(verb: Verb) -> Option<Operation> {
     Some(match verb {
         Verb::Get { key } | Verb::Exists { key } | Verb::Length { key } => Operation::Get { key },
         Verb::Set { key, value } => Operation::Set { key, value },
@@ -20,19 +19,14 @@ pub(super) fn operation(verb: Verb) -> Option<Operation> {
         Verb::Remove { key } => Operation::Remove { key },
         Verb::Batch(changes) => batch(changes),
         Verb::Update(change) => update(*change),
+        Verb::Transaction { conditions, verbs, watched: is_exec } => transaction(conditions, verbs, !is_exec)?,
         _ => return None,
     })
 }
 
-/// Builds the operation for a transaction. `conditions` checks the watched keys, and `more` holds the transaction's own
-/// conditions. Returns `None` if one of the requests is not allowed in a transaction.
-pub(super) fn transaction(
-    mut conditions: Vec<(Vec<u8>, kvs_engine::Expected)>,
-    more: Vec<(Vec<u8>, Expected)>,
-    verbs: Vec<Verb>,
-    stops_at_error: bool,
-) -> Option<Operation> {
-    conditions.extend(more.into_iter().map(|(key, condition)| (key, expected(condition))));
+/// Builds the operation for a transaction; `None` if one of the requests is not allowed in a transaction.
+fn transaction(conditions: Vec<(Vec<u8>, Expected)>, verbs: Vec<Verb>, stops_at_error: bool) -> Option<Operation> {
+    let conditions = conditions.into_iter().map(|(key, condition)| (key, expected(condition))).collect();
     let operations = verbs.into_iter().map(step).collect::<Option<_>>()?;
     Some(Operation::Transaction { conditions, operations, stops_at_error })
 }
@@ -45,14 +39,13 @@ fn step(verb: Verb) -> Option<Operation> {
             let action = Action::Expire { expiry: Expiry::Keep, condition: ExpiryCondition::Always };
             Some(update(Update { key, condition: Expected::Anything, action }))
         }
-        // A nested transaction is a script that the client queued after `MULTI`.
-        Verb::Transaction { conditions, verbs, .. } => transaction(Vec::new(), conditions, verbs, true),
-        verb => operation(verb),
+        verb => operation_of(verb),
     }
 }
 
 /// Builds the operation for a batch. If any change has a condition or an expiry, the operation is a transaction.
-pub(crate) fn batch(changes: Vec<Change>) -> Operation {
+#[must_use]
+pub fn batch(changes: Vec<Change>) -> Operation {
     if !changes.iter().any(|change| matches!(change, Change::Update(_))) {
         return Operation::Batch(changes.into_iter().filter_map(mutation).collect());
     }
@@ -109,8 +102,8 @@ fn expiry_of(expiry: Expiry) -> kvs_engine::Expiry {
     match expiry {
         Expiry::Never => kvs_engine::Expiry::Never,
         Expiry::Keep => kvs_engine::Expiry::Keep,
-        Expiry::At(time) => kvs_engine::Expiry::At(time.saturating_add(clock_lead_ms())),
-        Expiry::After(time) => kvs_engine::Expiry::At(now_ms().saturating_add(time)),
+        Expiry::At(time) => kvs_engine::Expiry::At(time.saturating_add(Clock::default().lead_ms())),
+        Expiry::After(time) => kvs_engine::Expiry::At(Clock::default().now().saturating_add(time)),
         Expiry::Later(time) => kvs_engine::Expiry::Later(time),
     }
 }

@@ -1,0 +1,155 @@
+//! `Batch` is the [`Program`] in which the engine runs one command, or the commands between MULTI and EXEC.
+//!
+//! Invariants: a command that fails changes nothing, and the other commands of its transaction still run. A transaction
+//! whose reply exceeds [`MAX_REPLY_BYTES`] changes nothing.
+
+mod old_leader;
+mod step;
+mod wire;
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use kvs_engine::{Conversion, Operation, Outcome, Program, version_of};
+use kvs_protocol::resp::Version;
+use kvs_protocol::resp::write::write_array;
+use serde_json::value::RawValue;
+
+use crate::command::{self, Command};
+use crate::draft::Draft;
+use crate::encoding::{to_outcome, wrap, write_value};
+use crate::host::Host;
+use crate::limits::MAX_REPLY_BYTES;
+use crate::lua::{Script, Scripts};
+
+use crate::table::scripts::mentioned_scripts;
+use crate::value::{Failure, Result, Value};
+use step::Step;
+
+/// Commands that run as one atomic step.
+pub struct Batch {
+    steps: Vec<Step>,
+    /// For a transaction: the watched keys, each with its version. `None` for a single command.
+    watched: Option<Vec<(Vec<u8>, u64)>>,
+    version: Version,
+    scripts: Arc<Scripts>,
+    /// The scripts that the leader of a replicated store receives with the batch.
+    attached: Vec<Arc<Script>>,
+}
+
+impl Batch {
+    /// A batch of one command that [needs a draft](Command::needs_draft).
+    #[must_use]
+    pub fn of_command(command: Command, version: Version, scripts: Arc<Scripts>) -> Self {
+        Self { steps: vec![Step::Command(command)], watched: None, version, scripts, attached: Vec::new() }
+    }
+
+    /// A transaction. Its commands that need no draft run at once.
+    pub fn of_transaction(
+        commands: Vec<Command>,
+        watched: Vec<(Vec<u8>, u64)>,
+        host: &dyn Host,
+        scripts: Arc<Scripts>,
+    ) -> Self {
+        let version = host.client().version();
+        let mut reply_bytes = 0;
+        let step_of = |command: Command| {
+            if command.needs_draft() {
+                return Step::Command(command);
+            }
+            let mut reply = Vec::new();
+            let result = check_reply(reply_bytes).and_then(|()| command.run(host));
+            write_value(&mut reply, &result.unwrap_or_else(Value::Error), version);
+            reply_bytes += reply.len();
+            Step::Reply(reply)
+        };
+        let steps = commands.into_iter().map(step_of).collect();
+        Self { steps, watched: Some(watched), version, scripts, attached: Vec::new() }
+    }
+
+    /// Keeps the batch's scripts in the cache of this member, and sends them along if the batch goes to the leader. A
+    /// new leader then has the scripts that a client loaded through its predecessor.
+    pub fn attach_scripts(&mut self) {
+        self.attached = self
+            .commands()
+            .flat_map(|command| mentioned_scripts(&self.scripts, command.row.name, || command.words()))
+            .collect();
+        self.attached.sort_by(|one, other| one.digest().cmp(other.digest()));
+        self.attached.dedup_by(|one, other| one.digest() == other.digest());
+    }
+
+    /// Reads a batch that another member has sent.
+    ///
+    /// # Errors
+    /// The text is not a batch.
+    pub fn from_json(json: &RawValue, scripts: Arc<Scripts>) -> std::result::Result<Self, String> {
+        let (steps, watched, version) = wire::decode(json, &scripts)?;
+        // An error would refuse the requests of other clients too, so an unknown command becomes a batch without steps.
+        let watched = watched.filter(|_| steps.is_some());
+        Ok(Self { steps: steps.unwrap_or_default(), watched, version, scripts, attached: Vec::new() })
+    }
+
+    /// The stored keys whose values the reply may contain.
+    pub fn returned_keys(&self) -> impl Iterator<Item = Cow<'_, [u8]>> {
+        self.commands().filter(|command| command.accounted_as().returns_values).flat_map(Command::keys)
+    }
+
+    fn commands(&self) -> impl Iterator<Item = &Command> {
+        self.steps.iter().filter_map(Step::command)
+    }
+
+    fn run_all(&self, draft: &mut Draft) -> Result<Vec<u8>> {
+        let mut reply = Vec::new();
+        write_array(&mut reply, self.steps.len());
+        for step in &self.steps {
+            check_reply(reply.len())?;
+            match step {
+                Step::Reply(known) => reply.extend_from_slice(known),
+                Step::Command(command) => {
+                    write_value(&mut reply, &command.run_on(draft).unwrap_or_else(Value::Error), self.version);
+                }
+            }
+        }
+        Ok(reply)
+    }
+}
+
+fn check_reply(bytes: usize) -> Result<()> {
+    if bytes > MAX_REPLY_BYTES { Err(Failure::reply_too_large()) } else { Ok(()) }
+}
+
+impl Program for Batch {
+    fn keys(&self) -> Option<Vec<Cow<'_, [u8]>>> {
+        if self.commands().any(|command| command.row.keys.are_computed) {
+            return None;
+        }
+        let watched = self.watched.iter().flatten().map(|(key, _)| Cow::Borrowed(&key[..]));
+        Some(watched.chain(self.commands().flat_map(Command::keys)).collect())
+    }
+
+    fn is_read_only(&self) -> bool {
+        !self.commands().any(|command| command.row.is_write())
+    }
+
+    fn run(&self, keys: &mut kvs_engine::Draft<'_>) -> kvs_engine::Result<Outcome> {
+        for (key, version) in self.watched.iter().flatten() {
+            if version_of(keys.get(key)?.as_ref()) != *version {
+                return Ok(to_outcome(Ok(Value::NilArray), self.version));
+            }
+        }
+        let mut draft = Draft::new(keys, &self.scripts, command::call);
+        Ok(match (&self.watched, &self.steps[..]) {
+            (None, [Step::Command(command)]) => to_outcome(command.run_on(&mut draft), self.version),
+            (None, _) => wrap(Err(old_leader::try_again())),
+            (Some(_), _) => wrap(draft.atomically(|draft| self.run_all(draft))),
+        })
+    }
+
+    fn to_json(&self) -> Box<RawValue> {
+        wire::encode(&self.steps, self.watched.as_deref(), self.version, &self.attached)
+    }
+
+    fn to_operation(&self) -> (Operation, Conversion) {
+        old_leader::translate(&self.steps, self.watched.as_deref(), self.version, &self.scripts)
+    }
+}

@@ -1,0 +1,99 @@
+//! Encodes a batch as the JSON that a member sends to its leader:
+//! `{"resp":2,"steps":[{"command":{"db":0,"words":["INCR","visits"]}}]}`.
+//!
+//! Invariant: an unknown field is an error, because a leader that ignored it would run another batch than was sent.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use kvs_engine::database::DATABASES;
+use kvs_protocol::resp::Version;
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::value::{RawValue, to_raw_value};
+
+use super::step::Step;
+use crate::command::Command;
+use crate::lua::{Script, Scripts};
+use crate::table;
+
+/// The watched keys of a transaction, each with its version.
+type Watched = Vec<(Vec<u8>, u64)>;
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct WireBatch<'a> {
+    resp: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    watched: Option<Vec<(Text<'a>, u64)>>,
+    steps: Vec<WireStep<'a>>,
+    /// The digest and the source of each script.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    scripts: Vec<(Text<'a>, Text<'a>)>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+enum WireStep<'a> {
+    Command { db: u8, words: Vec<Text<'a>> },
+    Reply(Text<'a>),
+}
+
+#[derive(Serialize, Deserialize)]
+struct Text<'a>(#[serde(serialize_with = "kvs_engine::text::serialize", deserialize_with = "owned")] Cow<'a, [u8]>);
+
+fn owned<'a, 'de, D: Deserializer<'de>>(deserializer: D) -> Result<Cow<'a, [u8]>, D::Error> {
+    kvs_engine::text::deserialize(deserializer).map(Cow::Owned)
+}
+
+fn text(bytes: &[u8]) -> Text<'_> {
+    Text(Cow::Borrowed(bytes))
+}
+
+pub(super) fn encode(
+    steps: &[Step],
+    watched: Option<&[(Vec<u8>, u64)]>,
+    version: Version,
+    scripts: &[Arc<Script>],
+) -> Box<RawValue> {
+    let steps = steps.iter().map(|step| match step {
+        Step::Command(command) => {
+            WireStep::Command { db: command.database, words: command.words().into_iter().map(text).collect() }
+        }
+        Step::Reply(reply) => WireStep::Reply(text(reply)),
+    });
+    let batch = WireBatch {
+        resp: version.number(),
+        watched: watched.map(|watched| watched.iter().map(|(key, version)| (text(key), *version)).collect()),
+        steps: steps.collect(),
+        scripts: scripts.iter().map(|script| (text(script.digest().as_bytes()), text(script.source()))).collect(),
+    };
+    to_raw_value(&batch).expect("words and numbers can be written as JSON")
+}
+
+/// Decodes a batch, and adds its scripts to the cache. The steps are `None` if a newer member has sent a command that
+/// this version does not know.
+pub(super) fn decode(
+    json: &RawValue,
+    cache: &Scripts,
+) -> Result<(Option<Vec<Step>>, Option<Watched>, Version), String> {
+    let WireBatch { resp, watched, steps, scripts } =
+        serde_json::from_str(json.get()).map_err(|error| error.to_string())?;
+    for (Text(digest), Text(source)) in scripts {
+        if cache.find(&digest).is_none() {
+            // If the script does not compile here, its command reports that it is missing.
+            let _ = cache.load(&source);
+        }
+    }
+    let step_of = |step| match step {
+        WireStep::Reply(Text(reply)) => Some(Step::Reply(reply.into_owned())),
+        WireStep::Command { db, words } => {
+            let words: Vec<&[u8]> = words.iter().map(|Text(word)| &word[..]).collect();
+            let row = (db < DATABASES && !words.is_empty()).then(|| table::find(&words).ok())??;
+            Some(Step::Command(Command::new(row, db, &words)))
+        }
+    };
+    let steps = steps.into_iter().map(step_of).collect();
+    let watched =
+        watched.map(|watched| watched.into_iter().map(|(Text(key), version)| (key.into_owned(), version)).collect());
+    Ok((steps, watched, if resp == 3 { Version::Three } else { Version::Two }))
+}

@@ -1,0 +1,165 @@
+//! Defines `Command`, which is a row, a database and the words that a client sent, and runs the function of its row.
+
+use std::borrow::Cow;
+
+use kvs_engine::database::{split, stored_key};
+use kvs_protocol::{ErrorCode, WireError};
+use zeroize::Zeroize as _;
+
+use crate::args::Args;
+use crate::draft::{Caller, Draft};
+use crate::host::Host;
+use crate::label::Label;
+use crate::row::{Control, Pace, Row, Run};
+use crate::table::{self, FAMILIES};
+use crate::value::{Failure, OK, Result, Value};
+
+/// A command whose number of words is valid.
+#[derive(Debug)]
+pub struct Command {
+    /// The row of the command.
+    pub row: &'static Row,
+    pub(crate) database: u8,
+    /// The words, without separators. One allocation for each word would multiply the memory of short keys.
+    bytes: Vec<u8>,
+    /// Where each word ends in `bytes`.
+    ends: Vec<u32>,
+}
+
+impl Command {
+    pub(crate) fn new(row: &'static Row, database: u8, words: &[&[u8]]) -> Self {
+        let mut end = 0;
+        let end_of = |word: &&[u8]| {
+            end += u32::try_from(word.len()).expect("a command is shorter than 4 GiB");
+            end
+        };
+        Self { row, database, bytes: words.concat(), ends: words.iter().map(end_of).collect() }
+    }
+
+    pub(crate) fn word(&self, position: usize) -> &[u8] {
+        let start = position.checked_sub(1).map_or(0, |before| self.ends[before]);
+        &self.bytes[start as usize..self.ends[position] as usize]
+    }
+
+    pub(crate) fn words(&self) -> Vec<&[u8]> {
+        (0..self.ends.len()).map(|position| self.word(position)).collect()
+    }
+
+    /// The keys that the row declares, as the store names them.
+    pub(crate) fn keys(&self) -> impl ExactSizeIterator<Item = Cow<'_, [u8]>> {
+        self.row.keys.positions(self.ends.len()).map(|position| stored_key(self.database, self.word(position)))
+    }
+
+    /// The memory of the words, in bytes.
+    pub(crate) fn held_bytes(&self) -> usize {
+        self.bytes.len() + size_of_val(&self.ends[..])
+    }
+
+    /// The row that determines the label and the memory of the reply. It differs only for the conditional forms of
+    /// SET, and for HELLO with a password.
+    pub(crate) fn accounted_as(&self) -> &'static Row {
+        let has = |option: &[u8]| (3..self.ends.len()).any(|position| self.word(position).eq_ignore_ascii_case(option));
+        match self.row.label {
+            Label::Set if self.row.arity < 0 && has(b"get") => const { table::named("getset") },
+            Label::Set if self.row.arity < 0 && (has(b"nx") || has(b"xx")) => const { table::named("setnx") },
+            Label::Ping if self.row.control == Some(Control::Hello) && self.ends.len() > 4 => {
+                const { table::named("auth") }
+            }
+            _ => self.row,
+        }
+    }
+
+    /// Whether the command may block its thread for long.
+    pub(crate) fn is_slow(&self, is_replicated: bool) -> bool {
+        match self.row.pace {
+            Pace::Fast => false,
+            Pace::NeedsLeader => is_replicated,
+            Pace::AllKeys => true,
+            Pace::AllKeysWith(word) => self.ends.len() == 2 && self.word(1).eq_ignore_ascii_case(word.as_bytes()),
+        }
+    }
+
+    /// Whether the command runs on a draft, as part of a [`Batch`](crate::Batch).
+    #[must_use]
+    pub fn needs_draft(&self) -> bool {
+        matches!(self.row.run, Run::Draft(_))
+    }
+
+    /// Runs a command that needs no draft.
+    pub(crate) fn run(&self, host: &dyn Host) -> Result<Value> {
+        let (row, words) = (self.row, self.words());
+        let args = args_of(row, self.database, &words)?;
+        match row.run {
+            Run::Host(run) => run(host, args),
+            Run::Pure(run) => run(args),
+            Run::Table(run) if row.subcommands.is_empty() || words.len() == 1 => run(FAMILIES, args),
+            Run::Table(_) | Run::Help => {
+                let names = row.subcommands.iter().map(Row::own_name).chain(["help"]);
+                Ok(Value::Array(names.map(|name| Value::Status(name.to_ascii_uppercase().into())).collect()))
+            }
+            Run::Draft(_) => unreachable!("the command is part of a batch"),
+        }
+    }
+
+    /// Runs a command on a draft, and undoes it if it fails.
+    pub(crate) fn run_on(&self, draft: &mut Draft) -> Result<Value> {
+        run_on(draft, self.row, self.database, &self.words())
+    }
+}
+
+impl Drop for Command {
+    fn drop(&mut self) {
+        if matches!(self.row.control, Some(Control::Auth | Control::Hello)) {
+            self.bytes.zeroize();
+        }
+    }
+}
+
+/// Runs a command that a script calls.
+pub(crate) fn call(draft: &mut Draft, caller: &mut Caller, words: &[&[u8]]) -> Result<Value> {
+    if words.is_empty() {
+        return Err(Failure::invalid("Please specify at least one argument for this redis lib call"));
+    }
+    let row = table::find(words).map_err(|refusal| match refusal.failure.text.starts_with("ERR wrong number") {
+        true => Failure::invalid("Wrong number of args calling Redis command from script"),
+        false => Failure::invalid("Unknown Redis command called from script"),
+    })?;
+    if row.control == Some(Control::Select) {
+        caller.database = args_of(row, caller.database, words)?.database_number()?;
+        return Ok(OK);
+    }
+    if row.is_write() && caller.is_read_only {
+        return Err(Failure::invalid("Write commands are not allowed from read-only scripts."));
+    }
+    match row.run {
+        Run::Draft(_) if !row.access.flags.contains(&"noscript") => run_on(draft, row, caller.database, words),
+        Run::Pure(run) if row.control.is_none() => run(args_of(row, caller.database, words)?),
+        _ => Err(Failure::invalid("This Redis command is not allowed from script")),
+    }
+}
+
+fn run_on(draft: &mut Draft, row: &'static Row, database: u8, words: &[&[u8]]) -> Result<Value> {
+    let Run::Draft(run) = row.run else { return Err(Failure::invalid("this command does not access keys")) };
+    let args = args_of(row, database, words)?;
+    for position in row.keys.positions(words.len()) {
+        draft.check_key(&stored_key(database, words[position]))?;
+    }
+    draft.atomically(|draft| run(draft, args))
+}
+
+fn args_of<'a>(row: &'static Row, database: u8, words: &'a [&'a [u8]]) -> Result<Args<'a>> {
+    row.keys.positions(words.len()).try_for_each(|position| check_name(words[position]))?;
+    Ok(Args::new(row.name, row.keys, database, words))
+}
+
+/// Refuses a key that would be a key of another database in the store.
+#[inline]
+pub(crate) fn check_name(key: &[u8]) -> std::result::Result<(), WireError> {
+    match split(key).0 {
+        0 => Ok(()),
+        database => {
+            let message = format!("keys that begin with \\0kvs/{database}/ are reserved for database {database}");
+            Err(WireError::new(ErrorCode::InvalidRequest, message))
+        }
+    }
+}

@@ -1,0 +1,106 @@
+//! `Draft` gives a command the keys of the store. No other request changes them while the command runs, and the engine
+//! stores the command's changes as one atomic step.
+
+use kvs_engine::{Action, Error, Expected, Held, Operation, Outcome};
+
+use crate::args::Key;
+use crate::lua::Scripts;
+use crate::value::{Result, Value};
+
+/// Runs a command that a script calls.
+pub(crate) type Call = fn(&mut Draft, &mut Caller, &[&[u8]]) -> Result<Value>;
+
+/// The state of a running script.
+pub(crate) struct Caller {
+    /// The selected database. A script's `SELECT` lasts until the script ends.
+    pub(crate) database: u8,
+    pub(crate) is_read_only: bool,
+}
+
+/// A working copy of the store.
+pub(crate) struct Draft<'a, 's> {
+    keys: &'a mut kvs_engine::Draft<'s>,
+    pub(crate) scripts: &'a Scripts,
+    /// A pointer, because the table of commands depends on this module.
+    pub(crate) call: Call,
+}
+
+impl<'a, 's> Draft<'a, 's> {
+    pub(crate) fn new(keys: &'a mut kvs_engine::Draft<'s>, scripts: &'a Scripts, call: Call) -> Self {
+        Self { keys, scripts, call }
+    }
+
+    /// The time of the command, in milliseconds since 1970. It stays the same during a transaction or a script.
+    pub(crate) fn now(&self) -> u64 {
+        self.keys.now()
+    }
+
+    /// The value and expiry of a key of any type.
+    pub(crate) fn get(&mut self, key: &Key) -> Result<Option<Held>> {
+        Ok(self.keys.get(key.stored())?)
+    }
+
+    /// Like [`get`](Self::get), but may leave out the value.
+    pub(crate) fn peek(&mut self, key: &Key) -> Result<Option<Held>> {
+        Ok(self.keys.peek(key.stored())?)
+    }
+
+    pub(crate) fn exists(&mut self, key: &Key) -> Result<bool> {
+        Ok(self.peek(key)?.is_some())
+    }
+
+    /// The value and expiry of a string.
+    pub(crate) fn string(&mut self, key: &Key) -> Result<Option<Held>> {
+        self.get(key)
+    }
+
+    /// The value of a string.
+    pub(crate) fn value(&mut self, key: &Key) -> Result<Option<Vec<u8>>> {
+        Ok(self.string(key)?.map(|held| held.value))
+    }
+
+    /// A string that the caller wants to change, padded with zeros to at least `bytes`.
+    pub(crate) fn padded_string(&mut self, key: &Key, bytes: usize) -> Result<Held> {
+        let mut held = self.string(key)?.unwrap_or_else(|| Held::new(Vec::new(), None));
+        let limit_bytes = self.keys.limits().value_bytes;
+        if bytes > limit_bytes {
+            return Err(Error::TooLarge { what: "value", bytes, limit_bytes }.into());
+        }
+        held.value.resize(held.value.len().max(bytes), 0);
+        Ok(held)
+    }
+
+    /// Stores a value. If its expiry is in the past, removes the key instead.
+    pub(crate) fn put(&mut self, key: &Key, held: Held) -> Result<()> {
+        Ok(self.keys.put(key.stored().to_vec(), held)?)
+    }
+
+    /// Removes a key; returns whether it existed.
+    pub(crate) fn remove(&mut self, key: &Key) -> Result<bool> {
+        Ok(self.keys.remove(key.stored())?)
+    }
+
+    /// Changes a key by the rules that the JSON protocol uses too. Returns the resulting number, or whether the key was
+    /// changed.
+    pub(crate) fn update(&mut self, key: &Key, action: Action) -> Result<Value> {
+        let operation = Operation::Update { key: key.stored().to_vec(), condition: Expected::Anything, action };
+        self.keys.limits().check_operation(&operation)?;
+        let outcome = self.keys.apply(operation)?;
+        self.keys.check_size()?;
+        Ok(match outcome {
+            Outcome::Number(number) => Value::Integer(number),
+            outcome => Value::flag(outcome == Outcome::Stored(true)),
+        })
+    }
+
+    /// Runs `work`, and undoes its changes if it fails.
+    pub(crate) fn atomically<T>(&mut self, work: impl FnOnce(&mut Draft) -> Result<T>) -> Result<T> {
+        let (scripts, call) = (self.scripts, self.call);
+        self.keys.atomically(|keys| work(&mut Draft { keys, scripts, call }))
+    }
+
+    /// Refuses a key that is longer than the limit.
+    pub(crate) fn check_key(&self, stored: &[u8]) -> Result<()> {
+        Ok(self.keys.limits().check_key(stored)?)
+    }
+}

@@ -1,0 +1,102 @@
+//! Encodes a [`Value`] in RESP2 or RESP3.
+//!
+//! A reply is encoded where its command runs, and travels as the [`Outcome`] of the engine. So the engine, the members
+//! of a group and the server's memory limits handle only bytes.
+
+use kvs_engine::Outcome;
+use kvs_protocol::ErrorCode;
+use kvs_protocol::resp::Version;
+use kvs_protocol::resp::write::{write_array, write_bulk, write_integer, write_map, write_set};
+
+use crate::value::{Failure, Result, Value};
+
+/// The outcome that carries the result of a command.
+#[must_use]
+pub fn to_outcome(result: Result<Value>, version: Version) -> Outcome {
+    match result {
+        Ok(Value::Error(failure)) | Err(failure) => wrap(Err(failure)),
+        Ok(value) => {
+            let mut reply = Vec::new();
+            write_value(&mut reply, &value, version);
+            wrap(Ok(reply))
+        }
+    }
+}
+
+/// The outcome that carries an encoded reply. An error keeps its code, which the metrics need.
+pub(crate) fn wrap(reply: Result<Vec<u8>>) -> Outcome {
+    match reply {
+        Ok(reply) => Outcome::Value(Some(reply)),
+        Err(failure) => Outcome::All(vec![Ok(Outcome::Value(serde_json::to_vec(&failure).ok()))]),
+    }
+}
+
+/// The inverse of [`wrap`].
+pub(crate) fn unwrap(outcome: Outcome) -> Result<Vec<u8>> {
+    let failure = match outcome {
+        Outcome::Value(Some(reply)) => return Ok(reply),
+        Outcome::All(wrapped) => match &wrapped[..] {
+            [Ok(Outcome::Value(Some(json)))] => serde_json::from_slice(json).ok(),
+            _ => None,
+        },
+        _ => None,
+    };
+    Err(failure.unwrap_or_else(|| Failure { code: ErrorCode::Internal, text: "ERR the reply is not valid".to_owned() }))
+}
+
+pub(crate) fn write_value(out: &mut Vec<u8>, value: &Value, version: Version) {
+    let is_resp3 = version == Version::Three;
+    match value {
+        Value::NilArray if !is_resp3 => out.extend_from_slice(b"*-1\r\n"),
+        Value::Nil | Value::NilArray => version.write_null(out),
+        Value::Status(text) => write_line(out, b'+', text),
+        Value::Error(failure) => write_failure(out, failure),
+        Value::Integer(number) => write_integer(out, number),
+        Value::Bytes(bytes) => write_bulk(out, bytes),
+        Value::Array(items) | Value::Set(items) => {
+            let write_header = if is_resp3 && matches!(value, Value::Set(_)) { write_set } else { write_array };
+            write_header(out, items.len());
+            items.iter().for_each(|item| write_value(out, item, version));
+        }
+        Value::Map(pairs) => {
+            match is_resp3 {
+                true => write_map(out, pairs.len()),
+                false => write_array(out, 2 * pairs.len()),
+            }
+            pairs.iter().flat_map(|(name, value)| [name, value]).for_each(|item| write_value(out, item, version));
+        }
+        Value::Double(number) if is_resp3 => write_line(out, b',', &format_double(*number)),
+        Value::Double(number) => write_bulk(out, format_double(*number).as_bytes()),
+        Value::Bool(truth) if is_resp3 => write_line(out, b'#', if *truth { "t" } else { "f" }),
+        Value::Bool(truth) => write_integer(out, u8::from(*truth)),
+        Value::BigNumber(digits) if is_resp3 => write_line(out, b'(', digits),
+        Value::BigNumber(digits) => write_bulk(out, digits.as_bytes()),
+        Value::Verbatim(format, text) if is_resp3 => {
+            let start = out.len();
+            write_bulk(out, &[&format[..], b":", text].concat());
+            out[start] = b'=';
+        }
+        Value::Verbatim(_, text) => write_bulk(out, text),
+    }
+}
+
+pub(crate) fn write_failure(out: &mut Vec<u8>, failure: &Failure) {
+    write_line(out, b'-', &failure.text);
+}
+
+/// Writes a type byte and a text, in which blanks replace the control characters.
+fn write_line(out: &mut Vec<u8>, kind: u8, text: &str) {
+    out.push(kind);
+    out.extend(text.bytes().map(|byte| if byte.is_ascii_control() { b' ' } else { byte }));
+    out.extend_from_slice(b"\r\n");
+}
+
+/// The shortest text that parses to the same number, in the notation of C's `%g`.
+pub(crate) fn format_double(number: f64) -> String {
+    let scientific = format!("{number:e}");
+    match scientific.split_once('e').and_then(|(digits, exponent)| Some((digits, exponent.parse::<i32>().ok()?))) {
+        Some((_, -4..17)) => number.to_string(),
+        Some((digits, exponent)) => format!("{digits}e{exponent:+03}"),
+        None => scientific.to_lowercase(),
+    }
+}

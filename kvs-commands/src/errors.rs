@@ -1,0 +1,42 @@
+//! Converts the errors of the engine for clients.
+
+use kvs_engine::Error;
+use kvs_protocol::{ErrorCode, WireError};
+
+/// Advice that is appended to the error for a value that is too long.
+pub const VALUE_LIMIT_ADVICE: &str = "; the server's setting maxValueBytes sets this limit";
+
+/// Converts an error of the engine for clients.
+#[must_use]
+pub fn wire_error(error: &Error) -> WireError {
+    let mut message = error.to_string();
+    // Only the limit for values is configurable, so errors about keys and batches get no advice.
+    if matches!(error, Error::TooLarge { what: "value", .. }) {
+        message.push_str(VALUE_LIMIT_ADVICE);
+    }
+    WireError::new(code_of(error), message)
+}
+
+/// Maps an error of the engine to the error code that clients receive.
+const fn code_of(error: &Error) -> ErrorCode {
+    match error {
+        Error::KeyNotFound => ErrorCode::KeyNotFound,
+        Error::TooLarge { .. } => ErrorCode::TooLarge,
+        Error::WrongCursor => ErrorCode::InvalidRequest,
+        Error::WrongValue { .. } => ErrorCode::WrongValue,
+        Error::NotSupported { .. } => ErrorCode::NotSupported,
+        Error::NoSpace => ErrorCode::NoSpace,
+        Error::TooManyFiles => ErrorCode::Busy,
+        Error::NoLeader => ErrorCode::NoLeader,
+        Error::OutcomeUnknown => ErrorCode::OutcomeUnknown,
+        Error::Closed => ErrorCode::ShuttingDown,
+        Error::Poisoned { .. } => ErrorCode::Poisoned,
+        Error::Corruption { .. } => ErrorCode::Corruption,
+        Error::Locked { .. }
+        | Error::WrongFolder { .. }
+        | Error::NotALine { .. }
+        | Error::NotInLog { .. }
+        | Error::Io { .. }
+        | Error::Sled(_) => ErrorCode::Internal,
+    }
+}

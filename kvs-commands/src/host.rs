@@ -1,0 +1,64 @@
+//! Defines `Host`, through which a command reaches its connection and its server. Commands that concern all keys use it
+//! too, because they are not atomic and need no draft.
+
+use kvs_engine::database::DatabaseStats;
+use kvs_protocol::resp::Pattern;
+use kvs_protocol::{Token, WireError};
+
+use crate::clients::Client;
+
+/// A section of `INFO`: its name in lower case, and its fields.
+pub type Section = (&'static str, Vec<(String, String)>);
+
+/// A request in the slow log, which stores no keys and no values.
+#[derive(Debug, Clone)]
+pub struct SlowEntry {
+    /// The number of the entry since the server started.
+    pub number: u64,
+    /// When the request ended, in seconds since 1970.
+    pub at_s: u64,
+    /// The duration of the request, in microseconds.
+    pub took_us: u64,
+    /// The label of the request.
+    pub operation: &'static str,
+}
+
+/// The server, as one connection sees it.
+///
+/// # Errors
+/// Each error goes to the client.
+pub trait Host {
+    /// The connection.
+    fn client(&self) -> &Client;
+    /// Gives the connection the role of a token.
+    fn authenticate(&self, token: &Token) -> Result<(), WireError>;
+    /// Makes the connection's next transaction fail if this stored key changes.
+    fn watch(&self, key: &[u8]) -> Result<(), WireError>;
+    /// Ends all watches of the connection.
+    fn unwatch(&self);
+    /// One page of at most `count` keys with a prefix, and the next cursor. The first and the last cursor are 0.
+    fn scan(&self, database: u8, prefix: &[u8], cursor: u64, count: usize) -> Result<(Vec<Vec<u8>>, u64), WireError>;
+    /// Passes each key that matches to `visit`, until `visit` returns `false`.
+    fn visit_keys(
+        &self,
+        database: u8,
+        pattern: &Pattern,
+        visit: &mut dyn FnMut(Vec<u8>) -> bool,
+    ) -> Result<(), WireError>;
+    /// The number of keys in a database.
+    fn count(&self, database: u8) -> Result<u64, WireError>;
+    /// Removes the keys of a database that match; returns their number.
+    fn clear(&self, database: u8, pattern: &Pattern) -> Result<u64, WireError>;
+    /// Removes the keys of all databases.
+    fn clear_all(&self) -> Result<(), WireError>;
+    /// The sections of `INFO`, except `keyspace`.
+    fn info(&self) -> Vec<Section>;
+    /// The statistics of the databases; `None` if they would take long and `may_block` is not set.
+    fn databases(&self, may_block: bool) -> Result<Option<Vec<DatabaseStats>>, WireError>;
+    /// The slow log, with the newest request first.
+    fn slow_requests(&self) -> Vec<SlowEntry>;
+    /// Empties the slow log.
+    fn clear_slow_requests(&self);
+    /// How many further servers have every acknowledged write on their disks.
+    fn replicas(&self) -> u64;
+}

@@ -1,0 +1,81 @@
+//! Adapts the requests of the JSON protocol. Each verb names a row of the table, which gives it a role and a label. A
+//! verb about keys becomes one operation of the engine.
+
+mod answers;
+mod operations;
+
+use kvs_engine::database::stored_key;
+use kvs_protocol::{Action, Change, Expected, Verb, WireError};
+
+pub use answers::{Shape, answer_of};
+pub use operations::{batch, operation_of};
+
+use crate::command::check_name;
+use crate::label::Label;
+use crate::row::{MANAGE, Row, Run};
+use crate::table::named;
+
+/// A backup needs the role `write`, because it exposes overwritten and removed values and keeps the disk busy.
+pub const BACKUP: &Row = &Row::new("backup", 1, MANAGE, Run::Help, "Streams a backup.").label(Label::Backup);
+/// The row of a `get`.
+pub const GET: &Row = named("get");
+
+/// The row whose role and label apply to a verb.
+#[inline]
+#[must_use]
+pub fn row_of(verb: &Verb) -> &'static Row {
+    let is_conditional = |change: &Change| matches!(change, Change::Update(it) if it.condition != Expected::Anything);
+    match verb {
+        Verb::Get { .. } => GET,
+        Verb::Set { .. } => const { named("set") },
+        Verb::Ping | Verb::Unwatch => const { named("ping") },
+        Verb::Auth { .. } => const { named("auth") },
+        Verb::Exists { .. } => const { named("exists") },
+        Verb::Length { .. } => const { named("strlen") },
+        Verb::SetIf { old: true, .. } => const { named("getset") },
+        Verb::SetIf { old: false, .. } => const { named("setnx") },
+        Verb::Take { .. } => const { named("getdel") },
+        Verb::Remove { .. } => const { named("del") },
+        Verb::Batch(changes) if !changes.iter().any(is_conditional) => const { named("mset") },
+        Verb::Batch(_) | Verb::Transaction { .. } => const { named("msetnx") },
+        Verb::Update(update) => match update.action {
+            Action::Set { .. } if update.condition == Expected::Anything => const { named("set") },
+            Action::Set { .. } => const { named("setnx") },
+            Action::Remove => const { named("del") },
+            Action::Add { .. } | Action::AddDecimal { .. } | Action::Append { .. } => const { named("incrby") },
+            Action::Expire { .. } => const { named("pexpire") },
+            Action::ReadExpiry => const { named("pttl") },
+        },
+        Verb::Watch { .. } => const { named("watch") },
+        Verb::Scan { .. } | Verb::Keys { .. } => const { named("scan") },
+        Verb::Count => const { named("dbsize") },
+        Verb::Clear { .. } | Verb::ClearMatching { .. } => const { named("flushdb") },
+        Verb::Info { .. } => const { named("info") },
+        Verb::Backup => BACKUP,
+    }
+}
+
+/// Replaces the keys of a verb by the keys under which the store keeps them in a database. Prefixes stay as they are.
+///
+/// # Errors
+/// A key begins like a stored key of another database.
+#[inline]
+pub fn store_keys_in(database: u8, verb: &mut Verb) -> Result<(), WireError> {
+    let store = |key: &mut Vec<u8>| {
+        check_name(key)?;
+        if database != 0 {
+            *key = stored_key(database, key).into_owned();
+        }
+        Ok(())
+    };
+    match verb {
+        Verb::Get { key } | Verb::Exists { key } | Verb::Length { key } | Verb::Take { key } => store(key),
+        Verb::Set { key, .. } | Verb::SetIf { key, .. } | Verb::Remove { key } => store(key),
+        Verb::Update(update) => store(&mut update.key),
+        Verb::Batch(changes) => changes.iter_mut().try_for_each(|change| match change {
+            Change::Set { key, .. } | Change::Remove { key } => store(key),
+            Change::Update(update) => store(&mut update.key),
+        }),
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,15 @@
+//! Lists the limits of commands, each with its reason. The limits of scripts are in `lua`.
+
+/// Maximum number of words in a command that does not take a list of keys. Other clients wait while the server parses
+/// the words.
+pub const MAX_OPTIONS: usize = 1024;
+/// A command or transaction is undone once its reply exceeds this size, in bytes, because the reply is held in memory.
+pub const MAX_REPLY_BYTES: usize = 64 * 1024 * 1024;
+/// Maximum size of the reply to KEYS, in bytes. Larger stores need SCAN.
+pub const KEYS_BYTES: usize = 4 * 1024 * 1024;
+/// MGET, EXISTS and DEL with more keys run one key at a time, so that other clients are served meanwhile.
+pub const MAX_ATOMIC_KEYS: usize = 10_000;
+/// MGET of larger values, in bytes, runs one key at a time, so that the reply is never held in memory as a whole.
+pub const MAX_ATOMIC_VALUE_BYTES: usize = 1024 * 1024;
+/// The longest name of a connection, in bytes.
+pub const MAX_NAME_BYTES: usize = 256;

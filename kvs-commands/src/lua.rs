@@ -1,0 +1,116 @@
+//! Runs Lua scripts as Redis 7.0 does. The interpreter is Luau, which accepts Lua 5.1 and can be interrupted.
+//!
+//! Invariants:
+//! - A script reaches only its arguments and the function that runs commands. It leaves nothing for the next script.
+//! - A script that exceeds a limit ends, even inside `pcall`, and its Lua state is replaced.
+//! - Loading and finding a script never wait for a running one.
+
+mod bit;
+mod cache;
+mod cjson;
+mod cmsgpack;
+mod commands;
+mod compiler;
+mod errors;
+#[cfg(any(test, fuzzing))]
+#[cfg_attr(not(fuzzing), expect(unreachable_pub, reason = "only the build for fuzzers exports it"))]
+pub mod fuzzing;
+mod library;
+mod limits;
+mod numbers;
+mod random;
+mod redis;
+mod reply;
+mod script;
+mod state;
+mod structs;
+#[cfg(test)]
+mod tests;
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use self::cache::Cache;
+pub(crate) use self::script::Script;
+use self::state::State;
+use crate::value::{Failure, Value};
+
+/// The cache of scripts and the Lua state of one server.
+pub struct Scripts {
+    /// No script is compiled or run under this lock.
+    cache: Mutex<Cache>,
+    /// The state between two scripts. A running script takes it out, so a panic drops it.
+    idle: Mutex<Option<State>>,
+    time_limit: Duration,
+}
+
+impl Default for Scripts {
+    fn default() -> Self {
+        Self::with_time_limit(limits::MAX_TIME)
+    }
+}
+
+impl std::fmt::Debug for Scripts {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.debug_struct("Scripts").finish_non_exhaustive()
+    }
+}
+
+impl Scripts {
+    fn with_time_limit(time_limit: Duration) -> Self {
+        Self { cache: Mutex::default(), idle: Mutex::default(), time_limit }
+    }
+
+    /// Compiles a script and adds it to the cache, unless it is there.
+    pub(crate) fn load(&self, source: &[u8]) -> Result<Arc<Script>, Failure> {
+        let digest = script::digest_of(source);
+        if let Some(script) = locked(&self.cache).get(&digest) {
+            return Ok(script);
+        }
+        let script = Arc::new(Script::compile(digest, source)?);
+        locked(&self.cache).insert(Arc::clone(&script));
+        Ok(script)
+    }
+
+    /// The cached script with this SHA-1, in upper or lower case.
+    pub(crate) fn find(&self, digest: &[u8]) -> Option<Arc<Script>> {
+        let mut digest = <[u8; 40]>::try_from(digest).ok()?;
+        digest.make_ascii_lowercase();
+        locked(&self.cache).get(str::from_utf8(&digest).ok()?)
+    }
+
+    /// Empties the cache.
+    pub(crate) fn flush(&self) {
+        *locked(&self.cache) = Cache::default();
+    }
+
+    /// The number of cached scripts, and the bytes of their source and bytecode.
+    #[must_use]
+    pub fn size(&self) -> (usize, usize) {
+        locked(&self.cache).size()
+    }
+
+    /// Runs a script. `call` runs one command, whose name comes first, and returns its reply.
+    ///
+    /// An ordinary error of the script is a [`Value::Error`], and its earlier writes stay. `Err` means that the script
+    /// exceeded a limit, and that the caller must undo it.
+    pub(crate) fn run(
+        &self,
+        script: &Script,
+        keys: &[&[u8]],
+        args: &[&[u8]],
+        call: &mut dyn FnMut(&[&[u8]]) -> Value,
+    ) -> Result<Value, Failure> {
+        let idle = locked(&self.idle).take();
+        let mut state = idle.map_or_else(|| State::new(self.time_limit), Ok)?;
+        let reply = state.run(script, keys, args, call)?;
+        if state.is_worth_keeping() {
+            *locked(&self.idle) = Some(state);
+        }
+        Ok(reply)
+    }
+}
+
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,121 @@
+//! `Commands` runs the commands of one script: it converts the arguments of `redis.call` to words, and the reply to
+//! Lua values.
+
+use mlua::{BorrowedBytes, IntoLua, Lua, MultiValue, Result, Table, Value as LuaValue};
+
+use super::errors::Failures;
+use super::limits::Guard;
+use super::numbers::{self, EXACT_DIGITS};
+use super::redis::{self, tagged};
+use crate::value::{Failure, Value};
+
+pub(super) struct Commands<'a> {
+    pub(super) guard: &'a Guard,
+    pub(super) call: &'a mut dyn FnMut(&[&[u8]]) -> Value,
+    pub(super) failures: &'a mut Failures,
+}
+
+enum Word {
+    Text(BorrowedBytes),
+    Number(String),
+}
+
+impl Word {
+    fn of(value: &LuaValue) -> Option<Self> {
+        match value {
+            LuaValue::String(text) => Some(Self::Text(text.as_bytes())),
+            other => Some(Self::Number(numbers::format(numbers::number_of(other)?, EXACT_DIGITS))),
+        }
+    }
+
+    fn bytes(&self) -> &[u8] {
+        match self {
+            Self::Text(text) => text,
+            Self::Number(digits) => digits.as_bytes(),
+        }
+    }
+}
+
+impl Commands<'_> {
+    /// Returns the reply, and whether it is an error.
+    pub(super) fn run(&mut self, lua: &Lua, arguments: MultiValue) -> Result<(LuaValue, bool)> {
+        let refusal = |text| Value::Error(Failure::new(text));
+        let reply = match arguments.into_iter().map(|value| Word::of(&value)).collect::<Option<Vec<_>>>() {
+            None => refusal("ERR Lua redis lib command arguments must be strings or integers"),
+            Some(words) if words.is_empty() => {
+                refusal("ERR Please specify at least one argument for this redis lib call")
+            }
+            Some(words) => {
+                let words: Vec<&[u8]> = words.iter().map(Word::bytes).collect();
+                self.guard.check_size(words.iter().map(|word| word.len()).sum())?;
+                (self.call)(&words)
+            }
+        };
+        let failed = matches!(reply, Value::Error(_));
+        let reply = if redis::uses_resp3(lua) { self.resp3(lua, reply) } else { self.resp2(lua, reply) };
+        Ok((reply?, failed))
+    }
+
+    fn resp2(&mut self, lua: &Lua, reply: Value) -> Result<LuaValue> {
+        match reply {
+            Value::Nil | Value::NilArray => Ok(LuaValue::Boolean(false)),
+            Value::Status(text) => tagged(lua, "ok", &*text).map(LuaValue::Table),
+            Value::Error(failure) => {
+                let table = tagged(lua, "err", failure.text.as_str());
+                self.failures.remember(failure);
+                table.map(LuaValue::Table)
+            }
+            Value::Integer(number) => Ok(LuaValue::Number(number as f64)),
+            Value::Bool(truth) => Ok(LuaValue::Number(f64::from(truth))),
+            Value::Bytes(bytes) | Value::Verbatim(_, bytes) => lua.create_string(bytes).map(LuaValue::String),
+            Value::Double(number) => numbers::format(number, EXACT_DIGITS).into_lua(lua),
+            Value::BigNumber(digits) => digits.into_lua(lua),
+            Value::Array(items) | Value::Set(items) => self.list(lua, items, Self::resp2),
+            Value::Map(pairs) => self.list(lua, pairs.into_iter().flat_map(<[Value; 2]>::from).collect(), Self::resp2),
+        }
+    }
+
+    fn resp3(&mut self, lua: &Lua, reply: Value) -> Result<LuaValue> {
+        let table = match reply {
+            Value::Nil | Value::NilArray => return Ok(LuaValue::Nil),
+            Value::Bool(truth) => return Ok(LuaValue::Boolean(truth)),
+            Value::Array(items) => return self.list(lua, items, Self::resp3),
+            Value::Status(_) | Value::Error(_) | Value::Integer(_) | Value::Bytes(_) => return self.resp2(lua, reply),
+            Value::Double(number) => tagged(lua, "double", number),
+            Value::BigNumber(digits) => tagged(lua, "big_number", digits),
+            Value::Verbatim(format, text) => {
+                let verbatim = tagged(lua, "format", lua.create_string(format)?)?;
+                verbatim.raw_set("string", lua.create_string(text)?)?;
+                tagged(lua, "verbatim_string", verbatim)
+            }
+            Value::Map(pairs) => tagged(lua, "map", self.map(lua, pairs)?),
+            Value::Set(items) => {
+                tagged(lua, "set", self.map(lua, items.into_iter().map(|item| (item, Value::Bool(true))))?)
+            }
+        };
+        table.map(LuaValue::Table)
+    }
+
+    fn list(
+        &mut self,
+        lua: &Lua,
+        items: Vec<Value>,
+        convert: fn(&mut Self, &Lua, Value) -> Result<LuaValue>,
+    ) -> Result<LuaValue> {
+        let table = lua.create_table_with_capacity(items.len(), 0)?;
+        for (index, item) in (1..).zip(items) {
+            self.guard.check()?;
+            table.raw_seti(index, convert(self, lua, item)?)?;
+        }
+        Ok(LuaValue::Table(table))
+    }
+
+    fn map(&mut self, lua: &Lua, pairs: impl IntoIterator<Item = (Value, Value)>) -> Result<Table> {
+        let table = lua.create_table()?;
+        for (name, value) in pairs {
+            self.guard.check()?;
+            table.raw_set(self.resp3(lua, name)?, self.resp3(lua, value)?)?;
+        }
+        Ok(table)
+    }
+}

@@ -1,0 +1,129 @@
+//! `Replies` writes the replies of one connection. It also joins the replies of a command that ran one key at a time.
+//!
+//! Invariant: each command gets one reply, in the order of the commands.
+
+use kvs_engine::Outcome;
+use kvs_protocol::ErrorCode;
+use kvs_protocol::resp::Version;
+use kvs_protocol::resp::write::{write_array, write_bulk, write_integer};
+
+use crate::encoding::{unwrap, write_failure};
+use crate::value::{Failure, Result};
+
+/// How to write the result of a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Format {
+    pub(crate) version: Version,
+    /// Whether the result is that of a plain get or set. Any other result carries an encoded reply.
+    pub(crate) is_plain: bool,
+    pub(crate) part: Part,
+}
+
+/// The share of a request in the reply to its command.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Part {
+    Whole,
+    /// The first value of an array with this length.
+    FirstElement(u32),
+    LaterElement,
+    /// 0 or 1. The sum is written after the last key.
+    Summand {
+        is_last: bool,
+    },
+}
+
+impl Format {
+    pub(crate) fn whole(version: Version) -> Self {
+        Self { version, is_plain: false, part: Part::Whole }
+    }
+
+    /// Whether [`Replies::write_value`] can write the result.
+    #[must_use]
+    pub fn is_plain_value(self) -> bool {
+        self.is_plain && self.part == Part::Whole
+    }
+
+    /// Separates the reply from the error of a command.
+    ///
+    /// # Errors
+    /// The error of the command.
+    #[inline]
+    pub fn open(self, outcome: Outcome) -> Result<Outcome> {
+        if self.is_plain { Ok(outcome) } else { unwrap(outcome).map(|reply| Outcome::Value(Some(reply))) }
+    }
+
+    /// How many values the [opened](Self::open) reply to a read lacks.
+    #[must_use]
+    pub fn misses(self, outcome: &Outcome) -> u64 {
+        let Outcome::Value(Some(reply)) = outcome else { return 1 };
+        let (mut rest, mut misses) = (if self.is_plain { &[][..] } else { &reply[..] }, 0);
+        while let Some(end) = rest.iter().position(|byte| *byte == b'\n') {
+            let (line, after) = rest.split_at(end + 1);
+            misses += u64::from(matches!(line, b"$-1\r\n" | b"_\r\n"));
+            let length =
+                line.strip_prefix(b"$").and_then(|digits| str::from_utf8(digits).ok()?.trim_end().parse().ok());
+            rest = after.get(length.map_or(0, |length: usize| length + 2)..).unwrap_or_default();
+        }
+        misses
+    }
+}
+
+/// Writes the replies of one connection.
+#[derive(Debug, Default)]
+pub struct Replies {
+    /// The number of keys that the current command has found so far.
+    sum: u64,
+    /// The first error of the current command.
+    failed: Option<Failure>,
+    /// Whether the client may not read. One error then replaces the current array, as clients expect.
+    is_refused: bool,
+}
+
+impl Replies {
+    /// Appends an [opened](Format::open) result. A part of a command may append nothing.
+    #[inline]
+    pub fn write(&mut self, format: Format, result: Result<Outcome>, out: &mut Vec<u8>) {
+        match format.part {
+            Part::Whole => {}
+            Part::Summand { is_last } => return self.add(result, is_last, out),
+            Part::FirstElement(length) => {
+                let code = result.as_ref().err().map(|failure| failure.code);
+                self.is_refused = matches!(code, Some(ErrorCode::Unauthenticated | ErrorCode::Forbidden));
+                if !self.is_refused {
+                    write_array(out, length as usize);
+                }
+            }
+            Part::LaterElement if self.is_refused => return,
+            Part::LaterElement => {}
+        }
+        match result {
+            Ok(Outcome::Value(value)) if format.is_plain => Self::write_value(format, value.as_deref(), out),
+            Ok(Outcome::Value(reply)) => out.extend_from_slice(&reply.unwrap_or_default()),
+            Ok(_) => out.extend_from_slice(b"+OK\r\n"),
+            Err(failure) => write_failure(out, &failure),
+        }
+    }
+
+    /// Appends the reply to a plain get, without owning the value.
+    #[inline]
+    pub fn write_value(format: Format, value: Option<&[u8]>, out: &mut Vec<u8>) {
+        match value {
+            Some(value) => write_bulk(out, value),
+            None => format.version.write_null(out),
+        }
+    }
+
+    fn add(&mut self, result: Result<Outcome>, is_last: bool, out: &mut Vec<u8>) {
+        match result {
+            Ok(outcome) => self.sum += u64::from(matches!(outcome, Outcome::Value(Some(reply)) if reply == b":1\r\n")),
+            Err(failure) => drop(self.failed.get_or_insert(failure)),
+        }
+        if is_last {
+            let sum = std::mem::take(&mut self.sum);
+            match self.failed.take() {
+                Some(failure) => write_failure(out, &failure),
+                None => write_integer(out, sum),
+            }
+        }
+    }
+}

@@ -1,0 +1,199 @@
+//! Defines `Row`, which holds everything that the server knows about a command, and the functions that declare rows.
+
+use kvs_protocol::names::Role;
+
+use crate::args::{Args, Keys, NO_KEY};
+use crate::draft::Draft;
+use crate::host::Host;
+use crate::label::Label;
+use crate::limits::MAX_OPTIONS;
+use crate::value::{Result, Value};
+
+/// One command.
+#[derive(Debug, Clone, Copy)]
+pub struct Row {
+    /// The name in lower case. A subcommand has a name such as `client|list`.
+    pub name: &'static str,
+    /// The number of words, including the command's name. A negative value `-n` means at least `n` words.
+    pub arity: i64,
+    /// The label of the metrics.
+    pub label: Label,
+    pub(crate) access: Access,
+    pub(crate) keys: Keys,
+    pub(crate) run: Run,
+    /// A description in one sentence.
+    pub(crate) summary: &'static str,
+    pub(crate) subcommands: &'static [Row],
+    /// Whether the reply can contain the values of the keys. The server reserves memory for them first.
+    pub(crate) returns_values: bool,
+    /// Whether the command is the same as one command for each of its keys.
+    pub(crate) is_per_key: bool,
+    pub(crate) pace: Pace,
+    pub(crate) control: Option<Control>,
+}
+
+/// Who may send a command, and whether it changes keys.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Access {
+    /// `None` if the command needs no authentication.
+    role: Option<Role>,
+    is_write: bool,
+    label: Label,
+    /// The properties for `COMMAND`, with the names that Redis uses.
+    pub(crate) flags: &'static [&'static str],
+}
+
+const fn access(role: Option<Role>, is_write: bool, label: Label, flags: &'static [&'static str]) -> Access {
+    Access { role, is_write, label, flags }
+}
+
+/// Reads keys.
+pub(crate) const READ: Access = access(Some(Role::Read), false, Label::Read, &["readonly"]);
+/// Changes keys, and may need more space.
+pub(crate) const WRITE: Access = access(Some(Role::Write), true, Label::Write, &["write", "denyoom"]);
+/// Removes keys, or changes them without adding data.
+pub(crate) const REMOVE: Access = access(Some(Role::Write), true, Label::Write, &["write"]);
+/// Runs a script.
+pub(crate) const SCRIPT: Access = access(Some(Role::Write), true, Label::Transaction, &["noscript", "movablekeys"]);
+/// Runs a script that changes no key.
+pub(crate) const READ_SCRIPT: Access =
+    access(Some(Role::Read), false, Label::Transaction, &["readonly", "noscript", "movablekeys"]);
+/// Reads the state of the server.
+pub(crate) const INSPECT: Access = access(Some(Role::Read), false, Label::Info, &["noscript", "loading", "stale"]);
+/// Changes the state of the server, but no key.
+pub(crate) const MANAGE: Access = access(Some(Role::Write), false, Label::Info, &["noscript", "loading", "stale"]);
+/// Concerns only the connection, and needs no authentication.
+pub(crate) const OPEN: Access = access(None, false, Label::Ping, &["loading", "stale", "fast", "no_auth"]);
+
+/// The function of a command.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Run {
+    /// Accesses keys atomically.
+    Draft(fn(&mut Draft, Args) -> Result<Value>),
+    /// Accesses the connection or the server. Scripts can't call it.
+    Host(fn(&dyn Host, Args) -> Result<Value>),
+    /// Needs only its arguments.
+    Pure(fn(Args) -> Result<Value>),
+    /// Describes the commands of the table, which are grouped as in Redis.
+    Table(fn(&[(&'static str, &'static [Row])], Args) -> Result<Value>),
+    /// Lists the subcommands.
+    Help,
+}
+
+/// How long a command may block its thread.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Pace {
+    Fast,
+    /// The command waits for the leader of a replicated store.
+    NeedsLeader,
+    /// The command may visit all keys, so a transaction can't contain it.
+    AllKeys,
+    /// Like `AllKeys`, but the command is slow only with this one argument.
+    AllKeysWith(&'static str),
+}
+
+/// How a command changes the way in which the connection's later commands are read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Control {
+    Multi,
+    Exec,
+    Discard,
+    Watch,
+    Select,
+    Auth,
+    Hello,
+    Reset,
+    Quit,
+}
+
+/// Declares a command about keys.
+pub(crate) const fn row(
+    name: &'static str,
+    arity: i64,
+    access: Access,
+    keys: Keys,
+    run: fn(&mut Draft, Args) -> Result<Value>,
+    summary: &'static str,
+) -> Row {
+    Row { keys, ..Row::new(name, arity, access, Run::Draft(run), summary) }
+}
+
+/// Declares a command about the connection, the server or all keys.
+pub(crate) const fn host_row(
+    name: &'static str,
+    arity: i64,
+    access: Access,
+    run: fn(&dyn Host, Args) -> Result<Value>,
+    summary: &'static str,
+) -> Row {
+    Row::new(name, arity, access, Run::Host(run), summary)
+}
+
+/// Declares a command that consists of subcommands. It gets the subcommand `HELP`.
+pub(crate) const fn parent_row(name: &'static str, subcommands: &'static [Row], summary: &'static str) -> Row {
+    Row { subcommands, ..Row::new(name, -2, OPEN, Run::Help, summary) }
+}
+
+impl Row {
+    pub(crate) const fn new(name: &'static str, arity: i64, access: Access, run: Run, summary: &'static str) -> Self {
+        Self {
+            name,
+            arity,
+            label: access.label,
+            access,
+            keys: NO_KEY,
+            run,
+            summary,
+            subcommands: &[],
+            returns_values: false,
+            is_per_key: false,
+            pace: Pace::Fast,
+            control: None,
+        }
+    }
+
+    /// Counts the command under another label than `read` or `write`.
+    pub(crate) const fn label(self, label: Label) -> Self {
+        Self { label, ..self }
+    }
+
+    pub(crate) const fn returns_values(self) -> Self {
+        Self { returns_values: true, ..self }
+    }
+
+    pub(crate) const fn per_key(self) -> Self {
+        Self { is_per_key: true, ..self }
+    }
+
+    pub(crate) const fn pace(self, pace: Pace) -> Self {
+        Self { pace, ..self }
+    }
+
+    pub(crate) const fn control(self, control: Control) -> Self {
+        Self { control: Some(control), ..self }
+    }
+
+    /// The role that the command needs; `None` if it needs no authentication.
+    #[must_use]
+    pub const fn role(&self) -> Option<Role> {
+        self.access.role
+    }
+
+    /// Whether the command may change keys.
+    #[must_use]
+    pub const fn is_write(&self) -> bool {
+        self.access.is_write
+    }
+
+    /// Whether the command accepts this number of words, including its name.
+    pub(crate) fn accepts(&self, words: usize) -> bool {
+        let Ok(least) = usize::try_from(self.arity.unsigned_abs()) else { return false };
+        let is_unbounded = self.keys.last < 0 || self.keys.are_computed || matches!(self.run, Run::Draft(_));
+        words == least || self.arity < 0 && words > least && (is_unbounded || words <= MAX_OPTIONS)
+    }
+
+    /// The name of a subcommand without its command.
+    pub(crate) fn own_name(&self) -> &'static str {
+        self.name.rsplit('|').next().unwrap_or(self.name)
+    }
+}

@@ -1,0 +1,204 @@
+//! `Session` turns the words of a connection's commands into requests. It holds the state that decides how a command is
+//! read: the selected database and the open transaction.
+//!
+//! Invariants:
+//! * this state changes when a command is read, not when it runs. So a request that the server refuses, for example
+//!   under overload, can't move later commands out of their database or their transaction;
+//! * after a refused `SELECT`, no command accesses keys until a `SELECT` succeeds. Some clients ignore that error, and
+//!   would go on in the wrong database.
+
+mod parts;
+mod queue;
+mod request;
+
+use std::sync::Arc;
+
+use kvs_engine::database::{split, stored_key};
+use kvs_protocol::Verb;
+use kvs_protocol::resp::Words;
+
+pub use request::{Accepted, Request};
+
+use crate::args::{Args, NO_KEY};
+use crate::clients::Client;
+use crate::command::Command;
+use crate::replies::Format;
+use crate::row::{Control, Pace, Row};
+use crate::table::{self, Refusal, scripts};
+use crate::value::Failure;
+use parts::Parts;
+use queue::Queue;
+
+/// Reads the commands of one connection.
+#[derive(Debug)]
+pub struct Session {
+    client: Arc<Client>,
+    /// The selected database; `None` after a refused `SELECT`.
+    database: Option<u8>,
+    /// The commands after `MULTI`; `None` outside a transaction.
+    transaction: Option<Queue>,
+    /// Whether the client has sent `WATCH` since its last transaction.
+    is_watching: bool,
+    /// The rest of a command that runs one key at a time.
+    parts: Option<Parts>,
+}
+
+impl Session {
+    /// The session of a new connection.
+    #[must_use]
+    pub fn new(client: Arc<Client>) -> Self {
+        Self { client, database: Some(0), transaction: None, is_watching: false, parts: None }
+    }
+
+    /// Reads a command. Returns `None` if it has no words. `limit_bytes` is the maximum size of a command, and
+    /// `value_bytes` returns an upper bound for the size of the value of a stored key.
+    ///
+    /// Call [`next_part`](Self::next_part) until it returns `None`, before the next command.
+    #[inline]
+    pub fn accept(
+        &mut self,
+        words: Words,
+        limit_bytes: usize,
+        value_bytes: &dyn Fn(&[u8]) -> usize,
+    ) -> Option<Accepted> {
+        if let Some(verb) = self.plain_verb(words.clone()) {
+            return Some(Accepted::new(Request::Verb(verb, 0), Format { is_plain: true, ..self.format() }));
+        }
+        let command_bytes = words.command_bytes();
+        let words: Vec<&[u8]> = words.collect();
+        let name = words.first()?;
+        let is_secret = name.eq_ignore_ascii_case(b"auth") || name.eq_ignore_ascii_case(b"hello");
+        let accepted = match table::find(&words).and_then(|row| self.read(row, &words, command_bytes, limit_bytes)) {
+            Ok(Request::Command(command)) if parts::is_too_large(&command, value_bytes) => {
+                self.parts = Some(Parts::of(command));
+                return self.next_part();
+            }
+            Ok(request) => Accepted::new(request, self.format()),
+            Err(refusal) => {
+                if name.eq_ignore_ascii_case(b"select") {
+                    self.database = None;
+                }
+                self.refuse_with(refusal)
+            }
+        };
+        Some(Accepted { is_secret, ..accepted })
+    }
+
+    /// The request for the next key of a command that runs one key at a time.
+    pub fn next_part(&mut self) -> Option<Accepted> {
+        let format = self.format();
+        let parts = self.parts.as_mut()?;
+        let accepted = parts.next(format);
+        self.parts.take_if(|parts| parts.is_complete());
+        Some(accepted)
+    }
+
+    /// Whether [`next_part`](Self::next_part) has a request.
+    #[must_use]
+    pub fn has_parts(&self) -> bool {
+        self.parts.is_some()
+    }
+
+    /// Refuses an inline command with unbalanced quotes.
+    pub fn refuse_quotes(&mut self) -> Accepted {
+        self.refuse_with(Failure::invalid("Protocol error: unbalanced quotes in request").into())
+    }
+
+    /// The format of a reply to the current command.
+    #[must_use]
+    pub fn format(&self) -> Format {
+        Format::whole(self.client.version())
+    }
+
+    /// The memory of the commands that the session holds, in bytes.
+    #[must_use]
+    pub fn held_bytes(&self) -> usize {
+        self.transaction.as_ref().map_or(0, Queue::bytes) + self.parts.as_ref().map_or(0, Parts::bytes)
+    }
+
+    /// Drops the queued commands of an open transaction, to free their memory. `EXEC` will run nothing.
+    pub fn abandon_transaction(&mut self) {
+        self.transaction.iter_mut().for_each(Queue::abandon);
+    }
+
+    /// GET, and SET without options. They skip the table and the draft, which would cost a tenth of their time.
+    #[inline]
+    fn plain_verb(&self, mut words: Words) -> Option<Verb> {
+        let database = self.database.filter(|_| self.transaction.is_none())?;
+        let (count, name) = (words.left(), words.next()?);
+        let is_get = count == 2 && name.eq_ignore_ascii_case(b"get");
+        if !(is_get || count == 3 && name.eq_ignore_ascii_case(b"set")) {
+            return None;
+        }
+        let key = stored_key(database, words.next().filter(|key| split(key).0 == 0)?).into_owned();
+        Some(if is_get { Verb::Get { key } } else { Verb::Set { key, value: words.next()?.to_vec() } })
+    }
+
+    fn read(
+        &mut self,
+        row: &'static Row,
+        words: &[&[u8]],
+        bytes: usize,
+        limit_bytes: usize,
+    ) -> Result<Request, Refusal> {
+        let row = scripts::replacement(row, words).unwrap_or(row);
+        let selected = self.transaction.as_ref().and_then(Queue::selected).or(self.database);
+        let command = Command::new(row, selected.unwrap_or(0), words);
+        let accesses_keys = command.needs_draft() || matches!(row.pace, Pace::AllKeys | Pace::NeedsLeader);
+        if selected.is_none() && accesses_keys {
+            return Err(Failure::invalid("the last SELECT was refused; select a database from 0 to 15").into());
+        }
+        let database = || Args::new(row.name, NO_KEY, 0, words).database_number();
+        match (row.control, &mut self.transaction) {
+            (Some(Control::Multi), None) => self.transaction = Some(Queue::default()),
+            (Some(Control::Multi), Some(_)) => return Ok(Request::refused("MULTI calls can not be nested")),
+            (Some(Control::Watch), Some(_)) => return Ok(Request::refused("WATCH inside MULTI is not allowed")),
+            (Some(Control::Watch), None) => self.is_watching = true,
+            (Some(Control::Exec), None) => return Ok(Request::refused("EXEC without MULTI")),
+            (Some(Control::Discard), None) => return Ok(Request::refused("DISCARD without MULTI")),
+            (Some(Control::Exec), Some(_)) => return Ok(self.exec(command)),
+            (Some(Control::Discard), Some(_)) => (self.transaction, self.is_watching) = (None, false),
+            (Some(Control::Reset), _) => {
+                (self.transaction, self.is_watching) = (None, false);
+                self.select(0);
+            }
+            (Some(Control::Select), None) => self.select(database()?),
+            // Whether this SELECT takes effect would be known only after the connection's later commands were read.
+            (Some(Control::Select), Some(_)) if self.is_watching => {
+                return Err(Failure::invalid("SELECT is not allowed inside a transaction with WATCH").into());
+            }
+            (Some(Control::Hello), Some(_)) => {
+                return Err(Failure::invalid("HELLO is not allowed inside a transaction").into());
+            }
+            (Some(Control::Select), Some(queue)) => {
+                queue.select(database()?);
+                return queue.push(command, bytes, limit_bytes);
+            }
+            (None, Some(queue)) => return queue.push(command, bytes, limit_bytes),
+            (None, None) => self.is_watching &= row.name != "unwatch",
+            (Some(Control::Auth | Control::Hello | Control::Quit), _) => {}
+        }
+        Ok(Request::Command(command))
+    }
+
+    /// Ends the transaction. If it was aborted, the function of `command` replies with the error.
+    fn exec(&mut self, command: Command) -> Request {
+        self.is_watching = false;
+        let Some((commands, selected)) = self.transaction.take().and_then(Queue::finish) else {
+            return Request::Command(command);
+        };
+        selected.into_iter().for_each(|database| self.select(database));
+        Request::Transaction(commands)
+    }
+
+    fn select(&mut self, database: u8) {
+        self.database = Some(database);
+        self.client.set_database(database);
+    }
+
+    /// Refuses a command, which also aborts an open transaction.
+    fn refuse_with(&mut self, Refusal { failure, unsupported }: Refusal) -> Accepted {
+        self.abandon_transaction();
+        Accepted { unsupported, ..Accepted::new(Request::Refused(failure), self.format()) }
+    }
+}

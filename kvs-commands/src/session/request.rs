@@ -1,0 +1,171 @@
+//! Defines `Request`, the work for one response, and tells the server how to schedule and count it.
+
+use std::borrow::Cow;
+
+use kvs_protocol::Verb;
+use kvs_protocol::names::Role;
+
+use crate::command::Command;
+use crate::host::Host;
+use crate::json::row_of;
+use crate::label::Label;
+use crate::replies::Format;
+use crate::row::{Control, Pace};
+use crate::value::{Failure, Result, Value};
+
+/// A request of either protocol.
+#[derive(Debug)]
+pub enum Request {
+    /// A request in JSON, or a plain GET or SET. Its keys are stored keys. The number is the database of a request
+    /// about all keys.
+    Verb(Verb, u8),
+    /// Any other command.
+    Command(Command),
+    /// `EXEC`, with the commands of its transaction.
+    Transaction(Vec<Command>),
+    /// A command that was added to a transaction.
+    Queued,
+    /// A command that gets this error.
+    Refused(Failure),
+}
+
+/// The result of reading a command.
+#[derive(Debug)]
+pub struct Accepted {
+    /// What to run.
+    pub request: Request,
+    /// How to write the result.
+    pub format: Format,
+    /// Whether the command may contain a token, so that its bytes must be overwritten.
+    pub is_secret: bool,
+    /// The name of the command, if Redis has it and this server does not.
+    pub unsupported: Option<&'static str>,
+}
+
+impl Accepted {
+    pub(super) fn new(request: Request, format: Format) -> Self {
+        Self { request, format, is_secret: false, unsupported: None }
+    }
+}
+
+impl Request {
+    /// An error that does not abort an open transaction.
+    pub(super) fn refused(message: &str) -> Self {
+        Self::Refused(Failure::invalid(message))
+    }
+
+    /// The label of the metrics, and the number of requests that they count: one for each key of MGET, EXISTS and DEL.
+    #[inline]
+    #[must_use]
+    pub fn label(&self) -> (Label, u32) {
+        match self {
+            Self::Verb(verb, _) => (row_of(verb).label, 1),
+            Self::Command(command) if command.row.is_per_key => {
+                (command.row.label, command.keys().len().try_into().unwrap_or(u32::MAX))
+            }
+            Self::Command(command) => (command.accounted_as().label, 1),
+            Self::Transaction(_) => (Label::Transaction, 1),
+            Self::Queued => (Label::Ping, 1),
+            Self::Refused(_) => (Label::Invalid, 1),
+        }
+    }
+
+    /// The role that the request needs; `None` if it needs no authentication.
+    #[inline]
+    #[must_use]
+    pub fn role(&self) -> Option<Role> {
+        match self {
+            Self::Verb(verb, _) => row_of(verb).role(),
+            Self::Command(command) => command.row.role(),
+            Self::Transaction(commands) => {
+                commands.iter().filter_map(|command| command.row.role()).max_by_key(|role| *role == Role::Write)
+            }
+            Self::Queued | Self::Refused(_) => None,
+        }
+    }
+
+    /// Whether the request may change keys.
+    #[inline]
+    #[must_use]
+    pub fn is_write(&self) -> bool {
+        match self {
+            Self::Verb(verb, _) => row_of(verb).is_write(),
+            Self::Command(command) => command.row.is_write(),
+            Self::Transaction(commands) => commands.iter().any(|command| command.row.is_write()),
+            Self::Queued | Self::Refused(_) => false,
+        }
+    }
+
+    /// Whether the request may block its thread for long: it visits all keys, or waits for the leader.
+    #[inline]
+    #[must_use]
+    pub fn is_slow(&self, is_replicated: bool) -> bool {
+        match self {
+            Self::Verb(verb, _) => row_of(verb).pace == Pace::AllKeys,
+            Self::Command(command) => command.is_slow(is_replicated),
+            Self::Transaction(_) | Self::Queued | Self::Refused(_) => false,
+        }
+    }
+
+    /// Whether the connection may read the next request only after this one has its response. A backup runs on a thread
+    /// of its own, and the commands `HELLO` and `RESET` change the format of later replies.
+    #[inline]
+    #[must_use]
+    pub fn is_barrier(&self) -> bool {
+        matches!(self, Self::Verb(Verb::Backup, _)) || matches!(self.control(), Some(Control::Hello | Control::Reset))
+    }
+
+    /// Whether the connection must be closed after the response.
+    #[must_use]
+    pub fn is_last(&self) -> bool {
+        self.control() == Some(Control::Quit)
+    }
+
+    /// Whether the request has already changed the session, so that refusing it would mislead the client.
+    #[must_use]
+    pub fn has_taken_effect(&self) -> bool {
+        let controls = [Control::Multi, Control::Discard, Control::Select, Control::Reset];
+        matches!(self, Self::Queued | Self::Refused(_)) || self.control().is_some_and(|it| controls.contains(&it))
+    }
+
+    /// A stored key that the request will access, for prefetching.
+    #[inline]
+    #[must_use]
+    pub fn first_key(&self) -> Option<&[u8]> {
+        match self {
+            Self::Verb(Verb::Get { key } | Verb::Exists { key } | Verb::Length { key } | Verb::Take { key }, _)
+            | Self::Verb(Verb::Remove { key } | Verb::Set { key, .. } | Verb::SetIf { key, .. }, _) => Some(key),
+            Self::Verb(Verb::Update(update), _) => Some(&update.key),
+            Self::Command(command) if let Some(Cow::Borrowed(key)) = command.keys().next() => Some(key),
+            _ => None,
+        }
+    }
+
+    /// Answers a command that needs no draft.
+    ///
+    /// # Errors
+    /// The error for the client.
+    pub fn run(self, host: &dyn Host) -> Result<Value> {
+        match self {
+            Self::Command(command) => command.run(host),
+            Self::Queued => Ok(Value::status("QUEUED")),
+            Self::Refused(failure) => Err(failure),
+            Self::Verb(..) | Self::Transaction(_) => unreachable!("the engine runs this request"),
+        }
+    }
+
+    /// The memory of the words of a command or a transaction, in bytes.
+    #[must_use]
+    pub fn command_bytes(&self) -> usize {
+        match self {
+            Self::Command(command) => command.held_bytes(),
+            Self::Transaction(commands) => commands.iter().map(|it| size_of::<Command>() + it.held_bytes()).sum(),
+            Self::Refused(failure) => failure.text.len(),
+            Self::Verb(..) | Self::Queued => 0,
+        }
+    }
+
+    fn control(&self) -> Option<Control> {
+        if let Self::Command(command) = self { command.row.control } else { None }
+    }
+}

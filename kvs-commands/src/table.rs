@@ -1,0 +1,132 @@
+//! Holds the table of all commands, and finds the row for the words of a command. Each file of `table/` has a family
+//! of commands, with their rows at the top.
+
+mod all_keys;
+mod bit_fields;
+mod bits;
+mod connection;
+mod expiry;
+mod info;
+mod introspection;
+mod keys;
+mod numbers;
+mod range;
+pub(crate) mod scripts;
+mod server;
+mod strings;
+mod time;
+mod transactions;
+mod unsupported;
+
+use std::sync::LazyLock;
+
+use kvs_protocol::ErrorCode;
+
+use crate::args::{QUOTED_BYTES, quoted};
+use crate::row::Row;
+use crate::value::Failure;
+
+/// The families, each with its group in Redis.
+pub(crate) const FAMILIES: &[(&str, &[Row])] = &[
+    ("string", strings::ROWS),
+    ("string", numbers::ROWS),
+    ("bitmap", bits::ROWS),
+    ("bitmap", bit_fields::ROWS),
+    ("generic", keys::ROWS),
+    ("generic", expiry::ROWS),
+    ("generic", all_keys::ROWS),
+    ("transactions", transactions::ROWS),
+    ("scripting", scripts::ROWS),
+    ("connection", connection::ROWS),
+    ("server", info::ROWS),
+    ("server", introspection::ROWS),
+    ("server", server::ROWS),
+];
+
+/// No name of a command is longer, in bytes.
+const MAX_NAME_BYTES: usize = 24;
+
+/// The rows, sorted by name.
+static SORTED: LazyLock<Vec<&Row>> = LazyLock::new(|| {
+    let mut sorted: Vec<&Row> = rows().collect();
+    sorted.sort_by_key(|row| row.name);
+    sorted
+});
+
+/// Why the words are not a command of the table.
+#[derive(Debug)]
+pub(crate) struct Refusal {
+    pub(crate) failure: Failure,
+    /// The name of the command, if Redis has it and this server does not.
+    pub(crate) unsupported: Option<&'static str>,
+}
+
+impl From<Failure> for Refusal {
+    fn from(failure: Failure) -> Self {
+        Self { failure, unsupported: None }
+    }
+}
+
+/// All commands, without their subcommands.
+pub fn rows() -> impl Iterator<Item = &'static Row> {
+    FAMILIES.iter().flat_map(|(_, rows)| *rows)
+}
+
+/// The row with this name, at compile time.
+pub(crate) const fn named(name: &str) -> &'static Row {
+    let (mut family, mut row) = (0, 0);
+    loop {
+        let rows = FAMILIES[family].1;
+        if row == rows.len() {
+            (family, row) = (family + 1, 0);
+        } else if rows[row].name.as_bytes().eq_ignore_ascii_case(name.as_bytes()) {
+            return &rows[row];
+        } else {
+            row += 1;
+        }
+    }
+}
+
+/// Finds the row of a command, and checks its number of words. There must be at least one word.
+pub(crate) fn find(words: &[&[u8]]) -> Result<&'static Row, Refusal> {
+    let mut row = by_name(words[0]).ok_or_else(|| unknown(words))?;
+    if let (false, Some(name)) = (row.subcommands.is_empty(), words.get(1)) {
+        match row.subcommands.iter().find(|row| name.eq_ignore_ascii_case(row.own_name().as_bytes())) {
+            Some(subcommand) => row = subcommand,
+            None if words.len() == 2 && name.eq_ignore_ascii_case(b"help") => {}
+            None => return Err(unknown_subcommand(row, name)),
+        }
+    }
+    if row.accepts(words.len()) { Ok(row) } else { Err(Failure::wrong_count(row.name).into()) }
+}
+
+fn by_name(name: &[u8]) -> Option<&'static Row> {
+    let mut lower = [0; MAX_NAME_BYTES];
+    let lower = lower.get_mut(..name.len())?;
+    lower.copy_from_slice(name);
+    lower.make_ascii_lowercase();
+    SORTED.binary_search_by(|row| row.name.as_bytes().cmp(lower)).ok().map(|found| SORTED[found])
+}
+
+/// The error for an unknown command, in the wording of Redis. It quotes the beginning of the command, and suggests an
+/// alternative if there is one.
+fn unknown(words: &[&[u8]]) -> Refusal {
+    let mut text = format!("ERR unknown command '{}', with args beginning with:", quoted(words[0]));
+    for word in &words[1..] {
+        if text.len() > 2 * QUOTED_BYTES {
+            break;
+        }
+        text += &format!(" '{}'", quoted(word));
+    }
+    let (unsupported, advice) = unsupported::find(words[0]).unzip();
+    text.extend(advice.map(|advice| format!("; {advice}")));
+    Refusal { failure: Failure { code: ErrorCode::UnknownVerb, text }, unsupported }
+}
+
+fn unknown_subcommand(parent: &Row, name: &[u8]) -> Refusal {
+    let (name, command) = (quoted(name), parent.name);
+    let mut text = format!("ERR unknown subcommand '{name}'. Try {} HELP.", command.to_ascii_uppercase());
+    let (unsupported, advice) = unsupported::find_subcommand(&format!("{command} {name}")).unzip();
+    text.extend(advice.map(|advice| format!(" {advice}")));
+    Refusal { failure: Failure::new(text), unsupported }
+}

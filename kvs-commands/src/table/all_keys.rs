@@ -1,0 +1,103 @@
+//! Implements the commands that may visit every key of a database. They are not atomic, and other clients are served
+//! meanwhile.
+
+use std::hash::{BuildHasher as _, RandomState};
+
+use kvs_protocol::limits::MAX_PAGE_ENTRIES;
+use kvs_protocol::resp::Pattern;
+
+use crate::args::Args;
+use crate::host::Host;
+use crate::label::Label::{Clear, Count, Scan};
+use crate::limits::KEYS_BYTES;
+use crate::row::Pace::AllKeys;
+use crate::row::{READ, REMOVE, Row, host_row};
+use crate::value::{Failure, OK, Result, Value};
+
+#[rustfmt::skip]
+pub(super) const ROWS: &[Row] = &[
+    host_row("scan", -2, READ, scan, "Returns a page of the keys.").label(Scan).pace(AllKeys),
+    host_row("keys", 2, READ, keys, "Returns all keys that match a pattern.").label(Scan).pace(AllKeys),
+    host_row("randomkey", 1, READ, randomkey, "Returns a key.").label(Scan).pace(AllKeys),
+    host_row("dbsize", 1, READ, dbsize, "Returns the number of keys.").label(Count).pace(AllKeys),
+    host_row("flushdb", -1, REMOVE, flushdb, "Removes every key of the database.").label(Clear).pace(AllKeys),
+    host_row("flushall", -1, REMOVE, flushall, "Removes every key of all databases.").label(Clear).pace(AllKeys),
+];
+
+/// Default number of keys in a page of SCAN, as in Redis.
+const DEFAULT_COUNT: usize = 10;
+
+/// `SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]`.
+fn scan(host: &dyn Host, mut args: Args) -> Result<Value> {
+    let digits = str::from_utf8(args.word()).ok().filter(|text| text.bytes().all(|byte| byte.is_ascii_digit()));
+    let cursor = digits.and_then(|digits| digits.parse().ok()).ok_or_else(|| Failure::invalid("invalid cursor"))?;
+    let (mut pattern, mut count, mut wants_strings) = (everything(), DEFAULT_COUNT, true);
+    while let Some(option) = args.option() {
+        match &option[..] {
+            "match" => pattern = args.pattern()?,
+            "count" => {
+                count = usize::try_from(args.integer()?).ok().filter(|count| *count > 0).ok_or_else(Failure::syntax)?
+            }
+            "type" => wants_strings = args.value()?.eq_ignore_ascii_case(b"string"),
+            _ => return Err(Failure::syntax()),
+        }
+    }
+    let (mut keys, next) = host.scan(args.database, &pattern.prefix(), cursor, count.min(MAX_PAGE_ENTRIES as usize))?;
+    let matcher = pattern.matcher();
+    keys.retain(|key| wants_strings && matcher.matches(key));
+    Ok(Value::Array(vec![Value::bytes(next.to_string()), Value::strings(keys)]))
+}
+
+/// `KEYS pattern`.
+fn keys(host: &dyn Host, mut args: Args) -> Result<Value> {
+    let (mut keys, mut reply_bytes) = (Vec::new(), 0);
+    host.visit_keys(args.database, &args.pattern()?, &mut |key| {
+        reply_bytes += format!("${}\r\n\r\n", key.len()).len() + key.len();
+        keys.push(Value::Bytes(key));
+        reply_bytes <= KEYS_BYTES
+    })?;
+    if reply_bytes > KEYS_BYTES {
+        return Err(Failure::too_large(format_args!("the matching keys take more than {KEYS_BYTES} bytes; use SCAN")));
+    }
+    Ok(Value::Array(keys))
+}
+
+/// `RANDOMKEY`: one of the first keys of a scan.
+fn randomkey(host: &dyn Host, args: Args) -> Result<Value> {
+    let mut page = host.scan(args.database, b"", 0, DEFAULT_COUNT)?;
+    while page.0.is_empty() && page.1 != 0 {
+        page = host.scan(args.database, b"", page.1, DEFAULT_COUNT)?;
+    }
+    let random = RandomState::new();
+    Ok(Value::bytes_or_nil(page.0.into_iter().min_by_key(|key| random.hash_one(key))))
+}
+
+/// `DBSIZE`.
+fn dbsize(host: &dyn Host, args: Args) -> Result<Value> {
+    Ok(Value::count(host.count(args.database)?))
+}
+
+/// `FLUSHDB [ASYNC | SYNC]`.
+fn flushdb(host: &dyn Host, mut args: Args) -> Result<Value> {
+    skip_mode(&mut args)?;
+    host.clear(args.database, &everything())?;
+    Ok(OK)
+}
+
+/// `FLUSHALL [ASYNC | SYNC]`.
+fn flushall(host: &dyn Host, mut args: Args) -> Result<Value> {
+    skip_mode(&mut args)?;
+    host.clear_all()?;
+    Ok(OK)
+}
+
+fn skip_mode(args: &mut Args) -> Result<()> {
+    match args.option().as_deref() {
+        None | Some("sync" | "async") => args.end(),
+        Some(_) => Err(Failure::syntax()),
+    }
+}
+
+fn everything() -> Pattern {
+    Pattern::new(b"*").expect("the pattern is short")
+}

@@ -1,0 +1,127 @@
+//! Implements the commands that treat a string as an array of bits. Bit 0 is the highest bit of the first byte.
+
+use std::ops::Range;
+
+use kvs_engine::Held;
+
+use super::range::{bit_at, bit_offset, clamped, set_bit};
+use crate::args::{Args, Keys, ONE_KEY, integer};
+use crate::draft::Draft;
+use crate::row::{READ, Row, WRITE, row};
+use crate::value::{Failure, Result, Value};
+
+pub(super) const ROWS: &[Row] = &[
+    row("getbit", 3, READ, ONE_KEY, getbit, "Returns one bit of a value."),
+    row("setbit", 4, WRITE, ONE_KEY, setbit, "Sets one bit of a value; returns the old bit."),
+    row("bitcount", -2, READ, ONE_KEY, bitcount, "Counts the bits that are set."),
+    row("bitpos", -3, READ, ONE_KEY, bitpos, "Finds the first bit that is set, or clear."),
+    row("bitop", -4, WRITE, Keys::at(2, -1, 1), bitop, "Combines the bits of values, and stores the result."),
+];
+
+/// `GETBIT key offset`.
+fn getbit(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let (key, offset) = (args.key(), bit_offset(args.word(), 1)?);
+    Ok(Value::flag(bit_at(&draft.value(&key)?.unwrap_or_default(), offset)))
+}
+
+/// `SETBIT key offset 0 | 1`.
+fn setbit(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let (key, offset) = (args.key(), bit_offset(args.word(), 1)?);
+    let Ok(bit @ (0 | 1)) = args.integer() else {
+        return Err(Failure::invalid("bit is not an integer or out of range"));
+    };
+    let mut held = draft.padded_string(&key, offset / 8 + 1)?;
+    let old = bit_at(&held.value, offset);
+    set_bit(&mut held.value, offset, bit == 1);
+    draft.put(&key, held).map(|()| Value::flag(old))
+}
+
+/// `BITCOUNT key [first last [BYTE | BIT]]`.
+fn bitcount(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let Some(value) = draft.value(&args.key())? else { return Ok(Value::Integer(0)) };
+    let bits = match args.rest() {
+        [] => 0..8 * value.len(),
+        [first, last] | [first, last, _] => match (integer(first)?, integer(last)?) {
+            (first @ ..0, last @ ..0) if first > last => 0..0,
+            (first, last) => bit_range(first, last, args.rest().get(2), value.len())?,
+        },
+        _ => return Err(Failure::syntax()),
+    };
+    Ok(Value::count(masked_bytes(&value, bits).map(|(_, byte, mask)| (byte & mask).count_ones()).sum::<u32>()))
+}
+
+/// `BITPOS key 0 | 1 [first [last [BYTE | BIT]]]`.
+fn bitpos(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let key = args.key();
+    let bit @ (0 | 1) = args.integer()? else { return Err(Failure::invalid("The bit argument must be 1 or 0.")) };
+    let Some(value) = draft.value(&key)? else { return Ok(Value::Integer(-bit)) };
+    let bits = match args.rest() {
+        [] => 0..8 * value.len(),
+        [first] => bit_range(integer(first)?, -1, None, value.len())?,
+        [first, last] => bit_range(integer(first)?, integer(last)?, None, value.len())?,
+        [first, last, unit] => {
+            let first = integer(first)?;
+            is_in_bits(Some(unit))?;
+            bit_range(first, integer(last)?, Some(unit), value.len())?
+        }
+        _ => return Err(Failure::syntax()),
+    };
+    let found = masked_bytes(&value, bits.clone()).find_map(|(position, byte, mask)| {
+        let wanted = if bit == 1 { byte } else { !byte } & mask;
+        (wanted != 0).then(|| 8 * position + wanted.leading_zeros() as usize)
+    });
+    // Without a last position, the value counts as padded with zeros.
+    let padding = (bit == 0 && args.rest().len() < 2 && !bits.is_empty()).then_some(bits.end);
+    Ok(found.or(padding).map_or(Value::Integer(-1), Value::count))
+}
+
+/// `BITOP AND | OR | XOR | NOT destination key [key ...]`.
+fn bitop(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let (operation, destination) = (args.option().unwrap_or_default(), args.key());
+    let combine: fn(u8, u8) -> u8 = match (&operation[..], args.rest().len()) {
+        ("and", _) => |one, other| one & other,
+        ("or", _) => |one, other| one | other,
+        ("xor", _) | ("not", 1) => |one, other| one ^ other,
+        ("not", _) => return Err(Failure::invalid("BITOP NOT must be called with a single source key.")),
+        _ => return Err(Failure::syntax()),
+    };
+    let mut result = draft.value(&args.key())?.unwrap_or_default();
+    for key in args.keys() {
+        let value = draft.value(&key)?.unwrap_or_default();
+        result.resize(result.len().max(value.len()), 0);
+        let padded = value.into_iter().chain(std::iter::repeat(0));
+        result.iter_mut().zip(padded).for_each(|(byte, other)| *byte = combine(*byte, other));
+    }
+    if operation == "not" {
+        result.iter_mut().for_each(|byte| *byte = !*byte);
+    }
+    match result.len() {
+        0 => draft.remove(&destination).map(|_| Value::Integer(0)),
+        length => draft.put(&destination, Held::new(result, None)).map(|()| Value::count(length)),
+    }
+}
+
+/// The bits from `first` to `last` of a value with `length` bytes. `unit` is the argument `BYTE` or `BIT`.
+fn bit_range(first: i64, last: i64, unit: Option<&&[u8]>, length: usize) -> Result<Range<usize>> {
+    if is_in_bits(unit)? {
+        return Ok(clamped(first, last, 8 * length));
+    }
+    let bytes = clamped(first, last, length);
+    Ok(8 * bytes.start..8 * bytes.end)
+}
+
+fn is_in_bits(unit: Option<&&[u8]>) -> Result<bool> {
+    match unit {
+        Some(unit) if unit.eq_ignore_ascii_case(b"bit") => Ok(true),
+        Some(unit) if !unit.eq_ignore_ascii_case(b"byte") => Err(Failure::syntax()),
+        _ => Ok(false),
+    }
+}
+
+/// The bytes that contain a range of bits. Each comes with its position, and with the mask of the bits in the range.
+fn masked_bytes(value: &[u8], bits: Range<usize>) -> impl Iterator<Item = (usize, u8, u8)> {
+    (bits.start / 8..bits.end.div_ceil(8)).map(move |position| {
+        let (before, after) = (bits.start.saturating_sub(8 * position), (8 * position + 8).saturating_sub(bits.end));
+        (position, value[position], (u8::MAX >> before) & (u8::MAX << after))
+    })
+}

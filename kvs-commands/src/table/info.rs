@@ -1,0 +1,44 @@
+//! Implements `INFO`, which formats the sections of the server as text.
+
+use kvs_engine::database::DatabaseStats;
+
+use crate::args::{Args, lower};
+use crate::host::{Host, Section};
+use crate::row::{INSPECT, Pace, Row, host_row};
+use crate::value::{Result, Value};
+
+pub(super) const ROWS: &[Row] =
+    &[host_row("info", -1, INSPECT, info, "Returns information about the server.").pace(Pace::AllKeysWith("keyspace"))];
+
+/// The version that `INFO` and `HELLO` report: the Redis version whose commands are most similar. Clients use it to
+/// decide which commands to send.
+pub(super) const REDIS_VERSION: &str = "7.0.0";
+
+/// `INFO [section ...]`.
+fn info(host: &dyn Host, args: Args) -> Result<Value> {
+    let names: Vec<String> = args.map(lower).collect();
+    let wants_all = names.is_empty() || names.iter().any(|name| matches!(&name[..], "all" | "default" | "everything"));
+    let wants = |section: &str| wants_all || names.iter().any(|name| name == section);
+    let mut sections = host.info();
+    sections.retain(|(name, _)| wants(name));
+    if let Some((_, fields)) = sections.iter_mut().find(|(name, _)| *name == "server") {
+        fields.insert(0, ("redis_version".to_owned(), REDIS_VERSION.to_owned()));
+    }
+    // Without statistics the section is omitted, because an empty section would mean "no keys".
+    if wants("keyspace") {
+        sections.extend(host.databases(names == ["keyspace"])?.map(|databases| keyspace(&databases)));
+    }
+    Ok(Value::bytes(sections.iter().map(text_of).collect::<Vec<_>>().join("\r\n")))
+}
+
+fn keyspace(databases: &[DatabaseStats]) -> Section {
+    let field = |&DatabaseStats { database, keys, expiring_keys, mean_ttl_ms }: &DatabaseStats| {
+        (format!("db{database}"), format!("keys={keys},expires={expiring_keys},avg_ttl={mean_ttl_ms}"))
+    };
+    ("keyspace", databases.iter().filter(|database| database.keys > 0).map(field).collect())
+}
+
+fn text_of((name, fields): &Section) -> String {
+    let title = if *name == "cpu" { name.to_uppercase() } else { name[..1].to_uppercase() + &name[1..] };
+    fields.iter().fold(format!("# {title}\r\n"), |text, (field, value)| text + field + ":" + value + "\r\n")
+}

@@ -1,0 +1,114 @@
+//! Implements the commands that work on a key of any type.
+
+use crate::args::{ALL_KEYS, Args, Key, Keys, ONE_KEY, TWO_KEYS};
+use crate::draft::Draft;
+use crate::label::Label;
+use crate::row::{READ, REMOVE, Row, WRITE, parent_row, row};
+use crate::value::{Failure, OK, Result, Value};
+
+const SUBCOMMAND_KEY: Keys = Keys::at(2, 2, 1);
+
+#[rustfmt::skip]
+pub(super) const ROWS: &[Row] = &[
+    row("del", -2, REMOVE, ALL_KEYS, del, "Removes keys; returns how many existed.").label(Label::Remove).per_key(),
+    row("unlink", -2, REMOVE, ALL_KEYS, del, "Removes keys; returns how many existed.").label(Label::Remove).per_key(),
+    row("exists", -2, READ, ALL_KEYS, exists, "Returns how many of the keys exist.").label(Label::Exists).per_key(),
+    row("touch", -2, READ, ALL_KEYS, exists, "Returns how many of the keys exist.").label(Label::Exists).per_key(),
+    row("type", 2, READ, ONE_KEY, type_of, "Returns the type of a value.").label(Label::Exists),
+    row("rename", 3, REMOVE, TWO_KEYS, rename, "Renames a key, and replaces a key with the new name."),
+    row("renamenx", 3, REMOVE, TWO_KEYS, renamenx, "Renames a key if no key has the new name."),
+    row("copy", -3, WRITE, TWO_KEYS.and_computed(), copy, "Copies a key, also into another database."),
+    row("move", 3, REMOVE, ONE_KEY.and_computed(), move_key, "Moves a key into another database."),
+    parent_row("object", &[
+        row("object|encoding", 3, READ, SUBCOMMAND_KEY, encoding, "Returns the encoding.").label(Label::Exists),
+    ], "Returns the encoding of a value, with OBJECT ENCODING."),
+    parent_row("memory", &[
+        row("memory|usage", -3, READ, SUBCOMMAND_KEY, usage, "Returns the size of a value.").label(Label::Length),
+    ], "Returns the size of a value, with MEMORY USAGE."),
+];
+
+/// `DEL key [key ...]`.
+fn del(draft: &mut Draft, args: Args) -> Result<Value> {
+    args.keys().map(|key| draft.remove(&key).map(i64::from)).sum::<Result<_>>().map(Value::Integer)
+}
+
+/// `EXISTS key [key ...]`.
+fn exists(draft: &mut Draft, args: Args) -> Result<Value> {
+    args.keys().map(|key| draft.exists(&key).map(i64::from)).sum::<Result<_>>().map(Value::Integer)
+}
+
+/// `TYPE key`.
+fn type_of(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    Ok(Value::status(if draft.exists(&args.key())? { "string" } else { "none" }))
+}
+
+/// `RENAME key newkey`.
+fn rename(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let (from, to) = (args.key(), args.key());
+    let held = draft.get(&from)?.ok_or_else(no_such_key)?;
+    draft.remove(&from)?;
+    draft.put(&to, held).map(|()| OK)
+}
+
+/// `RENAMENX key newkey`.
+fn renamenx(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let (from, to) = (args.key(), args.key());
+    if !draft.exists(&from)? {
+        return Err(no_such_key());
+    }
+    move_unless_taken(draft, &from, &to)
+}
+
+/// `MOVE key database`.
+fn move_key(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let (from, database) = (args.key(), args.database_number()?);
+    let to = args.key_in(database, &from);
+    if from == to { Err(same_objects()) } else { move_unless_taken(draft, &from, &to) }
+}
+
+fn move_unless_taken(draft: &mut Draft, from: &Key, to: &Key) -> Result<Value> {
+    let (Some(held), false) = (draft.get(from)?, draft.exists(to)?) else { return Ok(Value::flag(false)) };
+    draft.remove(from)?;
+    draft.put(to, held).map(|()| Value::flag(true))
+}
+
+/// `COPY key newkey [DB database] [REPLACE]`.
+fn copy(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let (from, mut to, mut replaces) = (args.key(), args.key(), false);
+    while let Some(option) = args.option() {
+        match &option[..] {
+            "replace" => replaces = true,
+            "db" => to = args.database_number().map(|database| args.key_in(database, &to))?,
+            _ => return Err(Failure::syntax()),
+        }
+    }
+    if from == to {
+        return Err(same_objects());
+    }
+    match draft.get(&from)? {
+        Some(held) if replaces || !draft.exists(&to)? => draft.put(&to, held).map(|()| Value::flag(true)),
+        _ => Ok(Value::flag(false)),
+    }
+}
+
+/// `OBJECT ENCODING key`.
+fn encoding(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    Ok(Value::bytes_or_nil(draft.exists(&args.key())?.then(|| b"raw".to_vec())))
+}
+
+/// `MEMORY USAGE key [SAMPLES count]`: the length of the value.
+fn usage(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let key = args.key();
+    if args.option().is_some_and(|option| option != "samples" || args.integer().is_err() || args.end().is_err()) {
+        return Err(Failure::syntax());
+    }
+    Ok(draft.get(&key)?.map_or(Value::Nil, |held| Value::count(held.value.len())))
+}
+
+fn no_such_key() -> Failure {
+    Failure::invalid("no such key")
+}
+
+fn same_objects() -> Failure {
+    Failure::invalid("source and destination objects are the same")
+}

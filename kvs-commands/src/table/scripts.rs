@@ -1,0 +1,118 @@
+//! Implements the commands that load and run Lua scripts. A script runs on one draft with all keys locked, so it is
+//! atomic and may compute its keys.
+
+use std::sync::Arc;
+
+use kvs_protocol::ErrorCode;
+
+use crate::args::{Args, Keys, NO_KEY};
+use crate::draft::{Caller, Draft};
+use crate::host::Host;
+use crate::label::Label;
+use crate::lua::{Script, Scripts};
+use crate::row::{INSPECT, MANAGE, Pace, READ_SCRIPT, REMOVE, Row, SCRIPT, host_row, parent_row, row};
+use crate::value::{Failure, OK, Result, Value};
+
+const ANY_KEY: Keys = NO_KEY.and_computed();
+
+// The commands about the cache are rows with a draft, so that they reach the leader of a replicated store.
+#[rustfmt::skip]
+pub(super) const ROWS: &[Row] = &[
+    row("eval", -3, SCRIPT, ANY_KEY, eval, "Runs a Lua script."),
+    row("eval_ro", -3, READ_SCRIPT, ANY_KEY, eval, "Runs a Lua script that changes no key."),
+    row("evalsha", -3, SCRIPT, ANY_KEY, evalsha, "Runs the cached script that has this SHA-1."),
+    row("evalsha_ro", -3, READ_SCRIPT, ANY_KEY, evalsha, "Runs a cached script that changes no key."),
+    parent_row("script", &[
+        row("script|load", 3, INSPECT, NO_KEY, load, "Adds a script to the cache; returns its SHA-1."),
+        row("script|exists", -3, INSPECT, NO_KEY, exists, "Returns which scripts are cached."),
+        row("script|flush", -2, MANAGE, NO_KEY, flush, "Empties the cache."),
+        host_row("script|kill", 2, MANAGE, kill, "Fails, because a script ends at its time limit."),
+    ], "Manages the cache of scripts."),
+];
+
+/// The SHA-1 of the script with which the Python package `limits` removes the keys that match a pattern.
+const CLEAR_SCRIPT: &[u8] = b"f2994557f1daca13bfef97c2a31ca4b174e031ca";
+const CLEAR: Row = host_row("evalsha", 4, REMOVE, clear, "Removes keys.").label(Label::Clear).pace(Pace::AllKeys);
+
+/// The row that replaces a script that calls KEYS, which scripts can't call here.
+pub(crate) fn replacement(row: &Row, words: &[&[u8]]) -> Option<&'static Row> {
+    (row.name == "evalsha" && matches!(words, [_, CLEAR_SCRIPT, b"1", _])).then_some(&CLEAR)
+}
+
+/// Does to the cache of this member what a command does to that of the leader. Returns the scripts that the command
+/// names by their SHA-1.
+pub(crate) fn mentioned_scripts<'a>(
+    cache: &Scripts,
+    command: &str,
+    words: impl FnOnce() -> Vec<&'a [u8]>,
+) -> Vec<Arc<Script>> {
+    match command {
+        "evalsha" | "evalsha_ro" => return cache.find(words()[1]).into_iter().collect(),
+        "script|exists" => return words()[2..].iter().filter_map(|digest| cache.find(digest)).collect(),
+        // The leader reports a script that does not compile.
+        "eval" | "eval_ro" => drop(cache.load(words()[1])),
+        "script|load" => drop(cache.load(words()[2])),
+        "script|flush" => cache.flush(),
+        _ => {}
+    }
+    Vec::new()
+}
+
+/// The error after which clients send the script's text.
+pub(crate) fn no_script() -> Failure {
+    Failure { code: ErrorCode::UnknownVerb, text: "NOSCRIPT No matching script. Please use EVAL.".to_owned() }
+}
+
+/// `EVAL script numkeys [key ...] [arg ...]`.
+fn eval(draft: &mut Draft, args: Args) -> Result<Value> {
+    run(draft, args, Scripts::load)
+}
+
+/// `EVALSHA sha1 numkeys [key ...] [arg ...]`.
+fn evalsha(draft: &mut Draft, args: Args) -> Result<Value> {
+    run(draft, args, |cache, digest| cache.find(digest).ok_or_else(no_script))
+}
+
+/// Runs a script. Its ordinary errors are values, which keep its earlier writes. Exceeding a limit undoes the script.
+fn run(draft: &mut Draft, mut args: Args, find: fn(&Scripts, &[u8]) -> Result<Arc<Script>>) -> Result<Value> {
+    let (name, keys) = (args.word(), args.integer()?);
+    let keys = usize::try_from(keys).map_err(|_| Failure::invalid("Number of keys can't be negative"))?;
+    let split = args.rest().split_at_checked(keys);
+    let (keys, arguments) =
+        split.ok_or_else(|| Failure::invalid("Number of keys can't be greater than number of args"))?;
+    let (cache, call) = (draft.scripts, draft.call);
+    let script = find(cache, name)?;
+    let is_read_only = script.is_read_only() || args.command.ends_with("_ro");
+    let mut caller = Caller { database: args.database, is_read_only };
+    cache.run(&script, keys, arguments, &mut |words| call(draft, &mut caller, words).unwrap_or_else(Value::Error))
+}
+
+/// `SCRIPT LOAD script`.
+fn load(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    draft.scripts.load(args.word()).map(|script| Value::bytes(script.digest()))
+}
+
+/// `SCRIPT EXISTS sha1 [sha1 ...]`.
+fn exists(draft: &mut Draft, args: Args) -> Result<Value> {
+    Ok(Value::Array(args.map(|digest| Value::flag(draft.scripts.find(digest).is_some())).collect()))
+}
+
+/// `SCRIPT FLUSH [ASYNC | SYNC]`.
+fn flush(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    if !matches!(args.option().as_deref(), None | Some("sync" | "async")) || args.end().is_err() {
+        return Err(Failure::invalid("SCRIPT FLUSH only support SYNC|ASYNC option"));
+    }
+    draft.scripts.flush();
+    Ok(OK)
+}
+
+/// `SCRIPT KILL`.
+fn kill(_: &dyn Host, _: Args) -> Result<Value> {
+    Err(Failure::new("NOTBUSY No scripts in execution right now."))
+}
+
+/// `EVALSHA` of [`CLEAR_SCRIPT`], whose one key is the pattern.
+fn clear(host: &dyn Host, mut args: Args) -> Result<Value> {
+    args.nth(1);
+    Ok(Value::count(host.clear(args.database, &args.pattern()?)?))
+}

@@ -1,0 +1,72 @@
+//! Implements the commands about the server's settings, clock, slow log and replicas.
+
+use std::time::UNIX_EPOCH;
+
+use kvs_protocol::resp::Pattern;
+
+use crate::args::Args;
+use crate::host::{Host, SlowEntry};
+use crate::row::{INSPECT, MANAGE, OPEN, Row, Run, host_row, parent_row};
+use crate::value::{Failure, OK, Result, Value};
+
+#[rustfmt::skip]
+pub(super) const ROWS: &[Row] = &[
+    Row::new("time", 1, OPEN, Run::Pure(time), "Returns the server's time in seconds and microseconds."),
+    host_row("wait", 3, INSPECT, wait, "Returns how many replicas have every acknowledged write."),
+    parent_row("config", &[
+        host_row("config|get", -3, OPEN, config, "Returns the settings that match a pattern."),
+    ], "Returns settings, with CONFIG GET."),
+    parent_row("slowlog", &[
+        host_row("slowlog|get", -2, INSPECT, slow_requests, "Returns the latest slow requests."),
+        host_row("slowlog|len", 2, INSPECT, |host, _| Ok(Value::count(host.slow_requests().len())), "Counts them."),
+        host_row("slowlog|reset", 2, MANAGE, clear_slow_requests, "Empties the slow log."),
+    ], "Reads the slow log."),
+];
+
+/// The settings that `CONFIG GET` returns, because client libraries request them when they connect. The values reflect
+/// that this server never evicts keys.
+const SETTINGS: &[(&str, &str)] =
+    &[("appendonly", "yes"), ("databases", "16"), ("maxmemory", "0"), ("maxmemory-policy", "noeviction"), ("save", "")];
+
+/// `TIME`.
+fn time(_: Args) -> Result<Value> {
+    let now = UNIX_EPOCH.elapsed().unwrap_or_default();
+    Ok(Value::strings([now.as_secs().to_string(), now.subsec_micros().to_string()]))
+}
+
+/// `WAIT replicas timeout`. It never waits, because a write is acknowledged only after it is replicated.
+fn wait(host: &dyn Host, mut args: Args) -> Result<Value> {
+    args.integer()?;
+    match args.integer().map_err(|_| Failure::invalid("timeout is not an integer or out of range"))? {
+        ..0 => Err(Failure::invalid("timeout is negative")),
+        _ => Ok(Value::count(host.replicas())),
+    }
+}
+
+/// `CONFIG GET pattern [pattern ...]`. A word that is too long for a pattern matches nothing.
+fn config(_: &dyn Host, args: Args) -> Result<Value> {
+    let patterns: Vec<Pattern> = args.filter_map(|word| Pattern::new(&word.to_ascii_lowercase())).collect();
+    let found = SETTINGS.iter().filter(|(name, _)| patterns.iter().any(|pattern| pattern.matches(name.as_bytes())));
+    Ok(Value::fields(found.map(|(name, value)| (*name, Value::bytes(*value)))))
+}
+
+/// `SLOWLOG GET [count]`. An entry has the label of its request in place of the words, and no client.
+fn slow_requests(host: &dyn Host, mut args: Args) -> Result<Value> {
+    let count = if args.rest().is_empty() { Ok(10) } else { args.integer() };
+    let count = count.ok().filter(|count| *count >= -1);
+    let count = count.ok_or_else(|| Failure::invalid("count should be greater than or equal to -1"))?;
+    args.end()?;
+    let entry = |SlowEntry { number, at_s, took_us, operation }| {
+        let numbers = [number, at_s, took_us].map(Value::count);
+        Value::Array(
+            numbers.into_iter().chain([Value::strings([operation]), Value::bytes(""), Value::bytes("")]).collect(),
+        )
+    };
+    Ok(Value::Array(host.slow_requests().into_iter().take(count.try_into().unwrap_or(usize::MAX)).map(entry).collect()))
+}
+
+/// `SLOWLOG RESET`.
+fn clear_slow_requests(host: &dyn Host, _: Args) -> Result<Value> {
+    host.clear_slow_requests();
+    Ok(OK)
+}

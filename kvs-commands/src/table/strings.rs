@@ -1,0 +1,215 @@
+//! Implements the commands that read and store whole strings, or a range of their bytes.
+
+use kvs_engine::{Action, Held};
+use kvs_protocol::limits::MAX_BATCH_CHANGES;
+
+use super::range::{REDIS_MAX_STRING_BYTES, clamped};
+use super::time::{MILLISECONDS, SECONDS, Unit};
+use crate::args::{ALL_KEYS, Args, Key, Keys, ONE_KEY};
+use crate::draft::Draft;
+use crate::label::Label;
+use crate::limits::MAX_REPLY_BYTES;
+use crate::row::{READ, REMOVE, Row, WRITE, row};
+use crate::value::{Failure, OK, Result, Value};
+
+const PAIRS: Keys = Keys::at(1, -1, 2);
+
+#[rustfmt::skip]
+pub(super) const ROWS: &[Row] = &[
+    row("get", 2, READ, ONE_KEY, get, "Returns the value of a key.").label(Label::Get).returns_values(),
+    row("set", -3, WRITE, ONE_KEY, set, "Stores a value, with a condition and an expiry.").label(Label::Set),
+    row("setnx", 3, WRITE, ONE_KEY, setnx, "Stores a value if the key does not exist.").label(Label::SetIf),
+    row("setex", 4, WRITE, ONE_KEY, |draft, args| setex(draft, args, SECONDS), "Stores a value for some seconds.")
+        .label(Label::Set),
+    row("psetex", 4, WRITE, ONE_KEY, |draft, args| setex(draft, args, MILLISECONDS), "Stores a value for a while.")
+        .label(Label::Set),
+    row("getset", 3, WRITE, ONE_KEY, getset, "Stores a value and returns the old one.")
+        .label(Label::SetIf).returns_values(),
+    row("getdel", 2, REMOVE, ONE_KEY, getdel, "Returns the value of a key and removes the key.")
+        .label(Label::Take).returns_values(),
+    row("getex", -2, REMOVE, ONE_KEY, getex, "Returns a value and changes its expiry.")
+        .label(Label::Transaction).returns_values(),
+    row("mget", -2, READ, ALL_KEYS, mget, "Returns the values of keys.").label(Label::Get).returns_values().per_key(),
+    row("mset", -3, WRITE, PAIRS, mset, "Stores several values.").label(Label::Batch),
+    row("msetnx", -3, WRITE, PAIRS, msetnx, "Stores several values if none of the keys exists.")
+        .label(Label::Transaction),
+    row("strlen", 2, READ, ONE_KEY, strlen, "Returns the length of a value.").label(Label::Length),
+    row("append", 3, WRITE, ONE_KEY, append, "Appends to a value; returns its length.").label(Label::Add),
+    row("getrange", 4, READ, ONE_KEY, getrange, "Returns a part of a value.").label(Label::Get).returns_values(),
+    row("substr", 4, READ, ONE_KEY, getrange, "Returns a part of a value.").label(Label::Get).returns_values(),
+    row("setrange", 4, WRITE, ONE_KEY, setrange, "Overwrites a part of a value; returns its length."),
+];
+
+/// `GET key`.
+fn get(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    draft.value(&args.key()).map(Value::bytes_or_nil)
+}
+
+/// `SET key value [NX | XX] [GET] [EX seconds | PX ms | EXAT time | PXAT time | KEEPTTL]`.
+fn set(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let (key, value) = (args.key(), args.word());
+    let (mut must_exist, mut returns_old, mut keeps_expiry, mut time) = (None, false, false, None);
+    while let Some(option) = args.option() {
+        match &option[..] {
+            "nx" if must_exist != Some(true) => must_exist = Some(false),
+            "xx" if must_exist != Some(false) => must_exist = Some(true),
+            "get" => returns_old = true,
+            "keepttl" if time.is_none() => keeps_expiry = true,
+            _ if keeps_expiry => return Err(Failure::syntax()),
+            _ => time = Some(time_option(&option, &mut args, time)?),
+        }
+    }
+    let expires_at = time.map(|(unit, time)| unit.positive_time(time, draft.now(), "set")).transpose()?;
+    let old = match (returns_old, keeps_expiry || must_exist.is_some()) {
+        (true, _) => draft.string(&key)?,
+        (false, true) => draft.peek(&key)?,
+        (false, false) => None,
+    };
+    let is_stored = must_exist.is_none_or(|must_exist| must_exist == old.is_some());
+    if is_stored {
+        let kept = old.as_ref().and_then(|old| old.expires_at).filter(|_| keeps_expiry);
+        draft.put(&key, Held::new(value.to_vec(), expires_at.or(kept)))?;
+    }
+    Ok(if is_stored && !returns_old {
+        OK
+    } else {
+        Value::bytes_or_nil(old.filter(|_| returns_old).map(|old| old.value))
+    })
+}
+
+/// Reads an option with a time, such as `EX 10`. It may repeat the `earlier` option, but not change its unit.
+fn time_option<'a>(option: &str, args: &mut Args<'a>, earlier: Option<(Unit, &[u8])>) -> Result<(Unit, &'a [u8])> {
+    let unit = Unit::of_option(option).filter(|unit| earlier.is_none_or(|(earlier, _)| earlier == *unit));
+    Ok((unit.ok_or_else(Failure::syntax)?, args.value()?))
+}
+
+/// `SETNX key value`.
+fn setnx(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let key = args.key();
+    let is_new = !draft.exists(&key)?;
+    if is_new {
+        draft.put(&key, Held::new(args.word().to_vec(), None))?;
+    }
+    Ok(Value::flag(is_new))
+}
+
+/// `SETEX key seconds value`.
+fn setex(draft: &mut Draft, mut args: Args, unit: Unit) -> Result<Value> {
+    let key = args.key();
+    let expires_at = unit.positive_time(args.word(), draft.now(), args.command)?;
+    draft.put(&key, Held::new(args.word().to_vec(), Some(expires_at)))?;
+    Ok(OK)
+}
+
+/// `GETSET key value`.
+fn getset(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let key = args.key();
+    let old = draft.value(&key)?;
+    draft.put(&key, Held::new(args.word().to_vec(), None))?;
+    Ok(Value::bytes_or_nil(old))
+}
+
+/// `GETDEL key`.
+fn getdel(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let key = args.key();
+    let old = draft.value(&key)?;
+    draft.remove(&key)?;
+    Ok(Value::bytes_or_nil(old))
+}
+
+/// `GETEX key [EX seconds | PX ms | EXAT time | PXAT time | PERSIST]`.
+fn getex(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let (key, mut persists, mut time) = (args.key(), false, None);
+    while let Some(option) = args.option() {
+        match &option[..] {
+            "persist" if time.is_none() => persists = true,
+            _ if persists => return Err(Failure::syntax()),
+            _ => time = Some(time_option(&option, &mut args, time)?),
+        }
+    }
+    let Some(held) = draft.string(&key)? else { return Ok(Value::Nil) };
+    let expires_at = time.map(|(unit, time)| unit.positive_time(time, draft.now(), "getex")).transpose()?;
+    if (persists || time.is_some()) && expires_at != held.expires_at {
+        draft.put(&key, Held::new(held.value.clone(), expires_at))?;
+    }
+    Ok(Value::Bytes(held.value))
+}
+
+/// `MGET key [key ...]`. A value that can't be read becomes an error in the array.
+fn mget(draft: &mut Draft, args: Args) -> Result<Value> {
+    let (mut values, mut bytes) = (Vec::new(), 0);
+    for key in args.keys() {
+        if bytes > MAX_REPLY_BYTES {
+            return Err(Failure::reply_too_large());
+        }
+        let value = draft.value(&key);
+        bytes += value.iter().flatten().map(Vec::len).sum::<usize>();
+        values.push(value.map_or_else(Value::Error, Value::bytes_or_nil));
+    }
+    Ok(Value::Array(values))
+}
+
+/// `MSET key value [key value ...]`.
+fn mset(draft: &mut Draft, args: Args) -> Result<Value> {
+    put_all(draft, pairs(args)?).map(|()| OK)
+}
+
+/// `MSETNX key value [key value ...]`.
+fn msetnx(draft: &mut Draft, args: Args) -> Result<Value> {
+    let pairs = pairs(args)?;
+    for (key, _) in &pairs {
+        if draft.exists(key)? {
+            return Ok(Value::flag(false));
+        }
+    }
+    put_all(draft, pairs).map(|()| Value::flag(true))
+}
+
+fn pairs<'a>(mut args: Args<'a>) -> Result<Vec<(Key<'a>, &'a [u8])>> {
+    match (args.rest().len() / 2, args.rest().len() % 2) {
+        (_, 1) => Err(Failure::wrong_count(args.command)),
+        (pairs @ 0..=MAX_BATCH_CHANGES, _) => Ok((0..pairs).map(|_| (args.key(), args.word())).collect()),
+        (pairs, _) => Err(Failure::too_large(format_args!(
+            "MSET of {pairs} pairs is larger than the limit of {MAX_BATCH_CHANGES}"
+        ))),
+    }
+}
+
+fn put_all(draft: &mut Draft, pairs: Vec<(Key, &[u8])>) -> Result<()> {
+    pairs.into_iter().try_for_each(|(key, value)| draft.put(&key, Held::new(value.to_vec(), None)))
+}
+
+/// `STRLEN key`.
+fn strlen(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    Ok(Value::count(draft.value(&args.key())?.map_or(0, |value| value.len())))
+}
+
+/// `APPEND key value`.
+fn append(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    draft.update(&args.key(), Action::Append { value: args.word().to_vec() })
+}
+
+/// `GETRANGE key first last`. Negative positions count from the end.
+fn getrange(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let (key, first, last) = (args.key(), args.integer()?, args.integer()?);
+    let value = draft.value(&key)?.unwrap_or_default();
+    let is_reversed = first < 0 && last < 0 && first > last;
+    Ok(Value::bytes(if is_reversed { &[][..] } else { &value[clamped(first, last, value.len())] }))
+}
+
+/// `SETRANGE key offset value`.
+fn setrange(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let (key, offset, part) = (args.key(), args.integer()?, args.word());
+    let offset = usize::try_from(offset).map_err(|_| Failure::invalid("offset is out of range"))?;
+    if part.is_empty() {
+        return Ok(Value::count(draft.value(&key)?.map_or(0, |value| value.len())));
+    }
+    let end = offset.saturating_add(part.len());
+    if end > REDIS_MAX_STRING_BYTES {
+        return Err(Failure::too_large("string exceeds maximum allowed size (proto-max-bulk-len)"));
+    }
+    let mut held = draft.padded_string(&key, end)?;
+    held.value[offset..end].copy_from_slice(part);
+    let length = held.value.len();
+    draft.put(&key, held).map(|()| Value::count(length))
+}

@@ -1,0 +1,96 @@
+//! Lists the Redis commands that this server does not support, each with an alternative that the error suggests. The
+//! server also logs the unsupported commands that it receives, so that an administrator can plan a migration.
+
+/// A pair of command names and the alternative that the error message suggests for those commands.
+type Advice = (&'static str, &'static str);
+
+/// The unsupported commands. Each row lists lower-case command names, separated by spaces.
+const GROUPS: &[Advice] = &[
+    (
+        "hset hget hgetall hmset hmget hdel hexists hincrby hincrbyfloat hkeys hlen hscan hsetnx hstrlen hvals hrandfield \
+         hexpire hpexpire httl hpttl hpersist",
+        "there are no hashes: store the fields as one value, such as JSON, or each field as a key, such as user/1/name",
+    ),
+    (
+        "lpush rpush lpop rpop lrange llen lindex lset linsert lrem ltrim lpos lmove lmpop blpop brpop blmove blmpop \
+         brpoplpush rpoplpush lpushx rpushx",
+        "there are no lists: store the list as one value, or each element as a key; for a queue, use another server",
+    ),
+    (
+        "sadd srem smembers sismember smismember scard spop srandmember sscan sinter sintercard sinterstore sunion \
+         sunionstore sdiff sdiffstore smove",
+        "there are no sets: store each member as a key with a common beginning, and list them with SCAN MATCH",
+    ),
+    (
+        "zadd zrem zrange zrevrange zrangebyscore zrevrangebyscore zrangebylex zrangestore zrank zrevrank zscore zmscore \
+         zcard zcount zlexcount zincrby zpopmin zpopmax bzpopmin bzpopmax zmpop bzmpop zscan zunion zunionstore zinter \
+         zinterstore zdiff zdiffstore zremrangebyscore zremrangebyrank zremrangebylex zrandmember geoadd geodist \
+         geopos geohash geosearch geosearchstore georadius georadius_ro georadiusbymember georadiusbymember_ro zintercard",
+        "there are no sorted sets: store each member as a key, and sort in the client",
+    ),
+    (
+        "xadd xread xreadgroup xrange xrevrange xlen xdel xtrim xgroup xack xclaim xautoclaim xpending xinfo",
+        "there are no streams: use a message broker",
+    ),
+    (
+        "subscribe unsubscribe psubscribe punsubscribe ssubscribe sunsubscribe publish spublish pubsub",
+        "there are no channels: use a message broker",
+    ),
+    ("pfadd pfcount pfmerge", "count with INCR, or store each element as a key"),
+    ("sort sort_ro lcs", "do this in the client"),
+    ("dump restore migrate", "use kvs-client export and kvs-client import"),
+    ("fcall fcall_ro function", "there are no functions: use EVAL"),
+    (
+        "save bgsave bgrewriteaof lastsave",
+        "every write is on disk when it is acknowledged; for a copy, use kvs-client backup",
+    ),
+    ("monitor latency", "slow requests are in SLOWLOG, and metrics are on the admin port"),
+    ("acl", "tokens and roles are in the server's file of tokens"),
+    ("swapdb", "move the keys with MOVE"),
+    (
+        "json.set json.get json.mget json.mset json.merge json.del json.type json.numincrby json.strappend json.arrappend \
+         json.objkeys",
+        "store the document as one value",
+    ),
+    ("ft.create ft.search ft.aggregate ft.info ft.dropindex", "there is no index of values: use another server"),
+    ("bf.add bf.madd bf.exists bf.mexists bf.reserve cf.add cf.exists", "store each element as a key"),
+    ("ts.create ts.add ts.madd ts.get ts.range ts.mrange", "store each sample as a key, or use another server"),
+    ("module debug", "there are no modules, and the server's log has its errors"),
+    (
+        "replicaof slaveof cluster waitaof failover sentinel psync role",
+        "clients can send each command to any member of a store",
+    ),
+    ("shutdown", "send SIGTERM to the server"),
+];
+
+/// The unsupported subcommands of supported commands. Each row lists names, separated by commas.
+const SUBCOMMANDS: &[Advice] = &[
+    (
+        "client caching,client getredir,client tracking,client trackinginfo",
+        "The server does not report changed keys: let cached values expire soon.",
+    ),
+    ("client kill,client unblock", "End the connection in its client."),
+    ("client pause,client unpause", "Stop the clients, or the server."),
+    ("client reply", "Each command has a response."),
+    ("command getkeys,command getkeysandflags", "The arguments are those of Redis."),
+    ("config set,config rewrite", "Change the server's configuration file; it reloads limits and the log level."),
+    ("config resetstat", "Metrics on the admin port count from the server's start."),
+    ("memory doctor,memory malloc-stats,memory purge,memory stats", "Admin port metrics report memory usage."),
+    ("object freq,object idletime,object refcount", "The server evicts no keys, so it does not count their use."),
+    ("script debug", "Return values from the script, or write them with redis.log."),
+];
+
+/// Looks up an unsupported command, ignoring case. Returns the command's name and the suggested alternative.
+pub(super) fn find(name: &[u8]) -> Option<Advice> {
+    find_in(GROUPS, ' ', name)
+}
+
+/// Like [`find`], for a command with its subcommand, such as `client kill`.
+pub(super) fn find_subcommand(name: &str) -> Option<Advice> {
+    find_in(SUBCOMMANDS, ',', name.as_bytes())
+}
+
+fn find_in(table: &[Advice], separator: char, name: &[u8]) -> Option<Advice> {
+    let mut rows = table.iter().flat_map(|(names, advice)| names.split(separator).map(|known| (known, *advice)));
+    rows.find(|(known, _)| name.eq_ignore_ascii_case(known.as_bytes()))
+}

@@ -1,0 +1,93 @@
+//! Gives the Redis commands that need no draft access to their connection and to the server.
+
+use kvs_commands::{Client, Host, Scripts, Section, SlowEntry, wire_error};
+use kvs_engine::database::DatabaseStats;
+use kvs_engine::limits::MAX_PAGE_KEYS;
+use kvs_protocol::resp::Pattern;
+use kvs_protocol::{Token, WireError};
+
+use super::all_keys::AllKeys;
+use super::redis_info;
+use super::server_info::ServerInfo;
+use crate::access::Session;
+use crate::diagnostics::slowlog::SlowLog;
+use crate::responses::watched::Watched;
+use crate::store::Store;
+
+/// The server, as one connection sees it.
+pub(super) struct ConnectionHost<'a> {
+    pub(super) store: &'a dyn Store,
+    pub(super) all_keys: &'a AllKeys,
+    pub(super) server_info: &'a ServerInfo,
+    pub(super) scripts: &'a Scripts,
+    pub(super) slow_log: &'a SlowLog,
+    pub(super) session: &'a Session,
+    pub(super) client: &'a Client,
+    pub(super) watched: &'a Watched,
+}
+
+impl Host for ConnectionHost<'_> {
+    fn client(&self) -> &Client {
+        self.client
+    }
+
+    fn authenticate(&self, token: &Token) -> Result<(), WireError> {
+        self.session.authenticate(token)
+    }
+
+    fn watch(&self, key: &[u8]) -> Result<(), WireError> {
+        self.watched.add(key.to_vec(), self.store.version(key).map_err(|error| wire_error(&error))?)
+    }
+
+    fn unwatch(&self) {
+        self.watched.take();
+    }
+
+    fn scan(&self, database: u8, prefix: &[u8], cursor: u64, count: usize) -> Result<(Vec<Vec<u8>>, u64), WireError> {
+        self.all_keys.numbered_page(database, prefix, cursor, count)
+    }
+
+    fn visit_keys(
+        &self,
+        database: u8,
+        pattern: &Pattern,
+        visit: &mut dyn FnMut(Vec<u8>) -> bool,
+    ) -> Result<(), WireError> {
+        let matcher = pattern.matcher();
+        let visit_page = |keys: Vec<Vec<u8>>| Ok(keys.into_iter().filter(|key| matcher.matches(key)).all(&mut *visit));
+        self.all_keys.visit(database, pattern.prefix(), MAX_PAGE_KEYS, visit_page)
+    }
+
+    fn count(&self, database: u8) -> Result<u64, WireError> {
+        self.all_keys.count(database)
+    }
+
+    fn clear(&self, database: u8, pattern: &Pattern) -> Result<u64, WireError> {
+        let matcher = pattern.matcher();
+        self.all_keys.remove(database, pattern.prefix(), |key| matcher.matches(key))
+    }
+
+    fn clear_all(&self) -> Result<(), WireError> {
+        self.all_keys.remove_all()
+    }
+
+    fn info(&self) -> Vec<Section> {
+        redis_info::sections(self.server_info, &self.store.stats(), self.scripts, self.client.server_port())
+    }
+
+    fn databases(&self, may_block: bool) -> Result<Option<Vec<DatabaseStats>>, WireError> {
+        if may_block { self.all_keys.current_stats().map(Some) } else { Ok(self.store.database_stats()) }
+    }
+
+    fn slow_requests(&self) -> Vec<SlowEntry> {
+        self.slow_log.entries()
+    }
+
+    fn clear_slow_requests(&self) {
+        self.slow_log.clear();
+    }
+
+    fn replicas(&self) -> u64 {
+        self.server_info.replicas()
+    }
+}

@@ -1,0 +1,104 @@
+//! Builds the sections of Redis' `INFO`. The fields that client libraries and exporters read have the names of Redis.
+//!
+//! Invariant: every value is true for this server. A field that it does not measure is left out.
+
+use std::fs::read_to_string;
+use std::time::UNIX_EPOCH;
+
+use kvs_commands::{Scripts, Section};
+use kvs_engine::Stats;
+use serde_json::{Map, Value};
+
+use super::server_info::ServerInfo;
+use crate::metrics::redis_stats;
+
+type Fields = Vec<(String, String)>;
+
+/// Lists fields whose values have different types.
+macro_rules! fields {
+    ($($name:literal: $value:expr),* $(,)?) => { vec![$(($name.to_owned(), $value.to_string())),*] };
+}
+
+/// All sections except `keyspace`. `port` is the port that the client has connected to.
+pub(super) fn sections(info: &ServerInfo, stats: &Stats, scripts: &Scripts, port: Option<u16>) -> Vec<Section> {
+    let clients = &info.metrics.clients;
+    let persistence = fields![
+        "loading": 0,
+        "aof_enabled": 1,
+        "aof_rewrite_in_progress": u8::from(stats.compacting),
+        "aof_last_write_status": if stats.read_only { "err" } else { "ok" },
+        "aof_current_size": stats.disk_bytes,
+        "rdb_bgsave_in_progress": 0,
+    ];
+    vec![
+        (
+            "clients",
+            fields!["connected_clients": clients.open.get(), "maxclients": clients.limit, "blocked_clients": 0],
+        ),
+        ("server", server(info, port)),
+        ("store", own_fields(stats.figures())),
+        ("memory", memory(scripts)),
+        ("persistence", persistence),
+        ("stats", redis_stats(&info.metrics).map(|(name, value)| (name.to_owned(), value.to_string())).into()),
+        // Clients and load balancers check the role before they write.
+        ("replication", fields!["role": "master", "connected_slaves": 0]),
+        ("cpu", cpu().unwrap_or_default()),
+        ("cluster", fields!["cluster_enabled": 0]),
+    ]
+}
+
+fn server(info: &ServerInfo, port: Option<u16>) -> Fields {
+    let seconds = info.started.elapsed().as_secs();
+    let mut fields = fields![
+        "redis_mode": "standalone",
+        "os": std::env::consts::OS,
+        "arch_bits": usize::BITS,
+        "process_id": std::process::id(),
+        "tcp_port": port.unwrap_or(0),
+        "server_time_usec": UNIX_EPOCH.elapsed().unwrap_or_default().as_micros(),
+        "uptime_in_seconds": seconds,
+        "uptime_in_days": seconds / (24 * 60 * 60),
+    ];
+    if let Value::Object(own) = info.server_section() {
+        fields.extend(own_fields(own));
+    }
+    fields
+}
+
+/// `used_memory` is the memory of the process without its mapped files, which the kernel can drop at any time.
+fn memory(scripts: &Scripts) -> Fields {
+    let status = read_to_string("/proc/self/status").unwrap_or_default();
+    let mut fields = Vec::new();
+    for (name, line) in [("used_memory", "RssAnon:"), ("used_memory_rss", "VmRSS:"), ("used_memory_peak", "VmHWM:")] {
+        let text = status.lines().find_map(|found| found.strip_prefix(line)?.trim().strip_suffix(" kB"));
+        if let Some(kib) = text.and_then(|text| text.parse::<u64>().ok()) {
+            fields.push((name.to_owned(), (kib * 1024).to_string()));
+            fields.push((format!("{name}_human"), format!("{:.2}M", kib as f64 / 1024.0)));
+        }
+    }
+    let (count, bytes) = scripts.size();
+    fields.extend(fields!["number_of_cached_scripts": count, "used_memory_scripts": bytes]);
+    fields.extend(fields!["maxmemory": 0, "maxmemory_policy": "noeviction"]);
+    fields
+}
+
+fn cpu() -> Option<Fields> {
+    let stat = read_to_string("/proc/self/stat").ok()?;
+    // The times are the 12th and the 13th field after the program's name, in hundredths of a second.
+    let mut seconds =
+        stat.rsplit_once(") ")?.1.split(' ').skip(11).map(|ticks| Some(ticks.parse::<f64>().ok()? / 100.0));
+    Some(fields!["used_cpu_user": seconds.next()??, "used_cpu_sys": seconds.next()??])
+}
+
+/// Converts a section of the JSON protocol, in which names look like `uptimeSeconds`, to names like `uptime_seconds`.
+fn own_fields(section: Map<String, Value>) -> Fields {
+    let snake = |name: String| -> String {
+        name.chars()
+            .flat_map(|letter| {
+                letter.is_ascii_uppercase().then_some('_').into_iter().chain([letter.to_ascii_lowercase()])
+            })
+            .collect()
+    };
+    let text = |value: Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    section.into_iter().map(|(name, value)| (snake(name), text(value))).collect()
+}
