@@ -11,10 +11,10 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use crate::data::Kind;
-use crate::figures::bulk_load;
 use crate::job::{Action, Job};
+use crate::load;
 use crate::measure::Metrics;
-use crate::peer::Name;
+use crate::peers::Name;
 use crate::row::{Measured, Row};
 use crate::scale::Scale;
 use crate::{Result, machine};
@@ -70,8 +70,8 @@ impl Bench {
     pub fn load(&mut self, peer: Name, kind: Kind) -> Result<(PathBuf, Metrics)> {
         self.loaded.remove(&(peer, kind));
         let directory = self.fresh(peer, if kind == Kind::Text { "text" } else { "binary" })?;
-        let work = bulk_load::Work { then: bulk_load::Then::Close };
-        let metrics = Job::new(peer, &directory, kind, self.loaded_keys(), Action::Load(work)).run()?;
+        let work = load::Work { then: load::Then::Close };
+        let metrics = Job::new(peer, &directory, kind, self.loaded_keys(), Action::of(&work)).run()?;
         self.loaded.insert((peer, kind), directory.clone());
         Ok((directory, metrics))
     }
@@ -82,8 +82,8 @@ impl Bench {
             Some(directory) => directory.clone(),
             None => {
                 let directory = self.fresh(peer, "killed")?;
-                let work = bulk_load::Work { then: bulk_load::Then::WriteUntilKilled };
-                Job::new(peer, &directory, Kind::Text, self.loaded_keys(), Action::Load(work)).run_and_kill()?;
+                let work = load::Work { then: load::Then::WriteUntilKilled };
+                Job::new(peer, &directory, Kind::Text, self.loaded_keys(), Action::of(&work)).run_and_kill()?;
                 self.killed.insert(peer, directory.clone());
                 directory
             }

@@ -13,6 +13,9 @@ pub mod reopen;
 
 use crate::data::Kind;
 use crate::figure::Figure;
+use crate::job::Job;
+use crate::measure::Metrics;
+use crate::{Result, load};
 
 /// All figures of a full run.
 pub fn all() -> Vec<Box<dyn Figure>> {
@@ -32,4 +35,19 @@ pub fn all() -> Vec<Box<dyn Figure>> {
         Box::new(many_keys::ManyKeys { is_long: true }),
         Box::new(redb_shape::RedbShape),
     ]
+}
+
+/// Runs a job in this process. The child calls this.
+pub fn work(job: &Job) -> Result<Metrics> {
+    let tasks = [
+        Job::work::<load::Work>,
+        Job::work::<compaction::Work>,
+        Job::work::<durable_many::Work>,
+        Job::work::<durable_one::Work>,
+        Job::work::<overwrite::Work>,
+        Job::work::<random_get::Work>,
+        Job::work::<redb_shape::Work>,
+        Job::work::<reopen::Work>,
+    ];
+    tasks.iter().find_map(|work| work(job)).ok_or("figures::work does not list this task")?
 }

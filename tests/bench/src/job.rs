@@ -3,41 +3,43 @@
 //! Invariants: the child exits with its parent, even if the parent is killed. Each child opens one store, so its CPU
 //! time and memory belong to that store.
 
+use std::any::type_name;
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 
 use crate::Result;
 use crate::data::{Data, Kind};
-use crate::figures;
 use crate::measure::Metrics;
-use crate::peer::Name;
+use crate::peers::Name;
 
 /// How long the parent lets a child keep writing after the child has reported its metrics. Then the parent kills it.
 const WRITING: Duration = Duration::from_millis(300);
 
-/// The measurement that a child runs.
+/// The parameters and the code of a measurement. `figures::work` must list each implementation.
+pub trait Task: Serialize + DeserializeOwned {
+    /// Runs the measurement in this process.
+    fn run(&self, job: &Job) -> Result<Metrics>;
+}
+
+/// A [`Task`] on its way to the child.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub enum Action {
-    /// Many threads, each setting one value after another.
-    DurableMany(figures::durable_many::Work),
-    /// One thread that alternates between sets and the fsync probe.
-    DurableOne(figures::durable_one::Work),
-    /// Loads a store.
-    Load(figures::bulk_load::Work),
-    /// Random reads.
-    Get(figures::random_get::Work),
-    /// Opens a store.
-    Open(figures::reopen::Work),
-    /// Overwrites every key.
-    Overwrite(figures::overwrite::Work),
-    /// Sets and gets during a compaction.
-    Compact(figures::compaction::Work),
-    /// The phases of redb's benchmark.
-    RedbShape(figures::redb_shape::Work),
+pub struct Action {
+    /// The name of the task's type. Parent and child are the same program, so they use the same names.
+    task: String,
+    parameters: Value,
+}
+
+impl Action {
+    /// The action that runs `task`.
+    pub fn of<T: Task>(task: &T) -> Self {
+        Self { task: type_name::<T>().to_owned(), parameters: json!(task) }
+    }
 }
 
 /// A store and the measurement to run on it.
@@ -96,18 +98,9 @@ impl Job {
         Ok(metrics)
     }
 
-    /// Runs the job in this process. The child calls this.
-    pub fn work(&self) -> Result<Metrics> {
-        match &self.action {
-            Action::DurableMany(work) => work.run(self),
-            Action::DurableOne(work) => work.run(self),
-            Action::Load(work) => work.run(self),
-            Action::Get(work) => work.run(self),
-            Action::Open(work) => work.run(self),
-            Action::Overwrite(work) => work.run(self),
-            Action::Compact(work) => work.run(self),
-            Action::RedbShape(work) => work.run(self),
-        }
+    /// Runs the job in this process; `None` if its task is not a `T`.
+    pub fn work<T: Task>(&self) -> Option<Result<Metrics>> {
+        (self.action.task == type_name::<T>()).then(|| T::deserialize(&self.action.parameters)?.run(self))
     }
 }
 

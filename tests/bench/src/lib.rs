@@ -5,6 +5,7 @@ pub mod machine;
 pub mod measure;
 pub mod report;
 pub mod row;
+mod samples;
 pub mod scale;
 
 /// The result type of the benchmarks. Any error fails the run.

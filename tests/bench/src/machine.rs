@@ -159,7 +159,7 @@ impl Probe {
 
     /// The median latency of all probes so far, in microseconds.
     pub fn median_us(&self) -> f64 {
-        let nanoseconds: Vec<u64> = self.times.iter().map(crate::measure::nanoseconds).collect();
-        crate::measure::quantile(nanoseconds, 0.5) / 1e3
+        let nanoseconds: Vec<u64> = self.times.iter().map(crate::samples::nanoseconds).collect();
+        crate::samples::quantile(nanoseconds, 0.5) / 1e3
     }
 }

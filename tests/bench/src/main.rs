@@ -7,6 +7,7 @@
 mod figure;
 mod figures;
 mod job;
+mod load;
 mod peer;
 mod peers;
 
@@ -21,7 +22,7 @@ use kvs_bench::scale::Scale;
 use kvs_bench::{Result, data, machine, measure, report, row, scale};
 
 use figure::Bench;
-use peer::Name;
+use peers::Name;
 
 #[derive(Parser)]
 #[command(about = "Measures the kvs engine beside its peers", args_conflicts_with_subcommands = true)]
@@ -85,7 +86,7 @@ fn main() -> ExitCode {
 fn child(job: &str) -> Result<()> {
     nix::sys::prctl::set_pdeathsig(nix::sys::signal::Signal::SIGKILL)?;
     let job: job::Job = serde_json::from_str(job)?;
-    let metrics = job.work()?;
+    let metrics = figures::work(&job)?;
     job::send_metrics(&metrics)
 }
 

@@ -8,6 +8,8 @@ use std::time::{Duration, Instant};
 use crate::Result;
 use crate::machine::{self, Probe};
 
+pub use crate::samples::{nanoseconds, quantile};
+
 /// The values that a child measured, by name.
 pub type Metrics = BTreeMap<String, f64>;
 
@@ -18,21 +20,6 @@ const PROBES: usize = 100;
 /// [`Row::of_part`](crate::row::Row::of_part).
 pub fn of_part(prefix: &str, metrics: Metrics) -> Metrics {
     metrics.into_iter().map(|(name, value)| (format!("{prefix}{name}"), value)).collect()
-}
-
-/// A duration in nanoseconds.
-pub fn nanoseconds(duration: &Duration) -> u64 {
-    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
-}
-
-/// The `share` quantile of `values`, such as the median for 0.5. Returns zero if `values` is empty.
-pub fn quantile(mut values: Vec<u64>, share: f64) -> f64 {
-    if values.is_empty() {
-        return 0.0;
-    }
-    values.sort_unstable();
-    let place = ((values.len() - 1) as f64 * share).ceil();
-    values[(place as usize).min(values.len() - 1)] as f64
 }
 
 /// Measures the elapsed time, CPU time and device writes between `start` and [`finish`](Self::finish). Also probes the
@@ -96,16 +83,4 @@ pub fn wait_until_idle() -> Result<()> {
         before = now;
     }
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::quantile;
-
-    #[test]
-    fn quantiles_of_empty_small_and_large_samples() {
-        assert!(quantile(vec![], 0.5).abs() < f64::EPSILON);
-        assert!((quantile(vec![3, 1, 2], 0.5) - 2.0).abs() < f64::EPSILON);
-        assert!((quantile((1..=1_000).rev().collect(), 0.999) - 1_000.0).abs() < 1.5);
-    }
 }

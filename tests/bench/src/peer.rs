@@ -1,13 +1,12 @@
-//! Defines the `Peer` trait, which each benchmarked store implements, and `Name`, which lists the stores.
+//! Defines the `Peer` trait, which each benchmarked store implements.
 //!
 //! Invariants for every peer:
 //! - `set_durable`, `batch_durable` and `remove_durable` return when the change would survive a power loss, if the
-//!   store supports that ([`Name::is_durable`]).
+//!   store supports that ([`Name::is_durable`](crate::peers::Name::is_durable)).
 //! - Configurable caches have [`CACHE_BYTES`], and compression is off. Other settings are the defaults, unless the
 //!   peer's module documents a faster setting.
 
 use std::ops::Range;
-use std::path::Path;
 
 use crate::Result;
 use crate::data::Data;
@@ -49,69 +48,4 @@ pub trait Peer: Send + Sync {
 pub trait Reader {
     /// Passes the value of a key to a callback, without a copy if possible. Returns false if the key is missing.
     fn get(&mut self, key: &[u8], on_value: &mut dyn FnMut(&[u8])) -> Result<bool>;
-}
-
-macro_rules! peers {
-    ($($feature:literal $name:literal $variant:ident $module:ident,)*) => {
-        /// A store by name.
-        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize, clap::ValueEnum)]
-        #[serde(rename_all = "lowercase")]
-        pub enum Name {
-            /// The engine of this repository.
-            Ours,
-            /// The textbook store.
-            Naive,
-            $(#[doc = $name] #[cfg(feature = $feature)] $variant,)*
-        }
-
-        impl Name {
-            /// Every store of this build, ours first.
-            pub const ALL: &[Self] = &[Self::Ours, Self::Naive, $(#[cfg(feature = $feature)] Self::$variant,)*];
-
-            /// The name in the results.
-            pub fn as_str(self) -> &'static str {
-                match self {
-                    Self::Ours => "ours",
-                    Self::Naive => "naive",
-                    $(#[cfg(feature = $feature)] Self::$variant => $name,)*
-                }
-            }
-
-            /// Opens the store in a directory, and creates the directory if it is missing.
-            pub fn open(self, directory: &Path) -> Result<Box<dyn Peer>> {
-                std::fs::create_dir_all(directory)?;
-                match self {
-                    Self::Ours => crate::peers::ours::open(directory),
-                    Self::Naive => crate::peers::naive::open(directory),
-                    $(#[cfg(feature = $feature)] Self::$variant => crate::peers::$module::open(directory),)*
-                }
-            }
-        }
-    };
-}
-
-peers! {
-    "sled" "sled" Sled sled,
-    "fjall" "fjall" Fjall fjall,
-    "redb" "redb" Redb redb,
-    "heed" "heed" Heed heed,
-    "rocksdb" "rocksdb" Rocksdb rocksdb,
-}
-
-impl Name {
-    /// Whether the store can guarantee that a write survives a power loss.
-    pub fn is_durable(self) -> bool {
-        self != Self::Naive
-    }
-
-    /// Whether the store accepts binary keys and values.
-    pub fn is_binary(self) -> bool {
-        self != Self::Naive
-    }
-}
-
-impl std::fmt::Display for Name {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.write_str(self.as_str())
-    }
 }

@@ -11,10 +11,11 @@ use serde::{Deserialize, Serialize};
 use crate::Result;
 use crate::data::{Data, Kind, Random};
 use crate::figure::{Bench, Figure};
-use crate::job::{Action, Job};
+use crate::job::{Action, Job, Task};
 use crate::machine::{self, Highest};
 use crate::measure::{Meter, Metrics, nanoseconds, quantile, wait_until_idle};
-use crate::peer::{BATCH, Name, Peer};
+use crate::peer::{BATCH, Peer};
+use crate::peers::Name;
 use crate::row::{Better, Goal, Row};
 
 /// The benchmark overwrites `keys / OVERWRITTEN_SHARE` keys before it measures. That share is small enough that our
@@ -104,9 +105,9 @@ fn get_until(store: &dyn Peer, data: &Data, keys: u64, is_over: &AtomicBool, tim
     Ok(count)
 }
 
-impl Work {
+impl Task for Work {
     /// Overwrites some keys, then measures latencies without and with a compaction.
-    pub fn run(&self, job: &Job) -> Result<Metrics> {
+    fn run(&self, job: &Job) -> Result<Metrics> {
         let data = job.data();
         let store = job.peer.open(&job.directory)?;
         let order = Random::new(9).permutation(job.keys);
@@ -177,7 +178,7 @@ impl Figure for Compaction {
     fn round(&self, bench: &mut Bench, peer: Name, _round: usize) -> Result<Metrics> {
         let (directory, keys) = (bench.loaded(peer, Kind::Text)?, bench.loaded_keys());
         let work = Work { seconds: bench.scale.seconds(IDLE_SECONDS) };
-        Job::new(peer, &directory, Kind::Text, keys, Action::Compact(work)).run()
+        Job::new(peer, &directory, Kind::Text, keys, Action::of(&work)).run()
     }
 
     fn end(&self, bench: &mut Bench) -> Result<()> {

@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize};
 use crate::Result;
 use crate::data::Kind;
 use crate::figure::{Bench, Figure};
-use crate::job::{Action, Job};
+use crate::job::{Action, Job, Task};
 use crate::measure::{Meter, Metrics};
-use crate::peer::Name;
+use crate::peers::Name;
 use crate::row::{Better, Goal, Row};
 
 const THREADS: u64 = 64;
@@ -25,9 +25,9 @@ pub struct Work {
     seconds: f64,
 }
 
-impl Work {
+impl Task for Work {
     /// Runs sets on all threads for the configured time.
-    pub fn run(&self, job: &Job) -> Result<Metrics> {
+    fn run(&self, job: &Job) -> Result<Metrics> {
         let data = job.data();
         let store = job.peer.open(&job.directory)?;
         let (is_over, sets) = (AtomicBool::new(false), AtomicU64::new(0));
@@ -89,7 +89,7 @@ impl Figure for DurableMany {
     fn round(&self, bench: &mut Bench, peer: Name, _round: usize) -> Result<Metrics> {
         let directory = bench.fresh(peer, "durable")?;
         let work = Work { threads: THREADS, seconds: bench.scale.seconds(SECONDS) };
-        let metrics = Job::new(peer, &directory, Kind::Text, 0, Action::DurableMany(work)).run();
+        let metrics = Job::new(peer, &directory, Kind::Text, 0, Action::of(&work)).run();
         fs::remove_dir_all(&directory)?;
         metrics
     }

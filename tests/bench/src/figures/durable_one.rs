@@ -9,10 +9,10 @@ use serde::{Deserialize, Serialize};
 use crate::Result;
 use crate::data::Kind;
 use crate::figure::{Bench, Figure};
-use crate::job::{Action, Job};
+use crate::job::{Action, Job, Task};
 use crate::machine::Probe;
 use crate::measure::{Meter, Metrics, nanoseconds, quantile, wait_until_idle};
-use crate::peer::Name;
+use crate::peers::Name;
 use crate::row::{Better, Goal, Row};
 
 const SETS: u64 = 3_000;
@@ -27,9 +27,9 @@ pub struct Work {
     first: u64,
 }
 
-impl Work {
+impl Task for Work {
     /// Alternates between sets and probes.
-    pub fn run(&self, job: &Job) -> Result<Metrics> {
+    fn run(&self, job: &Job) -> Result<Metrics> {
         let data = job.data();
         let store = job.peer.open(&job.directory)?;
         wait_until_idle()?;
@@ -94,9 +94,8 @@ impl Figure for DurableOne {
 
     fn round(&self, bench: &mut Bench, peer: Name, round: usize) -> Result<Metrics> {
         let sets = bench.scale.count(SETS);
-        let job = |directory, keys, first| {
-            Job::new(peer, directory, Kind::Text, keys, Action::DurableOne(Work { sets, first }))
-        };
+        let job =
+            |directory, keys, first| Job::new(peer, directory, Kind::Text, keys, Action::of(&Work { sets, first }));
         if self.is_reopened {
             let (directory, keys) = (bench.loaded(peer, Kind::Text)?, bench.loaded_keys());
             return job(&directory, keys, keys + ((round as u64 + 1) << 32)).run();

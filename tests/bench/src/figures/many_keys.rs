@@ -6,11 +6,11 @@ use std::fs;
 use crate::Result;
 use crate::data::{KEY_BYTES, Kind, VALUE_BYTES};
 use crate::figure::{Bench, Figure};
-use crate::figures::bulk_load;
 use crate::figures::reopen;
 use crate::job::{Action, Job};
+use crate::load;
 use crate::measure::{Metrics, of_part};
-use crate::peer::Name;
+use crate::peers::Name;
 use crate::row::{Better, Goal, Row};
 
 const KEYS: u64 = 10_000_000;
@@ -51,10 +51,10 @@ impl Figure for ManyKeys {
             action,
         };
         let measure = || -> Result<Metrics> {
-            let load = bulk_load::Work { then: bulk_load::Then::WriteUntilKilled };
-            let mut metrics = of_part("load.", job(Action::Load(load)).run_and_kill()?);
-            metrics.extend(of_part("killed.", job(Action::Open(reopen::Work {})).run()?));
-            metrics.extend(of_part("clean.", job(Action::Open(reopen::Work {})).run()?));
+            let load = load::Work { then: load::Then::WriteUntilKilled };
+            let mut metrics = of_part("load.", job(Action::of(&load)).run_and_kill()?);
+            metrics.extend(of_part("killed.", job(Action::of(&reopen::Work {})).run()?));
+            metrics.extend(of_part("clean.", job(Action::of(&reopen::Work {})).run()?));
             Ok(metrics)
         };
         let metrics = measure();

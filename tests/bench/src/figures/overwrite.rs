@@ -8,10 +8,11 @@ use serde::{Deserialize, Serialize};
 use crate::Result;
 use crate::data::{Kind, Random};
 use crate::figure::{Bench, Figure};
-use crate::job::{Action, Job};
+use crate::job::{Action, Job, Task};
 use crate::machine::{self, Highest};
 use crate::measure::{Meter, Metrics, wait_until_idle};
-use crate::peer::{BATCH, Name};
+use crate::peer::BATCH;
+use crate::peers::Name;
 use crate::row::{Better, Goal, Row};
 
 /// The sampling interval for disk usage.
@@ -27,9 +28,9 @@ pub struct Work {
     passes: u64,
 }
 
-impl Work {
+impl Task for Work {
     /// Runs the passes and closes the store. The measurement includes the bytes that the store writes while closing.
-    pub fn run(&self, job: &Job) -> Result<Metrics> {
+    fn run(&self, job: &Job) -> Result<Metrics> {
         let data = job.data();
         let store = job.peer.open(&job.directory)?;
         wait_until_idle()?;
@@ -95,7 +96,7 @@ impl Figure for Overwrite {
         // Reload the store for later rounds, because an overwritten store behaves differently.
         let directory = if round == 0 { bench.loaded(peer, Kind::Text)? } else { bench.load(peer, Kind::Text)?.0 };
         let passes = if peer == Name::Ours { PASSES.0 } else { PASSES.1 };
-        Job::new(peer, &directory, Kind::Text, bench.loaded_keys(), Action::Overwrite(Work { passes })).run()
+        Job::new(peer, &directory, Kind::Text, bench.loaded_keys(), Action::of(&Work { passes })).run()
     }
 
     fn end(&self, bench: &mut Bench) -> Result<()> {

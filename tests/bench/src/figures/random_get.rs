@@ -8,9 +8,10 @@ use serde::{Deserialize, Serialize};
 use crate::Result;
 use crate::data::{Data, Kind, Random};
 use crate::figure::{Bench, Figure};
-use crate::job::{Action, Job};
+use crate::job::{Action, Job, Task};
 use crate::measure::{Meter, Metrics, wait_until_idle};
-use crate::peer::{Name, Peer};
+use crate::peer::Peer;
+use crate::peers::Name;
 use crate::row::{Better, Goal, Row};
 
 const SECONDS: f64 = 2.0;
@@ -25,9 +26,9 @@ pub struct Work {
     seconds: f64,
 }
 
-impl Work {
+impl Task for Work {
     /// Reads every key once. Then reads random keys, first with one thread and then with two threads.
-    pub fn run(&self, job: &Job) -> Result<Metrics> {
+    fn run(&self, job: &Job) -> Result<Metrics> {
         let data = job.data();
         let store = job.peer.open(&job.directory)?;
         let half = job.keys / 2;
@@ -139,7 +140,7 @@ impl Figure for RandomGet {
 
     fn round(&self, bench: &mut Bench, peer: Name, _round: usize) -> Result<Metrics> {
         let keys = bench.loaded_keys();
-        let work = Action::Get(Work { seconds: bench.scale.seconds(SECONDS) });
+        let work = Action::of(&Work { seconds: bench.scale.seconds(SECONDS) });
         Job::new(peer, &bench.loaded(peer, self.kind)?, self.kind, keys, work).run()
     }
 

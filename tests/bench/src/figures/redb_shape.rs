@@ -12,10 +12,11 @@ use crate::Result;
 use crate::data::Kind;
 use crate::figure::{Bench, Figure};
 use crate::figures::random_get::read_random;
-use crate::job::{Action, Job};
+use crate::job::{Action, Job, Task};
 use crate::machine;
 use crate::measure::{Meter, Metrics, of_part};
-use crate::peer::{BATCH, Name};
+use crate::peer::BATCH;
+use crate::peers::Name;
 use crate::row::{Better, Row};
 
 const KEYS: u64 = 1_000_000;
@@ -31,9 +32,9 @@ pub struct Work {
     reads: u64,
 }
 
-impl Work {
+impl Task for Work {
     /// Runs all phases in order.
-    pub fn run(&self, job: &Job) -> Result<Metrics> {
+    fn run(&self, job: &Job) -> Result<Metrics> {
         let data = job.data();
         let store = job.peer.open(&job.directory)?;
         let mut metrics = Metrics::new();
@@ -87,7 +88,7 @@ impl Figure for RedbShape {
         let directory = bench.fresh(peer, "shape")?;
         let count = |count| bench.scale.count(count);
         let work = Work { writes: count(WRITES), batches: count(BATCHES), reads: count(READS) };
-        let metrics = Job::new(peer, &directory, Kind::Binary, count(KEYS), Action::RedbShape(work)).run();
+        let metrics = Job::new(peer, &directory, Kind::Binary, count(KEYS), Action::of(&work)).run();
         fs::remove_dir_all(&directory)?;
         metrics
     }

@@ -9,10 +9,10 @@ use serde::{Deserialize, Serialize};
 use crate::Result;
 use crate::data::{Kind, Random};
 use crate::figure::{Bench, Figure};
-use crate::job::{Action, Job};
+use crate::job::{Action, Job, Task};
 use crate::machine;
 use crate::measure::{Meter, Metrics};
-use crate::peer::Name;
+use crate::peers::Name;
 use crate::row::{Better, Goal, Row};
 
 /// Number of loaded keys that are checked after the measurement.
@@ -22,9 +22,9 @@ const CHECKED_KEYS: u64 = 1_000;
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Work {}
 
-impl Work {
+impl Task for Work {
     /// Opens the store and reads one key, then checks a sample of the keys.
-    pub fn run(&self, job: &Job) -> Result<Metrics> {
+    fn run(&self, job: &Job) -> Result<Metrics> {
         let data = job.data();
         let key = data.key(job.keys / 2);
         let mut metrics = Metrics::new();
@@ -78,7 +78,7 @@ impl Figure for Reopen {
 
     fn round(&self, bench: &mut Bench, peer: Name, _round: usize) -> Result<Metrics> {
         let directory = if self.is_killed { bench.killed(peer)? } else { bench.loaded(peer, Kind::Text)? };
-        let metrics = Job::new(peer, &directory, Kind::Text, bench.loaded_keys(), Action::Open(Work {})).run();
+        let metrics = Job::new(peer, &directory, Kind::Text, bench.loaded_keys(), Action::of(&Work {})).run();
         if self.is_killed {
             fs::remove_dir_all(&directory)?;
         }
