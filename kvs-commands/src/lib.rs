@@ -42,6 +42,8 @@ pub use errors::{VALUE_LIMIT_ADVICE, wire_error};
 pub use host::{Host, Section, SlowEntry};
 pub use label::Label;
 pub use lua::Scripts;
+#[cfg(fuzzing)]
+pub use lua::fuzzing;
 pub use replies::{Format, Replies};
 pub use row::Row;
 pub use session::{Accepted, Request, Session};

@@ -155,7 +155,8 @@ fn compare_with_the_document(program: &str, sources: &[&str], expected: &[&str])
 #[test]
 fn the_document_lists_every_log_field_of_the_server() {
     let expected = ["error", "segment", "took_us", "data_dir", "answer_us"];
-    compare_with_the_document("Server", &["src", "../kvs-engine/src", "../kvs-raft/src"], &expected);
+    let sources = ["src", "../kvs-commands/src", "../kvs-engine/src", "../kvs-raft/src"];
+    compare_with_the_document("Server", &sources, &expected);
 }
 
 #[test]

@@ -243,7 +243,7 @@ fn large_and_deep_scripts_end_at_their_limit_and_the_next_one_runs() {
         &shared("return redis.pcall(unpack(t))"),
         &shared("pcall(cmsgpack.pack, t)"),
         &shared("pcall(struct.pack, 'sssssss', unpack(t))"),
-        "local s = ('x'):rep(4e7) pcall(redis.call, 'echo', s)",
+        "local s = ('x'):rep(4e7) pcall(redis.call, 'echo', s, 1)",
     ];
     expect_limit(&scripts, "memory limit of 64 MiB", &large);
     let deep = [
@@ -337,5 +337,3 @@ fn the_codecs_survive_changed_inputs() {
     fuzz("cmsgpack", fuzzing::check_cmsgpack);
     fuzz("struct", fuzzing::check_struct);
 }
-#[path = "/tmp/lua32/scratch.rs"]
-mod scratch;

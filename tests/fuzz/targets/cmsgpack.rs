@@ -1,0 +1,8 @@
+//! Fuzzes the MessagePack codec of scripts. A decoded value must survive a round trip.
+#![no_main]
+
+use libfuzzer_sys::fuzz_target;
+
+fuzz_target!(|input: &[u8]| {
+    kvs_commands::fuzzing::check_cmsgpack(input);
+});
