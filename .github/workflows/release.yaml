@@ -32,7 +32,7 @@ jobs:
       - name: Check that the tag names the version
         run: grep --fixed-strings --line-regexp "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
       - uses: azure/setup-helm@v4
-      - run: rustup toolchain install && sudo apt-get update && sudo apt-get install --yes buildah jq
+      - run: rustup toolchain install && sudo apt-get update && sudo apt-get install --yes buildah g++ jq
       - run: make dist
       - uses: actions/upload-artifact@v4
         with:

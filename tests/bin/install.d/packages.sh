@@ -3,7 +3,7 @@
 
 step "checksums" as_user 'cd dist; sha256sum --check --strict SHA256SUMS; [ "$(wc -l <SHA256SUMS)" = "$(($(ls | wc -l) - 1))" ]'
 step "bill of materials" as_user '
-  for name in kvs-engine sled openraft kube glibc; do
+  for name in kvs-engine sled openraft kube luau0-src glibc; do
     jq --exit-status --arg name $name "any(.components[]; .name == \$name and .licenses[0].expression != null)" dist/*.cdx.json
   done
   # Crates of the tests are not shipped.
