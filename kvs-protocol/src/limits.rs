@@ -27,6 +27,9 @@ pub const MAX_PAGE_BYTES: usize = 1024 * 1024;
 /// Size of one chunk of a streamed backup, in bytes before base64 encoding. Chunks are small, so that the server needs
 /// little memory for a slow reader.
 pub const BACKUP_PART_BYTES: usize = 48 * 1024;
+/// The latest time and the longest duration in a JSON request, in milliseconds: about 285,000 years. Adding two such
+/// values can't overflow.
+pub const MAX_TIME_MS: u64 = 1 << 53;
 /// Maximum length of a string request id, in bytes. This is enough for a UUID with a prefix.
 pub const MAX_ID_BYTES: usize = 64;
 

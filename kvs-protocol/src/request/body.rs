@@ -9,6 +9,7 @@ use serde::de::{self, Error, MapAccess, Visitor};
 use super::options::{By, Database, Flag, If, Limit, Time};
 use super::visitors::{STRING, Seed, next_name, put, quoted};
 use super::{Action, Condition, Expected, Expiry, ExpiryCondition, Token, Update, Verb, VerbName};
+use crate::limits::MAX_TIME_MS;
 use crate::text::Base64;
 
 /// Formats `error` with a byte position. serde_json's line and column are not useful, because a request is one line.
@@ -58,17 +59,18 @@ impl Body {
         }
     }
 
-    /// Reads the object. If `allows_database` is true, the object may also have the field `db`, which is returned.
+    /// Reads the object. If `is_entry` is true, it is a line of an export. Then it may have the field `db`, which is
+    /// returned, and any expiry that a store can hold.
     pub(super) fn read<'de, A: MapAccess<'de>>(
         self,
         mut map: A,
-        allows_database: bool,
+        is_entry: bool,
     ) -> Result<(Verb, Option<u8>), A::Error> {
-        let mut database = None;
+        let (mut database, latest) = (None, if is_entry { u64::MAX } else { MAX_TIME_MS });
         let mut fields = Fields::default();
         let known = |name: &str| {
             let field = self.field_names().iter().copied().find(|field| *field == name);
-            let field = field.or_else(|| (allows_database && name == "db").then_some("db"));
+            let field = field.or_else(|| (is_entry && name == "db").then_some("db"));
             field.ok_or_else(|| format!("unknown field {}, expected {}", quoted(name), &self as &dyn de::Expected))
         };
         while let Some(field) = next_name(&mut map, known)? {
@@ -79,8 +81,12 @@ impl Body {
                 "value" => put(&mut fields.value, map.next_value::<String>()?.into_bytes(), "value")?,
                 "value64" => put(&mut fields.value, map.next_value::<Base64>()?.0, "value")?,
                 "if" => put(&mut fields.condition, map.next_value_seed(Seed(If))?, "if")?,
-                "ttlMs" => put(&mut fields.expiry, map.next_value_seed(Seed(Time(field, Expiry::After)))?, "ttlMs")?,
-                "expiresAtMs" => put(&mut fields.expiry, map.next_value_seed(Seed(Time(field, Expiry::At)))?, "ttlMs")?,
+                "ttlMs" => {
+                    put(&mut fields.expiry, map.next_value_seed(Seed(Time(field, Expiry::After, latest)))?, "ttlMs")?
+                }
+                "expiresAtMs" => {
+                    put(&mut fields.expiry, map.next_value_seed(Seed(Time(field, Expiry::At, latest)))?, "ttlMs")?
+                }
                 "by" => put(&mut fields.by, map.next_value_seed(Seed(By))?, "by")?,
                 "old" => put(&mut fields.old, map.next_value_seed(Seed(Flag("old")))?, "old")?,
                 "cursor" => put(&mut fields.cursor, map.next_value()?, "cursor")?,

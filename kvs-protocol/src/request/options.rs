@@ -9,9 +9,6 @@ use super::{Expected, Expiry};
 use crate::limits::{DATABASES, MAX_PAGE_ENTRIES};
 use crate::text::Base64;
 
-/// The maximum timestamp or duration, in milliseconds. Adding two such values can't overflow.
-const MAX_TIME_MS: u64 = 1 << 53;
-
 /// Reads a condition: `"missing"`, `"present"`, `{"is":"value"}` or `{"is64":"base64"}`.
 pub(super) struct If;
 
@@ -68,8 +65,8 @@ impl Visitor<'_> for Database {
 }
 
 /// Reads a timestamp or duration in milliseconds. Null means that the key never expires. Field `.0` is the name of the
-/// JSON field, and field `.1` converts the number to an [`Expiry`].
-pub(super) struct Time(pub(super) &'static str, pub(super) fn(u64) -> Expiry);
+/// JSON field, field `.1` converts the number to an [`Expiry`], and field `.2` is the highest valid number.
+pub(super) struct Time(pub(super) &'static str, pub(super) fn(u64) -> Expiry, pub(super) u64);
 
 impl Visitor<'_> for Time {
     type Value = Expiry;
@@ -79,8 +76,8 @@ impl Visitor<'_> for Time {
     }
 
     fn visit_u64<E: Error>(self, number: u64) -> Result<Expiry, E> {
-        if !(1..=MAX_TIME_MS).contains(&number) {
-            return Err(E::custom(format_args!("`{}` is out of range: it is 1 to {MAX_TIME_MS} milliseconds", self.0)));
+        if !(1..=self.2).contains(&number) {
+            return Err(E::custom(format_args!("`{}` is out of range: it is 1 to {} milliseconds", self.0, self.2)));
         }
         Ok(self.1(number))
     }
