@@ -11,6 +11,7 @@ mod expiry;
 mod kubectl;
 mod parser;
 mod prompt_line;
+mod redis;
 mod transfer;
 
 use std::ffi::OsString;
@@ -30,8 +31,9 @@ pub(crate) use kubectl::{
     ChangeFlags, DrillFlags, KubectlBackupFlags, KubectlBackupsFlags, KubectlCommand, LogsFlags, RepairFlags,
     ReportFlags, RestoreFlags, TargetFlags,
 };
-pub(crate) use prompt_line::PromptLine;
-pub(crate) use transfer::{ExportFlags, FileFormat, FileName, ImportFlags, RedisFlags};
+pub(crate) use prompt_line::{PromptCommand, PromptLine};
+pub(crate) use redis::RedisAccess;
+pub(crate) use transfer::{ExportFlags, FileFormat, FileName, ImportFlags};
 
 /// The command line of `kvs-client`.
 pub(crate) type Arguments = CommandLine<Command>;
@@ -77,7 +79,8 @@ impl Arguments {
 /// The file name under which the program runs as `kubectl kvs`.
 const PLUGIN: &str = "kubectl-kvs";
 /// Flags of direct connections to a server. The plugin's help hides them, because its commands don't need them.
-const SERVER_FLAGS: [&str; 7] = ["addr", "store", "tls_ca", "tls_cert", "tls_key", "tls_server_name", "token_file"];
+const SERVER_FLAGS: [&str; 8] =
+    ["addr", "store", "db", "tls_ca", "tls_cert", "tls_key", "tls_server_name", "token_file"];
 
 /// The command line of `kubectl kvs`.
 fn plugin_command() -> clap::Command {

@@ -94,7 +94,7 @@ async fn receive(session: &mut Session, incoming: &mut PartialBackup) -> Result<
     let place = connection.place.clone();
     let advice = "make the backup again";
     let failed = |error| broken(place.clone(), &error, advice);
-    send_all(&mut connection.sender, &[Verb::Backup.into()]).await.map_err(|error| failed(error.into()))?;
+    send_all(&mut connection.sender, &[0], &[Verb::Backup.into()]).await.map_err(|error| failed(error.into()))?;
     loop {
         let part = tokio::time::timeout(limit, connection.receiver.receive()).await;
         let part = part.map_err(|_| Error::Timeout { place: place.clone(), limit, advice })?.map_err(failed)?;

@@ -43,7 +43,7 @@ pub(crate) async fn run(
             scan(session, ScanFlags { prefix: prefix_of(flags.prefix)?, ..flags }, output).await
         }
         DataCommand::Count { prefix } => {
-            let count = Scan::new(prefix.into_vec(), false).count(session).await?;
+            let count = Scan::new(session.database, prefix.into_vec(), false).count(session).await?;
             output.report(&count.to_string(), &json!({ "count": count }))
         }
         DataCommand::Batch { changes, literal } => {
@@ -92,7 +92,7 @@ fn prefix_of(pattern: OsString) -> Result<OsString, Error> {
 }
 
 async fn scan(session: &mut Session, flags: ScanFlags, output: Output) -> Result<(), Error> {
-    let mut scan = Scan::new(flags.prefix.into_vec(), flags.values);
+    let mut scan = Scan::new(session.database, flags.prefix.into_vec(), flags.values);
     let (mut left, mut escaped) = (flags.limit.unwrap_or(u64::MAX), None);
     while left > 0
         && let Some(page) = scan.next_page(session, left).await?

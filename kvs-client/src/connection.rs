@@ -77,9 +77,10 @@ impl Connection {
     }
 }
 
-/// Sends requests without waiting for their responses.
-pub(crate) async fn send_all(sender: &mut Sender, requests: &[Request]) -> io::Result<()> {
-    for request in requests {
+/// Sends requests without waiting for their responses. `databases` has the database of each request.
+pub(crate) async fn send_all(sender: &mut Sender, databases: &[u8], requests: &[Request]) -> io::Result<()> {
+    for (database, request) in databases.iter().zip(requests) {
+        sender.select(*database);
         sender.send(request).await?;
     }
     sender.flush().await
@@ -124,6 +125,7 @@ pub(crate) fn broken(place: String, error: &ClientError, advice: &'static str) -
     }
 }
 
-fn tls_error(cause: &io::Error) -> Option<&rustls::Error> {
+/// The TLS error within an I/O error, if there is one.
+pub(crate) fn tls_error(cause: &io::Error) -> Option<&rustls::Error> {
     cause.get_ref()?.downcast_ref()
 }

@@ -26,23 +26,28 @@ use crate::idempotency::Idempotency;
 use crate::input::{self, Lines, Position};
 use crate::output::{Output, print_info};
 use crate::progress::Progress;
-use crate::resume::Checkpoint;
+use crate::resume::{Checkpoint, database_flag};
 use crate::session::Session;
 
 use file::FileSource;
-use queue::{Batches, Origin, Queue};
+use queue::{Batch, Batches, Origin, Queue};
 use redis::RedisSource;
 
 /// `--resume` rereads the imported part of the input to verify it. If that part is larger than this many bytes, a
 /// message tells the user about the delay. A slow disk needs one or two seconds to read this many bytes.
 const SILENT_CHECK_BYTES: u64 = 256 * 1024 * 1024;
 
-/// Imports a file, standard input, or the strings of a Redis server.
-pub(crate) async fn run(session: &mut Session, flags: ImportFlags, output: Output) -> Result<(), Error> {
+/// Imports a file, standard input, or the strings of a Redis server. `chosen` is the database of `--db`.
+pub(crate) async fn run(
+    session: &mut Session,
+    chosen: Option<u8>,
+    flags: ImportFlags,
+    output: Output,
+) -> Result<(), Error> {
     let (queue, batches) = queue::new(if flags.if_missing { Expected::Missing } else { Expected::Anything });
     let mut import = match &flags.redis.from_redis {
-        Some(url) => Import::of_redis(session, url, &flags, queue).await?,
-        None => Import::of_file(session, &flags, queue).await?,
+        Some(url) => Import::of_redis(session, chosen, url, &flags, queue).await?,
+        None => Import::of_file(session, chosen, &flags, queue).await?,
     };
     let result = import.store_all(session, batches).await;
     import.progress.finish();
@@ -78,20 +83,32 @@ struct Import {
 
 impl Import {
     /// Starts reading a Redis server.
-    async fn of_redis(session: &mut Session, url: &str, flags: &ImportFlags, queue: Queue) -> Result<Self, Error> {
+    async fn of_redis(
+        session: &mut Session,
+        chosen: Option<u8>,
+        url: &str,
+        flags: &ImportFlags,
+        queue: Queue,
+    ) -> Result<Self, Error> {
         session.call(Verb::Ping).await?;
-        let source = RedisSource::open(url, &flags.redis, session.timeout).await?;
+        let source = RedisSource::open(session, chosen, url, flags).await?;
         let progress = Progress::new("imported", 0, source.total);
         Ok(Self { reader: tokio::spawn(source.read(queue)), name: None, checkpoint: None, kept: 0, progress })
     }
 
     /// Starts reading a file, or standard input. With `--resume`, continues where an earlier run stopped.
-    async fn of_file(session: &mut Session, flags: &ImportFlags, queue: Queue) -> Result<Self, Error> {
+    async fn of_file(
+        session: &mut Session,
+        chosen: Option<u8>,
+        flags: &ImportFlags,
+        queue: Queue,
+    ) -> Result<Self, Error> {
         let path = flags.file.as_deref().unwrap_or(Path::new("-"));
         let (file, name) = input::open(path).await?;
         let total = file.metadata().await.ok().filter(std::fs::Metadata::is_file).map(|metadata| metadata.len());
         let named = FileName::of(path).format();
-        let mut source = FileSource::new(Lines::new(file.into_std().await, name.clone()), flags.format, named);
+        let lines = Lines::new(file.into_std().await, name.clone());
+        let mut source = FileSource::new(lines, flags.format, named).into_database(chosen);
         let checkpoint = if !flags.resume {
             // Report an unreachable server at once, even if no input arrives.
             session.call(Verb::Ping).await?;
@@ -100,7 +117,8 @@ impl Import {
             return Err(Error::Usage(format!("--resume needs a regular file that can be read again, not {name}")));
         } else {
             let format = flags.format.or(named).unwrap_or(FileFormat::Jsonl);
-            let (what, store_id) = (format!("import {}", format.name()), session.store_id().await?);
+            let (what, store_id) =
+                (format!("import {}{}", format.name(), database_flag(chosen)), session.store_id().await?);
             let checkpoint = Checkpoint::open(path, what, session.target_name(), store_id)?;
             skip_imported(&mut source, &name, &checkpoint).await?;
             Some(checkpoint)
@@ -111,10 +129,10 @@ impl Import {
 
     /// Stores all entries, up to the first error. Returns the reader task's messages about skipped entries.
     async fn store_all(&mut self, session: &mut Session, mut batches: Batches) -> Result<Vec<String>, Error> {
-        while let Some((requests, origins)) = batches.next().await {
+        while let Some(Batch { databases, requests, origins }) = batches.next().await {
             let mut results = Vec::new();
             // Storing an entry twice leaves the same data, even with `--if-missing`, so the pipeline is idempotent.
-            let result = session.pipeline(&requests, Idempotency::Idempotent, &mut results).await;
+            let result = session.pipeline(&databases, &requests, Idempotency::Idempotent, &mut results).await;
             let stored = results.len();
             self.kept += results.iter().filter(|result| **result == Answer::Bool(false)).count() as u64;
             if let Some(last) = origins[..stored].last() {

@@ -30,6 +30,7 @@ mod bench;
 mod cluster;
 mod command;
 mod connection;
+mod databases;
 mod error;
 mod escape;
 mod export;
@@ -45,6 +46,7 @@ mod manual;
 mod output;
 mod progress;
 mod prompt;
+mod redis;
 mod resume;
 mod retry;
 mod scan;
@@ -108,12 +110,16 @@ async fn dispatch(arguments: Arguments) -> Result<(), Error> {
     let variable = |name: &str| std::env::var(name).ok();
     // Only commands that use a server read the connection flags. A shell that loads its completion must not fail
     // because, for example, the token file is missing.
-    let session = || flags.target(variable).map(|target| Session::new(target, flags.timeout()));
+    let session = || {
+        let mut session = Session::new(flags.target(variable)?, flags.timeout());
+        session.database = flags.db.unwrap_or(0);
+        Ok::<_, Error>(session)
+    };
     match arguments.command {
         Command::Data(command) => command::run(command, &mut session()?, Input::Available, output).await,
         Command::Check => command::check(&mut session()?, output).await,
-        Command::Import(import) => import::run(&mut session()?, import, output).await,
-        Command::Export(export) => export::run(&mut session()?, export, output).await,
+        Command::Import(import) => import::run(&mut session()?, flags.db, import, output).await,
+        Command::Export(export) => export::run(&mut session()?, flags.db, export, output).await,
         Command::Backup(backup) => backup::run(&mut session()?, backup, output).await,
         Command::Backups(flags) => backup::list::run(&flags, output),
         Command::Bench(bench) => bench::run(&mut session()?, bench, output).await,

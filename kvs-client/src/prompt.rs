@@ -4,6 +4,9 @@
 //! Invariants on a terminal: the async runtime keeps running while the user edits a line, because the runtime drives
 //! the port forwarding. After an error, the prompt continues. Ctrl-C cancels the running command and discards the input
 //! that was typed ahead, but does not end the prompt.
+//!
+//! After a refused `select`, no command runs until a `select` succeeds. Otherwise the next lines of a script would
+//! change the wrong database.
 
 mod completion;
 mod editor;
@@ -18,12 +21,13 @@ use std::time::Duration;
 
 use clap::ValueEnum as _;
 use kvs_protocol::Verb;
+use serde_json::json;
 use tokio::runtime::Handle;
 use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-use crate::arguments::{DataCommand, PromptLine};
+use crate::arguments::{DataCommand, PromptCommand, PromptLine};
 use crate::command;
 use crate::error::Error;
 use crate::escape;
@@ -47,7 +51,8 @@ const LOOKAHEAD_TIMEOUT: Duration = Duration::from_secs(1);
 /// Reads and runs lines until the input ends.
 pub(crate) async fn run(mut session: Session, history: Option<PathBuf>, output: Output) -> Result<(), Error> {
     let is_terminal = std::io::stdin().is_terminal();
-    let mut prompt = Prompt { output, exit: None, is_drawn: is_terminal && std::io::stdout().is_terminal() };
+    let is_drawn = is_terminal && std::io::stdout().is_terminal();
+    let mut prompt = Prompt { output, exit: None, is_drawn, has_database: true };
     if is_terminal {
         // Report an unreachable server at once, not with the first command.
         session.call(Verb::Ping).await?;
@@ -64,6 +69,8 @@ struct Prompt {
     exit: Option<u8>,
     /// Whether the prompt and the results appear on the same terminal.
     is_drawn: bool,
+    /// False if the last `select` was refused.
+    has_database: bool,
 }
 
 impl Prompt {
@@ -75,9 +82,13 @@ impl Prompt {
         let session = Arc::new(Mutex::new(session));
         let (shared, runtime) = (Arc::clone(&session), Handle::current());
         let search = move |prefix| runtime.block_on(async { find_keys(&mut *shared.lock().await, prefix).await });
-        let mut editor = Editor::new(Suggester::new(search), format!("{name}> "), history)?;
+        let mut editor = Editor::new(Suggester::new(search), history)?;
         loop {
-            let reading = spawn_blocking(move || (editor.read(), editor));
+            let prompt = match session.lock().await.database {
+                0 => format!("{name}> "),
+                database => format!("{name}[{database}]> "),
+            };
+            let reading = spawn_blocking(move || (editor.read(&prompt), editor));
             let (read, returned) = reading.await.map_err(|error| Error::Runtime(error.into()))?;
             editor = returned;
             match read? {
@@ -145,8 +156,22 @@ impl Prompt {
             Err(cause) => Err(Error::Usage(cause)),
         };
         let parsed = parsed.inspect_err(|error| self.fail(error, self.output));
+        if parsed.is_err() && command_name(line.split_whitespace()).is_some_and(|name| name == "select") {
+            self.has_database = false;
+        }
         let Ok(Some(PromptLine { output, command })) = parsed else { return Ok(Continue(())) };
         let output = output.unwrap_or(self.output);
+        let command = match command {
+            PromptCommand::Data(command) if self.has_database => command,
+            PromptCommand::Data(_) => {
+                self.fail(&Error::Usage("the last `select` failed; select a database first".into()), output);
+                return Ok(Continue(()));
+            }
+            PromptCommand::Select { database } => {
+                (session.database, self.has_database) = (database, true);
+                return output.done(&json!({ "db": database })).map(Continue);
+            }
+        };
         // Raw output has no final newline. Add one on a terminal, because the editor would otherwise erase the last
         // line of the output.
         let is_raw = output == Output::Raw
@@ -189,12 +214,15 @@ async fn has_change(lines: &mut Lines) -> bool {
         if is_quit(&words) {
             return false;
         }
-        // The only flag that can precede the command's name is the output format.
-        let mut words = words.iter().filter_map(|(word, _)| word.to_str());
-        let name = words.find(|word| !word.starts_with('-') && Output::from_str(word, false).is_err());
-        if name.is_some_and(|name| CHANGES.contains(&name.to_ascii_lowercase().as_str())) {
+        let name = command_name(words.iter().filter_map(|(word, _)| word.to_str()));
+        if name.is_some_and(|name| CHANGES.contains(&name.as_str())) {
             return true;
         }
     }
     false
+}
+
+/// The name of a line's command, in lower case. The only flag that can precede it is the output format.
+fn command_name<'a>(mut words: impl Iterator<Item = &'a str>) -> Option<String> {
+    words.find(|word| !word.starts_with('-') && Output::from_str(word, false).is_err()).map(str::to_ascii_lowercase)
 }

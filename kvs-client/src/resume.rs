@@ -42,6 +42,9 @@ pub(crate) struct State {
     pub(crate) checksum: Option<u32>,
     /// Export: the cursor of the next page.
     pub(crate) cursor: Option<String>,
+    /// Export: the database of the next page; `None` for database 0, so that older clients read the checkpoint.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) database: Option<u8>,
 }
 
 /// A checkpoint and its file.
@@ -61,7 +64,7 @@ impl Checkpoint {
     /// with no progress.
     pub(crate) fn open(data: &Path, what: String, place: String, store_id: Option<String>) -> Result<Self, Error> {
         let path = Self::path_beside(data);
-        let first = State { what, place, store_id, bytes: 0, lines: 0, checksum: None, cursor: None };
+        let first = State { what, place, store_id, bytes: 0, lines: 0, checksum: None, cursor: None, database: None };
         let state = match read(&path)? {
             Some(found) => check_same_work(&path, found, first)?,
             None => first,
@@ -90,6 +93,11 @@ impl Checkpoint {
             ))
         })
     }
+}
+
+/// The flag `--db`, as the end of [`State::what`]; empty without the flag.
+pub(crate) fn database_flag(chosen: Option<u8>) -> String {
+    chosen.map(|database| format!(" --db {database}")).unwrap_or_default()
 }
 
 fn read(path: &Path) -> Result<Option<State>, Error> {

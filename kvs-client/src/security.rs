@@ -139,7 +139,7 @@ fn read_token(file: &Path) -> Result<Token, Error> {
 }
 
 /// Reads a file without the byte order mark that some editors add. If the mark is that of UTF-16, converts the text.
-fn read(file: &Path) -> Result<Vec<u8>, Error> {
+pub(crate) fn read(file: &Path) -> Result<Vec<u8>, Error> {
     let bytes = std::fs::read(file).and_then(|bytes| match bytes[..] {
         [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => {
             io::read_to_string(decoded(Box::new(Cursor::new(bytes)))?).map(Vec::from)
@@ -152,7 +152,7 @@ fn read(file: &Path) -> Result<Vec<u8>, Error> {
 
 /// Reads a file that must contain a certificate. The content is checked here, because a later TLS error could not name
 /// the file.
-fn read_certificates(file: &Path) -> Result<Vec<u8>, Error> {
+pub(crate) fn read_certificates(file: &Path) -> Result<Vec<u8>, Error> {
     let bytes = read(file)?;
     let first = CertificateDer::pem_slice_iter(&bytes).next();
     match first {

@@ -57,6 +57,8 @@ pub(crate) struct Session {
     target: Target,
     /// The time limit of one request, including all attempts.
     pub(crate) timeout: Duration,
+    /// The database of requests that name none.
+    pub(crate) database: u8,
     connection: Option<Connection>,
     /// The time of the last response on any connection.
     last_response: Option<Instant>,
@@ -68,6 +70,8 @@ pub(crate) struct Session {
 /// The state of a pipeline across its attempts.
 struct Call<'a> {
     requests: &'a [Request],
+    /// The database of each request.
+    databases: &'a [u8],
     idempotency: Idempotency,
     /// The results received so far, in request order. Each attempt sends the remaining requests.
     results: &'a mut Vec<Answer>,
@@ -77,12 +81,19 @@ struct Call<'a> {
 
 impl Session {
     pub(crate) fn new(target: Target, timeout: Duration) -> Self {
-        Self { target, timeout, connection: None, last_response: None, forwarded_timeout: FORWARDED_RESPONSE_TIMEOUT }
+        Self {
+            target,
+            timeout,
+            database: 0,
+            connection: None,
+            last_response: None,
+            forwarded_timeout: FORWARDED_RESPONSE_TIMEOUT,
+        }
     }
 
-    /// A session with the same target and a separate connection.
+    /// A session with the same target and database, and a separate connection.
     pub(crate) fn another(&self) -> Self {
-        Self::new(self.target.clone(), self.timeout)
+        Self { database: self.database, ..Self::new(self.target.clone(), self.timeout) }
     }
 
     /// The error for a response that does not match the verb.
@@ -124,7 +135,9 @@ impl Session {
     /// Takes the connection out of the session, or opens one, for a caller that streams without `call`.
     pub(crate) async fn take_connection(&mut self) -> Result<Connection, Error> {
         self.drop_stale_connection(Idempotency::Idempotent);
-        self.take_or_connect(Idempotency::Idempotent, self.timeout).await
+        let mut connection = self.take_or_connect(Idempotency::Idempotent, self.timeout).await?;
+        connection.sender.select(self.database);
+        Ok(connection)
     }
 
     /// Drops the connection. The next use opens another one.
@@ -134,21 +147,27 @@ impl Session {
 
     /// Sends a request and waits for its response. Retries if that is safe and useful.
     pub(crate) async fn call(&mut self, verb: Verb) -> Result<Answer, Error> {
+        self.call_in(self.database, verb).await
+    }
+
+    /// Like [`call`](Self::call), in any database.
+    pub(crate) async fn call_in(&mut self, database: u8, verb: Verb) -> Result<Answer, Error> {
         let (idempotency, mut results) = (Idempotency::of(&verb), Vec::new());
-        self.pipeline(&[verb.into()], idempotency, &mut results).await?;
+        self.pipeline(&[database], &[verb.into()], idempotency, &mut results).await?;
         Ok(results.remove(0))
     }
 
-    /// Like [`call`](Self::call), for requests that are sent without waiting for each response. `results` must be
-    /// empty. After an error, it holds the results of the requests before the failed one. The server may have applied
-    /// later requests too.
+    /// Like [`call`](Self::call), for requests that are sent without waiting for each response. `databases` has the
+    /// database of each request. `results` must be empty. After an error, it holds the results of the requests before
+    /// the failed one. The server may have applied later requests too.
     pub(crate) async fn pipeline(
         &mut self,
+        databases: &[u8],
         requests: &[Request],
         idempotency: Idempotency,
         results: &mut Vec<Answer>,
     ) -> Result<(), Error> {
-        let mut call = Call { requests, idempotency, results, retry: Retry::new(self.timeout) };
+        let mut call = Call { requests, databases, idempotency, results, retry: Retry::new(self.timeout) };
         let mut history = History::default();
         while let Err(failure) = self.attempt(&mut call).await {
             if let Error::Cluster(error) = &failure.error
@@ -197,10 +216,11 @@ impl Session {
         let mut connection = connected.map_err(|error| Failure { error, effect: Effect::Unchanged, has_worked })?;
         let Connection { sender, receiver, place, opened } = &mut connection;
         let (requests, began) = (&call.requests[call.results.len()..], Instant::now());
+        let databases = &call.databases[call.results.len()..];
         let (mut is_sent, mut refusal) = (false, None);
         let sending = async {
             // If sending fails, the server may have sent the reason before it closed the connection, so keep receiving.
-            is_sent = send_all(sender, requests).await.is_ok();
+            is_sent = send_all(sender, databases, requests).await.is_ok();
             std::future::pending().await
         };
         let receiving = async {
@@ -221,7 +241,7 @@ impl Session {
                         call.retry.restart();
                         has_worked = true;
                     }
-                    Err(error) => refusal = Some(error),
+                    Err(error) => refusal = Some(explained(error)),
                 }
             }
             Ok(())
@@ -335,6 +355,14 @@ impl Session {
 
     fn is_store(&self) -> bool {
         matches!(self.target, Target::Store(_))
+    }
+}
+
+/// Replaces the message with which a server without databases refuses a request for one.
+fn explained(error: WireError) -> WireError {
+    match error.code == ErrorCode::InvalidRequest && error.message == "unknown field `db`" {
+        true => WireError::new(error.code, "this server has only database 0; upgrade it to use other databases"),
+        false => error,
     }
 }
 

@@ -10,6 +10,7 @@ use std::time::Instant;
 use kvs_protocol::{ErrorCode, Info, Verb};
 use serde_json::{Value, json};
 
+use crate::databases;
 use crate::error::Error;
 use crate::escape;
 use crate::output::Output;
@@ -36,6 +37,11 @@ pub(crate) async fn run(session: &mut Session, output: Output) -> Result<(), Err
     if !replication.is_empty() {
         info.sections.insert(REPLICATION.to_owned(), replication);
     }
+    // A member that is not ready can't count. An engine that reports no keys would have to read all of them.
+    if not_ready.is_none() && info.get("store", "keys").is_some() {
+        let counts = keys_by_database(session).await?;
+        info.sections.extend(counts.map(|counts| ("databases".to_owned(), counts)));
+    }
     let verdict = if not_ready.is_none() { "ok" } else { "not ready" };
     let text = format!("{verdict}: {place} answers in {milliseconds:.1} ms{}", describe(&info));
     let report = json!({"ok": not_ready.is_none(), "place": place, "milliseconds": milliseconds, "info": info});
@@ -53,6 +59,18 @@ async fn replication(session: &mut Session) -> Result<BTreeMap<String, Value>, E
         Err(Error::Refused { error, .. }) if error.code == ErrorCode::InvalidRequest => Ok(BTreeMap::new()),
         Err(error) => Err(error),
     }
+}
+
+/// The number of keys in each database that has keys, such as `db1`. Returns `None` if only database 0 has keys, or if
+/// the server refuses to count.
+async fn keys_by_database(session: &mut Session) -> Result<Option<BTreeMap<String, Value>>, Error> {
+    let mut counts = match databases::others(session).await {
+        Ok(others) if !others.is_empty() => others,
+        Ok(_) | Err(Error::Refused { .. }) => return Ok(None),
+        Err(error) => return Err(error),
+    };
+    counts.push((0, databases::count(session, 0).await?));
+    Ok(Some(counts.into_iter().map(|(database, keys)| (format!("db{database}"), keys.into())).collect()))
 }
 
 /// Formats each section as a newline followed by a line such as `server: engine kvs, pool inline, ...`.

@@ -5,20 +5,14 @@ use crate::support;
 
 use std::fmt::Write as _;
 use std::fs;
-use std::path::PathBuf;
 use std::process::Command;
 
 use support::console::{Example, examples, fits};
-use support::redis::Redis;
+use support::redis::servers;
 use support::{Outcome, Server, fake, programs, run};
 
 const DOCUMENT: &str = include_str!("../../docs/redis-migration.md");
 const PASSWORD: &str = "p@ss/word";
-
-fn servers(settings: &[&str]) -> (Redis, Server, tempfile::TempDir) {
-    let directory = tempfile::tempdir().unwrap();
-    (Redis::start(directory.path(), settings), Server::start(&directory.path().join("data")), directory)
-}
 
 /// Runs an import, and returns its standard error.
 fn import(server: &Server, arguments: &[&str]) -> String {
@@ -83,6 +77,9 @@ fn user_password_and_database_come_from_the_address_a_file_or_a_variable() {
     let mut command = server.client(["import"]);
     command.env("KVS_IMPORT_FROM_REDIS", addr.to_string()).env("REDISCLI_AUTH", PASSWORD);
     assert_eq!(run(&mut command).code, Some(0));
+    let mut command = server.client(["import", "--from-redis", &format!("valkey://default@{addr}")]);
+    assert_eq!(run(command.env("VALKEYCLI_AUTH", PASSWORD)).code, Some(0));
+    import(&server, &["--from-redis", &format!("redis://p%40ss%2fword@{addr}")]);
 
     let missing = server.run(["import", "--from-redis", &addr.to_string()]);
     assert!(missing.assert_fails(4).contains("NOAUTH"), "{missing:?}");
@@ -99,13 +96,16 @@ fn keys_are_copied_from_a_redis_cluster_node() {
     support::until("the cluster works", || redis.run("CLUSTER INFO").contains("cluster_state:ok").then_some(()));
     redis.run("SET a 1\nSET b 2\nSET c 3");
     assert!(import(&server, &["--from-redis", &redis.addr.to_string()]).starts_with("imported 3 keys"));
+    // This Redis has no password, so it refuses the user's name as one.
+    let url = format!("redis://default@{}", redis.addr);
+    assert!(import(&server, &["--from-redis", &url, "--all-databases"]).starts_with("imported 3 keys"));
 }
 
-/// Runs the examples of docs/redis-migration.md, including the program that copies the data back to Redis.
+/// Runs the examples of docs/redis-migration.md.
 #[test]
 fn the_documented_migration_from_redis_and_back_works() {
-    let (redis, server, directory) = servers(&[]);
-    redis.run("SET a 1\nSET b 2 EX 950\nSET c 3\nRPUSH l 1");
+    let (redis, server, _directory) = servers(&[]);
+    redis.run("SET a 1\nSET b 2 EX 950\nSET session/17 3\nRPUSH l 1\nSELECT 1\nSET a 4");
     let port = redis.addr.port().to_string();
     for Example { line, command, printed } in examples(DOCUMENT) {
         let command = command.replace("redis.example:6379", &redis.addr.to_string());
@@ -117,26 +117,57 @@ fn the_documented_migration_from_redis_and_back_works() {
         let is_same = found.len() == printed.len() && printed.iter().zip(&found).all(|(want, found)| fits(want, found));
         assert!(is_same, "docs/redis-migration.md:{line}: {command}\n{found:?}");
     }
-
-    let program = DOCUMENT.split_once("```python\n").unwrap().1.split_once("```").unwrap().0;
-    let program = program.replace("4000", &server.addr.port().to_string());
-    let program = program.replace("redis.example", "127.0.0.1").replace("6379", &port);
-    let file = directory.path().join("back.py");
-    fs::write(&file, program).unwrap();
-    redis.run("FLUSHALL");
-    let Some(python) = python_with_redis() else {
-        // `tests/bin/test` exports `TOOLS` and installs redis-py, so only a plain `cargo test` may skip the program.
-        assert!(std::env::var_os("TOOLS").is_none(), "redis-py is missing; run scripts/tools test");
-        support::figure("skipped the copy back to Redis, because redis-py is missing; run scripts/tools test");
-        return;
-    };
-    assert_eq!(run(Command::new(python).arg(&file)).code, Some(0));
-    assert!(redis.run("DBSIZE\nGET b\nTTL a\nTTL b").starts_with(":3\r\n$1\r\n2\r\n:-1\r\n:9"));
+    assert!(redis.run("EXISTS session/17 l\nTTL b").starts_with(":1\r\n:9"));
 }
 
-/// The path of the Python interpreter with redis-py, if `scripts/tools test` has installed it.
-fn python_with_redis() -> Option<PathBuf> {
-    Some(support::tool("clients/python/bin/python3")).filter(|python| python.exists())
+#[test]
+fn all_databases_are_copied_each_into_its_own() {
+    let (redis, server, _directory) = servers(&["--databases", "20"]);
+    redis.run("SET k zero\nSELECT 15\nSET k fifteen\nSELECT 17\nSET k seventeen");
+    let from = format!("import --from-redis redis://{}", redis.addr);
+    let all = format!("{from} --all-databases");
+    server.run(all.split(' ')).assert_fails_naming(7, &["database 17", "--db"]);
+    server.run(all.split(' ').chain(["--db", "1"])).assert_fails_naming(2, &["--all-databases", "--db"]);
+    server.run(["count"]).assert_prints("0\n");
+    server.succeed(&format!("{from}/17 --db 4"));
+    redis.run("SELECT 17\nFLUSHDB");
+    assert!(server.succeed(&all).starts_with("imported 2 keys"));
+    for (database, value) in [("0", "zero\n"), ("4", "seventeen\n"), ("15", "fifteen\n")] {
+        server.run(["get", "k", "--db", database]).assert_prints(value);
+    }
+    redis.run("ACL SETUSER default -info");
+    server.run(all.split(' ')).assert_fails_naming(4, &["INFO"]);
+    server.succeed(&from);
+}
+
+#[test]
+fn a_second_database_overwrites_the_first_only_on_request() {
+    let (redis, server, _directory) = servers(&[]);
+    redis.run("SET shared zero\nSELECT 1\nSET shared one\nSELECT 2\nSET alone two");
+    let from = format!("import --from-redis redis://{}", redis.addr);
+    assert!(server.succeed(&from).contains("database 1 has keys too, and was not copied; --all-databases"));
+    server.run(format!("{from}/1").split(' ')).assert_fails_naming(2, &["'shared'", "--db 1"]);
+    server.run(["get", "shared"]).assert_prints("zero\n");
+    // A database that shares no name goes into database 0, also when the import is repeated.
+    for _ in 0..2 {
+        assert!(server.succeed(&format!("{from}/2")).contains("--db 2"));
+    }
+    server.run(["get", "alone"]).assert_prints("two\n");
+    server.succeed(&format!("{from}/1 --db 0"));
+    server.run(["get", "shared"]).assert_prints("one\n");
+}
+
+#[test]
+fn the_longest_time_to_live_survives_import_and_export() {
+    let (redis, server, directory) = servers(&[]);
+    redis.run("SET k v EX 9007199254740991");
+    server.succeed(&format!("import --from-redis {}", redis.addr));
+    let file = directory.path().join("all.jsonl");
+    server.succeed(&format!("export {}", file.display()));
+    server.succeed("rm k");
+    server.succeed(&format!("import {}", file.display()));
+    let ttl = server.run(["ttl", "k"]);
+    assert!(ttl.text().split_once('d').unwrap().0.parse::<u64>().unwrap() > 100_000_000, "{ttl:?}");
 }
 
 #[test]

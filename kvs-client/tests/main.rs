@@ -4,6 +4,7 @@
 mod bench;
 mod changes;
 mod command_line;
+mod databases;
 mod document;
 mod exit_codes;
 mod file_forms;
@@ -16,9 +17,11 @@ mod manual;
 mod object_storage;
 mod output;
 mod readme;
+mod redis_tls;
 mod security;
 #[cfg(feature = "kubernetes")]
 mod store;
 mod support;
 mod terminal;
+mod to_redis;
 mod typed;

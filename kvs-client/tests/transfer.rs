@@ -145,7 +145,8 @@ fn a_file_created_during_an_export_is_not_replaced() {
             fs::write(&made, "precious").unwrap();
         }
         let page = r#"{"ok":{"entries":[{"key":"a","value":"1"}],"cursor":null}}"#;
-        Some(if line.contains("\"count\"") { r#"{"ok":1}"# } else { page })
+        let count = if line.contains("\"db\"") { fake::NO_DATABASES } else { r#"{"ok":1}"# };
+        Some(if line.contains("\"count\"") { count } else { page })
     });
     let outcome = run(support::client(arguments("export", &file, &[])).args(["--addr", &addr.to_string()]));
     assert_eq!((outcome.code, fs::read_to_string(&file).unwrap().as_str()), (Some(7), "precious"));
@@ -305,16 +306,16 @@ fn a_checkpoint_of_another_store_at_the_same_address_is_rejected() {
     assert!(line.contains("id another") && line.contains("keys.csv.resume"), "{line}");
 }
 
-/// Starts a proxy for `server`, and returns its address. On each of its first `stalls` connections, an export receives
-/// one page, writes a checkpoint, and then waits for a response that never arrives.
-fn stalling_proxy(server: &Server, stalls: u32) -> String {
-    let (upstream, mut connections) = (server.addr, 0);
+/// Starts a proxy for `server`, and returns its address. On its n-th connection, an export receives one page for a
+/// request that contains the n-th of the `stalls`. It writes a checkpoint, and then gets no further page.
+fn stalling_proxy(server: &Server, stalls: [&'static str; 2]) -> String {
+    let (upstream, mut stalls) = (server.addr, stalls.into_iter());
     let addr = fake::listen(move |mut client| {
-        connections += 1;
+        let stall = stalls.next();
         let mut server = BufReader::new(TcpStream::connect(upstream).unwrap());
         let mut has_scanned = false;
         for request in BufReader::new(client.try_clone().unwrap()).lines().map_while(Result::ok) {
-            if connections <= stalls && request.contains("\"scan\"") {
+            if stall.is_some_and(|text| request.contains(text)) && request.contains("\"scan\"") {
                 if has_scanned {
                     continue;
                 }
@@ -333,21 +334,30 @@ fn stalling_proxy(server: &Server, stalls: u32) -> String {
 
 #[test]
 fn a_killed_export_resumes_without_losing_entries() {
-    const KILLS: u32 = 2;
     let (server, directory) = server();
     let input = directory.path().join("keys.jsonl");
-    let line = |number: usize| format!("{{\"key\":\"{number}\",\"value\":\"{}\"}}\n", "x".repeat(1_000));
-    // A page holds at most 1 MiB, so the export needs at least five pages.
+    // A page holds at most 1 MiB. So the first run is killed in database 0, and the second one in database 3.
+    let database = |number| {
+        if number < 1_500 {
+            ""
+        } else if number < 4_990 {
+            ",\"db\":3"
+        } else {
+            ",\"db\":9"
+        }
+    };
+    let line = |number| format!("{{\"key\":\"{number}\",\"value\":\"{}\"{}}}\n", "x".repeat(1_000), database(number));
     fs::write(&input, (0..5_000).map(line).collect::<String>()).unwrap();
     assert_eq!(server.run(arguments("import", &input, &[])).code, Some(0));
     let file = directory.path().join("all.jsonl");
     let checkpoint = directory.path().join("all.jsonl.resume");
     let mut command = server.client(arguments("export", &file, &["--resume"]));
-    command.env("KVS_ADDR", stalling_proxy(&server, KILLS));
-    let mut saved = Vec::new();
-    for _ in 0..KILLS {
+    command.env("KVS_ADDR", stalling_proxy(&server, ["", "\"db\":3"]));
+    for text in ["cursor", "\"database\":3"] {
         let mut child = command.stderr(Stdio::null()).spawn().unwrap();
-        saved = until("a new checkpoint is written", || fs::read(&checkpoint).ok().filter(|found| *found != saved));
+        until("a new checkpoint is written", || {
+            fs::read_to_string(&checkpoint).ok().filter(|found| found.contains(text))
+        });
         child.kill().unwrap();
         child.wait().unwrap();
     }
@@ -368,7 +378,7 @@ fn a_new_export_deletes_the_old_checkpoint() {
     let (addr, _sent) = fake::respond_to_lines(|line| {
         let page = r#"{"ok":{"entries":[{"key":"a","value":"1"}],"cursor":"x"}}"#;
         // The connection breaks after the first page.
-        (!line.contains("\"cursor\"")).then_some(page)
+        (!line.contains("\"cursor\"")).then_some(if line.contains("\"db\"") { fake::NO_DATABASES } else { page })
     });
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("all.jsonl");
@@ -388,6 +398,7 @@ fn a_stale_cursor_restarts_a_file_export_and_fails_a_pipe_export() {
         let (addr, _sent) = fake::respond_to_lines(move |line| {
             scans += u32::from(line.contains("\"scan\""));
             Some(match (line.contains("\"cursor\""), scans) {
+                _ if line.contains("\"db\"") => fake::NO_DATABASES,
                 _ if line.contains("\"count\"") => r#"{"ok":2}"#,
                 (true, 2) => r#"{"error":{"code":"invalid_request","message":"no such cursor"}}"#,
                 (true, _) => r#"{"ok":{"entries":[{"key":"b","value":"2"}],"cursor":null}}"#,

@@ -23,11 +23,13 @@ pub(crate) enum Command {
     Check,
     /// Store the entries of a file (JSON such as {"key":"k","value":"v"}, or CSV) or of a Redis server
     #[command(
-        after_help = "Examples:\n  kvs-client import users.csv --resume\n  kvs-client import --from-redis 127.0.0.1:6379"
+        after_help = "Examples:\n  kvs-client import users.csv --resume\n  kvs-client import --from-redis 127.0.0.1:6379 --all-databases"
     )]
     Import(ImportFlags),
-    /// Write all entries into a file, or to standard output, in a format that `import` reads
-    #[command(after_help = "Examples:\n  kvs-client export all.jsonl\n  kvs-client export users.csv --prefix user/")]
+    /// Write all entries into a file, or to standard output, in a format that `import` reads; or copy them into Redis
+    #[command(
+        after_help = "Examples:\n  kvs-client export all.jsonl\n  kvs-client export users.csv --prefix user/\n  kvs-client export --to-redis 127.0.0.1:6379"
+    )]
     Export(ExportFlags),
     /// Back up a running store into a directory or into object storage, for `kvs-server restore`
     #[command(

@@ -1,4 +1,4 @@
-//! Defines the flags that select the server or store to connect to, and the timeout.
+//! Defines the flags that select the server or store to connect to, the database, and the timeout.
 //!
 //! Invariants: a flag takes precedence over an environment variable, and the variable over the default. `--addr` and
 //! `--store` exclude each other, but an environment variable never conflicts with a flag.
@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use kvs_protocol::limits::DATABASES;
 
 use crate::address::Address;
 use crate::error::Error;
@@ -29,6 +30,10 @@ pub(crate) struct ConnectionFlags {
     /// Connect to a KvsStore instead, through the Kubernetes API [env: KVS_STORE]
     #[arg(long, global = true, value_name = "NAMESPACE/NAME")]
     store: Option<StoreName>,
+
+    /// The database, 0 to 15; by default 0, but `export` writes all databases
+    #[arg(long, global = true, value_name = "NUMBER", env = "KVS_DB", value_parser = database)]
+    pub(crate) db: Option<u8>,
 
     /// For --store and the kubectl commands: the kubeconfig file; by default the same as kubectl [env: KVS_KUBECONFIG]
     #[arg(long, global = true, value_name = "FILE")]
@@ -97,6 +102,12 @@ impl ConnectionFlags {
     pub(crate) fn timeout(&self) -> Duration {
         Duration::from_secs(self.timeout)
     }
+}
+
+/// Parses the number of a database.
+pub(super) fn database(text: &str) -> Result<u8, String> {
+    let number = text.parse().ok().filter(|number| *number < DATABASES);
+    number.ok_or_else(|| format!("a store has the databases 0 to {}", DATABASES - 1))
 }
 
 fn parse_variable<T: std::str::FromStr<Err: std::fmt::Display>>(name: &str, value: &str) -> Result<T, Error> {

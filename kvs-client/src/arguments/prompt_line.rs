@@ -7,8 +7,9 @@ use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStringExt as _;
 
 use clap::builder::{OsStringValueParser, TypedValueParser as _};
-use clap::{CommandFactory as _, Parser};
+use clap::{CommandFactory as _, Parser, Subcommand};
 
+use super::connection::database;
 use super::data::DataCommand;
 use super::parser;
 use crate::error::Error;
@@ -23,7 +24,20 @@ pub(crate) struct PromptLine {
     #[arg(long, short, global = true, value_name = "FORMAT")]
     pub(crate) output: Option<Output>,
     #[command(subcommand)]
-    pub(crate) command: DataCommand,
+    pub(crate) command: PromptCommand,
+}
+
+/// The commands of the prompt.
+#[derive(Debug, Subcommand)]
+pub(crate) enum PromptCommand {
+    #[command(flatten)]
+    Data(DataCommand),
+    /// Choose the database of the following commands
+    Select {
+        /// The database, 0 to 15
+        #[arg(value_name = "NUMBER", value_parser = database, allow_negative_numbers = true)]
+        database: u8,
+    },
 }
 
 /// A mark that `parse` puts before a quoted word with a leading hyphen, so that clap does not parse the word as a flag.

@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 use clap::builder::BoolishValueParser;
 use clap::{Args, ValueEnum};
 
+use super::redis::{RedisAccess, with_export_variable};
+
 /// The format of a file with entries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum FileFormat {
@@ -77,25 +79,21 @@ pub(crate) struct RedisFlags {
     // The address can have a password, so neither help nor errors show it.
     #[arg(long, value_name = "ADDRESS", env = "KVS_IMPORT_FROM_REDIS", hide_env_values = true)]
     pub(crate) from_redis: Option<String>,
-    /// With --from-redis, the file with the password; by default the password is read from REDISCLI_AUTH
-    #[arg(long, value_name = "FILE", env = "KVS_IMPORT_REDIS_PASSWORD_FILE")]
-    pub(crate) redis_password_file: Option<PathBuf>,
-    /// With an address that begins with rediss://, trust the CAs in this file (PEM)
-    #[arg(
-        long,
-        value_name = "FILE",
-        env = "KVS_IMPORT_REDIS_TLS_CA",
-        default_value = "/etc/ssl/certs/ca-certificates.crt"
-    )]
-    pub(crate) redis_tls_ca: PathBuf,
+    /// With --from-redis, copy each database that has keys into the store's database of the same number
+    #[arg(long, env = "KVS_IMPORT_ALL_DATABASES", value_parser = BoolishValueParser::new(), requires = "from_redis")]
+    #[arg(conflicts_with = "file")]
+    pub(crate) all_databases: bool,
     /// With --from-redis, copy only the keys that begin with this prefix
     #[arg(long, value_name = "PREFIX", default_value = "", hide_default_value = true, env = "KVS_IMPORT_PREFIX")]
     #[arg(requires = "from_redis")]
     pub(crate) prefix: OsString,
+    #[command(flatten)]
+    pub(crate) access: RedisAccess,
 }
 
 /// The arguments of `export`.
 #[derive(Debug, Args)]
+#[command(mut_args(with_export_variable))]
 pub(crate) struct ExportFlags {
     /// The new file, or `-` for standard output; a name that ends with .gz compresses it
     #[arg(value_name = "FILE", default_value = "-")]
@@ -112,4 +110,19 @@ pub(crate) struct ExportFlags {
     /// In CSV, write an apostrophe before text that a spreadsheet would run, such as =1+1; `import` removes it
     #[arg(long, env = "KVS_EXPORT_ESCAPE_FORMULAS", value_parser = BoolishValueParser::new())]
     pub(crate) escape_formulas: bool,
+    /// Copy the keys into this running Redis or Valkey server: HOST:PORT or redis://USER:PASSWORD@HOST:PORT/DATABASE
+    // The address can have a password, so neither help nor errors show it.
+    #[arg(long, value_name = "ADDRESS", env = "KVS_EXPORT_TO_REDIS", hide_env_values = true)]
+    #[arg(conflicts_with_all = ["file", "resume"])]
+    pub(crate) to_redis: Option<String>,
+    /// With --to-redis, delete the strings in Redis that the store does not have, so that deleted keys stay deleted
+    #[arg(long, env = "KVS_EXPORT_DELETE_EXTRA", value_parser = BoolishValueParser::new(), requires = "to_redis")]
+    #[arg(conflicts_with_all = ["file", "keep_extra"])]
+    pub(crate) delete_extra: bool,
+    /// With --to-redis, keep the strings in Redis that the store does not have
+    #[arg(long, env = "KVS_EXPORT_KEEP_EXTRA", value_parser = BoolishValueParser::new(), requires = "to_redis")]
+    #[arg(conflicts_with = "file")]
+    pub(crate) keep_extra: bool,
+    #[command(flatten)]
+    pub(crate) redis: RedisAccess,
 }

@@ -107,12 +107,16 @@ pub(super) async fn add(session: &mut Session, key: Vec<u8>, by: i64, output: Ou
 /// Removes all keys with a prefix. Without `yes`, only counts the keys.
 pub(super) async fn clear(session: &mut Session, prefix: Vec<u8>, yes: bool, output: Output) -> Result<(), Error> {
     let shown = escape::bytes(&prefix);
+    let database = if session.database == 0 { String::new() } else { format!(" in database {}", session.database) };
     if !yes {
-        let count = Scan::new(prefix, false).count(session).await?;
-        return Err(Error::Usage(format!("add --yes to remove the {count} keys that begin with '{shown}'")));
+        let count = Scan::new(session.database, prefix, false).count(session).await?;
+        return Err(Error::Usage(format!("add --yes to remove the {count} keys that begin with '{shown}'{database}")));
     }
     session.call(Verb::Clear { prefix }).await?;
-    output.report(&format!("removed all keys that begin with '{shown}'"), &json!({"cleared": true, "prefix": shown}))
+    output.report(
+        &format!("removed all keys that begin with '{shown}'{database}"),
+        &json!({"cleared": true, "prefix": shown}),
+    )
 }
 
 async fn update(session: &mut Session, key: Vec<u8>, action: Action) -> Result<Answer, Error> {

@@ -16,8 +16,8 @@ use crate::arguments::{ExportFlags, FileFormat, FileName};
 use crate::error::Error;
 use crate::escape;
 
-/// The first record of a CSV file.
-const COLUMNS: [&str; 3] = ["key", "value", "encoding"];
+/// The first record of a CSV file. The last column is left out if only database 0 is exported.
+const COLUMNS: [&str; 4] = ["key", "value", "encoding", "db"];
 /// The extensions of formats that `export` can't write.
 const UNSUPPORTED: [&str; 6] = ["bz2", "xls", "xlsx", "xz", "zip", "zst"];
 
@@ -27,6 +27,8 @@ pub(super) struct Encoder {
     separator: u8,
     is_gzip: bool,
     escapes_formulas: bool,
+    /// Whether CSV has the column `db`.
+    pub(super) has_databases: bool,
     /// The number of entries whose expiry time was not written.
     expiring: u64,
     /// The number of entries that a spreadsheet would run as a formula.
@@ -45,6 +47,7 @@ impl Encoder {
             separator: if name.extension == "tsv" { b'\t' } else { b',' },
             is_gzip: name.is_gzip,
             escapes_formulas: flags.escape_formulas,
+            has_databases: false,
             expiring: 0,
             formulas: 0,
         })
@@ -54,21 +57,22 @@ impl Encoder {
     pub(super) fn description(&self) -> String {
         let gzip = if self.is_gzip { ".gz" } else { "" };
         let escaped = if self.escapes_formulas { " --escape-formulas" } else { "" };
-        format!("{}{gzip}{escaped}", self.format.name())
+        let databases = if self.has_databases && self.format == FileFormat::Csv { " with databases" } else { "" };
+        format!("{}{gzip}{escaped}{databases}", self.format.name())
     }
 
-    /// Encodes a page. The first page begins the file.
-    pub(super) fn page(&mut self, entries: &[Entry], is_first: bool) -> Vec<u8> {
+    /// Encodes a page of a database. The first page begins the file.
+    pub(super) fn page(&mut self, database: u8, entries: &[Entry], is_first: bool) -> Vec<u8> {
         if is_first {
             (self.expiring, self.formulas) = (0, 0);
         }
         let mut text = Vec::new();
         match self.format {
             FileFormat::Jsonl => entries.iter().for_each(|entry| {
-                entry.encode(&mut text);
+                entry.encode_in_database(database, &mut text);
                 text.push(b'\n');
             }),
-            FileFormat::Csv => self.write_rows(entries, is_first, &mut text),
+            FileFormat::Csv => self.write_rows(database, entries, is_first, &mut text),
         }
         if !self.is_gzip {
             return text;
@@ -93,15 +97,16 @@ impl Encoder {
         counts.filter(|(count, _)| *count > 0).map(|(count, text)| format!("{count} of these keys {text}"))
     }
 
-    fn write_rows(&mut self, entries: &[Entry], is_first: bool, text: &mut Vec<u8>) {
+    fn write_rows(&mut self, database: u8, entries: &[Entry], is_first: bool, text: &mut Vec<u8>) {
         let mut writer = csv::WriterBuilder::new().delimiter(self.separator).from_writer(text);
-        let mut write = |record: [&str; 3]| writer.write_record(record).expect("each record has three fields");
+        let (columns, database) = (COLUMNS.len() - usize::from(!self.has_databases), database.to_string());
+        let mut write = |record: [&str; 4]| writer.write_record(&record[..columns]).expect("all records are alike");
         if is_first {
             write(COLUMNS);
         }
         for entry in entries {
             let ([key, value], encoding) = self.row(entry);
-            write([&key, &value, encoding]);
+            write([&key, &value, encoding, &database]);
         }
         writer.flush().expect("writing to memory can't fail");
     }

@@ -8,6 +8,7 @@ use std::io::{self, Seek as _, SeekFrom, Write as _};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
+use super::pages::Cursor;
 use crate::error::{Error, cannot_write};
 use crate::files::{self, rename_new, with_suffix};
 use crate::output::print_info;
@@ -40,14 +41,15 @@ impl PartialFile {
 
     /// Truncates the file to the length that the checkpoint records. Returns the number of keys that the file still
     /// holds, and the cursor of the next page.
-    pub(super) fn resume(&mut self, checkpoint: Checkpoint) -> Result<(u64, Option<String>), Error> {
+    pub(super) fn resume(&mut self, checkpoint: Checkpoint) -> Result<(u64, Option<Cursor>), Error> {
         let state = self.checkpoint.insert(checkpoint).state.clone();
         let length = self.file.metadata().map_err(|error| self.failed(&error))?.len();
         if state.bytes == 0 || length < state.bytes {
             return self.restart().map(|()| (0, None));
         }
         print_info(&format!("continuing after {} keys in {}", state.lines, self.partial.display()));
-        self.truncate(state.bytes).map(|()| (state.lines, state.cursor))
+        let cursor = state.cursor.map(|page| Cursor { database: state.database.unwrap_or(0), page });
+        self.truncate(state.bytes).map(|()| (state.lines, cursor))
     }
 
     /// Empties the file and deletes its checkpoint.
@@ -66,13 +68,14 @@ impl PartialFile {
 
     /// Appends a page, and writes the checkpoint if one is due. `keys` is the number of keys in the file, including
     /// this page. `cursor` is the start of the next page.
-    pub(super) fn append(&mut self, page: &[u8], keys: u64, cursor: Option<&str>) -> Result<(), Error> {
+    pub(super) fn append(&mut self, page: &[u8], keys: u64, cursor: Option<Cursor>) -> Result<(), Error> {
         self.file.write_all(page).map_err(|error| self.failed(&error))?;
         let checkpoint = self.checkpoint.as_mut().filter(|checkpoint| checkpoint.is_due());
         let (Some(checkpoint), Some(cursor)) = (checkpoint, cursor) else { return Ok(()) };
         let bytes = self.file.sync_data().and_then(|()| self.file.stream_position());
         checkpoint.state.bytes = bytes.map_err(|error| cannot_write(&self.partial, &error))?;
-        (checkpoint.state.lines, checkpoint.state.cursor) = (keys, Some(cursor.to_owned()));
+        (checkpoint.state.lines, checkpoint.state.cursor) = (keys, Some(cursor.page));
+        checkpoint.state.database = Some(cursor.database).filter(|database| *database != 0);
         checkpoint.write()
     }
 

@@ -19,6 +19,7 @@ use std::mem::take;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kvs_protocol::Expiry;
+use kvs_protocol::limits::DATABASES;
 use memchr::{memchr, memchr2, memchr3};
 
 use super::queue::Entry;
@@ -129,9 +130,9 @@ fn is_blank(field: &[u8]) -> bool {
 
 /// Converts the fields of a row to an `Entry`.
 fn entry(header: &Header, mut fields: Vec<Vec<u8>>) -> Result<Entry, String> {
-    let Header { key, value, encoding, columns, .. } = *header;
+    let Header { key, value, encoding, database, columns, .. } = *header;
     let separator = char::from(header.separator);
-    if fields.len() <= key.max(value).max(encoding.unwrap_or(0)) {
+    if fields.len() <= key.max(value).max(encoding.max(database).unwrap_or(0)) {
         let (row, count) = (excerpt(&fields.join(&header.separator)), fields.len());
         return Err(format!(
             "'{row}' has {count} fields, but the header has {columns}, separated by '{separator}'; complete or remove \
@@ -144,6 +145,7 @@ fn entry(header: &Header, mut fields: Vec<Vec<u8>>) -> Result<Entry, String> {
             "'{extra}' is beyond the {columns} fields of the header; put a value that contains '{separator}' in quotes"
         ));
     }
+    let database = database.map_or(Ok(0), |index| parse_database(&fields[index]))?;
     let [key, value, encoding] =
         [Some(key), Some(value), encoding].map(|index| index.map(|index| take(&mut fields[index])).unwrap_or_default());
     let encoding = encoding.trim_ascii().to_ascii_lowercase();
@@ -151,7 +153,19 @@ fn entry(header: &Header, mut fields: Vec<Vec<u8>>) -> Result<Entry, String> {
         let advice = "add one, or write `text` in a column `encoding` to store a blank key";
         return Err(format!("the row with the value '{}' has no key; {advice}", excerpt(&value)));
     }
-    Ok(Entry { key: decode("key", key, &encoding)?, value: decode("value", value, &encoding)?, expiry: Expiry::Never })
+    Ok(Entry {
+        database,
+        key: decode("key", key, &encoding)?,
+        value: decode("value", value, &encoding)?,
+        expiry: Expiry::Never,
+    })
+}
+
+/// Parses the field of the column `db`.
+fn parse_database(field: &[u8]) -> Result<u8, String> {
+    let number = std::str::from_utf8(field).ok().and_then(|text| text.trim().parse().ok());
+    let number = number.filter(|number| *number < DATABASES);
+    number.ok_or_else(|| format!("db '{}'; expected a number from 0 to {}", excerpt(field), DATABASES - 1))
 }
 
 /// Decodes the field of the column `name`.

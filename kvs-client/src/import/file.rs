@@ -1,6 +1,7 @@
 //! `FileSource`: reads the entries of a file or of standard input, as JSON (see `json`) or as CSV (see `csv`).
 //!
-//! Invariant: the position that is queued with an entry is directly after that entry, so an import can resume there.
+//! Invariants: the position that is queued with an entry is directly after that entry, so an import can resume there.
+//! Entries of different databases are never merged into one.
 
 use std::time::UNIX_EPOCH;
 
@@ -21,6 +22,10 @@ pub(super) struct FileSource {
     named: Option<FileFormat>,
     /// `None` before the first read, and for an empty CSV file.
     parser: Option<Parser>,
+    /// The database of `--db`, which receives all entries.
+    target: Option<u8>,
+    /// The database that the first entry names.
+    first_database: Option<u8>,
 }
 
 enum Parser {
@@ -30,7 +35,12 @@ enum Parser {
 
 impl FileSource {
     pub(super) fn new(lines: Lines, flag: Option<FileFormat>, named: Option<FileFormat>) -> Self {
-        Self { lines, flag, named, parser: None }
+        Self { lines, flag, named, parser: None, target: None, first_database: None }
+    }
+
+    /// Sends the entries to the database of `--db`, if there is one, instead of their own.
+    pub(super) fn into_database(self, target: Option<u8>) -> Self {
+        Self { target, ..self }
     }
 
     /// Skips the entries that an earlier run has imported. Returns `false` if that part of the input has changed.
@@ -68,10 +78,23 @@ impl FileSource {
                 FileFormat::Csv => Rows::open(&mut self.lines).await?.map(Parser::Csv),
             };
         }
-        match &mut self.parser {
-            Some(Parser::Json(objects)) => objects.next(&mut self.lines).await,
-            Some(Parser::Csv(rows)) => rows.next(&mut self.lines).await,
-            None => Ok(None),
+        let next = match &mut self.parser {
+            Some(Parser::Json(objects)) => objects.next(&mut self.lines).await?,
+            Some(Parser::Csv(rows)) => rows.next(&mut self.lines).await?,
+            None => None,
+        };
+        next.map(|(line, entry)| Ok((line, Entry { database: self.route(entry.database)?, ..entry }))).transpose()
+    }
+
+    /// The database that receives an entry of the database `own`.
+    fn route(&mut self, own: u8) -> Result<u8, Error> {
+        let first = *self.first_database.get_or_insert(own);
+        match self.target {
+            Some(target) if own != first => Err(self.lines.error(&format!(
+                "--db {target} would merge the databases {first} and {own} of this input; import without --db and \
+                 KVS_DB, or export one database with --db"
+            ))),
+            target => Ok(target.unwrap_or(own)),
         }
     }
 
@@ -111,7 +134,7 @@ mod tests {
     async fn read_source(source: FileSource) -> Result<(Vec<Seen>, Vec<Position>), String> {
         let (queue, mut batches) = queue::new(Expected::Anything);
         source.read(queue).await.map_err(|error| error.to_string())?;
-        let (requests, origins) = batches.next().await.unwrap_or_default();
+        let queue::Batch { requests, origins, .. } = batches.next().await.unwrap_or_default();
         let entries = requests.into_iter().zip(origins).map(|(request, Origin { line, end, .. })| {
             let Verb::Update(update) = request.verb else { panic!("an update") };
             let Action::Set { value, expiry: Expiry::Never } = update.action else { panic!("a set without expiry") };

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! {"key":"k","value":"v"}    {"key64":"/w==","value64":"AAE="}    {"key":"k","value":"v","expiresAtMs":1767225600000}
+//! {"key":"k","value":"v","db":1}
 //! ```
 //! This module only finds the end of each object; the protocol's decoder parses it.
 //!
@@ -97,12 +98,12 @@ async fn read_string(lines: &mut Lines, object: &mut Vec<u8>) -> Result<bool, Er
 }
 
 fn parse(object: &[u8]) -> Result<Entry, String> {
-    let entry = kvs_protocol::Entry::decode(object).map_err(|cause| {
+    let (entry, database) = kvs_protocol::Entry::decode_in_database(object).map_err(|cause| {
         // `arrays[] // .` takes arrays as well as lines. `values` drops a missing field instead of converting its null.
         let advice = if cause.starts_with("unknown field") {
             "keep only key and value with `jq -c 'arrays[] // . | {key: (.key // .Key), value: (.value // .Value)}'`, \
              or convert a map of keys with `jq -c 'to_entries[]'`"
-        } else if cause.starts_with("invalid type") {
+        } else if cause.starts_with("invalid type") && !cause.contains("`db`") {
             "key and value must be strings; convert them with \
              `jq -c 'arrays[] // . | (.key, .value | values) |= tostring'`"
         } else {
@@ -111,7 +112,7 @@ fn parse(object: &[u8]) -> Result<Entry, String> {
         format!("{cause} of '{}'; {advice}", excerpt(object))
     })?;
     let expiry = entry.expires_at_ms.map_or(Expiry::Never, Expiry::At);
-    Ok(Entry { key: entry.key, value: entry.value.unwrap_or_default(), expiry })
+    Ok(Entry { database: database.unwrap_or(0), key: entry.key, value: entry.value.unwrap_or_default(), expiry })
 }
 
 #[cfg(test)]

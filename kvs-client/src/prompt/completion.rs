@@ -51,7 +51,7 @@ pub(super) struct Found {
 /// Searches for the keys with a prefix, within the time limit.
 pub(super) async fn find_keys(session: &mut Session, prefix: Vec<u8>) -> Found {
     let (mut keys, mut is_certain, mut is_truncated) = (Vec::<Vec<u8>>::new(), false, false);
-    let (typed, mut scan, began) = (prefix.len(), Scan::new(prefix, false), Instant::now());
+    let (typed, mut scan, began) = (prefix.len(), Scan::new(session.database, prefix, false), Instant::now());
     // If `TIMEOUT` cancels a call, the session also drops its connection.
     while began.elapsed() < PAGING_TIME
         && let Ok(Ok(page)) = timeout_at(began + TIMEOUT, scan.next_page(session, PAGE_KEYS)).await
@@ -199,7 +199,7 @@ mod tests {
 
     #[test]
     fn commands_flags_and_keys_are_offered() {
-        assert_eq!(suggestions("s", &[]), ["scan", "set", "status"]);
+        assert_eq!(suggestions("s", &[]), ["scan", "select", "set", "status"]);
         assert_eq!(suggestions("help g", &[]), ["get"]);
         assert!(suggestions("scan --l", &[]).contains(&"--limit".to_owned()));
         assert_eq!(suggestions("get --o", &[]), ["--output"]);

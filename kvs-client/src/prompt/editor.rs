@@ -38,27 +38,26 @@ pub(super) enum Read {
 /// Reads lines from the terminal.
 pub(super) struct Editor {
     lines: rustyline::Editor<Suggester, DefaultHistory>,
-    prompt: String,
     history: Option<PathBuf>,
 }
 
 impl Editor {
     /// Creates an editor that loads its history from a file and saves it there.
-    pub(super) fn new(suggestions: Suggester, prompt: String, history: Option<PathBuf>) -> Result<Self, Error> {
+    pub(super) fn new(suggestions: Suggester, history: Option<PathBuf>) -> Result<Self, Error> {
         // A line that begins with a space is not saved, so that users can keep secrets out of the history.
         let config = Config::builder().history_ignore_space(true).completion_type(CompletionType::List);
         let config = config.max_history_size(MAX_HISTORY_LINES).and_then(|config| config.history_ignore_dups(true));
         let config = config.map_err(|error| terminal(&error))?.build();
         let mut lines = rustyline::Editor::with_config(config).map_err(|error| terminal(&error))?;
         lines.set_helper(Some(suggestions));
-        let mut this = Self { lines, prompt, history };
+        let mut this = Self { lines, history };
         this.load();
         Ok(this)
     }
 
     /// Waits for a line.
-    pub(super) fn read(&mut self) -> Result<Read, Error> {
-        match self.lines.readline(self.prompt.as_str()) {
+    pub(super) fn read(&mut self, prompt: &str) -> Result<Read, Error> {
+        match self.lines.readline(prompt) {
             Ok(text) => {
                 let lines: Vec<String> = words::lines(&text).into_iter().map(str::to_owned).collect();
                 self.save(&lines);

@@ -188,7 +188,7 @@ pub(super) fn quoted(word: &[u8]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::arguments::{DataCommand, PromptLine};
+    use crate::arguments::{DataCommand, PromptCommand, PromptLine};
     use crate::output::Output;
 
     fn words(line: &str) -> Vec<Vec<u8>> {
@@ -276,7 +276,7 @@ mod tests {
             let line = format!("set {} \\-hello -o raw", quoted(key.as_bytes()));
             let line = PromptLine::parse(split(&line).unwrap()).unwrap().expect("no request for help");
             assert_eq!(line.output, Some(Output::Raw));
-            let DataCommand::Set { key: found, value, .. } = line.command else { panic!("a set") };
+            let PromptCommand::Data(DataCommand::Set { key: found, value, .. }) = line.command else { panic!("a set") };
             assert_eq!((found.to_str(), value.to_str()), (Some(key), Some("-hello")));
         }
         let error = PromptLine::parse(split("get a '-x'").unwrap()).unwrap_err().to_string();

@@ -6,6 +6,9 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::mpsc::{self, Receiver};
 use std::thread;
 
+/// The response of a server without databases to a request with the field `db`.
+pub const NO_DATABASES: &str = r#"{"error":{"code":"invalid_request","message":"unknown field `db`"}}"#;
+
 /// Listens on a free port and passes each connection to `serve`, one connection at a time.
 pub fn listen(mut serve: impl FnMut(TcpStream) + Send + 'static) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();

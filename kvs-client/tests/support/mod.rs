@@ -247,6 +247,14 @@ impl Server {
         run(&mut self.client(arguments))
     }
 
+    /// Runs a command line whose words have no spaces. Asserts that it succeeds, and returns its standard error.
+    #[track_caller]
+    pub fn succeed(&self, line: &str) -> String {
+        let Outcome { code, errors, .. } = self.run(line.split(' '));
+        assert_eq!(code, Some(0), "{line}: {errors}");
+        errors
+    }
+
     /// Kills the server with SIGKILL.
     pub fn kill(mut self) {
         self.child.kill().unwrap();

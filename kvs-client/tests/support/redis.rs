@@ -6,7 +6,7 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-use super::until;
+use super::{Server, until};
 
 /// Debian's package redis-tools installs the `redis-server` binary under this name. The binary acts as a server if it
 /// is started through a link named `redis-server`.
@@ -50,6 +50,12 @@ impl Redis {
         assert!(!replies.lines().any(|line| line.starts_with('-')), "{replies}");
         replies
     }
+}
+
+/// Starts Redis with these settings, and a server. Also returns the directory of both.
+pub fn servers(settings: &[&str]) -> (Redis, Server, tempfile::TempDir) {
+    let directory = tempfile::tempdir().unwrap();
+    (Redis::start(directory.path(), settings), Server::start(&directory.path().join("data")), directory)
 }
 
 impl Drop for Redis {

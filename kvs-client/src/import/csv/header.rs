@@ -1,5 +1,6 @@
 //! `Header`: finds the line that names the columns of a CSV file. That line also shows the separator, and whether
 //! spaces follow it. The names are `key`, `value` and optionally `encoding`, in any order and any letter case.
+//! A column `db` names the database only in the header that `export` writes; in other files it can mean anything.
 
 use kvs_protocol::without_byte_order_mark;
 use memchr::memchr2;
@@ -26,6 +27,7 @@ pub(super) struct Header {
     pub(super) key: usize,
     pub(super) value: usize,
     pub(super) encoding: Option<usize>,
+    pub(super) database: Option<usize>,
     /// The number of columns, up to the last one that has a name.
     pub(super) columns: usize,
     /// Messages about the parts of the file that are not imported.
@@ -65,7 +67,9 @@ impl Header {
         let names: Vec<String> = fields.iter().map(name).collect();
         let index = |column| names.iter().position(|name| name == column);
         let (key, value, encoding) = (index("key")?, index("value")?, index("encoding"));
-        let is_other = |(index, _): &(usize, &String)| ![Some(key), Some(value), encoding].contains(&Some(*index));
+        let database = index("db").filter(|_| names == ["key", "value", "encoding", "db"]);
+        let is_other =
+            |(index, _): &(usize, &String)| ![Some(key), Some(value), encoding, database].contains(&Some(*index));
         let others: Vec<&str> = names.iter().enumerate().filter(is_other).map(|(_, name)| name.as_str()).collect();
         if let Some(name) = others.iter().find(|name| matches!(**name, "key" | "value" | "encoding")) {
             return Some(Err(format!("two columns are called '{name}'; rename or remove one")));
@@ -75,10 +79,12 @@ impl Header {
         Some(Ok(Self {
             separator,
             is_padded: fields.get(key.max(value))?.starts_with(b" "),
-            is_of_export: fields == ["key", "value", "encoding"][..],
+            is_of_export: fields == ["key", "value", "encoding"][..]
+                || fields == ["key", "value", "encoding", "db"][..],
             key,
             value,
             encoding,
+            database,
             columns: names.iter().rposition(|name| !name.is_empty())? + 1,
             notices: Vec::from_iter(notice),
         }))

@@ -19,7 +19,7 @@ const MAX_DEPTH: u32 = 8;
 
 /// A reply.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Reply {
+pub(crate) enum Reply {
     Bytes(Vec<u8>),
     Number(i64),
     Nothing,
@@ -28,39 +28,51 @@ pub(super) enum Reply {
 }
 
 impl Reply {
-    pub(super) fn into_bytes(self) -> Option<Vec<u8>> {
+    pub(crate) fn into_bytes(self) -> Option<Vec<u8>> {
         if let Self::Bytes(bytes) = self { Some(bytes) } else { None }
     }
 
     /// Returns both elements if the reply is an array of length two.
-    pub(super) fn into_pair(self) -> Option<[Self; 2]> {
+    pub(crate) fn into_pair(self) -> Option<[Self; 2]> {
         if let Self::Array(replies) = self { replies.try_into().ok() } else { None }
     }
 }
 
 /// A connection to a Redis server.
-pub(super) struct RedisConnection {
+pub(crate) struct RedisConnection {
     stream: BufReader<Box<dyn Stream>>,
     /// The name of the server, for use in error messages.
     place: String,
     limit: Duration,
+    /// The advice if an exchange fails.
+    advice: &'static str,
 }
 
 impl RedisConnection {
-    pub(super) fn new(stream: Box<dyn Stream>, place: String, limit: Duration) -> Self {
-        Self { stream: BufReader::new(stream), place, limit }
+    /// `advice` explains a failure before the first reply.
+    pub(super) fn new(stream: Box<dyn Stream>, place: String, limit: Duration, advice: &'static str) -> Self {
+        Self { stream: BufReader::new(stream), place, limit, advice }
     }
 
     /// Sends a command, and returns its reply. An error reply becomes an `Err`.
-    pub(super) async fn one(&mut self, command: &[&[u8]]) -> Result<Reply, Error> {
+    pub(crate) async fn one(&mut self, command: &[&[u8]]) -> Result<Reply, Error> {
         match self.all([command.to_vec()]).await?.pop() {
             Some(Reply::Error(text)) => Err(self.refused(&text)),
             reply => Ok(reply.unwrap_or(Reply::Nothing)),
         }
     }
 
+    /// Sends a command for each key in one pipeline, and returns the replies. An error reply becomes an `Err`.
+    pub(crate) async fn for_each(&mut self, command: &[u8], keys: &[Vec<u8>]) -> Result<Vec<Reply>, Error> {
+        let replies = self.all(keys.iter().map(|key| vec![command, key])).await?;
+        match replies.iter().find(|reply| matches!(reply, Reply::Error(_))) {
+            Some(Reply::Error(text)) => Err(self.refused(text)),
+            _ => Ok(replies),
+        }
+    }
+
     /// Sends commands in one pipeline, and returns their replies.
-    pub(super) async fn all<'a>(
+    pub(crate) async fn all<'a>(
         &mut self,
         commands: impl IntoIterator<Item = Vec<&'a [u8]>>,
     ) -> Result<Vec<Reply>, Error> {
@@ -79,22 +91,26 @@ impl RedisConnection {
             Ok(replies)
         };
         let replies = tokio::time::timeout(self.limit, exchange).await;
-        let (place, advice) = (self.place.clone(), "importing again is safe");
+        let (place, advice) = (self.place.clone(), std::mem::replace(&mut self.advice, "copying again is safe"));
         let replies = replies.map_err(|_| Error::Timeout { place: place.clone(), limit: self.limit, advice })?;
         replies.map_err(|cause: io::Error| Error::Broken { place, cause: cause.to_string(), advice })
     }
 
     /// Converts an error reply from Redis to an `Error`.
-    pub(super) fn refused(&self, text: &str) -> Error {
+    pub(crate) fn refused(&self, text: &str) -> Error {
         let place = &self.place;
-        if ["NOAUTH", "WRONGPASS", "NOPERM"].iter().any(|word| text.starts_with(word)) {
-            return Error::Security(format!("{place} refused: {text}; check user and password"));
+        let refusal = format!("{place} refused: {text}");
+        match text.split(' ').next().unwrap_or_default() {
+            "NOAUTH" => Error::Security(format!("{refusal}; give its password with --redis-password-file FILE")),
+            "WRONGPASS" | "NOPERM" => Error::Security(format!("{refusal}; check user and password")),
+            "READONLY" => Error::Data(format!("{refusal}; use the address of the primary")),
+            "MOVED" => Error::Data(format!("{refusal}; the key belongs to another primary of a Redis Cluster")),
+            _ => Error::Data(refusal),
         }
-        Error::Data(format!("{place} refused: {text}"))
     }
 
     /// The error for a reply that does not match its command.
-    pub(super) fn unexpected(&self, command: &str) -> Error {
+    pub(crate) fn unexpected(&self, command: &str) -> Error {
         Error::Data(format!("{}: unexpected reply to {command}; check that it is a Redis server", self.place))
     }
 }
@@ -154,7 +170,7 @@ mod tests {
     async fn ask(replies: &[u8]) -> Result<Vec<Reply>, Error> {
         let (ours, mut theirs) = tokio::io::duplex(1024 * 1024);
         theirs.write_all(replies).await.unwrap();
-        let mut connection = RedisConnection::new(Box::new(ours), "here".into(), Duration::from_secs(60));
+        let mut connection = RedisConnection::new(Box::new(ours), "here".into(), Duration::from_secs(60), "");
         let result = connection.all([vec![&b"GET"[..], b"k"], vec![b"PING"]]).await;
         let mut sent = vec![0; 34];
         theirs.read_exact(&mut sent).await.unwrap();
