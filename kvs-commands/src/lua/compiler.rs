@@ -7,7 +7,7 @@ use mlua::{Function, Lua};
 use crate::value::Failure;
 
 /// The compiler can't be interrupted, so the size of the source bounds its time and memory.
-const MAX_SOURCE_BYTES: usize = 1 << 20;
+const MAX_SOURCE_BYTES: usize = 256 << 10;
 /// The compiler recurses up to 1,000 levels deep, which overflows the stack of an ordinary thread.
 const STACK_BYTES: usize = 32 << 20;
 

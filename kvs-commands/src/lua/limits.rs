@@ -81,7 +81,7 @@ impl Guard {
             Limit::Time => format!("time limit of {} ms", self.time_limit.as_millis()),
             Limit::Memory => format!("memory limit of {} MiB", MAX_MEMORY_BYTES >> 20),
             Limit::Recursion => "recursion limit of 20000 calls, or 200 through built-in functions".to_owned(),
-            Limit::Search => "search limit of 2^30 for the length of a string times that of its pattern".to_owned(),
+            Limit::Search => "search limit of 2^28 for the length of a string times that of its pattern".to_owned(),
         };
         Some(Failure::too_large(format_args!("the script exceeded the {limit}, and changed nothing")))
     }

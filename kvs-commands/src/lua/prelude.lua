@@ -81,7 +81,7 @@ end
 for _, name in next, { "find", "gmatch", "gsub", "match" } do
   local search = string[name]
   string[name] = function(text, pattern, ...)
-    if type(text) == "string" and type(pattern) == "string" and #text * #pattern > 2 ^ 30 then refuse_search() end
+    if type(text) == "string" and type(pattern) == "string" and #text * #pattern > 2 ^ 28 then refuse_search() end
     return search(text, pattern, ...)
   end
 end

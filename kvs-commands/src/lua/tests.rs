@@ -293,7 +293,7 @@ fn the_first_line_sets_flags_and_bad_source_is_refused() {
         ("#!lua\nreturn +", "ERR Error compiling script (new function): user_script:2: "),
         ("local a = 1\n\0 return a", "ERR Error compiling script (new function): user_script:2: unexpected zero"),
         (&"do ".repeat(10_000), "ERR Error compiling script (new function): user_script:1: Exceeded allowed recursion"),
-        (&" ".repeat(2 << 20), "ERR the script exceeds the limit of 1048576 bytes"),
+        (&" ".repeat(262_145), "ERR the script exceeds the limit of 262144 bytes"),
     ] {
         let failure = scripts.load(source.as_bytes()).unwrap_err();
         assert!(failure.text.starts_with(text), "{failure:?}");

@@ -153,6 +153,7 @@ impl Decoder<'_> {
         self.place += 1;
         let mut string = Vec::new();
         let problem = loop {
+            self.guard.check()?;
             let plain = self.count(0, |byte| byte != b'"' && byte != b'\\');
             string.extend_from_slice(&self.text[self.place..self.place + plain]);
             self.place += plain;

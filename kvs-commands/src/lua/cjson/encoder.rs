@@ -96,6 +96,7 @@ impl Encoder<'_> {
         const DIGITS: &[u8; 16] = b"0123456789abcdef";
         self.write(b"\"")?;
         while let Some(plain) = text.iter().position(|byte| matches!(byte, ..b' ' | b'"' | b'\\' | b'/' | 0x7f)) {
+            self.guard.check()?;
             self.write(&text[..plain])?;
             match text[plain] {
                 byte @ (b'"' | b'\\' | b'/') => self.write(&[b'\\', byte]),
