@@ -263,7 +263,7 @@ async fn an_import_resends_nothing_to_a_stalled_server() {
         received
     });
     let flags = ImportFlags { file: Some(file), ..ImportFlags::default() };
-    crate::import::run(&mut session, flags, Output::Text).await.unwrap();
+    crate::import::run(&mut session, None, flags, Output::Text).await.unwrap();
     drop(session);
     let expected = (0..LINES).map(|number| format!("{{\"set\":{{\"key\":\"k\",\"value\":\"{number}\"}}}}"));
     assert!(serving.await.unwrap()[1..] == expected.collect::<Vec<_>>(), "each line is sent once, in order");
