@@ -1,4 +1,5 @@
-// go-redis against kvs-server: check HOST:PORT [PASSWORD]. Exits with an error if a check fails.
+// go-redis, or one of the libraries that build on it, against kvs-server: check HOST:PORT [PASSWORD [LIBRARY]].
+// Exits with an error if a check fails.
 package main
 
 import (
@@ -130,13 +131,19 @@ func main() {
 	if len(os.Args) > 2 {
 		password = os.Args[2]
 	}
+	parts, name := []func(*redis.Client){commands, pipelines, scans, winners}, "go-redis "+redis.Version()
+	if len(os.Args) > 3 {
+		name = os.Args[3]
+		must(libraries[name] != nil, "unknown library", name)
+		parts = []func(*redis.Client){libraries[name]}
+	}
 	// go-redis uses RESP3 by default. The server supports both versions.
 	for _, protocol := range []int{3, 2} {
 		client := redis.NewClient(&redis.Options{Addr: os.Args[1], Password: password, Protocol: protocol})
-		for _, part := range []func(*redis.Client){commands, pipelines, scans, winners} {
+		for _, part := range parts {
 			part(client)
 		}
 		must(client.FlushDB(background).Err() == nil && client.Close() == nil, "the end", protocol)
 	}
-	fmt.Printf("go-redis %s: all well\n", redis.Version())
+	fmt.Printf("%s: all well\n", name)
 }

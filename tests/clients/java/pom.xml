@@ -1,4 +1,4 @@
-<!-- Jedis and Lettuce, for the programs of this directory and the example of docs/connect.md. -->
+<!-- Jedis, Lettuce and Spring Integration, for the programs of this directory and the example of docs/connect.md. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>io.aryavarth.kvs</groupId>
@@ -14,6 +14,11 @@
       <groupId>io.lettuce</groupId>
       <artifactId>lettuce-core</artifactId>
       <version>7.9.0.RELEASE</version>
+    </dependency>
+    <dependency>
+      <groupId>org.springframework.integration</groupId>
+      <artifactId>spring-integration-redis</artifactId>
+      <version>6.5.1</version>
     </dependency>
   </dependencies>
 </project>

@@ -33,7 +33,8 @@ async function commands(redis) {
   await assert.rejects(redis.set("larger", Buffer.alloc(1_048_577)), /larger than the limit/);
   await assert.rejects(redis.lpush("k", "v"), /unknown command 'lpush'/i);
   await assert.rejects(redis.set("k", "v", "PX", 10, "KEEPTTL"), /syntax error/);
-  await assert.rejects(redis.select(1), /DB index is out of range/);
+  await assert.rejects(redis.select(16), /DB index is out of range/);
+  assert.equal(await redis.select(0), "OK");
   assert.match(await redis.info("server"), /engine:kvs/);
   assert.deepEqual(await redis.config("GET", "appendonly"), ["appendonly", "yes"]);
   assert.equal(await redis.client("SETNAME", "checker"), "OK");

@@ -1,4 +1,4 @@
-// redlock 5 and 4 against kvs-server: lock_redlock.js HOST PORT [PASSWORD]. Exits with an error if a check fails.
+// redlock 5, 4 and 3 against kvs-server: lock_redlock.js HOST PORT [PASSWORD]. Exits with an error if a check fails.
 "use strict";
 
 const assert = require("node:assert/strict");
@@ -42,11 +42,23 @@ async function check(Redlock) {
   assert.equal(await redis.getdel("job"), "another worker");
 }
 
+// Version 3 locks one resource at a time.
+async function checkVersion3() {
+  const redlock = new (require("redlock-3"))([redis], { retryCount: 0 });
+  const lock = await redlock.lock("job", 30_000);
+  await assert.rejects(redlock.lock("job", 30_000), "two workers hold the lock");
+  await lock.extend(90_000);
+  assert.ok((await redis.pttl("job")) > 30_000, "extend did not change the timeout");
+  await lock.unlock();
+  assert.equal(await redis.exists("job"), 0, "unlock leaves the key");
+}
+
 async function main() {
   for (const name of ["redlock", "redlock-4"]) {
     const library = require(name);
     await check(library.default ?? library);
   }
+  await checkVersion3();
 }
 
 async function hold() {

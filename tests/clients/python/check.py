@@ -105,8 +105,8 @@ def connection(r):
     assert r.info("server")["engine"] == "kvs"
     assert text(r.config_get("append*")) == {"appendonly": "yes"}
     assert r.command_count() > 20
+    refused(lambda: r.select(16), "DB index is out of range")
     assert r.select(0) is True
-    refused(lambda: r.select(1), "DB index is out of range")
     refused(lambda: r.config_set("save", ""), "unknown subcommand")
     assert r.ping() is True
 

@@ -7,7 +7,8 @@ import redis
 
 HOST, PORT = sys.argv[1], int(sys.argv[2])
 PASSWORD = sys.argv[3] if len(sys.argv) > 3 else ""
-URL = f"redis://:{PASSWORD}@{HOST}:{PORT}/0"
+SERVER = f"redis://:{PASSWORD}@{HOST}:{PORT}"
+URL = f"{SERVER}/0"
 
 
 def connect():
