@@ -1,123 +1,99 @@
-//! Compares the replies of the server with those of Redis, command by command. The test starts both servers as
-//! processes on loopback ports. If Redis is not installed, the test is skipped, or fails if `CI` is set.
+//! Compares the replies of the server with those of Redis: for a list of commands, for a list of scripts, and for random
+//! commands. The tests start both servers as processes on loopback ports. If Redis is not installed, they are skipped,
+//! or fail if `CI` is set.
+//!
+//! `KVS_SEED=N` runs the random commands with another seed.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
-use crate::support;
+mod connection;
+mod generator;
+mod pair;
 
-use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::os::unix::fs::symlink;
-use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::time::Instant;
+use connection::Command;
+use generator::{DATABASES, Generator};
+use pair::Pair;
 
-use support::resp::{Client, Reply};
-use support::{Process, say, until};
-use tempfile::tempdir;
+/// One command per line.
+const COMMANDS: &str = include_str!("against_redis/commands.txt");
+/// One script per line.
+const SCRIPTS: &str = include_str!("against_redis/scripts.txt");
+/// How often the server is killed during the commands of one seed.
+const KILLS: usize = 3;
+/// The number of steps between two kills. A step is a command, or a few that belong together.
+const STEPS: usize = 1_000;
 
-/// The commands to compare, one per line. `@name` stands for the script `name` of a library, and `=release` for
-/// `RELEASE`.
-const COMMANDS: &str = include_str!("support/redis_commands.txt");
-const EFFECTS: &str = include_str!("support/script_effects.lua");
-/// The script of docs/redis-compatibility.md that releases a lock.
-const RELEASE: &str = r#"return redis.call("get", KEYS[1]) == ARGV[1] and redis.call("del", KEYS[1]) or 0"#;
-/// Debian's package redis-tools installs the `redis-server` binary under this name.
-const PROGRAM: &str = "/usr/bin/redis-check-rdb";
-/// The prefix of the commands that return a counter and a TTL in milliseconds.
-const RATE_LIMIT: &str = "EVAL @rate-limit-redis-";
-
-/// An empty Redis server process, which is killed when the test ends.
-struct Redis(Child);
-
-impl Drop for Redis {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
+#[test]
+fn listed_commands_get_the_replies_of_redis() {
+    let Some(mut pair) = Pair::start("kvs") else { return };
+    for line in COMMANDS.lines() {
+        pair.compare(&Command::of(line));
     }
-}
-
-fn start_redis(here: &Path) -> (Redis, SocketAddr) {
-    let program = here.join("redis-server");
-    symlink(PROGRAM, &program).unwrap();
-    let addr = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-    let mut command = Command::new(program);
-    command.args(["--bind", "127.0.0.1", "--save", "", "--port", &addr.port().to_string()]);
-    let redis = Redis(command.current_dir(here).stdout(Stdio::null()).spawn().unwrap());
-    until("Redis listens", || TcpStream::connect(addr).ok());
-    (redis, addr)
-}
-
-/// The words of a command for Redis, and for the server. In place of a library's script, Redis gets the script of
-/// `EFFECTS` with the same effect, and the server gets the digest of the library's text.
-fn words(line: &str) -> (Vec<String>, Vec<String>) {
-    let word = |word| if word == "=release" { RELEASE } else { word }.to_owned();
-    let mut redis: Vec<String> = line.split(' ').map(word).collect();
-    let mut ours = redis.clone();
-    if let Some(name) = line.strip_prefix("EVAL @").and_then(|rest| rest.split(' ').next()) {
-        let (shared, effects) = EFFECTS.split_once("\n\n").unwrap();
-        let (_, rest) = effects.split_once(&format!("-- {name} ")).unwrap();
-        let (digest, rest) = rest.split_once('\n').unwrap();
-        redis[1] = format!("{shared}\n{}", rest.split("\n\n").next().unwrap());
-        (ours[0], ours[1]) = ("EVALSHA".to_owned(), digest.to_owned());
-    }
-    (redis, ours)
-}
-
-/// By how much the time in the reply to `line` may differ, in the unit of that time. Returns 0 for other replies.
-/// The two servers run each command at different moments, which are at most `elapsed_ms` apart.
-fn tolerance(line: &str, elapsed_ms: u64) -> u64 {
-    match line.split(' ').next().unwrap() {
-        // The commands set whole seconds, and the reply is rounded to the nearest second.
-        "TTL" => elapsed_ms / 500,
-        "EXPIRETIME" => elapsed_ms / 1000 + 1,
-        "PTTL" | "PEXPIRETIME" => elapsed_ms,
-        _ if line.starts_with(RATE_LIMIT) => elapsed_ms,
-        _ => 0,
-    }
-}
-
-/// Whether two replies to `line` match. Our error message may have extra text at the end, and a time may differ by its
-/// `tolerance`. `queued` has the commands of the last transaction.
-fn agree(line: &str, queued: &[&str], elapsed_ms: u64, redis: &Reply, ours: &Reply) -> bool {
-    match (redis, ours) {
-        (Reply::Error(redis), Reply::Error(ours)) => ours.starts_with(redis.trim_end_matches([' ', '.'])),
-        // A negative number is a code, not a time.
-        (Reply::Number(redis @ 0..), Reply::Number(ours @ 0..)) => redis.abs_diff(*ours) <= tolerance(line, elapsed_ms),
-        (Reply::Array(redis), Reply::Array(ours)) if redis.len() == ours.len() => {
-            redis.iter().zip(ours).enumerate().all(|(place, (redis, ours))| match line {
-                "EXEC" => agree(queued[place], &[], elapsed_ms, redis, ours),
-                _ if line.starts_with(RATE_LIMIT) && place == 0 => redis == ours,
-                _ => agree(line, &[], elapsed_ms, redis, ours),
-            })
-        }
-        _ => redis == ours,
-    }
+    pair.finish();
 }
 
 #[test]
-fn replies_match_those_of_redis() {
-    if !Path::new(PROGRAM).exists() {
-        assert!(std::env::var_os("CI").is_none(), "CI needs the package redis-tools");
-        return say("not compared with Redis: install the package redis-tools");
-    }
-    let (here, theirs) = (tempdir().unwrap(), tempdir().unwrap());
-    let server = Process::start(here.path(), &["--sync", "os"]);
-    let (_redis, addr) = start_redis(theirs.path());
-    let (mut redis, mut ours) = (Client::connect(addr), Client::connect(server.addr));
-    let (began, mut queued, mut wrong) = (Instant::now(), Vec::new(), Vec::new());
-    for line in COMMANDS.lines().filter(|line| !line.is_empty()) {
-        let (for_redis, for_us) = words(line);
-        let (expected, found) = (redis.ask(&for_redis), ours.ask(&for_us));
-        match &expected {
-            Reply::Word(_) if line == "MULTI" => queued.clear(),
-            Reply::Word(word) if word == "QUEUED" => queued.push(line),
-            _ => {}
-        }
-        // The extra 10 ms cover the resolution of the servers' clocks.
-        let elapsed_ms = u64::try_from(began.elapsed().as_millis()).unwrap() + 10;
-        if !agree(line, &queued, elapsed_ms, &expected, &found) {
-            wrong.push(format!("{line}\n  Redis: {expected:?}\n  here:  {found:?}"));
+fn listed_scripts_get_the_replies_of_redis() {
+    let Some(mut pair) = Pair::start("kvs") else { return };
+    for protocol in ["HELLO 2", "HELLO 3"] {
+        pair.prepare(protocol);
+        for script in SCRIPTS.lines().filter(|line| !line.is_empty() && !line.starts_with("--")) {
+            pair.prepare("FLUSHALL");
+            pair.prepare("MSET number 10 text hello");
+            pair.compare(&Command::of("EVAL").and(script).and_all("3 number text missing 5 word"));
+            pair.compare(&Command::of("MGET number text missing"));
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-    server.stop();
+    pair.finish();
+}
+
+/// Compares the keys, values and expiry times of all databases.
+fn compare_databases(pair: &mut Pair) {
+    for database in 0..DATABASES {
+        pair.compare(&Command::of(&format!("SELECT {database}")));
+        for key in pair.compare(&Command::of("KEYS *")).items {
+            pair.compare(&Command::of("GET").and(&key.payload));
+            pair.compare(&Command::of("PEXPIRETIME").and(&key.payload));
+        }
+    }
+}
+
+fn compare_random_commands(engine: &'static str, seed: u64) {
+    let Some(mut pair) = Pair::start(engine) else { return };
+    eprintln!("KVS_SEED={seed} repeats these commands");
+    let mut generator = Generator::new(seed);
+    for life in 0..=KILLS {
+        pair.prepare(["HELLO 2", "HELLO 3"][life % 2]);
+        for _ in 0..STEPS {
+            pair.compare_step(&generator.step());
+        }
+        if life < KILLS {
+            pair.kill_and_reopen();
+        }
+        compare_databases(&mut pair);
+        pair.prepare("SELECT 0");
+    }
+    pair.finish();
+}
+
+fn seed_or(default: u64) -> u64 {
+    std::env::var("KVS_SEED").map_or(default, |seed| seed.parse().unwrap())
+}
+
+#[test]
+fn random_commands_get_the_replies_of_redis_with_kvs() {
+    compare_random_commands("kvs", seed_or(0));
+}
+
+#[test]
+fn random_commands_get_the_replies_of_redis_with_sled() {
+    compare_random_commands("sled", seed_or(1));
+}
+
+#[test]
+#[ignore = "slow; make test-long runs it"]
+fn random_commands_of_many_seeds_get_the_replies_of_redis() {
+    for seed in 2..22 {
+        compare_random_commands("kvs", seed);
+        compare_random_commands("sled", seed);
+    }
 }

@@ -1,0 +1,245 @@
+//! `Generator`: random commands on a few keys, with edge numbers and wrong arguments.
+//!
+//! Invariants: no reply depends on timing, because a key expires at once or long after the test, and no two times to
+//! live are close. The commands avoid the differences that docs/redis-compatibility.md lists. A step leaves the
+//! connection outside of a transaction, with a database selected.
+
+use std::ops::Range;
+
+use kvs_torture::Random;
+
+use super::connection::Command;
+
+pub(super) const DATABASES: u64 = 16;
+/// Expiry times in the year 2100 that commands set as absolute times, so both servers must return them exactly.
+pub(super) const FIXED_SECONDS: Range<i64> = 4_102_444_800..4_102_444_810;
+/// Each time to live is another multiple of this number, below `TTL_SLOTS`. So it ends before `FIXED_SECONDS`.
+const TTL_UNIT_SECONDS: u64 = 10_000;
+/// A prime, so that a fixed stride visits each slot once.
+const TTL_SLOTS: u64 = 49_999;
+
+/// The keys also serve as wrong arguments, so none of them is a number.
+const KEYS: [&[u8]; 7] = [b"a", b"b", b"ab", b"user:1", b"", b"\xff\0\r\n\x80", "\u{e4} *".as_bytes()];
+const BINARY_VALUES: [&[u8]; 6] = [b"", b"\0", b"\xff\xff\xff", b"\0\xf0\r\n\x80", b" 1", &[b'x'; 300]];
+
+/// The forms of commands that transactions and scripts can run too. `a|b` is a choice, `[a_b]` are optional words, `*`
+/// repeats a word, and `Generator::expand` explains the names in lower case.
+const FORMS: &[&str] = &[
+    "SET key value",
+    "SET key value [NX|XX] [GET] [expiry|KEEPTTL]",
+    "SET key value expiry|NX|XX|GET|KEEPTTL|PERSIST*",
+    "SETNX|GETSET|APPEND key value",
+    "SETEX key seconds value",
+    "PSETEX key milliseconds value",
+    "MSET|MSETNX key_value*",
+    "GET|STRLEN|TYPE key",
+    "GETDEL|PERSIST key",
+    "GETEX key [expiry|PERSIST] [rare]",
+    "MGET|EXISTS|TOUCH key*",
+    "DEL|UNLINK key [key]",
+    "INCR|DECR key",
+    "INCRBY|DECRBY key integer",
+    "GETRANGE|SUBSTR key index index",
+    "SETRANGE key offset value",
+    "EXPIRE key seconds [condition] [condition]",
+    "PEXPIRE key milliseconds [condition]",
+    "EXPIREAT key second [condition]",
+    "PEXPIREAT key millisecond [condition] [condition]",
+    "RENAME|RENAMENX key key",
+    "COPY key key [DB_database] [REPLACE]",
+    "MOVE key database",
+    "SETBIT key bit 0|1|1|1|2|-1",
+    "GETBIT key bit|4294967295",
+    "BITCOUNT key [index_index] [BIT|BYTE]",
+    "BITPOS key 0|1|0|1|2 [index|index_index|index_index_BIT|index_index_BYTE]",
+    "BITOP AND|OR|XOR|NOT key key*",
+    "BITFIELD key field*",
+    "BITFIELD_RO key GET_type_position* [field]",
+    "PING|ECHO value",
+    // Only this key gets fractions, and they are exact in binary. Redis rounds other ones differently.
+    "INCRBYFLOAT fraction 0.5|-0.25|3|1e2|-1.5e1|.125|0|nan|inf|1x",
+];
+/// Scripts don't run these, because the comparison needs the name of the command to allow for clocks.
+const TIME_FORM: &str = "TTL|PTTL|EXPIRETIME|PEXPIRETIME key";
+/// Commands about all keys, which transactions and scripts can't run.
+const SCAN_FORMS: &[&str] = &["KEYS pattern", "SCAN 0 COUNT 1000 [MATCH_pattern] [TYPE_string|TYPE_hash]"];
+
+/// Each script runs the command in its arguments.
+const SCRIPTS: [&str; 5] = [
+    "return redis.call(unpack(ARGV))",
+    "return redis.pcall(unpack(ARGV))",
+    "redis.setresp(3) local reply = redis.pcall(unpack(ARGV)) return {type(reply), reply}",
+    "redis.call('APPEND', KEYS[1], '1') return {redis.call(unpack(ARGV)), redis.call('GET', KEYS[1])}",
+    "redis.call('SELECT', 1) return redis.call(unpack(ARGV))",
+];
+/// The SHA-1 of the first script.
+const DIGEST: &str = "3c44b7a40779a5c68a6e3920550ff76660a813aa";
+
+pub(super) struct Generator {
+    random: Random,
+    /// How many unique numbers have been used.
+    count: u64,
+}
+
+impl Generator {
+    pub(super) fn new(seed: u64) -> Self {
+        Self { random: Random::new(seed), count: 0 }
+    }
+
+    /// The next commands.
+    pub(super) fn step(&mut self) -> Vec<Command> {
+        match self.random.below(1_000) {
+            0..1 => vec![self.fill("FLUSHALL [SYNC|ASYNC]")],
+            1..5 => vec![self.fill("FLUSHDB [SYNC|ASYNC|key]")],
+            5..8 => vec![self.fill("SCRIPT FLUSH")],
+            8..12 => vec![Command::of("SCRIPT LOAD").and(SCRIPTS[0])],
+            12..20 => vec![self.fill("EXEC|DISCARD|UNWATCH|NOTHING")],
+            20..30 => vec![self.fill("SELECT 16|-1|key|2147483648"), self.fill("SELECT valid")],
+            30..70 => vec![self.fill("SELECT valid")],
+            // Reading a key makes Redis remove it if it has expired.
+            70..85 => vec![KEYS.iter().fold(Command::of("EXISTS"), Command::and), Command::of("DBSIZE")],
+            85..110 => {
+                let form = self.pick(SCAN_FORMS);
+                vec![self.fill(form)]
+            }
+            110..200 => self.transaction(),
+            _ => vec![self.command()],
+        }
+    }
+
+    fn transaction(&mut self) -> Vec<Command> {
+        let mut commands = Vec::new();
+        let is_watching = self.one_in(3);
+        if is_watching {
+            commands.push(self.fill("WATCH key*"));
+            // WATCH compares values, so a write must store a new one.
+            commands.push(self.fill("SET_key_unique|SET_key_unique|GET_key|SELECT_valid|UNWATCH"));
+        }
+        commands.push(Command::of("MULTI"));
+        for _ in 0..self.random.below(6) {
+            commands.push(match self.random.below(30) {
+                0 => self.fill("MULTI|UNWATCH|NOTHING|WATCH_key"),
+                1..4 if !is_watching => self.fill("SELECT valid"),
+                _ => self.command(),
+            });
+        }
+        commands.push(Command::of(if self.one_in(10) { "DISCARD" } else { "EXEC" }));
+        commands
+    }
+
+    /// A command that a transaction can run.
+    fn command(&mut self) -> Command {
+        if self.one_in(10) {
+            return self.perhaps_wrong(TIME_FORM);
+        }
+        let form = self.pick(FORMS);
+        let command = self.perhaps_wrong(form);
+        let call = match self.random.below(40) {
+            0..4 => Command::of("EVAL").and(self.pick(&SCRIPTS)),
+            4 => Command::of("EVAL_RO").and(self.pick(&SCRIPTS)),
+            5 => self.fill("EVALSHA|EVALSHA_RO").and(DIGEST),
+            _ => return command,
+        };
+        command.0.iter().fold(call.and("1").and(self.pick(&KEYS)), Command::and)
+    }
+
+    /// Fills a form, and sometimes damages the result. No word changes its place, so no number becomes a time to live.
+    fn perhaps_wrong(&mut self, form: &str) -> Command {
+        let Command(mut words) = self.fill(form);
+        let (place, wrong) = (self.index_below(words.len()), self.pick(&KEYS).to_vec());
+        match self.random.below(30) {
+            0 => words.truncate(place + 1),
+            1 => words.push(wrong),
+            2 if place > 1 => words[place] = wrong,
+            3..6 => words[0].make_ascii_lowercase(),
+            _ => {}
+        }
+        Command(words)
+    }
+
+    fn fill(&mut self, form: &str) -> Command {
+        let mut command = Command(Vec::new());
+        for part in form.split(' ') {
+            let (part, times) = if let Some(part) = part.strip_prefix('[') {
+                (part.trim_end_matches(']'), self.random.below(2))
+            } else if let Some(part) = part.strip_suffix('*') {
+                (part, 1 + self.random.below(3))
+            } else {
+                (part, 1)
+            };
+            for _ in 0..times {
+                let choice = self.pick(&part.split('|').collect::<Vec<_>>());
+                let names = if choice.ends_with("_RO") { vec![choice] } else { choice.split('_').collect() };
+                names.into_iter().for_each(|name| command.0.extend(self.expand(name).0));
+            }
+        }
+        command
+    }
+
+    /// The words that a name of a form stands for. Any other text stands for itself.
+    fn expand(&mut self, name: &str) -> Command {
+        let word = |word: &[u8]| Command(vec![word.to_vec()]);
+        let is_edge = self.one_in(6);
+        let form = match name {
+            "key" => return word(self.pick(&KEYS)),
+            "value" if self.one_in(3) => return word(self.pick(&BINARY_VALUES)),
+            "value" => "integer|integer|hello|1.5",
+            "unique" => &format!("new{}", self.unique()),
+            "pattern" => {
+                return word(self.pick(&["*", "a*", "?", "*b", "[a-b]*", "[^a]*", "*\\*", "user:?"]).as_bytes());
+            }
+            "integer" if is_edge => "9223372036854775807|-9223372036854775808|9223372036854775808|007|+1|-0|1e3",
+            "integer" => "0|1|-1|7|255|-300|4294967296",
+            "index" if is_edge => "2147483648|-2147483649|9223372036854775807|-9223372036854775808|1.0",
+            "index" => "0|0|1|2|5|9|40|-1|-1|-2|-9|-400",
+            "offset" if is_edge => "-1|536870912|9223372036854775808",
+            "offset" => "0|1|3|20|500",
+            "bit" if is_edge => "-1|4294967296|#1",
+            "bit" => "0|1|7|8|13|63|100|3000",
+            "field" => "GET_type_position|SET_type_position_integer|INCRBY_type_position_integer|OVERFLOW_overflow",
+            "overflow" => "WRAP|SAT|SAT|FAIL|FAIL|key",
+            "type" if is_edge => "i64|u63|i63|u64|i0|i65",
+            "type" => "u1|i1|u4|i5|u8|i8|i16|u32",
+            "position" => "bit|bit|#0|#3",
+            "database" if is_edge => "16|-1|2147483648",
+            "database" => "valid",
+            "valid" if is_edge => &self.random.below(DATABASES).to_string(),
+            "valid" => "0|0|1|15",
+            "condition" => "NX|XX|GT|LT|gt",
+            "rare" if is_edge => "expiry|PERSIST|KEEPTTL",
+            "rare" => return Command(Vec::new()),
+            "expiry" => "EX_seconds|PX_milliseconds|EXAT_second|PXAT_millisecond",
+            "seconds" | "milliseconds" if is_edge => "0|-1|1.5|9223372036854775807|-9223372036854775807",
+            "seconds" => &self.time_to_live().to_string(),
+            "milliseconds" => &(self.time_to_live() * 1000).to_string(),
+            "second" if is_edge => "0|1|-1|9223372036854775|9223372036854776|-9223372036854776",
+            "second" => "4102444800|4102444801|4102444802",
+            "millisecond" if is_edge => "0|1|-1|9223372036854775000|9223372036854775808",
+            "millisecond" => "4102444800000|4102444800499|4102444800500|4102444801000",
+            text => return word(text.as_bytes()),
+        };
+        self.fill(form)
+    }
+
+    /// A number of seconds that is far from all earlier ones.
+    fn time_to_live(&mut self) -> u64 {
+        (1 + self.unique() * 30_011 % TTL_SLOTS) * TTL_UNIT_SECONDS
+    }
+
+    fn unique(&mut self) -> u64 {
+        self.count += 1;
+        self.count
+    }
+
+    fn one_in(&mut self, cases: u64) -> bool {
+        self.random.below(cases) == 0
+    }
+
+    fn index_below(&mut self, limit: usize) -> usize {
+        usize::try_from(self.random.below(limit as u64)).unwrap()
+    }
+
+    fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
+        choices[self.index_below(choices.len())]
+    }
+}

@@ -1,0 +1,181 @@
+//! `Pair`: the server and a Redis, which get the same commands. It collects the differences between their replies.
+//!
+//! Replies must be equal byte for byte, except for the cases in `agree`.
+
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::os::unix::fs::symlink;
+use std::path::Path;
+use std::process::{Child, Stdio};
+use std::time::{Duration, Instant};
+
+use tempfile::{TempDir, tempdir};
+
+use super::connection::{Command, Connection, Frame};
+use super::generator::FIXED_SECONDS;
+use crate::support::{Process, say, until};
+
+/// Debian's package redis-tools installs the `redis-server` binary under this name.
+const PROGRAM: &str = "/usr/bin/redis-check-rdb";
+/// The end of a script whose error is worded by the interpreter or by a library. Only the code of that error must match.
+const ANY_WORDING: &[u8] = b"-- any wording";
+/// The resolution of the servers' clocks.
+const RESOLUTION: Duration = Duration::from_millis(10);
+
+/// An empty Redis server process, which is killed when the test ends.
+struct Redis {
+    child: Child,
+    addr: SocketAddr,
+    _directory: TempDir,
+}
+
+impl Redis {
+    fn start() -> Self {
+        let directory = tempdir().unwrap();
+        let program = directory.path().join("redis-server");
+        symlink(PROGRAM, &program).unwrap();
+        let addr = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+        let mut command = std::process::Command::new(program);
+        command.args(["--bind", "127.0.0.1", "--save", "", "--port", &addr.port().to_string()]);
+        let child = command.current_dir(&directory).stdout(Stdio::null()).spawn().unwrap();
+        let redis = Self { child, addr, _directory: directory };
+        until("Redis listens", || TcpStream::connect(addr).ok());
+        redis
+    }
+}
+
+impl Drop for Redis {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+pub(super) struct Pair {
+    engine: &'static str,
+    /// `None` only during a restart.
+    server: Option<Process>,
+    directory: TempDir,
+    redis: Redis,
+    to_server: Connection,
+    to_redis: Connection,
+    /// The commands of the last transaction.
+    queued: Vec<Command>,
+    /// The longest time that both servers together took for one command.
+    longest: Duration,
+    differences: Vec<String>,
+}
+
+impl Pair {
+    /// Starts both servers. Returns `None` if Redis is not installed.
+    pub(super) fn start(engine: &'static str) -> Option<Self> {
+        if !Path::new(PROGRAM).exists() {
+            assert!(std::env::var_os("CI").is_none(), "CI needs the package redis-tools");
+            say("not compared with Redis: install the package redis-tools");
+            return None;
+        }
+        let directory = tempdir().unwrap();
+        let (server, redis) = (Process::start(directory.path(), &["--engine", engine]), Redis::start());
+        Some(Self {
+            engine,
+            to_server: Connection::open(server.addr),
+            to_redis: Connection::open(redis.addr),
+            server: Some(server),
+            directory,
+            redis,
+            queued: Vec::new(),
+            longest: Duration::ZERO,
+            differences: Vec::new(),
+        })
+    }
+
+    /// Sends a command that must succeed to both servers, without comparing the replies.
+    pub(super) fn prepare(&mut self, line: &str) {
+        for connection in [&mut self.to_redis, &mut self.to_server] {
+            let reply = connection.ask(&Command::of(line));
+            assert!(reply.error().is_none(), "{line}: {reply}");
+        }
+    }
+
+    /// Sends a command to both servers, and records a difference. Returns the reply of Redis.
+    pub(super) fn compare(&mut self, command: &Command) -> Frame {
+        let begin = Instant::now();
+        let (mut expected, mut found) = (self.to_redis.ask(command), self.to_server.ask(command));
+        self.longest = self.longest.max(begin.elapsed());
+        match (command.name().as_str(), expected.head.as_slice()) {
+            ("MULTI", b"+OK") => self.queued.clear(),
+            (_, b"+QUEUED") => self.queued.push(command.clone()),
+            ("KEYS", _) => [&mut expected, &mut found].into_iter().for_each(|keys| keys.items.sort()),
+            ("SCAN", _) => expected.items.iter_mut().chain(&mut found.items).for_each(|page| page.items.sort()),
+            _ => {}
+        }
+        if !self.agree(command, &expected, &found) {
+            let queued = self.queued.iter().filter(|_| command.name() == "EXEC");
+            let queued: String = queued.map(|command| format!("\n    {command}")).collect();
+            self.differences.push(format!("{command}{queued}\n  Redis: {expected}\n  here:  {found}"));
+        }
+        expected
+    }
+
+    /// Compares several commands. After a difference, empties both servers, so that it causes no further ones.
+    pub(super) fn compare_step(&mut self, commands: &[Command]) {
+        let before = self.differences.len();
+        for command in commands {
+            self.compare(command);
+        }
+        if self.differences.len() > before {
+            self.differences.truncate(before + 1);
+            self.prepare("FLUSHALL");
+        }
+    }
+
+    /// Kills the server with SIGKILL and starts it again. Redis loses what the server keeps only in memory: its
+    /// connection and its scripts.
+    pub(super) fn kill_and_reopen(&mut self) {
+        self.server.take().unwrap().kill();
+        let server = self.server.insert(Process::start(self.directory.path(), &["--engine", self.engine]));
+        self.to_server = Connection::open(server.addr);
+        self.to_redis = Connection::open(self.redis.addr);
+        self.to_redis.ask(&Command::of("SCRIPT FLUSH"));
+    }
+
+    /// Fails the test if any replies differed.
+    pub(super) fn finish(mut self) {
+        let (count, engine) = (self.differences.len(), self.engine);
+        assert!(count == 0, "{count} differences with the engine {engine}:\n{}", self.differences.join("\n"));
+        self.server.take().unwrap().stop();
+    }
+
+    /// Whether two replies match. Our error may have advice at its end, and a time may differ by its tolerance.
+    fn agree(&self, command: &Command, redis: &Frame, ours: &Frame) -> bool {
+        if let (Some(redis), Some(ours)) = (redis.error(), ours.error()) {
+            let is_free = command.0.get(1).is_some_and(|script| script.ends_with(ANY_WORDING));
+            let end = match is_free {
+                true => redis.iter().position(|byte| *byte == b' '),
+                false => redis.iter().rposition(|byte| !b" .".contains(byte)),
+            };
+            return ours.starts_with(end.map_or(redis, |end| &redis[..=end]));
+        }
+        // A negative number is a code, not a time.
+        if let (Some(redis @ 0..), Some(ours @ 0..)) = (redis.number(), ours.number()) {
+            return redis.abs_diff(ours) <= self.tolerance(command, redis);
+        }
+        if command.name() == "EXEC" && redis.head == ours.head {
+            let replies = redis.items.iter().zip(&ours.items);
+            return replies.zip(&self.queued).all(|((redis, ours), command)| self.agree(command, redis, ours));
+        }
+        redis == ours
+    }
+
+    /// By how much a number in a reply may differ. The servers set a time to live at different moments, and read it at
+    /// different moments.
+    fn tolerance(&self, command: &Command, number: i64) -> u64 {
+        let skew_ms = u64::try_from((2 * self.longest + RESOLUTION).as_millis()).unwrap();
+        match command.name().as_str() {
+            "EXPIRETIME" if FIXED_SECONDS.contains(&number) => 0,
+            "PEXPIRETIME" if FIXED_SECONDS.contains(&(number / 1000)) => 0,
+            "TTL" | "EXPIRETIME" => skew_ms.div_ceil(1000),
+            "PTTL" | "PEXPIRETIME" => skew_ms,
+            _ => 0,
+        }
+    }
+}
