@@ -1,22 +1,25 @@
 //! Tests restarts with a changed member list, secret or version, while clients write.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
-use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
 use crate::clients::{Client, ask, work_during};
-use crate::group::{MEMBERS, Members, server_program};
+use crate::group::{MEMBERS, Members, previous_program, server_program};
+use crate::support::resp::{self, Reply, bulk, ok};
 use crate::support::{Over, Wire, say, until};
 
 /// How many acknowledged writes the test waits for at each group size.
 const WRITES: usize = 500;
-/// The number of writing clients on each member that is not restarted.
+/// The number of writing clients on each member that is not restarted. Half of them use the Redis protocol.
 const CLIENTS: usize = 4;
 /// How long clients write before a restart. The members have this time to notice the previous restart.
 const BEFORE_RESTART: Duration = Duration::from_secs(2);
+/// Releases a lock. The previous version runs no Lua, but recognizes this script of its documentation.
+const RELEASE: &str =
+    r#"if redis.call("get", KEYS[1]) == ARGV[1] then return redis.call("del", KEYS[1]) else return 0 end"#;
 
 #[test]
 fn a_store_with_data_grows_to_five_members_and_shrinks_to_one_under_writes() {
@@ -66,14 +69,42 @@ fn count_up(members: &Members, number: usize, client: usize, is_over: &AtomicBoo
     (count, longest)
 }
 
+/// Like `count_up`, with Redis commands. Each pass also runs a transaction, and takes and releases a lock.
+fn count_up_with_resp(members: &Members, number: usize, client: usize, is_over: &AtomicBool) -> (u64, Duration) {
+    let (mut connection, mut count, mut longest) = (resp::Client::connect(members.addrs[number]), 0, Duration::ZERO);
+    let (key, lock) = (&format!("session {client}"), &format!("lock {client}"));
+    while !is_over.load(Ordering::SeqCst) {
+        let mut ask = |words: &[&str]| {
+            let begin = Instant::now();
+            let reply = connection.try_ask(words).unwrap_or_else(|| panic!("{words:?} on member {number}: no reply"));
+            longest = longest.max(begin.elapsed());
+            assert_eq!(resp::error(&reply), None, "{words:?} on member {number}");
+            reply
+        };
+        let Reply::Number(sum) = ask(&["INCR", "sum"]) else { panic!("INCR returns a number") };
+        let token = &sum.to_string();
+        assert_eq!(ask(&["SET", key, token]), ok());
+        assert_eq!(ask(&["GET", key]), bulk(token));
+        for words in [&["MULTI"][..], &["INCR", key], &["SET", lock, token, "NX", "PX", "600000"]] {
+            ask(words);
+        }
+        assert_eq!(ask(&["EXEC"]), Reply::Array(vec![Reply::Number(sum + 1), ok()]));
+        assert_eq!(ask(&["EVAL", RELEASE, "1", lock, "another token"]), Reply::Number(0));
+        assert_eq!(ask(&["EVAL", RELEASE, "1", lock, token]), Reply::Number(1));
+        count += 1;
+    }
+    (count, longest)
+}
+
 /// Restarts a member while clients write to the other members. Returns what `count_up` returns, for all clients.
 fn restart_under_writes(members: &Members, restarted: usize) -> (u64, Duration) {
     let is_over = &AtomicBool::new(false);
     std::thread::scope(|scope| {
         let over = Over(is_over);
         let clients = (0..MEMBERS * CLIENTS).filter(|client| client % MEMBERS != restarted);
-        let clients: Vec<_> =
-            clients.map(|client| scope.spawn(move || count_up(members, client % MEMBERS, client, is_over))).collect();
+        let work =
+            move |client: usize| [count_up, count_up_with_resp][client % 2](members, client % MEMBERS, client, is_over);
+        let clients: Vec<_> = clients.map(|client| scope.spawn(move || work(client))).collect();
         std::thread::sleep(BEFORE_RESTART);
         members.take(restarted).stop();
         members.start_one(restarted);
@@ -91,7 +122,7 @@ fn assert_sum(members: &Members, restarts: &[(u64, Duration)]) {
     for number in 0..MEMBERS {
         assert_eq!(ask(members, number, &json!({"get": {"key": "sum"}})), sum.to_string());
     }
-    say(&format!("{} requests, none failed; longest request during each restart: {pauses:.0?}", sum * 3));
+    say(&format!("{sum} increments, no request failed; longest request during each restart: {pauses:.0?}"));
 }
 
 #[test]
@@ -108,13 +139,10 @@ fn no_request_fails_while_the_secret_is_rotated_by_restarts() {
     assert_sum(&members, &restarts);
 }
 
-/// `KVS_SERVER_PREVIOUS` names the previous server, which `tests/bin/previous server` builds.
 #[test]
 #[ignore = "slow; make test-long runs it"]
 fn no_request_fails_during_an_upgrade_from_the_previous_version_and_back() {
-    let Some(previous) = std::env::var_os("KVS_SERVER_PREVIOUS").map(PathBuf::from) else {
-        return say("skipped: the upgrade test, which needs KVS_SERVER_PREVIOUS; see tests/fixtures/previous");
-    };
+    let Some(previous) = previous_program() else { return };
     let mut members = Members::new(tempfile::tempdir().unwrap(), None, MEMBERS);
     members.program.clone_from(&previous);
     members.start_all();

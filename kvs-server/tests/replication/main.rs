@@ -22,3 +22,5 @@ mod random_faults;
 mod sizes;
 #[path = "../support/mod.rs"]
 mod support;
+mod transfers;
+mod upgrades;

@@ -3,10 +3,11 @@
 
 use std::time::Instant;
 
-use crate::clients::work_during;
+use crate::clients::{Histories, work_during};
 use crate::group::{MEMBERS, Members};
 use crate::network::Network;
 use crate::support::say;
+use crate::transfers;
 
 /// The partitions to test. Each has a name and the (from, to) pairs of members whose packets are dropped. Member 0 is
 /// the leader when a partition begins.
@@ -29,7 +30,7 @@ fn three_members_stay_linearizable_during_network_partitions() {
     Network::with(|network| {
         let members = Members::start_in(tempfile::tempdir().unwrap(), Some(network));
         let network = members.network.as_ref().unwrap();
-        work_during(&members, |histories| {
+        let faults = |histories: &Histories| {
             for (name, losses) in [LOSSES; ROUNDS].as_flattened() {
                 let leader = members.leader();
                 let of_members = |(from, to): &(usize, usize)| ((leader + from) % MEMBERS, (leader + to) % MEMBERS);
@@ -51,6 +52,7 @@ fn three_members_stay_linearizable_during_network_partitions() {
                     "{name}: writes paused for {pause:.1?}, and for {pause_after:.1?} after it; leader {leader}, then {next}"
                 ));
             }
-        });
+        };
+        transfers::check_during(&members, |_| work_during(&members, faults));
     });
 }

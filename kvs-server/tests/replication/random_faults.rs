@@ -1,5 +1,5 @@
 //! Histories with random faults. In each round, the group gets impairments, and then one fault of a member. The clients
-//! check linearizability and the order within pipelines.
+//! check linearizability, the order within pipelines, and the sums of transfers by scripts.
 //!
 //! The test prints its seed, and `KVS_SEED=N` draws the same faults again. Their timing differs from run to run.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
@@ -15,6 +15,7 @@ use crate::group::{MEMBERS, Members};
 use crate::impairments::{Impairment, impair};
 use crate::network::Network;
 use crate::support::say;
+use crate::transfers;
 
 /// The number of acknowledged writes that the test waits for between two steps. It is several times the number of
 /// clients, so that the responses that were already on their way do not suffice.
@@ -104,7 +105,7 @@ fn run_history(network: Network, passes: usize) {
     let random = &mut Random::new(seed);
     let members = Members::start_in(tempfile::tempdir().unwrap(), Some(network));
     members.wait_until_whole();
-    work_during(&members, |histories| {
+    let faults = |histories: &Histories| {
         for _ in 0..passes {
             for (fault, certain) in shuffled(random, FAULTS).into_iter().zip(shuffled(random, [0, 1, 2, 3, 4])) {
                 let kinds: Vec<usize> =
@@ -119,7 +120,8 @@ fn run_history(network: Network, passes: usize) {
             }
         }
         histories.wait_for_writes(WRITES);
-    });
+    };
+    transfers::check_during(&members, |_| work_during(&members, faults));
 }
 
 #[test]

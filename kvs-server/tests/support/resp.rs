@@ -66,7 +66,15 @@ pub struct Client {
 
 impl Client {
     pub fn connect(addr: SocketAddr) -> Self {
-        let stream = TcpStream::connect(addr).unwrap();
+        Self::over(TcpStream::connect(addr).unwrap())
+    }
+
+    /// Like `connect`, but returns `None` if the server does not listen.
+    pub fn try_connect(addr: SocketAddr) -> Option<Self> {
+        TcpStream::connect(addr).ok().map(Self::over)
+    }
+
+    fn over(stream: TcpStream) -> Self {
         stream.set_read_timeout(Some(PATIENCE)).unwrap();
         stream.set_nodelay(true).unwrap();
         let reader = BufReader::new(stream.try_clone().unwrap());
@@ -81,6 +89,12 @@ impl Client {
     pub fn ask<W: AsRef<[u8]>>(&mut self, words: &[W]) -> Reply {
         self.send(command(words));
         self.reply().expect("the server responds")
+    }
+
+    /// Like `ask`, but returns `None` if the server has closed the connection.
+    pub fn try_ask<W: AsRef<[u8]>>(&mut self, words: &[W]) -> Option<Reply> {
+        self.stream.write_all(&command(words)).ok()?;
+        self.reply()
     }
 
     /// The next reply; `None` if the server has closed the connection.

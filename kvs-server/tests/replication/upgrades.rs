@@ -1,0 +1,137 @@
+//! Tests which writes allow going back to the previous version, and which end that. `changes.rs` upgrades under writes.
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
+
+use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering;
+
+use crate::clients::command;
+use crate::group::{MEMBERS, Members, poll, previous_program, server_program};
+use crate::support::resp::{Client, Reply, bulk, error, ok};
+use crate::support::{output, say};
+
+/// Starts a group of the previous version, or a single server with this engine.
+fn start(previous: &Path, engine: Option<&'static str>) -> Members {
+    let mut members = Members::new(tempfile::tempdir().unwrap(), None, if engine.is_some() { 1 } else { MEMBERS });
+    if let Some(engine) = engine {
+        members.listed.store(0, Ordering::SeqCst);
+        members.arguments = vec!["--engine", engine];
+    }
+    members.program = previous.to_owned();
+    members.start_all();
+    members
+}
+
+/// Restarts these members with a program, one at a time.
+fn restart(members: &mut Members, program: PathBuf, numbers: impl IntoIterator<Item = usize>) {
+    members.program = program;
+    for number in numbers {
+        members.take(number).stop();
+        members.start_one(number);
+        if members.addrs.len() > 1 {
+            members.wait_until_whole();
+        }
+    }
+}
+
+/// Sends a command to database 1, and returns its reply.
+fn in_database_1(members: &Members, number: usize, words: &[&str]) -> Reply {
+    let mut client = Client::connect(members.addrs[number]);
+    assert_eq!(client.ask(&["SELECT", "1"]), ok());
+    client.ask(words)
+}
+
+fn write_to_database_1(members: &Members) {
+    poll("database 1 accepts a key", || (in_database_1(members, 0, &["SET", "key", "one"]) == ok()).then_some(()));
+}
+
+#[test]
+#[ignore = "slow; make test-long runs it"]
+fn an_upgrade_can_be_rolled_back_after_scripts_and_new_commands() {
+    const SCRIPT: &str = "redis.call('SET', KEYS[1], cjson.encode(ARGV)) return redis.call('DEL', KEYS[2])";
+    let Some(previous) = previous_program() else { return };
+    for engine in [None, Some("kvs"), Some("sled")] {
+        let mut members = start(&previous, engine);
+        let all = 0..members.addrs.len();
+        command(&members, 0, &["SET", "old name", "moved", "PXAT", "4102444800000"]);
+        command(&members, 0, &["SET", "deleted", "v"]);
+        restart(&mut members, server_program(), all.clone());
+        command(&members, 0, &["EVAL", SCRIPT, "2", "scripted", "deleted", "word"]);
+        command(&members, 0, &["RENAME", "old name", "new name"]);
+        command(&members, 0, &["SETBIT", "bits", "0", "1"]);
+        // Reading another database stores nothing.
+        assert_eq!(in_database_1(&members, 0, &["GET", "bits"]), Reply::Nil);
+
+        restart(&mut members, previous.clone(), all.clone());
+        for number in all {
+            let values = command(&members, number, &["MGET", "scripted", "new name", "bits", "old name", "deleted"]);
+            let expected = vec![bulk(r#"["word"]"#), bulk("moved"), bulk([0x80]), Reply::Nil, Reply::Nil];
+            assert_eq!(values, Reply::Array(expected), "{engine:?}");
+            assert_eq!(command(&members, number, &["PEXPIRETIME", "new name"]), Reply::Number(4_102_444_800_000));
+            assert_eq!(command(&members, number, &["DBSIZE"]), Reply::Number(3), "{engine:?}");
+        }
+    }
+}
+
+#[test]
+#[ignore = "slow; make test-long runs it"]
+fn an_upgrade_is_final_after_the_first_key_in_another_database() {
+    let Some(previous) = previous_program() else { return };
+    for engine in [None, Some("kvs"), Some("sled")] {
+        let mut members = start(&previous, engine);
+        let all = 0..members.addrs.len();
+        command(&members, 0, &["SET", "key", "zero"]);
+        restart(&mut members, server_program(), all.clone());
+        write_to_database_1(&members);
+        for number in all {
+            // A read returns when the member has applied all earlier writes.
+            assert_eq!(in_database_1(&members, number, &["GET", "key"]), bulk("one"));
+            members.take(number).kill();
+            members.program.clone_from(&previous);
+            let (code, _, log) = output(&mut members.command(number));
+            let last_line = log.lines().last().unwrap();
+            assert!(code.is_some_and(|code| code != 0) && last_line.contains("version"), "{engine:?}, {code:?}: {log}");
+            say(last_line);
+
+            members.program = server_program();
+            members.start_one(number);
+            assert_eq!(command(&members, number, &["GET", "key"]), bulk("zero"));
+            assert_eq!(in_database_1(&members, number, &["GET", "key"]), bulk("one"));
+        }
+    }
+}
+
+#[test]
+#[ignore = "slow; make test-long runs it"]
+fn an_upgrade_must_reach_every_member_before_another_database_accepts_keys() {
+    let Some(previous) = previous_program() else { return };
+    let mut members = start(&previous, None);
+    members.wait_until_whole();
+    let old = members.leader();
+    let new = [1, 2].map(|step| (old + step) % MEMBERS);
+    let assert_refused = |members: &Members| {
+        for number in new {
+            command(members, number, &["SET", "key", "zero"]);
+            for write in [&["SET", "key", "one"][..], &["EVAL", "return redis.call('SET', 'key', 'one')", "0"]] {
+                let reply = in_database_1(members, number, write);
+                assert!(error(&reply).is_some(), "{write:?}: {reply:?}");
+            }
+            let reply = Client::connect(members.addrs[number]).ask(&["MOVE", "key", "1"]);
+            assert!(error(&reply).is_some(), "MOVE: {reply:?}");
+            assert_eq!(command(members, number, &["GET", "key"]), bulk("zero"));
+        }
+    };
+    // The old member leads, then it is down, and then it follows.
+    restart(&mut members, server_program(), new);
+    assert_refused(&members);
+    members.take(old).stop();
+    assert_refused(&members);
+    members.program = previous;
+    members.start_one(old);
+    members.wait_until_whole();
+    assert_refused(&members);
+    assert_eq!(command(&members, old, &["DBSIZE"]), Reply::Number(1));
+
+    restart(&mut members, server_program(), [old]);
+    assert_eq!(in_database_1(&members, old, &["GET", "key"]), Reply::Nil);
+    write_to_database_1(&members);
+}
