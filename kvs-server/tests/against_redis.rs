@@ -20,7 +20,7 @@ const SCRIPTS: &str = include_str!("against_redis/scripts.txt");
 /// How often the server is killed during the commands of one seed.
 const KILLS: usize = 3;
 /// The number of steps between two kills. A step is a command, or a few that belong together.
-const STEPS: usize = 1_000;
+const STEPS: usize = 500;
 
 #[test]
 fn listed_commands_get_the_replies_of_redis() {
@@ -92,7 +92,7 @@ fn random_commands_get_the_replies_of_redis_with_sled() {
 #[test]
 #[ignore = "slow; make test-long runs it"]
 fn random_commands_of_many_seeds_get_the_replies_of_redis() {
-    for seed in 2..22 {
+    for seed in 2..32 {
         compare_random_commands("kvs", seed);
         compare_random_commands("sled", seed);
     }

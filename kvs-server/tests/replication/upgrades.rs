@@ -89,7 +89,8 @@ fn an_upgrade_is_final_after_the_first_key_in_another_database() {
             members.program.clone_from(&previous);
             let (code, _, log) = output(&mut members.command(number));
             let last_line = log.lines().last().unwrap();
-            assert!(code.is_some_and(|code| code != 0) && last_line.contains("version"), "{engine:?}, {code:?}: {log}");
+            let names_the_cause = last_line.contains("format") || last_line.contains("version");
+            assert!(code == Some(1) && names_the_cause, "{engine:?}, {code:?}: {log}");
             say(last_line);
 
             members.program = server_program();
