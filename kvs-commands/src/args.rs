@@ -139,7 +139,10 @@ impl<'a> Args<'a> {
 
     /// The next argument as the number of a database.
     pub(crate) fn database_number(&mut self) -> Result<u8> {
-        let number = u8::try_from(self.integer()?).ok().filter(|number| *number < DATABASES);
+        let (min, max) = (i32::MIN, i32::MAX);
+        let too_wide = |_| Failure::invalid(format_args!("value is out of range, value must between {min} and {max}"));
+        let number = i32::try_from(self.integer()?).map_err(too_wide)?;
+        let number = u8::try_from(number).ok().filter(|number| *number < DATABASES);
         number.ok_or_else(|| Failure::invalid("DB index is out of range"))
     }
 

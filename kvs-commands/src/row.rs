@@ -65,6 +65,9 @@ pub(crate) const MANAGE: Access = access(Some(Role::Write), false, Label::Info, 
 /// Concerns only the connection, and needs no authentication.
 pub(crate) const OPEN: Access = access(None, false, Label::Ping, &["loading", "stale", "fast", "no_auth"]);
 
+/// The name of one of Redis' groups of commands, and its rows.
+pub(crate) type Family = (&'static str, &'static [Row]);
+
 /// The function of a command.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Run {
@@ -75,7 +78,7 @@ pub(crate) enum Run {
     /// Needs only its arguments.
     Pure(fn(Args) -> Result<Value>),
     /// Describes the commands of the table, which are grouped as in Redis.
-    Table(fn(&[(&'static str, &'static [Row])], Args) -> Result<Value>),
+    Table(fn(&[Family], Args) -> Result<Value>),
     /// Lists the subcommands.
     Help,
 }

@@ -23,11 +23,11 @@ use std::sync::LazyLock;
 use kvs_protocol::ErrorCode;
 
 use crate::args::{QUOTED_BYTES, quoted};
-use crate::row::Row;
+use crate::row::{Family, Row};
 use crate::value::Failure;
 
 /// The families, each with its group in Redis.
-pub(crate) const FAMILIES: &[(&str, &[Row])] = &[
+pub(crate) const FAMILIES: &[Family] = &[
     ("string", strings::ROWS),
     ("string", numbers::ROWS),
     ("bitmap", bits::ROWS),
@@ -93,8 +93,9 @@ pub(crate) fn find(words: &[&[u8]]) -> Result<&'static Row, Refusal> {
     if let (false, Some(name)) = (row.subcommands.is_empty(), words.get(1)) {
         match row.subcommands.iter().find(|row| name.eq_ignore_ascii_case(row.own_name().as_bytes())) {
             Some(subcommand) => row = subcommand,
-            None if words.len() == 2 && name.eq_ignore_ascii_case(b"help") => {}
-            None => return Err(unknown_subcommand(row, name)),
+            None if !name.eq_ignore_ascii_case(b"help") => return Err(unknown_subcommand(row, name)),
+            None if words.len() > 2 => return Err(Failure::wrong_count(&format!("{}|help", row.name)).into()),
+            None => {}
         }
     }
     if row.accepts(words.len()) { Ok(row) } else { Err(Failure::wrong_count(row.name).into()) }

@@ -70,12 +70,12 @@ pub(super) fn encode(
     to_raw_value(&batch).expect("words and numbers can be written as JSON")
 }
 
+/// The steps of a batch, its watched keys, and the protocol of its reply.
+type Decoded = (Option<Vec<Step>>, Option<Watched>, Version);
+
 /// Decodes a batch, and adds its scripts to the cache. The steps are `None` if a newer member has sent a command that
 /// this version does not know.
-pub(super) fn decode(
-    json: &RawValue,
-    cache: &Scripts,
-) -> Result<(Option<Vec<Step>>, Option<Watched>, Version), String> {
+pub(super) fn decode(json: &RawValue, cache: &Scripts) -> Result<Decoded, String> {
     let WireBatch { resp, watched, steps, scripts } =
         serde_json::from_str(json.get()).map_err(|error| error.to_string())?;
     for (Text(digest), Text(source)) in scripts {

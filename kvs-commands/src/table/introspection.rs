@@ -1,11 +1,11 @@
 //! Implements `COMMAND`, which describes the rows of the table.
 
 use crate::args::Args;
-use crate::row::{OPEN, Row, Run};
+use crate::row::{Family, OPEN, Row, Run};
 use crate::value::{Failure, Result, Value};
 
 /// The families of the table, each with its group in Redis.
-type Table<'a> = &'a [(&'static str, &'static [Row])];
+type Table<'a> = &'a [Family];
 
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[Row {

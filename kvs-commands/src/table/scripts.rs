@@ -14,6 +14,8 @@ use crate::row::{INSPECT, MANAGE, Pace, READ_SCRIPT, REMOVE, Row, SCRIPT, host_r
 use crate::value::{Failure, OK, Result, Value};
 
 const ANY_KEY: Keys = NO_KEY.and_computed();
+/// The length of a SHA-1 in hexadecimal.
+const DIGEST_BYTES: usize = 40;
 
 // The commands about the cache are rows with a draft, so that they reach the leader of a replicated store.
 #[rustfmt::skip]
@@ -70,6 +72,9 @@ fn eval(draft: &mut Draft, args: Args) -> Result<Value> {
 
 /// `EVALSHA sha1 numkeys [key ...] [arg ...]`.
 fn evalsha(draft: &mut Draft, args: Args) -> Result<Value> {
+    if args.rest().first().is_some_and(|digest| digest.len() != DIGEST_BYTES) {
+        return Err(no_script());
+    }
     run(draft, args, |cache, digest| cache.find(digest).ok_or_else(no_script))
 }
 

@@ -146,7 +146,9 @@ impl Generator {
     /// Fills a form, and sometimes damages the result. No word changes its place, so no number becomes a time to live.
     fn perhaps_wrong(&mut self, form: &str) -> Command {
         let Command(mut words) = self.fill(form);
-        let (place, wrong) = (self.index_below(words.len()), self.pick(&KEYS).to_vec());
+        let (place, mut wrong) = (self.index_below(words.len()), self.pick(&KEYS).to_vec());
+        // Our errors escape other bytes, and those of Redis don't.
+        wrong.retain(|byte| byte.is_ascii_alphanumeric() || b" *".contains(byte));
         match self.random.below(30) {
             0 => words.truncate(place + 1),
             1 => words.push(wrong),
