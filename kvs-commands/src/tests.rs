@@ -175,7 +175,7 @@ fn a_failed_command_changes_nothing_and_a_failed_script_keeps_its_writes() {
 
 #[test]
 fn a_script_that_exceeds_a_limit_changes_nothing() {
-    let write_17_mib = "for key = 1, 17 do redis.pcall('setrange', key, 2^20 - 1, 'x') end";
+    let write_17_mib = "local mib = string.rep('x', 2^20) for key = 1, 17 do redis.pcall('set', key, mib) end";
     let mut connection = Connection::new(Route::Direct);
     let Request::Command(command) = connection.accept(&format!("EVAL \"{write_17_mib}\" 0")).request else { panic!() };
     let (sender, result) = mpsc::channel();

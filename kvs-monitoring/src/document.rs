@@ -44,7 +44,7 @@ pub fn metrics() -> String {
          [dashboards](dashboards.md)\nand the [alerts](troubleshooting.md), whose rules are in deploy/monitoring/rules.\n\n\
          * Both programs export `/metrics` on their admin ports (`--admin-addr`; port 9090 in a pod).\n\
          * All values are in base units, and each label has a fixed set of values.\n\
-         * A server has at most 600 series, and a member of a replicated store at most 650.\n\
+         * A server has at most 700 series, and a member of a replicated store at most 750.\n\
          * The engine `sled` has no metrics for keys, live and reclaimable bytes, files, index, checkpoints, compactions and \
          stalls.\n",
     );

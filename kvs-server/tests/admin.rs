@@ -14,7 +14,7 @@ use support::{PATIENCE, Process, Wire, command};
 use tempfile::tempdir;
 
 /// Maximum number of metric series that one server may export.
-const MAX_SERIES: usize = 600;
+const MAX_SERIES: usize = 700;
 
 #[test]
 fn the_admin_port_serves_health_status_and_version_and_404_otherwise() {

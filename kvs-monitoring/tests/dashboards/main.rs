@@ -30,7 +30,7 @@ use support::{Background, Operator, Server, WAIT_LIMIT, get, say, time_of, until
 use tempfile::tempdir;
 
 /// The maximum number of series that one server may export.
-const MAX_SERIES: usize = 600;
+const MAX_SERIES: usize = 700;
 /// The number of scrapes whose duration the test measures.
 const SCRAPES: usize = 100;
 

@@ -2,7 +2,7 @@
 //! answers. The server registers its metrics from this list. docs/metrics.md, the dashboards and the alert rules are
 //! generated from the list or checked against it.
 //!
-//! Invariants: every metric passes [`Metric::check`]; a server exports at most 600 series, or 650 if it is a member of
+//! Invariants: every metric passes [`Metric::check`]; a server exports at most 700 series, or 750 if it is a member of
 //! a replicated store.
 
 use kvs_protocol::metric::Unit::{Bytes, Count, Flag, Info, Seconds, Timestamp};

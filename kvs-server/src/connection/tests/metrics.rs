@@ -43,9 +43,9 @@ async fn fast_path_gets_are_served_and_counted() {
         assert_eq!(serving.await.unwrap(), CloseReason::Client);
     }
     // If the job of the set reaches `TURN_TIME`, the job ends, and the get after the set takes the fast path too.
-    let fewest = if began.elapsed() < TURN_TIME { 3 } else { 2 };
+    let fewest = (began.elapsed() < TURN_TIME).into();
     let reads = engine.reads.load(Ordering::Relaxed);
-    assert!((fewest..=3).contains(&reads), "{reads} reads; expected the get after the set, and those of the MGET");
+    assert!((fewest..=1).contains(&reads), "{reads} reads; expected only the get after the set");
     let text = server.0.metrics.text(&Figures::default(), &Health::default());
     for line in [
         "kvs_reads_total{result=\"hit\"} 5",

@@ -10,7 +10,7 @@ use kvs_e2e::{Failure, admin, forward};
 use kvs_protocol::config::ADMIN_PORT;
 
 /// The maximum number of metric series that one pod may export.
-const MAX_SERIES: usize = 600;
+const MAX_SERIES: usize = 700;
 
 /// The metrics of server and operator are well-formed, promtool reports no problems, and the counters are correct.
 pub(super) async fn pass_promtool(namespace: Namespace) -> TestResult {

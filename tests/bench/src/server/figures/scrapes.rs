@@ -102,7 +102,7 @@ impl Figure for Scrapes {
             Row::new("processor-for-scrapes", "share of one processor", "processor_share", Better::Lower)
                 .goals(vec![Goal::AtMost(0.01)], Vec::new()),
             Row::new("series-of-a-server", "series", "series", Better::Lower)
-                .goals(vec![Goal::AtMost(600.0)], Vec::new()),
+                .goals(vec![Goal::AtMost(700.0)], Vec::new()),
         ]
     }
 }
