@@ -16,8 +16,12 @@ const RUNBOOKS: &str = include_str!("../../docs/runbooks.md");
 /// The parts that the runbook of each alert must have.
 const SECTIONS: [&str; 4] = ["Meaning", "Impact", "Diagnosis", "Mitigation"];
 /// Metrics that are meant only for manual queries, and so need no panel or alert.
-const FOR_MANUAL_QUERIES: [&str; 3] =
-    ["kvs_config_last_reload_success_timestamp_seconds", "kvs_log_lines_lost_total", "kvs_server_info"];
+const FOR_MANUAL_QUERIES: [&str; 4] = [
+    "kvs_config_last_reload_success_timestamp_seconds",
+    "kvs_expired_keys_total",
+    "kvs_log_lines_lost_total",
+    "kvs_server_info",
+];
 
 /// Runs all checks and returns the problems that they find.
 #[must_use]
