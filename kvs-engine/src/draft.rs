@@ -17,6 +17,7 @@ use siphasher::sip::SipHasher13;
 pub use decimal::sum as decimal_sum;
 
 use crate::error::{Error, Result};
+use crate::kind::Kind;
 use crate::limits::Limits;
 
 /// The value and expiry of a key.
@@ -27,13 +28,21 @@ pub struct Held {
     pub value: Vec<u8>,
     /// When the key expires, in milliseconds since 1970; `None` if the key never expires.
     pub expires_at: Option<u64>,
+    /// The type of the value.
+    pub kind: Kind,
 }
 
 impl Held {
     /// A string.
     #[must_use]
     pub fn new(value: Vec<u8>, expires_at: Option<u64>) -> Self {
-        Self { value, expires_at }
+        Self::of_kind(Kind::String, value, expires_at)
+    }
+
+    /// A value of any type.
+    #[must_use]
+    pub fn of_kind(kind: Kind, value: Vec<u8>, expires_at: Option<u64>) -> Self {
+        Self { value, expires_at, kind }
     }
 
     /// A copy, without the value unless `wants_value` is set.

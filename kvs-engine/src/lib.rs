@@ -36,6 +36,7 @@ mod draft;
 pub mod dump;
 mod engine;
 mod error;
+mod kind;
 mod kvs;
 pub mod limits;
 pub mod log;
@@ -66,6 +67,8 @@ pub use completion::{Complete, Completion};
 pub use draft::{Change, Draft, Effects, Held, Source, decimal_sum, version_of};
 pub use engine::{Entries, KvsEngine};
 pub use error::{Error, Result};
+#[doc(hidden)]
+pub use kind::{Kind, WRONG_TYPE};
 pub use kvs::{KvStore, backup, verify};
 pub use limits::Limits;
 pub use log_throttle::{LogThrottle, LogThrottle as Repeated};
