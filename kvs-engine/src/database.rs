@@ -1,13 +1,20 @@
 //! Maps the keys of the sixteen databases to the keys of one store. Database 0 stores its keys unchanged. Database `n`
-//! stores them under the prefix `\0kvs/<n>/`.
+//! stores them under the prefix `\0kvs/<n>/`. The pages of collections and the trash are *internal* keys, which
+//! belong to no database.
 
 use std::borrow::Cow;
+
+use crate::kind::Kind;
 
 /// The number of databases.
 pub const DATABASES: u8 = 16;
 const PREFIX: &[u8] = b"\0kvs/";
+/// The prefix of the keys that hold the pages of collections.
+pub const PAGES: &[u8] = b"\0kvs/page/";
+/// The prefix of the keys that name the pages that are no longer used, until these pages are removed.
+pub const TRASH: &[u8] = b"\0kvs/trash/";
 
-/// The statistics of one database. In a large database, the figures on expiry are estimates from a sample.
+/// The statistics of one database. In a large database, the figures on expiry and types are estimates from a sample.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct DatabaseStats {
     /// The number of the database.
@@ -18,16 +25,24 @@ pub struct DatabaseStats {
     pub expiring_keys: u64,
     /// The mean time until these keys expire, in milliseconds.
     pub mean_ttl_ms: u64,
+    /// The number of keys of each type, in the order of [`Kind::ALL`].
+    pub keys_by_kind: [u64; 6],
 }
 
 impl DatabaseStats {
-    /// Estimates the statistics of a database with `keys` keys. `sample` has the expiry times of some of these keys.
-    pub(crate) fn from_sample(database: u8, keys: u64, sample: &[Option<u64>], now: u64) -> Self {
-        let ttls = || sample.iter().flatten().map(|at| u128::from(at.saturating_sub(now)));
+    /// Estimates the statistics of a database with `keys` keys. `sample` has the types and expiry times of some of
+    /// these keys. With an empty sample, all keys count as strings.
+    pub(crate) fn from_sample(database: u8, keys: u64, sample: &[(Kind, Option<u64>)], now: u64) -> Self {
+        let ttls = || sample.iter().filter_map(|(_, at)| *at).map(|at| u128::from(at.saturating_sub(now)));
         let divide = |sum: u128, count: usize| u64::try_from(sum / count.max(1) as u128).expect("a mean of u64 values");
         let expiring = ttls().count();
-        let expiring_keys = divide(u128::from(keys) * expiring as u128, sample.len());
-        Self { database, keys, expiring_keys, mean_ttl_ms: divide(ttls().sum(), expiring) }
+        let scale = |count: usize| divide(u128::from(keys) * count as u128, sample.len());
+        let mut keys_by_kind = Kind::ALL.map(|kind| scale(sample.iter().filter(|(found, _)| *found == kind).count()));
+        // Rounding down leaves a few keys over. They go to a type that is known to exist.
+        keys_by_kind[sample.first().map_or(Kind::String, |(kind, _)| *kind) as usize] +=
+            keys - keys_by_kind.iter().sum::<u64>();
+        let mean_ttl_ms = divide(ttls().sum(), expiring);
+        Self { database, keys, expiring_keys: scale(expiring), mean_ttl_ms, keys_by_kind }
     }
 }
 
@@ -39,6 +54,13 @@ pub fn stored_key(database: u8, key: &[u8]) -> Cow<'_, [u8]> {
         1..10 => Cow::Owned([PREFIX, &[b'0' + database, b'/'], key].concat()),
         _ => Cow::Owned([PREFIX, &[b'1', b'0' + database % 10, b'/'], key].concat()),
     }
+}
+
+/// Whether a stored key is a page or belongs to the trash. Clients can't name, list or count such keys.
+#[inline]
+#[must_use]
+pub fn is_internal(stored: &[u8]) -> bool {
+    stored.first() == PREFIX.first() && (stored.starts_with(PAGES) || stored.starts_with(TRASH))
 }
 
 /// The database of a stored key, and the key within that database.

@@ -4,7 +4,8 @@
 //! Invariants:
 //! * a draft has one timestamp, so no key expires while a request runs;
 //! * a draft holds only changes. It reads all other keys from its [`Source`], which must not change meanwhile;
-//! * after a failed read, or after too many changes, the draft's changes are never stored.
+//! * after a failed read, or after too many changes, the draft's changes are never stored;
+//! * when a collection is replaced, removed or expires, the same draft puts its pages into the trash.
 
 mod decimal;
 mod operations;
@@ -16,8 +17,10 @@ use siphasher::sip::SipHasher13;
 
 pub use decimal::sum as decimal_sum;
 
+use crate::database::is_internal;
 use crate::error::{Error, Result};
-use crate::kind::Kind;
+use crate::head::trash_of;
+use crate::kind::{Kind, WRONG_TYPE};
 use crate::limits::Limits;
 
 /// The value and expiry of a key.
@@ -66,6 +69,11 @@ pub trait Source {
     /// # Errors
     /// [`Error::Corruption`] and I/O errors.
     fn read(&mut self, key: &[u8], wants_value: bool) -> Result<Option<Held>>;
+
+    /// Whether any key may be a collection. If not, a draft replaces a key without reading it.
+    fn may_have_collections(&self) -> bool {
+        true
+    }
 }
 
 impl<F: FnMut(&[u8], bool) -> Result<Option<Held>>> Source for F {
@@ -83,20 +91,31 @@ pub struct Effects {
     pub changes: Vec<Change>,
     /// Whether the request has changed a key. The removal of an expired key does not count.
     pub is_changed: bool,
-    /// The number of expired keys that were read.
-    pub expired_keys: u64,
+    /// The expired keys that were read.
+    pub expired: Vec<Vec<u8>>,
+    /// The channel and the payload of each published message, in order.
+    pub messages: Vec<(Vec<u8>, Vec<u8>)>,
+    /// Whether a full disk must refuse the changes. Otherwise, they may use the space that is reserved for removals.
+    pub needs_space: bool,
 }
 
 /// The changes of one request, on top of a store.
 pub struct Draft<'a> {
     source: &'a mut dyn Source,
     changes: BTreeMap<Vec<u8>, Option<Held>>,
-    /// The size of the keys and values in `changes`, in bytes.
+    /// The size of the keys and values in `changes`, and of the messages, in bytes.
     changed_bytes: usize,
     /// The size of the changes in the enclosing drafts, in bytes.
     outer_bytes: usize,
     is_changed: bool,
-    expired_keys: u64,
+    expired: Vec<Vec<u8>>,
+    messages: Vec<(Vec<u8>, Vec<u8>)>,
+    needs_space: bool,
+    may_use_reserve: bool,
+    /// Whether the draft puts the pages of the collections that it removes into the trash.
+    adds_trash: bool,
+    /// Whether the source or the changes may have a collection.
+    may_have_collections: bool,
     /// Why the changes must not be stored.
     failure: Option<Error>,
     limits: Limits,
@@ -107,16 +126,32 @@ impl<'a> Draft<'a> {
     /// Creates a draft without changes. Keys that expire at or before `now` count as missing.
     pub fn new(source: &'a mut dyn Source, limits: Limits, now: u64) -> Self {
         Self {
+            may_have_collections: source.may_have_collections(),
             source,
             changes: BTreeMap::new(),
             changed_bytes: 0,
             outer_bytes: 0,
             is_changed: false,
-            expired_keys: 0,
+            expired: Vec::new(),
+            messages: Vec::new(),
+            needs_space: false,
+            may_use_reserve: false,
+            adds_trash: true,
             failure: None,
             limits,
             now,
         }
+    }
+
+    /// Makes the draft repeat the effects of another draft. These effects already include their trash.
+    pub(crate) fn repeat_effects(&mut self) {
+        (self.adds_trash, self.may_use_reserve) = (false, true);
+    }
+
+    /// Sets whether the following changes may use the space that is reserved for removals. Allow it for changes that
+    /// don't add data, so that they succeed on a full disk.
+    pub fn may_use_reserve(&mut self, may_use_reserve: bool) {
+        self.may_use_reserve = may_use_reserve;
     }
 
     /// The time of the request, in milliseconds since 1970.
@@ -139,6 +174,17 @@ impl<'a> Draft<'a> {
         self.read(key, true)
     }
 
+    /// Like [`get`](Self::get), for a key that must be a string.
+    ///
+    /// # Errors
+    /// [`WRONG_TYPE`], and the errors of the [`Source`].
+    pub fn get_string(&mut self, key: &[u8]) -> Result<Option<Held>> {
+        match self.get(key)? {
+            Some(held) if held.kind != Kind::String => Err(WRONG_TYPE),
+            held => Ok(held),
+        }
+    }
+
     /// Like [`get`](Self::get), but may leave out the value.
     ///
     /// # Errors
@@ -147,28 +193,51 @@ impl<'a> Draft<'a> {
         self.read(key, false)
     }
 
-    /// Stores a value. If its expiry is in the past, removes the key instead.
+    /// Stores a value in place of a key of any type. If its expiry is in the past, removes the key instead. The limits
+    /// don't apply to internal keys and to the heads of collections.
     ///
     /// # Errors
-    /// [`Error::TooLarge`], and as [`check_size`](Self::check_size).
+    /// [`Error::TooLarge`], the errors of the [`Source`], and as [`check_size`](Self::check_size).
     pub fn put(&mut self, key: Vec<u8>, held: Held) -> Result<()> {
-        self.limits.check_key(&key)?;
-        self.limits.check_value(&held.value)?;
-        self.set(key, held.value, held.expires_at);
+        if !is_internal(&key) {
+            self.limits.check_key(&key)?;
+            if held.kind == Kind::String {
+                self.limits.check_value(&held.value)?;
+            }
+        }
+        self.replace(key, held)?;
         self.check_size()
     }
 
-    /// Removes a key; returns whether it existed.
+    /// Stores or removes the head of a collection. The caller is responsible for the pages of the old head.
+    ///
+    /// # Errors
+    /// [`Error::TooLarge`], and as [`check_size`](Self::check_size).
+    pub fn put_head(&mut self, key: Vec<u8>, head: Option<Held>) -> Result<()> {
+        self.limits.check_key(&key)?;
+        self.store(key, head);
+        self.check_size()
+    }
+
+    /// Removes a key of any type; returns whether it existed.
     ///
     /// # Errors
     /// The errors of the [`Source`].
     pub fn remove(&mut self, key: &[u8]) -> Result<bool> {
-        let exists = self.peek(key)?.is_some();
-        if exists {
-            self.is_changed = true;
-            self.change(key.to_vec(), None);
+        let Some(old) = self.peek(key)? else { return Ok(false) };
+        if old.kind != Kind::String
+            && let Some(old) = self.get(key)?
+        {
+            self.discard(&old);
         }
-        Ok(exists)
+        self.store(key.to_vec(), None);
+        Ok(true)
+    }
+
+    /// Publishes a message once the changes of the draft are durable.
+    pub fn publish(&mut self, channel: Vec<u8>, payload: Vec<u8>) {
+        self.changed_bytes += channel.len() + payload.len();
+        self.messages.push((channel, payload));
     }
 
     /// Checks that the changes fit into one batch.
@@ -189,14 +258,18 @@ impl<'a> Draft<'a> {
         work: impl FnOnce(&mut Draft<'_>) -> std::result::Result<T, E>,
     ) -> std::result::Result<T, E> {
         let (limits, now, outer_bytes) = (self.limits, self.now, self.outer_bytes + self.changed_bytes);
+        let Self { may_use_reserve, adds_trash, may_have_collections, .. } = *self;
         let mut source = |key: &[u8], wants_value| self.read(key, wants_value);
-        let mut inner = Draft { outer_bytes, ..Draft::new(&mut source, limits, now) };
+        let empty = Draft::new(&mut source, limits, now);
+        let mut inner = Draft { outer_bytes, may_use_reserve, adds_trash, may_have_collections, ..empty };
         let result = work(&mut inner);
-        let Draft { changes, is_changed, failure, .. } = inner;
+        let Draft { changes, is_changed, messages, needs_space, failure, .. } = inner;
         self.failure = self.failure.take().or(failure);
         if result.is_ok() {
             self.is_changed |= is_changed;
+            self.needs_space |= needs_space;
             changes.into_iter().for_each(|(key, held)| self.change(key, held));
+            messages.into_iter().for_each(|(channel, payload)| self.publish(channel, payload));
         }
         result
     }
@@ -204,12 +277,12 @@ impl<'a> Draft<'a> {
     /// Ends the draft.
     ///
     /// # Errors
-    /// The draft has changes, but a read failed or the changes were too large.
+    /// The draft has changes or messages, but a read failed or the changes were too large.
     pub fn finish(self) -> Result<Effects> {
-        let Self { changes, is_changed, expired_keys, failure, .. } = self;
+        let Self { changes, is_changed, expired, messages, needs_space, failure, .. } = self;
         match failure {
-            Some(failure) if is_changed => Err(failure),
-            _ => Ok(Effects { changes: changes.into_iter().collect(), is_changed, expired_keys }),
+            Some(failure) if is_changed || !messages.is_empty() => Err(failure),
+            _ => Ok(Effects { changes: changes.into_iter().collect(), is_changed, expired, messages, needs_space }),
         }
     }
 
@@ -217,13 +290,18 @@ impl<'a> Draft<'a> {
         if let Some(changed) = self.changes.get(key) {
             return Ok(changed.as_ref().map(|held| held.copy(wants_value)));
         }
-        let held = self.source.read(key, wants_value).inspect_err(|error| self.failure = Some(error.clone()))?;
-        if held.as_ref().is_some_and(|held| held.is_expired(self.now)) {
-            self.expired_keys += 1;
-            self.change(key.to_vec(), None);
-            return Ok(None);
+        match self.source.read(key, wants_value).inspect_err(|error| self.failure = Some(error.clone()))? {
+            Some(held) if !held.is_expired(self.now) => Ok(Some(held)),
+            // The trash needs the head of an expired collection.
+            Some(held) if held.kind != Kind::String && !wants_value => self.read(key, true),
+            Some(held) => {
+                self.discard(&held);
+                self.expired.push(key.to_vec());
+                self.change(key.to_vec(), None);
+                Ok(None)
+            }
+            None => Ok(None),
         }
-        Ok(held)
     }
 
     fn failure(&self) -> Option<&Error> {
@@ -235,13 +313,38 @@ impl<'a> Draft<'a> {
     }
 
     /// Like [`put`](Self::put), without checking the limits.
-    fn set(&mut self, key: Vec<u8>, value: Vec<u8>, expires_at: Option<u64>) {
-        let held = Held { value, expires_at };
+    fn replace(&mut self, key: Vec<u8>, held: Held) -> Result<()> {
+        if self.adds_trash
+            && self.may_have_collections
+            && !is_internal(&key)
+            && self.peek(&key)?.is_some_and(|old| old.kind != Kind::String)
+            && let Some(old) = self.get(&key)?
+            // A collection that only gets another expiry keeps its pages.
+            && (old.kind != held.kind || old.value != held.value || held.is_expired(self.now))
+        {
+            self.discard(&old);
+        }
+        self.store(key, Some(held));
+        Ok(())
+    }
+
+    /// Stores or removes a key, without regard to its old value.
+    fn store(&mut self, key: Vec<u8>, held: Option<Held>) {
+        let held = held.filter(|held| !held.is_expired(self.now));
         self.is_changed = true;
-        self.change(key, (!held.is_expired(self.now)).then_some(held));
+        self.needs_space |= held.is_some() && !self.may_use_reserve;
+        self.change(key, held);
+    }
+
+    /// Puts the pages of a collection into the trash. Does nothing for a string.
+    fn discard(&mut self, old: &Held) {
+        if self.adds_trash && old.kind != Kind::String {
+            trash_of(&old.value).into_iter().for_each(|(key, value)| self.change(key, Some(Held::new(value, None))));
+        }
     }
 
     fn change(&mut self, key: Vec<u8>, held: Option<Held>) {
+        self.may_have_collections |= held.as_ref().is_some_and(|held| held.kind != Kind::String);
         let key_bytes = key.len();
         let bytes_of = |held: &Option<Held>| key_bytes + held.as_ref().map_or(0, |held| held.value.len());
         self.changed_bytes += bytes_of(&held);
@@ -249,13 +352,17 @@ impl<'a> Draft<'a> {
     }
 }
 
-/// A hash of the value and the expiry; 0 if the key is missing.
+/// A hash of the value, the expiry and the type; 0 if the key is missing.
 #[must_use]
 pub fn version_of(held: Option<&Held>) -> u64 {
-    let Some(Held { value, expires_at }) = held else { return 0 };
+    let Some(Held { value, expires_at, kind }) = held else { return 0 };
     let mut hasher = SipHasher13::new();
     hasher.write(value);
     hasher.write_u64(expires_at.unwrap_or(u64::MAX));
+    // The version of a string is part of replicated logs, so it can't include the type.
+    if *kind != Kind::String {
+        hasher.write(kind.name().as_bytes());
+    }
     hasher.finish().max(1)
 }
 
@@ -314,6 +421,25 @@ mod tests {
         });
         let effects = draft.finish().unwrap();
         assert!(undone.is_err() && !effects.is_changed);
-        assert_eq!((effects.changes, effects.expired_keys), (vec![(b"expired".to_vec(), None)], 1));
+        assert_eq!(effects.changes, [(b"expired".to_vec(), None)]);
+        assert_eq!(effects.expired, [b"expired"]);
+    }
+
+    #[test]
+    fn undone_work_publishes_nothing_and_needs_no_space() {
+        let mut source = long_values;
+        let mut draft = Draft::new(&mut source, Limits::default(), 1);
+        for (payload, result) in [("undone", Err(())), ("kept", Ok(()))] {
+            let work = |draft: &mut Draft<'_>| {
+                draft.may_use_reserve(result.is_ok());
+                draft.put(b"key".to_vec(), Held::new(Vec::new(), None)).unwrap();
+                draft.publish(b"channel".to_vec(), payload.into());
+                result
+            };
+            assert_eq!(draft.atomically(work), result);
+        }
+        let effects = draft.finish().unwrap();
+        assert!(effects.is_changed && !effects.needs_space);
+        assert_eq!(effects.messages, [(b"channel".to_vec(), b"kept".to_vec())]);
     }
 }

@@ -9,11 +9,14 @@
 //!   disk stores them, it also waits for room in a bounded queue.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use crate::backup_summary::Backup;
 use crate::completion::Completion;
 use crate::database::DatabaseStats;
 use crate::error::{Error, Result};
+use crate::feed::Feed;
+use crate::kind::Kind;
 use crate::limits::{CLEAR_BATCH_KEYS, MAX_PAGE_BYTES, MAX_PAGE_KEYS};
 use crate::operation::{Action, Condition, Expected, Expiry, Mutation, Operation, Outcome};
 use crate::program::Program;
@@ -71,9 +74,10 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     /// Passes the value of each key to `show`, in order, until `show` returns `false`. A missing key is passed as
     /// `None`.
     ///
-    /// Stops at the first key whose value is not durable yet or can't be read, and does not pass that key to `show`.
-    /// For that key, use [`submit`](Self::submit), which waits or returns the error. This method is the fastest way to
-    /// read many keys, because it needs no copy and no completion. An engine without this fast path never calls `show`.
+    /// Stops at the first key whose value is not durable yet, can't be read or is not a string, and does not pass that
+    /// key to `show`. For that key, use [`submit`](Self::submit), which waits or returns the error. This method is the
+    /// fastest way to read many keys, because it needs no copy and no completion. An engine without this fast path
+    /// never calls `show`.
     ///
     /// `show` must not call the engine, except for [`kick`](Self::kick).
     ///
@@ -114,7 +118,7 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     }
 
     /// Reads one page of entries; see [`Scan`] for the guarantees of a whole scan. Blocks until everything in the page
-    /// is durable.
+    /// is durable. A scan with values lists only strings; a scan without values also lists collections.
     ///
     /// # Errors
     /// [`Error::WrongCursor`](crate::Error::WrongCursor), [`Error::TooLarge`](crate::Error::TooLarge) if the requested
@@ -140,6 +144,35 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     #[doc(hidden)]
     fn scan_database(&self, database: u8, scan: &Scan) -> Result<Page> {
         Ok(self.scan(&scan.in_database(database))?.of_database(database))
+    }
+
+    /// Like [`scan_database`](Self::scan_database), but always lists collections, without a value. Also returns the
+    /// type of each entry.
+    ///
+    /// # Errors
+    /// As [`scan`](Self::scan).
+    #[doc(hidden)]
+    fn scan_kinds(&self, database: u8, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
+        let page = self.scan_database(database, scan)?;
+        let kinds = vec![Kind::String; page.entries.len()];
+        Ok((page, kinds))
+    }
+
+    /// Up to `max` keys of the [trash](crate::database::TRASH), from this process alone. The result is empty only if
+    /// the trash is, and that case is cheap.
+    ///
+    /// # Errors
+    /// As [`scan`](Self::scan).
+    #[doc(hidden)]
+    fn trash(&self, max: usize) -> Result<Vec<Vec<u8>>> {
+        let _ = max;
+        Ok(Vec::new())
+    }
+
+    /// The durable changes and messages of the store; `None` if the engine does not report them.
+    #[doc(hidden)]
+    fn feed(&self) -> Option<Arc<Feed>> {
+        None
     }
 
     /// Like [`count`](Self::count), for the keys of one [database](crate::database).

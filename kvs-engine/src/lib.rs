@@ -28,6 +28,8 @@
 
 mod backup_summary;
 mod clock;
+#[doc(hidden)]
+pub mod collection;
 mod completion;
 #[doc(hidden)]
 pub mod database;
@@ -36,6 +38,10 @@ mod draft;
 pub mod dump;
 mod engine;
 mod error;
+#[doc(hidden)]
+pub mod feed;
+#[doc(hidden)]
+pub mod head;
 mod kind;
 mod kvs;
 pub mod limits;

@@ -1,6 +1,6 @@
 //! Defines and checks the size limits of an engine. The protocol's frame limit is derived from them.
 
-use crate::database::split;
+use crate::database::{is_internal, split};
 use crate::error::{Error, Result};
 use crate::operation::Operation;
 
@@ -58,17 +58,21 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// Refuses a key that is longer than the limit. The prefix of a database does not count.
+    /// Refuses a key that is longer than the limit. The prefix of a database does not count. Also refuses the keys
+    /// under which the engine stores the pages of collections.
     ///
     /// # Errors
-    /// [`Error::TooLarge`], which names the limit.
+    /// [`Error::TooLarge`], which names the limit, and [`Error::WrongValue`].
     pub fn check_key(&self, key: &[u8]) -> Result<()> {
+        if is_internal(key) {
+            return Err(Error::WrongValue { reason: r"keys that begin with \0kvs/page/ or \0kvs/trash/ are reserved" });
+        }
         if key.len() <= self.key_bytes { Ok(()) } else { check("key", split(key).1.len(), self.key_bytes) }
     }
 
-    /// Returns the keys at the start of `keys`, up to the first key that is longer than `key_bytes`.
+    /// Returns the keys at the start of `keys`, up to the first key that is internal or longer than `key_bytes`.
     pub(crate) fn keys_within<'a, 'k>(&self, keys: &'a [&'k [u8]]) -> &'a [&'k [u8]] {
-        let count = keys.iter().take_while(|key| key.len() <= self.key_bytes).count();
+        let count = keys.iter().take_while(|key| key.len() <= self.key_bytes && !is_internal(key)).count();
         &keys[..count]
     }
 

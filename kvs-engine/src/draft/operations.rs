@@ -28,14 +28,14 @@ fn run(draft: &mut Draft<'_>, operation: Operation) -> Result<Outcome> {
     match operation {
         Operation::Get { key } => value(draft, &key).map(Outcome::Value),
         Operation::Set { key, value } => {
-            draft.set(key, value, None);
+            draft.replace(key, Held::new(value, None))?;
             Ok(Outcome::Done)
         }
         Operation::SetIf { key, value, condition, old } => {
-            let before = if old { draft.get(&key)? } else { draft.peek(&key)? };
+            let before = if old { draft.get_string(&key)? } else { draft.peek(&key)? };
             let stored = condition.holds(before.is_some());
             if stored {
-                draft.set(key, value, None);
+                draft.replace(key, Held::new(value, None))?;
             }
             Ok(if old { Outcome::Value(before.map(|held| held.value)) } else { Outcome::Stored(stored) })
         }
@@ -48,7 +48,7 @@ fn run(draft: &mut Draft<'_>, operation: Operation) -> Result<Outcome> {
         Operation::Batch(mutations) => {
             for mutation in mutations {
                 match mutation {
-                    Mutation::Set { key, value } => draft.set(key, value, None),
+                    Mutation::Set { key, value } => draft.replace(key, Held::new(value, None))?,
                     Mutation::Remove { key } => drop(draft.remove(&key)?),
                 }
             }
@@ -85,13 +85,15 @@ fn update(draft: &mut Draft<'_>, key: Vec<u8>, action: Action) -> Result<Outcome
     let held = match &action {
         Action::Remove | Action::Set { expiry: Expiry::Never | Expiry::At(_), .. } => None,
         Action::Set { .. } | Action::ReadExpiry => draft.peek(&key)?,
-        _ => draft.get(&key)?,
+        Action::Expire { .. } => draft.get(&key)?,
+        _ => draft.get_string(&key)?,
     };
     let expires_at = held.as_ref().and_then(|held| held.expires_at);
+    let kind = held.as_ref().map(|held| held.kind).unwrap_or_default();
     let old = held.map(|held| held.value);
     match action {
         Action::Set { value, expiry } => {
-            draft.set(key, value, expiry.after(expires_at));
+            draft.replace(key, Held::new(value, expiry.after(expires_at)))?;
             Ok(Outcome::Stored(true))
         }
         Action::Remove => draft.remove(&key).map(Outcome::Stored),
@@ -99,13 +101,13 @@ fn update(draft: &mut Draft<'_>, key: Vec<u8>, action: Action) -> Result<Outcome
             let old = old.map_or(Some(0), |old| parse_integer(&old));
             let old = old.ok_or(wrong("value is not an integer or out of range"))?;
             let sum = old.checked_add(by).ok_or(wrong("increment or decrement would overflow"))?;
-            draft.set(key, sum.to_string().into_bytes(), expires_at);
+            draft.store(key, Some(Held::new(sum.to_string().into_bytes(), expires_at)));
             Ok(Outcome::Number(sum))
         }
         Action::AddDecimal { by } => {
             let sum = std::str::from_utf8(old.as_deref().unwrap_or(b"0")).ok().and_then(|old| decimal::sum(old, &by));
             let sum = sum.ok_or(wrong("value is not a valid float"))?;
-            draft.set(key, sum.clone().into_bytes(), expires_at);
+            draft.store(key, Some(Held::new(sum.clone().into_bytes(), expires_at)));
             Ok(Outcome::Value(Some(sum.into_bytes())))
         }
         Action::Append { value } => {
@@ -113,7 +115,7 @@ fn update(draft: &mut Draft<'_>, key: Vec<u8>, action: Action) -> Result<Outcome
             longer.extend_from_slice(&value);
             draft.limits().check_value(&longer)?;
             let length = i64::try_from(longer.len()).expect("the length of a value");
-            draft.set(key, longer, expires_at);
+            draft.store(key, Some(Held::new(longer, expires_at)));
             Ok(Outcome::Number(length))
         }
         Action::Expire { expiry, condition } => {
@@ -123,7 +125,7 @@ fn update(draft: &mut Draft<'_>, key: Vec<u8>, action: Action) -> Result<Outcome
                 return Ok(Outcome::Stored(false));
             }
             if later != expires_at {
-                draft.set(key, value, later);
+                draft.replace(key, Held::of_kind(kind, value, later))?;
             }
             Ok(Outcome::Stored(true))
         }
@@ -132,7 +134,7 @@ fn update(draft: &mut Draft<'_>, key: Vec<u8>, action: Action) -> Result<Outcome
 }
 
 fn value(draft: &mut Draft<'_>, key: &[u8]) -> Result<Option<Vec<u8>>> {
-    Ok(draft.get(key)?.map(|Held { value, .. }| value))
+    Ok(draft.get_string(key)?.map(|Held { value, .. }| value))
 }
 
 fn holds(draft: &mut Draft<'_>, key: &[u8], condition: &Expected) -> Result<bool> {
@@ -140,7 +142,7 @@ fn holds(draft: &mut Draft<'_>, key: &[u8], condition: &Expected) -> Result<bool
         Expected::Anything => true,
         Expected::Missing => draft.peek(key)?.is_none(),
         Expected::Present => draft.peek(key)?.is_some(),
-        Expected::Value(value) => draft.get(key)?.is_some_and(|held| held.value == *value),
+        Expected::Value(value) => draft.get_string(key)?.is_some_and(|held| held.value == *value),
         Expected::Version(version) => version_of(draft.get(key)?.as_ref()) == *version,
     })
 }
