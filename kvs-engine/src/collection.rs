@@ -1,0 +1,40 @@
+//! Implements hashes, sets, lists, sorted sets and streams on a [`Draft`](crate::Draft). All five types use one counted
+//! B+tree. Its root is in the collection's head, which is the value of its key; all other nodes are hidden keys, called
+//! pages. So the engines store, replicate and back up collections like strings.
+//!
+//! `open` returns an empty collection for a missing key. Each change is written to the draft at once. Ranges are ranks,
+//! counted from 0.
+//!
+//! Invariants:
+//! * each change of the elements changes the head, and a call that changes no element writes nothing;
+//! * an empty collection has no key, unless it is a stream;
+//! * a missing or damaged page is [`Error::Corruption`](crate::Error::Corruption);
+//! * after an error, the draft may hold a part of the change. The caller must undo it, for example with
+//!   [`Draft::atomically`](crate::Draft::atomically).
+
+#![expect(clippy::len_without_is_empty, reason = "callers need the length, and an empty collection is a missing key")]
+
+mod check;
+mod hash;
+mod keys;
+mod list;
+mod names;
+mod opened;
+mod order;
+mod pages;
+mod set;
+mod sorted_set;
+mod stream;
+mod sweep;
+#[cfg(test)]
+mod tests;
+mod tree;
+
+pub use check::page_keys;
+pub use hash::Hash;
+pub use keys::{copy, rename};
+pub use list::List;
+pub use set::Set;
+pub use sorted_set::SortedSet;
+pub use stream::Stream;
+pub use sweep::Sweep;

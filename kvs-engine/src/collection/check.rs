@@ -1,0 +1,129 @@
+//! Checks a collection or a trash record completely, for `verify` and `repair`. It reads each page once, except that
+//! both trees of a sorted set read a long member.
+
+use std::collections::HashSet;
+use std::hash::{BuildHasher as _, RandomState};
+
+use super::names::is_small;
+use super::order::Order;
+use super::pages::{Pages, parse_head};
+use super::sorted_set::trees_differ;
+use super::stream::unpack;
+use crate::draft::{Draft, Held, Source};
+use crate::error::Result;
+use crate::head::Head;
+use crate::head::entry::{Entry, Item};
+use crate::head::node::Node;
+use crate::kind::Kind;
+use crate::limits::Limits;
+
+/// Checks a head and its trees, and calls `visit` with the key of each page. A string must be a trash record.
+///
+/// # Errors
+/// [`Error::Corruption`](crate::Error::Corruption) if a page is missing or damaged, and the errors of the source.
+pub fn page_keys(source: &mut dyn Source, held: &Held, visit: &mut dyn FnMut(&[u8])) -> Result<()> {
+    let head = parse_head(&held.value)?;
+    let mut draft = Draft::new(source, Limits::default(), 0);
+    let mut walk = Walk { pages: Pages::new(&mut draft, &head), seen: HashSet::new(), visit };
+    if held.kind == Kind::String {
+        return head.roots.iter().try_for_each(|root| walk.node(root, None, &mut |_, _, _| Ok(())));
+    }
+    check_collection(&mut walk, &head, held.kind)
+}
+
+fn check_collection(walk: &mut Walk<'_, '_, '_>, head: &Head, kind: Kind) -> Result<()> {
+    let [first, second] = &head.roots;
+    if (first.is_empty() && kind != Kind::Stream) || (!second.is_empty() && kind != Kind::SortedSet) {
+        return Err(walk.pages.damaged("the head does not match its type"));
+    }
+    let hasher = RandomState::new();
+    let digest = check_tree(walk, head, kind, first_order(kind, first), &hasher)?;
+    if kind == Kind::SortedSet && digest != check_tree(walk, head, kind, Order::Score, &hasher)? {
+        return Err(trees_differ(&walk.pages));
+    }
+    Ok(())
+}
+
+fn first_order(kind: Kind, root: &Node) -> Order {
+    match kind {
+        Kind::Stream => Order::StreamId,
+        Kind::Hash | Kind::Set | Kind::SortedSet if !is_small(root) => Order::Hash,
+        _ => Order::Position,
+    }
+}
+
+/// Checks the elements of one tree. Returns a digest of their names and scores that does not depend on their order.
+fn check_tree(walk: &mut Walk<'_, '_, '_>, head: &Head, kind: Kind, order: Order, hasher: &RandomState) -> Result<u64> {
+    let has_values = matches!(kind, Kind::Hash | Kind::SortedSet) && order != Order::Score;
+    let (mut previous, mut small_names, mut digest) = (None, HashSet::new(), 0u64);
+    walk.node(&head.roots[usize::from(order == Order::Score)], Some(order), &mut |pages, entry, name| {
+        let number = order.number(entry.label).ok_or_else(|| pages.damaged("a label is damaged"))?;
+        let is_valid = match order {
+            Order::Position => kind == Kind::List || small_names.insert(name.to_vec()),
+            Order::Hash => number == pages.hash(name),
+            Order::Score => true,
+            Order::StreamId => number <= head.last_id && unpack(name).is_some(),
+        };
+        let owns_its_pages = entry.items().all(|item| item.inline().is_some() || item.owned_page().is_some());
+        if !is_valid || entry.value.is_some() != has_values || !(owns_its_pages || order == Order::Score) {
+            return Err(pages.damaged("an element is damaged"));
+        }
+        if order != Order::Position {
+            let position = Some((number, if order == Order::StreamId { Vec::new() } else { name.to_vec() }));
+            if position <= previous {
+                return Err(pages.damaged("the elements are out of order"));
+            }
+            previous = position;
+        }
+        let score = entry.value.and_then(Item::inline).unwrap_or(entry.label);
+        digest = digest.wrapping_add(hasher.hash_one((entry.name.map(Item::shared), score)));
+        Ok(())
+    })?;
+    Ok(digest)
+}
+
+/// Checks an element, whose name is the last argument.
+type ElementCheck<'c> = dyn FnMut(&Pages<'_, '_>, Entry<'_>, &[u8]) -> Result<()> + 'c;
+
+/// A walk through all pages of a head.
+struct Walk<'a, 's, 'v> {
+    pages: Pages<'a, 's>,
+    seen: HashSet<u64>,
+    visit: &'v mut dyn FnMut(&[u8]),
+}
+
+impl Walk<'_, '_, '_> {
+    /// Checks a subtree. Trash has no order, and the pages that its entries share may be freed already.
+    fn node(&mut self, node: &Node, order: Option<Order>, check: &mut ElementCheck<'_>) -> Result<()> {
+        for (index, entry) in node.entries().enumerate() {
+            for page in entry.owned_pages() {
+                if !self.seen.insert(page) {
+                    return Err(self.pages.damaged_page(page, "has two owners"));
+                }
+                (self.visit)(&self.pages.key(page));
+            }
+            if node.is_leaf() {
+                self.element(entry, order.is_none(), check)?;
+                continue;
+            }
+            let (page, child) = self.pages.take_child(node, index)?;
+            if order.is_some_and(|order| order.separator(&child) != Entry { child: None, ..entry }) {
+                return Err(self.pages.damaged_page(page, "does not begin as its parent says"));
+            }
+            self.node(&child, order, check)?;
+        }
+        Ok(())
+    }
+
+    fn element(&mut self, entry: Entry<'_>, is_trash: bool, check: &mut ElementCheck<'_>) -> Result<()> {
+        let is_owned = |item: &Item<'_>| item.owned_page().is_some();
+        if entry.value.as_ref().is_some_and(is_owned) {
+            self.pages.load(entry.value)?;
+        }
+        if !is_trash || entry.name.as_ref().is_some_and(is_owned) {
+            let name = self.pages.load(entry.name)?;
+            check(&self.pages, entry, &name)?;
+        }
+        Ok(())
+    }
+}

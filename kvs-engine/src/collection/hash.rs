@@ -1,0 +1,71 @@
+//! Implements hashes, as a tree of names with values.
+
+use std::ops::Range;
+
+use super::names::Names;
+use super::opened::{Opened, name_of};
+use super::order::Order;
+use super::pages::Pages;
+use crate::draft::Draft;
+use crate::error::Result;
+use crate::head::entry::Entry;
+use crate::kind::Kind;
+
+/// A field and its value.
+type Pair = (Vec<u8>, Vec<u8>);
+
+/// Fields with values. A small hash keeps the order of insertion.
+pub struct Hash<'a, 's>(Opened<'a, 's>);
+
+impl<'a, 's> Hash<'a, 's> {
+    /// Opens the hash of a key. Fails if the key has another type.
+    pub fn open(draft: &'a mut Draft<'s>, key: &[u8]) -> Result<Self> {
+        Opened::new(draft, key, Kind::Hash).map(Self)
+    }
+
+    /// The number of fields.
+    #[must_use]
+    pub fn len(&self) -> u64 {
+        self.0.len()
+    }
+
+    /// The value of a field.
+    pub fn get(&mut self, field: &[u8]) -> Result<Option<Vec<u8>>> {
+        let Some((_, element)) = Names::of(&mut self.0).get(field)? else { return Ok(None) };
+        Ok(Some(self.0.pages.load(element.entry(0).value)?.into_owned()))
+    }
+
+    /// Sets a field, and returns whether it is new.
+    pub fn insert(&mut self, field: &[u8], value: &[u8]) -> Result<bool> {
+        self.0.check_length(field).and(self.0.check_length(value))?;
+        let Some((rank, old)) = Names::of(&mut self.0).get(field)? else {
+            Names::of(&mut self.0).add(field, Some(value))?;
+            return self.0.save().map(|()| true);
+        };
+        if !self.0.pages.is_equal(old.entry(0).value, value)? {
+            Names::of(&mut self.0).set_value(rank, old.entry(0), value)?;
+            self.0.save()?;
+        }
+        Ok(false)
+    }
+
+    /// Removes a field, and returns whether it existed.
+    pub fn remove(&mut self, field: &[u8]) -> Result<bool> {
+        if Names::of(&mut self.0).remove(field)? { self.0.save().map(|()| true) } else { Ok(false) }
+    }
+
+    /// The fields and values at these ranks. A change of the hash may change all ranks.
+    pub fn range(&mut self, ranks: Range<u64>) -> Result<Vec<Pair>> {
+        self.0.range(Order::Hash, ranks, pair_of)
+    }
+
+    /// About `count` fields and values, and the next cursor. A scan starts and ends with the cursor 0. It returns each
+    /// field that exists throughout at least once.
+    pub fn scan(&mut self, cursor: u64, count: usize) -> Result<(Vec<Pair>, u64)> {
+        Names::of(&mut self.0).scan(cursor, count, pair_of)
+    }
+}
+
+fn pair_of(pages: &mut Pages<'_, '_>, entry: Entry<'_>) -> Result<Pair> {
+    Ok((name_of(pages, entry)?, pages.load(entry.value)?.into_owned()))
+}

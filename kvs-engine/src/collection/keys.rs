@@ -1,0 +1,56 @@
+//! Renames and copies keys of any type.
+
+use super::pages::{Pages, copied_id, parse_head};
+use crate::draft::{Draft, Held};
+use crate::error::{Error, Result};
+use crate::head::entry::Entry;
+use crate::head::node::Node;
+use crate::head::page_key;
+use crate::kind::Kind;
+
+/// Moves a key with its expiry, and replaces `to`. The pages of a collection stay where they are.
+///
+/// # Errors
+/// [`Error::KeyNotFound`] if `from` is missing, and the errors of the draft.
+pub fn rename(draft: &mut Draft<'_>, from: &[u8], to: &[u8]) -> Result<()> {
+    let held = draft.get(from)?.ok_or(Error::KeyNotFound)?;
+    if from == to {
+        return Ok(());
+    }
+    draft.put(to.to_vec(), held)?;
+    draft.put_head(from.to_vec(), None)
+}
+
+/// Copies a key with its expiry and all its pages, and replaces `to`.
+///
+/// # Errors
+/// [`Error::KeyNotFound`] if `from` is missing, and [`Error::TooLarge`] if the copy does not fit into one batch.
+pub fn copy(draft: &mut Draft<'_>, from: &[u8], to: &[u8]) -> Result<()> {
+    let mut held = draft.get(from)?.ok_or(Error::KeyNotFound)?;
+    if from == to {
+        return Ok(());
+    }
+    if held.kind != Kind::String {
+        let mut head = parse_head(&held.value)?;
+        if head.id != 0 {
+            let mut pages = Pages::new(draft, &head);
+            head.id = copied_id(head.id);
+            head.roots.iter().try_for_each(|root| copy_pages(&mut pages, root, head.id))?;
+            held.value = head.to_text();
+        }
+    }
+    draft.put(to.to_vec(), held)
+}
+
+/// Copies all pages below a node to the same numbers of another id.
+fn copy_pages(pages: &mut Pages<'_, '_>, node: &Node, new_id: u128) -> Result<()> {
+    for page in node.entries().flat_map(Entry::owned_pages) {
+        let copied = Held::new(pages.read(page)?, None);
+        pages.draft.put_head(page_key(new_id, page), Some(copied))?;
+    }
+    for index in (0..node.len()).filter(|_| !node.is_leaf()) {
+        let (_, child) = pages.child(node, index)?;
+        copy_pages(pages, &child, new_id)?;
+    }
+    Ok(())
+}

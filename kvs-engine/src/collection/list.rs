@@ -1,0 +1,59 @@
+//! Implements lists, as a tree whose elements have only a rank.
+
+use std::ops::Range;
+
+use super::opened::{Opened, name_of};
+use super::order::Order;
+use crate::draft::Draft;
+use crate::error::{Error, Result};
+use crate::head::entry::Entry;
+use crate::kind::Kind;
+
+/// Elements in the order of their positions.
+pub struct List<'a, 's>(Opened<'a, 's>);
+
+impl<'a, 's> List<'a, 's> {
+    /// Opens the list of a key. Fails if the key has another type.
+    pub fn open(draft: &'a mut Draft<'s>, key: &[u8]) -> Result<Self> {
+        Opened::new(draft, key, Kind::List).map(Self)
+    }
+
+    /// The number of elements.
+    #[must_use]
+    pub fn len(&self) -> u64 {
+        self.0.len()
+    }
+
+    /// The elements at these indexes.
+    pub fn range(&mut self, indexes: Range<u64>) -> Result<Vec<Vec<u8>>> {
+        self.0.range(Order::Position, indexes, name_of)
+    }
+
+    /// Replaces an element.
+    pub fn set(&mut self, index: u64, value: &[u8]) -> Result<()> {
+        self.0.check_length(value)?;
+        if index >= self.len() {
+            return Err(Error::WrongValue { reason: "index out of range" });
+        }
+        let old = self.0.tree(Order::Position).element(index)?;
+        if self.0.pages.is_equal(old.entry(0).name, value)? {
+            return Ok(());
+        }
+        let item = self.0.pages.store(value)?;
+        self.0.tree(Order::Position).replace(index, Entry::element(b"", item, None))?;
+        self.0.save()
+    }
+
+    /// Inserts an element before the one at `index`, or at the end if `index` is the length.
+    pub fn insert(&mut self, index: u64, value: &[u8]) -> Result<()> {
+        self.0.check_length(value)?;
+        let item = self.0.pages.store(value)?;
+        self.0.tree(Order::Position).insert(index, Entry::element(b"", item, None))?;
+        self.0.save()
+    }
+
+    /// Removes the elements at these indexes. The cost does not depend on their number.
+    pub fn remove_range(&mut self, indexes: Range<u64>) -> Result<()> {
+        self.0.remove_range(Order::Position, indexes)
+    }
+}

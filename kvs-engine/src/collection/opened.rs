@@ -1,0 +1,100 @@
+//! Defines `Opened`, the part that all types of collections share: it reads the head, lends its trees, and writes it
+//! back.
+
+use std::ops::Range;
+
+use super::order::Order;
+use super::pages::{Pages, parse_head};
+use super::tree::Tree;
+use crate::draft::{Draft, Held};
+use crate::error::Result;
+use crate::head::Head;
+use crate::head::entry::{Entry, Item};
+use crate::kind::{Kind, WRONG_TYPE};
+use crate::limits::check;
+
+/// The limit for the elements that one call returns, in bytes.
+const MAX_RESULT_BYTES: usize = 64 * 1024 * 1024;
+/// The bytes that each element adds to a result beside its contents, so that empty elements count too.
+const ELEMENT_BYTES: usize = 6;
+
+/// A collection in a draft.
+pub(super) struct Opened<'a, 's> {
+    pub(super) pages: Pages<'a, 's>,
+    pub(super) head: Head,
+    key: Vec<u8>,
+    kind: Kind,
+    expires_at: Option<u64>,
+    exists: bool,
+}
+
+impl<'a, 's> Opened<'a, 's> {
+    pub(super) fn new(draft: &'a mut Draft<'s>, key: &[u8], kind: Kind) -> Result<Self> {
+        draft.limits().check_key(key)?;
+        let (head, expires_at, exists) = match draft.get(key)? {
+            None => (Head::default(), None, false),
+            Some(held) if held.kind == kind => (parse_head(&held.value)?, held.expires_at, true),
+            Some(_) => return Err(WRONG_TYPE),
+        };
+        Ok(Self { pages: Pages::new(draft, &head), head, key: key.to_vec(), kind, expires_at, exists })
+    }
+
+    pub(super) fn exists(&self) -> bool {
+        self.exists
+    }
+
+    pub(super) fn len(&self) -> u64 {
+        self.head.roots[0].count()
+    }
+
+    /// The tree with this order. The tree of scores has the second root.
+    pub(super) fn tree(&mut self, order: Order) -> Tree<'_, 'a, 's> {
+        Tree { pages: &mut self.pages, root: &mut self.head.roots[usize::from(order == Order::Score)], order }
+    }
+
+    /// Refuses a name or a value that is longer than the limit of values.
+    pub(super) fn check_length(&self, bytes: &[u8]) -> Result<()> {
+        self.pages.draft.limits().check_value(bytes)
+    }
+
+    /// Converts the elements at `ranks` of a tree.
+    pub(super) fn range<T>(
+        &mut self,
+        order: Order,
+        ranks: Range<u64>,
+        convert: impl Fn(&mut Pages<'a, 's>, Entry<'_>) -> Result<T>,
+    ) -> Result<Vec<T>> {
+        let (mut elements, mut bytes) = (Vec::new(), 0usize);
+        self.tree(order).visit(ranks, &mut |pages, entry| {
+            bytes = bytes.saturating_add(result_bytes(entry));
+            check("result", bytes, MAX_RESULT_BYTES.max(pages.draft.limits().value_bytes * 2 + ELEMENT_BYTES))?;
+            elements.push(convert(pages, entry)?);
+            Ok(true)
+        })?;
+        Ok(elements)
+    }
+
+    /// Removes the elements at `ranks` of a collection with one tree, and saves the head.
+    pub(super) fn remove_range(&mut self, order: Order, ranks: Range<u64>) -> Result<()> {
+        if self.tree(order).remove(ranks)? { self.save() } else { Ok(()) }
+    }
+
+    /// Writes the head after a change. Removes the key of an empty collection, unless it is a stream.
+    pub(super) fn save(&mut self) -> Result<()> {
+        self.head.revision += 1;
+        self.pages.update(&mut self.head);
+        self.exists = self.len() > 0 || self.kind == Kind::Stream;
+        let held = self.exists.then(|| Held::of_kind(self.kind, self.head.to_text(), self.expires_at));
+        self.pages.draft.put_head(self.key.clone(), held)
+    }
+}
+
+/// The bytes that an element adds to a result.
+pub(super) fn result_bytes(entry: Entry<'_>) -> usize {
+    let contents: u64 = entry.items().map(Item::length).sum();
+    usize::try_from(contents).unwrap_or(usize::MAX).saturating_add(ELEMENT_BYTES)
+}
+
+pub(super) fn name_of(pages: &mut Pages<'_, '_>, entry: Entry<'_>) -> Result<Vec<u8>> {
+    Ok(pages.load(entry.name)?.into_owned())
+}

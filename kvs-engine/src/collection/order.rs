@@ -1,0 +1,57 @@
+//! Defines `Order`, the way in which a tree sorts its elements. A sorted tree compares their labels as numbers, and
+//! then their names as bytes.
+
+use crate::head::entry::{Entry, Item};
+use crate::head::node::Node;
+use crate::head::{parse_hex, parse_stream_id};
+
+/// The longest name that a branch repeats, in bytes. Longer names would leave room for too few children.
+const MAX_SEPARATOR_NAME_BYTES: usize = 128;
+
+/// The meaning of the labels in a tree.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Order {
+    /// The elements have no labels, and stay where they were inserted.
+    Position,
+    /// The keyed hash of the name.
+    Hash,
+    Score,
+    StreamId,
+}
+
+impl Order {
+    /// The number by which a label is sorted; `None` if the label is damaged.
+    pub(super) fn number(self, label: &[u8]) -> Option<u128> {
+        match self {
+            Self::Position => label.is_empty().then_some(0),
+            Self::Hash => parse_hex(label),
+            Self::Score => parse_score(label).map(score_number),
+            Self::StreamId => parse_stream_id(label),
+        }
+    }
+
+    /// The entry of a branch for a node, without the child. It repeats the label of the node's first element. Equal
+    /// scores are common, so it then repeats a short name too.
+    pub(super) fn separator(self, node: &Node) -> Entry<'_> {
+        let Entry { label, name, .. } = node.entry(0);
+        let is_short = |name: &Item<'_>| name.inline().is_some_and(|name| name.len() <= MAX_SEPARATOR_NAME_BYTES);
+        Entry { label, name: name.filter(|name| self == Self::Score && is_short(name)), ..Entry::default() }
+    }
+}
+
+/// The shortest text that parses to the same score. -0 becomes 0.
+pub(super) fn score_label(score: f64) -> String {
+    let mut label = format!("{:?}", score + 0.0);
+    label.truncate(label.strip_suffix(".0").unwrap_or(&label).len());
+    label
+}
+
+pub(super) fn parse_score(label: &[u8]) -> Option<f64> {
+    str::from_utf8(label).ok()?.parse().ok().filter(|score: &f64| !score.is_nan())
+}
+
+/// A number that sorts as the score does. -0 and 0 have the same number.
+pub(super) fn score_number(score: f64) -> u128 {
+    let bits = (score + 0.0).to_bits();
+    u128::from(if score < 0.0 { !bits } else { bits | 1 << 63 })
+}

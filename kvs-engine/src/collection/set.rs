@@ -1,0 +1,56 @@
+//! Implements sets, as a tree of names without values.
+
+use std::ops::Range;
+
+use super::names::Names;
+use super::opened::{Opened, name_of};
+use super::order::Order;
+use crate::draft::Draft;
+use crate::error::Result;
+use crate::kind::Kind;
+
+/// Distinct members. A small set keeps integers in numeric order, and other members in the order of insertion.
+pub struct Set<'a, 's>(Opened<'a, 's>);
+
+impl<'a, 's> Set<'a, 's> {
+    /// Opens the set of a key. Fails if the key has another type.
+    pub fn open(draft: &'a mut Draft<'s>, key: &[u8]) -> Result<Self> {
+        Opened::new(draft, key, Kind::Set).map(Self)
+    }
+
+    /// The number of members.
+    #[must_use]
+    pub fn len(&self) -> u64 {
+        self.0.len()
+    }
+
+    /// Whether the set has this member.
+    pub fn contains(&mut self, member: &[u8]) -> Result<bool> {
+        Ok(Names::of(&mut self.0).rank(member)?.is_some())
+    }
+
+    /// Adds a member, and returns whether it is new.
+    pub fn insert(&mut self, member: &[u8]) -> Result<bool> {
+        self.0.check_length(member)?;
+        if self.contains(member)? {
+            return Ok(false);
+        }
+        Names::of(&mut self.0).add(member, None)?;
+        self.0.save().map(|()| true)
+    }
+
+    /// Removes a member, and returns whether it existed.
+    pub fn remove(&mut self, member: &[u8]) -> Result<bool> {
+        if Names::of(&mut self.0).remove(member)? { self.0.save().map(|()| true) } else { Ok(false) }
+    }
+
+    /// The members at these ranks. A change of the set may change all ranks.
+    pub fn range(&mut self, ranks: Range<u64>) -> Result<Vec<Vec<u8>>> {
+        self.0.range(Order::Hash, ranks, name_of)
+    }
+
+    /// About `count` members and the next cursor, as in [`Hash::scan`](super::Hash::scan).
+    pub fn scan(&mut self, cursor: u64, count: usize) -> Result<(Vec<Vec<u8>>, u64)> {
+        Names::of(&mut self.0).scan(cursor, count, name_of)
+    }
+}

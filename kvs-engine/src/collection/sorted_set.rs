@@ -1,0 +1,148 @@
+//! Implements sorted sets, as two trees. The tree of names maps each member to its score. The tree of scores sorts the
+//! members by score, and then by their bytes.
+//!
+//! Invariant: both trees have the same members. The page of a long member belongs to the tree of names, so a change
+//! must search the tree of scores before it removes a name.
+
+use std::ops::Range;
+
+use super::names::Names;
+use super::opened::{Opened, name_of};
+use super::order::{Order, parse_score, score_label, score_number};
+use super::pages::Pages;
+use super::tree::Target;
+use crate::draft::Draft;
+use crate::error::{Error, Result};
+use crate::head::entry::{Entry, Item};
+use crate::kind::Kind;
+
+/// A member and its score.
+type Scored = (Vec<u8>, f64);
+
+/// Distinct members in the order of their scores. The score -0 is stored as 0.
+pub struct SortedSet<'a, 's>(Opened<'a, 's>);
+
+impl<'a, 's> SortedSet<'a, 's> {
+    /// Opens the sorted set of a key. Fails if the key has another type.
+    pub fn open(draft: &'a mut Draft<'s>, key: &[u8]) -> Result<Self> {
+        let opened = Opened::new(draft, key, Kind::SortedSet)?;
+        if opened.head.roots[1].count() == opened.len() { Ok(Self(opened)) } else { Err(trees_differ(&opened.pages)) }
+    }
+
+    /// The number of members.
+    #[must_use]
+    pub fn len(&self) -> u64 {
+        self.0.len()
+    }
+
+    /// The score of a member.
+    pub fn score(&mut self, member: &[u8]) -> Result<Option<f64>> {
+        let element = Names::of(&mut self.0).get(member)?;
+        element.map(|(_, element)| score_in_value(&self.0.pages, element.entry(0))).transpose()
+    }
+
+    /// Adds a member, or changes its score.
+    pub fn insert(&mut self, member: &[u8], score: f64) -> Result<()> {
+        self.0.check_length(member)?;
+        if score.is_nan() {
+            return Err(Error::WrongValue { reason: "resulting score is not a number (NaN)" });
+        }
+        let label = score_label(score);
+        let old = Names::of(&mut self.0).get(member)?;
+        let name = match &old {
+            None => Names::of(&mut self.0).add(member, Some(label.as_bytes()))?,
+            Some((rank, element)) => {
+                let old = element.entry(0);
+                let old_score = score_in_value(&self.0.pages, old)?;
+                if old_score == score {
+                    return Ok(());
+                }
+                self.remove_score(member, old_score)?;
+                Names::of(&mut self.0).set_value(*rank, old, label.as_bytes())?;
+                old.name.expect("each entry of a leaf has a name")
+            }
+        };
+        let mut scores = self.0.tree(Order::Score);
+        let (Ok(rank) | Err(rank)) = scores.find(score_number(score), member)?;
+        scores.insert(rank, Entry::element(label.as_bytes(), name.shared(), None))?;
+        self.0.save()
+    }
+
+    /// Removes a member, and returns whether it existed.
+    pub fn remove(&mut self, member: &[u8]) -> Result<bool> {
+        let Some((rank, element)) = Names::of(&mut self.0).get(member)? else { return Ok(false) };
+        self.remove_score(member, score_in_value(&self.0.pages, element.entry(0))?)?;
+        Names::of(&mut self.0).remove_ranks(&mut [rank])?;
+        self.0.save().map(|()| true)
+    }
+
+    /// The number of members before this one.
+    pub fn rank(&mut self, member: &[u8]) -> Result<Option<u64>> {
+        self.score(member)?.map(|score| self.rank_with_score(member, score)).transpose()
+    }
+
+    /// The number of members with a lower score, or also with the same score.
+    pub fn count_below_score(&mut self, score: f64, includes_equal: bool) -> Result<u64> {
+        self.0.tree(Order::Score).count_below(Target { number: Some(score_number(score)), name: None }, includes_equal)
+    }
+
+    /// The number of members that sort before this one, or also equal it. All scores must be equal.
+    pub fn count_below_member(&mut self, member: &[u8], includes_equal: bool) -> Result<u64> {
+        self.0.tree(Order::Score).count_below(Target { number: None, name: Some(member) }, includes_equal)
+    }
+
+    /// The members and scores at these ranks.
+    pub fn range(&mut self, ranks: Range<u64>) -> Result<Vec<Scored>> {
+        self.0.range(Order::Score, ranks, |pages, entry| Ok((name_of(pages, entry)?, score_in(pages, entry.label)?)))
+    }
+
+    /// Removes the members at these ranks. Unless it removes all members, it finds each of them in the tree of names.
+    pub fn remove_range(&mut self, ranks: Range<u64>) -> Result<()> {
+        let ranks = ranks.start..ranks.end.min(self.len());
+        if ranks == (0..self.len()) {
+            self.0.tree(Order::Hash).remove(ranks.clone())?;
+        } else {
+            let mut name_ranks = ranks.clone().map(|rank| self.rank_among_names(rank)).collect::<Result<Vec<_>>>()?;
+            Names::of(&mut self.0).remove_ranks(&mut name_ranks)?;
+        }
+        self.0.remove_range(Order::Score, ranks)
+    }
+
+    /// About `count` members and scores, and the next cursor, as in [`Hash::scan`](super::Hash::scan).
+    pub fn scan(&mut self, cursor: u64, count: usize) -> Result<(Vec<Scored>, u64)> {
+        if Names::of(&mut self.0).is_small() {
+            return Ok((self.range(0..self.len())?, 0));
+        }
+        Names::of(&mut self.0)
+            .scan(cursor, count, |pages, entry| Ok((name_of(pages, entry)?, score_in_value(pages, entry)?)))
+    }
+
+    fn rank_with_score(&mut self, member: &[u8], score: f64) -> Result<u64> {
+        self.0.tree(Order::Score).find(score_number(score), member)?.map_err(|_| trees_differ(&self.0.pages))
+    }
+
+    /// Converts a rank in the tree of scores to the member's rank in the tree of names.
+    fn rank_among_names(&mut self, rank: u64) -> Result<u64> {
+        let element = self.0.tree(Order::Score).element(rank)?;
+        let member = self.0.pages.load(element.entry(0).name)?;
+        Names::of(&mut self.0).rank(&member)?.ok_or_else(|| trees_differ(&self.0.pages))
+    }
+
+    fn remove_score(&mut self, member: &[u8], score: f64) -> Result<()> {
+        let rank = self.rank_with_score(member, score)?;
+        self.0.tree(Order::Score).remove(rank..rank + 1).map(drop)
+    }
+}
+
+pub(super) fn trees_differ(pages: &Pages<'_, '_>) -> Error {
+    pages.damaged("the trees of a sorted set have different members")
+}
+
+/// The score of an element in the tree of names.
+fn score_in_value(pages: &Pages<'_, '_>, entry: Entry<'_>) -> Result<f64> {
+    score_in(pages, entry.value.and_then(Item::inline).unwrap_or_default())
+}
+
+fn score_in(pages: &Pages<'_, '_>, label: &[u8]) -> Result<f64> {
+    parse_score(label).ok_or_else(|| pages.damaged("a score is damaged"))
+}

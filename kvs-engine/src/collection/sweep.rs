@@ -1,0 +1,93 @@
+//! Defines `Sweep`, the program that frees the pages of removed collections and subtrees.
+//!
+//! Invariant: only its trash record leads to such a page, so a sweep needs only the lock of that record.
+
+use std::borrow::Cow;
+
+use serde::{Deserialize, Serialize};
+use serde_json::value::{RawValue, to_raw_value};
+
+use super::pages::{Pages, parse_head};
+use crate::database::TRASH;
+use crate::draft::Draft;
+use crate::error::{Error, Result};
+use crate::head::node::Node;
+use crate::operation::{Operation, Outcome};
+use crate::program::{Conversion, Program};
+
+/// The maximum number of pages that one sweep frees, so that it delays other requests only briefly.
+const MAX_FREED_PAGES: usize = 256;
+/// The number of pages that one entry can own: a long name and a long value.
+const MAX_PAGES_OF_ENTRY: usize = 2;
+
+/// Frees some pages of the trash record with this key, and leaves the other pages in new trash records. Does nothing if
+/// the record is missing. It also runs on a full disk.
+#[derive(Debug, Clone)]
+pub struct Sweep(pub Vec<u8>);
+
+/// A sweep as JSON. The keys of trash records are text.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Json {
+    sweep: String,
+}
+
+impl Sweep {
+    /// The inverse of [`Program::to_json`]; `None` for another program.
+    #[must_use]
+    pub fn from_json(json: &RawValue) -> Option<Self> {
+        serde_json::from_str(json.get()).ok().map(|Json { sweep }| Self(sweep.into_bytes()))
+    }
+
+    fn sweep(&self, draft: &mut Draft<'_>) -> Result<()> {
+        let record = if self.0.starts_with(TRASH) { draft.get(&self.0)? } else { None };
+        let Some(record) = record else { return Ok(()) };
+        let head = parse_head(&record.value)?;
+        draft.put_head(self.0.clone(), None)?;
+        let mut pages = Pages::new(draft, &head);
+        // The nodes on the path to the next entry. Their own pages are already freed.
+        let mut path: Vec<Node> = head.roots.into();
+        let mut freed = 0;
+        while let Some(node) = path.last_mut().filter(|_| freed + MAX_PAGES_OF_ENTRY <= MAX_FREED_PAGES) {
+            let Some(index) = node.len().checked_sub(1).filter(|_| node.first_page().is_some()) else {
+                path.pop();
+                continue;
+            };
+            let last = node.split_off(index);
+            if !last.is_leaf() {
+                path.push(pages.take_child(&last, 0)?.1);
+            }
+            for page in last.entry(0).owned_pages() {
+                pages.free(page)?;
+                freed += 1;
+            }
+        }
+        path.into_iter().try_for_each(|node| pages.trash(node))
+    }
+}
+
+impl Program for Sweep {
+    fn keys(&self) -> Option<Vec<Cow<'_, [u8]>>> {
+        Some(vec![Cow::Borrowed(&self.0)])
+    }
+
+    fn is_read_only(&self) -> bool {
+        false
+    }
+
+    fn run(&self, draft: &mut Draft<'_>) -> Result<Outcome> {
+        draft.may_use_reserve(true);
+        draft.atomically(|draft| self.sweep(draft)).map(|()| Outcome::Done)
+    }
+
+    fn to_json(&self) -> Box<RawValue> {
+        let json = Json { sweep: String::from_utf8_lossy(&self.0).into_owned() };
+        to_raw_value(&json).expect("a string can be serialized")
+    }
+
+    /// An engine or a leader without programs has no collections, so this only reads the record.
+    fn to_operation(&self) -> (Operation, Conversion) {
+        let refusal = Error::WrongValue { reason: "this store can't free the pages of collections" };
+        (Operation::Get { key: self.0.clone() }, Box::new(|result| result.and(Err(refusal))))
+    }
+}

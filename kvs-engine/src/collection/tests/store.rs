@@ -1,0 +1,76 @@
+//! Defines `Store`, a map of keys that runs drafts and counts their reads and writes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::collection::{Sweep, page_keys};
+use crate::database::{PAGES, TRASH};
+use crate::draft::{Draft, Held};
+use crate::error::Result;
+use crate::kind::Kind;
+use crate::limits::Limits;
+use crate::program::Program as _;
+
+pub(super) const KEY: &[u8] = b"key";
+
+#[derive(Default, Clone)]
+pub(super) struct Store {
+    pub(super) keys: BTreeMap<Vec<u8>, Held>,
+    /// The number of heads and pages that were read.
+    pub(super) reads: usize,
+    /// The size of the keys and values that were written.
+    pub(super) written_bytes: usize,
+}
+
+impl Store {
+    pub(super) fn run<T>(&mut self, work: impl FnOnce(&mut Draft<'_>) -> Result<T>) -> T {
+        self.try_run(work).unwrap()
+    }
+
+    /// Stores the changes only if `work` succeeds.
+    pub(super) fn try_run<T>(&mut self, work: impl FnOnce(&mut Draft<'_>) -> Result<T>) -> Result<T> {
+        let mut source = |key: &[u8], wants_value| {
+            self.reads += 1;
+            Ok(self.keys.get(key).map(|held| held.copy(wants_value)))
+        };
+        let mut draft = Draft::new(&mut source, Limits::default(), 1);
+        let result = work(&mut draft)?;
+        for (key, held) in draft.finish()?.changes {
+            self.written_bytes += key.len() + held.as_ref().map_or(0, |held| held.value.len());
+            match held {
+                Some(held) => self.keys.insert(key, held),
+                None => self.keys.remove(&key),
+            };
+        }
+        Ok(result)
+    }
+
+    pub(super) fn under(&self, prefix: &[u8]) -> Vec<Vec<u8>> {
+        self.keys.keys().filter(|key| key.starts_with(prefix)).cloned().collect()
+    }
+
+    /// The pages of all collections and trash records.
+    pub(super) fn reachable_pages(&self) -> Result<Vec<Vec<u8>>> {
+        let mut source = |key: &[u8], _| Ok(self.keys.get(key).cloned());
+        let mut pages = BTreeSet::new();
+        for (_, held) in self.keys.iter().filter(|(key, held)| held.kind != Kind::String || key.starts_with(TRASH)) {
+            page_keys(&mut source, held, &mut |page| assert!(pages.insert(page.to_vec()), "a page has two owners"))?;
+        }
+        Ok(pages.into_iter().collect())
+    }
+
+    /// Checks that all trees are sound, and that each page has one owner.
+    pub(super) fn check(&self) {
+        assert_eq!(self.reachable_pages().unwrap(), self.under(PAGES));
+    }
+
+    /// Empties the trash, and returns the greatest number of pages that one sweep freed.
+    pub(super) fn sweep(&mut self) -> usize {
+        let mut most = 0;
+        while let Some(key) = self.under(TRASH).pop() {
+            let before = self.under(PAGES).len();
+            self.run(|draft| Sweep(key).run(draft));
+            most = most.max(before - self.under(PAGES).len());
+        }
+        most
+    }
+}

@@ -1,0 +1,267 @@
+//! Implements the counted B+tree. A branch stores the number of elements below each child, so the tree finds an element
+//! by its rank. A sorted tree also finds the rank of a label and a name. All changes address elements by rank.
+//!
+//! Invariants:
+//! * all leaves have the same depth, and only the root can be empty;
+//! * an entry of a branch has the exact label of the first element below it;
+//! * a change rewrites the paths to the ends of its range, and at most one neighbor on each level of them.
+
+use std::cmp::Ordering;
+use std::mem;
+use std::ops::Range;
+
+use super::order::Order;
+use super::pages::Pages;
+use crate::error::Result;
+use crate::head::entry::{Child, Entry};
+use crate::head::node::Node;
+
+/// A node with more bytes is split. Each change writes whole nodes to the log, so they are small.
+pub(super) const MAX_NODE_BYTES: usize = 2048;
+/// A changed node with fewer bytes is merged with a neighbor.
+const MIN_NODE_BYTES: usize = 512;
+
+/// The position that a search looks for. A part that is `None` is equal to that part of every element.
+#[derive(Clone, Copy)]
+pub(super) struct Target<'a> {
+    /// The [number](Order::number) of a label.
+    pub(super) number: Option<u128>,
+    pub(super) name: Option<&'a [u8]>,
+}
+
+/// Receives elements in order, and returns whether to continue.
+pub(super) type Visitor<'v, 'a, 's> = dyn FnMut(&mut Pages<'a, 's>, Entry<'_>) -> Result<bool> + 'v;
+
+/// One tree of an open collection.
+pub(super) struct Tree<'t, 'a, 's> {
+    pub(super) pages: &'t mut Pages<'a, 's>,
+    pub(super) root: &'t mut Node,
+    pub(super) order: Order,
+}
+
+impl<'a, 's> Tree<'_, 'a, 's> {
+    /// The number of elements before the target, or before its end if `includes_equal` is set.
+    pub(super) fn count_below(&mut self, target: Target<'_>, includes_equal: bool) -> Result<u64> {
+        Ok(Search { pages: self.pages, order: self.order, target, includes_equal, is_found: false }.rank(self.root)?.0)
+    }
+
+    /// The rank of the element with this label and name, or else the rank at which to insert it.
+    pub(super) fn find(&mut self, number: u128, name: &[u8]) -> Result<std::result::Result<u64, u64>> {
+        let target = Target { number: Some(number), name: Some(name) };
+        let search = Search { pages: self.pages, order: self.order, target, includes_equal: true, is_found: false };
+        let (rank, is_found) = search.rank(self.root)?;
+        Ok(rank.checked_sub(1).filter(|_| is_found).ok_or(rank))
+    }
+
+    pub(super) fn visit(&mut self, ranks: Range<u64>, visitor: &mut Visitor<'_, 'a, 's>) -> Result<()> {
+        visit(self.pages, self.root, ranks, visitor).map(drop)
+    }
+
+    /// A leaf with only the element of this rank.
+    pub(super) fn element(&mut self, rank: u64) -> Result<Node> {
+        let mut leaf = Node::default();
+        self.visit(rank..rank.saturating_add(1), &mut |_, entry| {
+            leaf.push(entry);
+            Ok(false)
+        })?;
+        if leaf.is_empty() { Err(self.pages.damaged("an element is missing")) } else { Ok(leaf) }
+    }
+
+    pub(super) fn insert(&mut self, rank: u64, new: Entry<'_>) -> Result<()> {
+        self.splice(rank..rank, Some(new))
+    }
+
+    /// Replaces an element. Frees its pages, unless `new` has them too.
+    pub(super) fn replace(&mut self, rank: u64, new: Entry<'_>) -> Result<()> {
+        self.splice(rank..rank + 1, Some(new))
+    }
+
+    /// Removes elements, and returns whether the range had any. Whole subtrees go to the trash without being read.
+    pub(super) fn remove(&mut self, ranks: Range<u64>) -> Result<bool> {
+        let has_elements = ranks.start < ranks.end.min(self.root.count());
+        if has_elements {
+            self.splice(ranks, None)?;
+        }
+        Ok(has_elements)
+    }
+
+    fn splice(&mut self, ranks: Range<u64>, new: Option<Entry<'_>>) -> Result<()> {
+        let ranks = within(&ranks, &(0..self.root.count()));
+        let mut editor = Editor { pages: self.pages, order: self.order };
+        editor.splice(self.root, ranks, new)?;
+        while self.root.bytes() > MAX_NODE_BYTES && self.root.len() > 1 {
+            *self.root = editor.write(mem::take(self.root), Vec::new())?;
+        }
+        while !self.root.is_leaf() && self.root.len() == 1 {
+            let (page, child) = self.pages.take_child(self.root, 0)?;
+            self.pages.free(page)?;
+            *self.root = child;
+        }
+        if self.root.is_empty() {
+            *self.root = Node::default();
+        }
+        Ok(())
+    }
+}
+
+/// One search from the root to a leaf.
+struct Search<'t, 'a, 's> {
+    pages: &'t mut Pages<'a, 's>,
+    order: Order,
+    target: Target<'t>,
+    includes_equal: bool,
+    /// Whether a compared element was equal to the target.
+    is_found: bool,
+}
+
+impl Search<'_, '_, '_> {
+    /// The number of elements below the target, and whether an element was equal to it.
+    fn rank(mut self, root: &Node) -> Result<(u64, bool)> {
+        Ok((self.count_below(root)?, self.is_found))
+    }
+
+    fn count_below(&mut self, node: &Node) -> Result<u64> {
+        let (mut low, mut high) = (0, node.len());
+        while low < high {
+            let middle = low.midpoint(high);
+            let ordering = self.compare(node, middle)?;
+            self.is_found |= ordering.is_eq();
+            if ordering.is_lt() || (ordering.is_eq() && self.includes_equal) {
+                low = middle + 1;
+            } else {
+                high = middle;
+            }
+        }
+        if node.is_leaf() || low == 0 {
+            return Ok(low as u64);
+        }
+        let (_, child) = self.pages.child(node, low - 1)?;
+        Ok(node.ranks(low - 1).start + self.count_below(&child)?)
+    }
+
+    /// Compares the first element of an entry with the target.
+    fn compare(&mut self, node: &Node, index: usize) -> Result<Ordering> {
+        let entry = node.entry(index);
+        let number = self.order.number(entry.label).ok_or_else(|| self.pages.damaged("a label is damaged"))?;
+        let ordering = self.target.number.map_or(Ordering::Equal, |target| number.cmp(&target));
+        let Some(name) = self.target.name.filter(|_| ordering.is_eq()) else { return Ok(ordering) };
+        if entry.name.is_some() {
+            return Ok((*self.pages.load(entry.name)?).cmp(name));
+        }
+        let (_, child) = self.pages.child(node, index)?;
+        self.compare(&child, 0)
+    }
+}
+
+/// Changes the nodes of a tree.
+struct Editor<'t, 'a, 's> {
+    pages: &'t mut Pages<'a, 's>,
+    order: Order,
+}
+
+impl Editor<'_, '_, '_> {
+    /// Replaces the elements at `ranks`. With a new element, the range has at most one element. Afterwards, the node
+    /// itself may have any size, and is not written yet.
+    fn splice(&mut self, node: &mut Node, ranks: Range<u64>, new: Option<Entry<'_>>) -> Result<()> {
+        if node.is_leaf() { self.splice_leaf(node, ranks, new) } else { self.splice_branch(node, ranks, new) }
+    }
+
+    fn splice_leaf(&mut self, leaf: &mut Node, ranks: Range<u64>, new: Option<Entry<'_>>) -> Result<()> {
+        let indexes = leaf.index_of(ranks.start)..leaf.index_of(ranks.end);
+        for page in indexes.clone().flat_map(|index| leaf.entry(index).owned_pages()) {
+            if !new.into_iter().flat_map(Entry::owned_pages).any(|kept| kept == page) {
+                self.pages.free(page)?;
+            }
+        }
+        leaf.splice(indexes, &Node::new(0, new));
+        Ok(())
+    }
+
+    fn splice_branch(&mut self, branch: &mut Node, ranks: Range<u64>, new: Option<Entry<'_>>) -> Result<()> {
+        let first = branch.index_of(ranks.start).min(branch.len() - 1);
+        let mut indexes = first..branch.index_of(ranks.end.saturating_sub(1)).max(first) + 1;
+        let (mut kept, mut pages) = (Node::new(branch.height() - 1, None), Vec::new());
+        let mut removed = Node::new(branch.height(), None);
+        for index in indexes.clone() {
+            let part = within(&ranks, &branch.ranks(index));
+            // A single element is freed at once, so that a pop leaves no trash.
+            if ranks.end - ranks.start > 1
+                && part.end - part.start == branch.ranks(index).end - branch.ranks(index).start
+            {
+                removed.push(branch.entry(index));
+                continue;
+            }
+            let (page, mut child) = self.pages.take_child(branch, index)?;
+            self.splice(&mut child, part, new)?;
+            if kept.is_empty() {
+                kept = child
+            } else {
+                kept.append(&child)
+            }
+            pages.push(page);
+        }
+        self.pages.trash(removed)?;
+        if !kept.is_empty() && kept.bytes() < MIN_NODE_BYTES {
+            pages.extend(self.merge_neighbor(branch, &mut indexes, &mut kept)?);
+        }
+        branch.splice(indexes, &self.write(kept, pages)?);
+        Ok(())
+    }
+
+    /// Extends `indexes` by one child, adds the entries of that child to `node`, and returns its page.
+    fn merge_neighbor(&mut self, branch: &Node, indexes: &mut Range<usize>, node: &mut Node) -> Result<Option<u64>> {
+        let (neighbor, at) = if indexes.end < branch.len() {
+            indexes.end += 1;
+            (indexes.end - 1, node.len())
+        } else if indexes.start > 0 {
+            indexes.start -= 1;
+            (indexes.start, 0)
+        } else {
+            return Ok(None);
+        };
+        let (page, neighbor) = self.pages.take_child(branch, neighbor)?;
+        node.splice(at..at, &neighbor);
+        Ok(Some(page))
+    }
+
+    /// Writes a node to as many pages as it needs, and returns a branch over them. Reuses or frees `old_pages`.
+    fn write(&mut self, node: Node, mut old_pages: Vec<u64>) -> Result<Node> {
+        let (mut branch, mut parts) = (Node::new(node.height() + 1, None), Vec::new());
+        node.into_parts(MAX_NODE_BYTES, &mut parts);
+        for part in parts {
+            let page = old_pages.pop().unwrap_or_else(|| self.pages.allocate());
+            branch.push(Entry { child: Some(Child { count: part.count(), page }), ..self.order.separator(&part) });
+            self.pages.write_node(page, part)?;
+        }
+        old_pages.into_iter().try_for_each(|page| self.pages.free(page))?;
+        Ok(branch)
+    }
+}
+
+/// Returns whether the visitor wants to continue.
+fn visit<'a, 's>(
+    pages: &mut Pages<'a, 's>,
+    node: &Node,
+    ranks: Range<u64>,
+    visitor: &mut Visitor<'_, 'a, 's>,
+) -> Result<bool> {
+    let is_in_range = |&index: &usize| node.ranks(index).start.max(ranks.start) < ranks.end;
+    for index in (node.index_of(ranks.start)..node.len()).take_while(is_in_range) {
+        let continues = if node.is_leaf() {
+            visitor(pages, node.entry(index))?
+        } else {
+            let (_, child) = pages.child(node, index)?;
+            visit(pages, &child, within(&ranks, &node.ranks(index)), visitor)?
+        };
+        if !continues {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// The part of `ranks` that lies in `outer`, counted from the start of `outer`.
+fn within(ranks: &Range<u64>, outer: &Range<u64>) -> Range<u64> {
+    let relative = |rank: u64| rank.clamp(outer.start, outer.end) - outer.start;
+    relative(ranks.start)..relative(ranks.end)
+}

@@ -1,0 +1,158 @@
+//! Defines `Node`, a leaf or a branch of a counted B+tree. Its text is `<height>[<entries>]`. In memory, the entries
+//! stay in this form beside an index of their ends, so a change copies bytes and allocates nothing for each entry.
+//!
+//! Invariants:
+//! * a leaf has height 0, and none of its entries has a child;
+//! * each entry of a branch has a child.
+
+use std::ops::Range;
+
+use super::entry::{Entry, Parser, write_number};
+
+/// The greatest height of a node. It limits the recursion in a damaged tree; a billion elements need about 10.
+const MAX_HEIGHT: u64 = 32;
+/// The greatest number of elements below a node, so that a damaged count can't overflow.
+const MAX_COUNT: u64 = 1 << 59;
+
+/// The sums over an entry and all entries before it.
+#[derive(Debug, Clone, Copy, Default)]
+struct End {
+    bytes: usize,
+    count: u64,
+}
+
+/// A sequence of entries. The default is an empty leaf.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Node {
+    height: u64,
+    text: Vec<u8>,
+    ends: Vec<End>,
+}
+
+impl Node {
+    pub(crate) fn new<'a>(height: u64, entries: impl IntoIterator<Item = Entry<'a>>) -> Self {
+        let mut node = Self { height, ..Self::default() };
+        entries.into_iter().for_each(|entry| node.push(entry));
+        node
+    }
+
+    /// Returns `None` if the text is damaged.
+    pub(crate) fn parse(parser: &mut Parser<'_>) -> Option<Self> {
+        let height = parser.number().filter(|&height| height <= MAX_HEIGHT && parser.skip(b'['))?;
+        let text = parser.0;
+        let (mut ends, mut end) = (Vec::with_capacity(text.len() / 16), End::default());
+        while !parser.skip(b']') {
+            let child = parser.entry()?.child;
+            end = End { bytes: text.len() - parser.0.len(), count: end.count + child.map_or(1, |child| child.count) };
+            if child.is_some() != (height > 0) || end.count > MAX_COUNT {
+                return None;
+            }
+            ends.push(end);
+        }
+        (height == 0 || !ends.is_empty()).then(|| Self { height, text: text[..end.bytes].to_vec(), ends })
+    }
+
+    pub(crate) fn write(&self, text: &mut Vec<u8>) {
+        text.reserve(self.text.len() + "32[]".len());
+        write_number(self.height, text);
+        text.push(b'[');
+        text.extend_from_slice(&self.text);
+        text.push(b']');
+    }
+
+    pub(crate) fn height(&self) -> u64 {
+        self.height
+    }
+
+    pub(crate) fn is_leaf(&self) -> bool {
+        self.height == 0
+    }
+
+    /// The number of entries.
+    pub(crate) fn len(&self) -> usize {
+        self.ends.len()
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.ends.is_empty()
+    }
+
+    /// The length of the text of all entries.
+    pub(crate) fn bytes(&self) -> usize {
+        self.text.len()
+    }
+
+    /// The number of elements in the subtree.
+    pub(crate) fn count(&self) -> u64 {
+        self.start(self.len()).count
+    }
+
+    /// The ranks of the elements of an entry, within the subtree.
+    pub(crate) fn ranks(&self, index: usize) -> Range<u64> {
+        self.start(index).count..self.ends[index].count
+    }
+
+    /// The index of the entry that holds the element with this rank; the number of entries if the rank is too high.
+    pub(crate) fn index_of(&self, rank: u64) -> usize {
+        self.ends.partition_point(|end| end.count <= rank)
+    }
+
+    pub(crate) fn entry(&self, index: usize) -> Entry<'_> {
+        Parser(&self.text[self.start(index).bytes..]).entry().expect("the text was parsed or written before")
+    }
+
+    pub(crate) fn entries(&self) -> impl Iterator<Item = Entry<'_>> {
+        (0..self.len()).map(|index| self.entry(index))
+    }
+
+    /// The first page that belongs to an entry of this node.
+    pub(crate) fn first_page(&self) -> Option<u64> {
+        self.entries().flat_map(Entry::owned_pages).next()
+    }
+
+    pub(crate) fn push(&mut self, entry: Entry<'_>) {
+        let count = self.count() + entry.child.map_or(1, |child| child.count);
+        entry.write(&mut self.text);
+        self.ends.push(End { bytes: self.text.len(), count });
+    }
+
+    /// Replaces the entries at `indexes` with all entries of `new`.
+    pub(crate) fn splice(&mut self, indexes: Range<usize>, new: &Self) {
+        let (start, old_end) = (self.start(indexes.start), self.start(indexes.end));
+        for end in &mut self.ends[indexes.end..] {
+            end.bytes = end.bytes - old_end.bytes + start.bytes + new.bytes();
+            end.count = end.count - old_end.count + start.count + new.count();
+        }
+        let moved = |end: &End| End { bytes: start.bytes + end.bytes, count: start.count + end.count };
+        self.ends.splice(indexes, new.ends.iter().map(moved));
+        self.text.splice(start.bytes..old_end.bytes, new.text.iter().copied());
+    }
+
+    pub(crate) fn append(&mut self, other: &Self) {
+        self.splice(self.len()..self.len(), other);
+    }
+
+    /// Removes the entries from `index` on, and returns them.
+    pub(crate) fn split_off(&mut self, index: usize) -> Self {
+        let start = self.start(index);
+        let moved = |end: End| End { bytes: end.bytes - start.bytes, count: end.count - start.count };
+        let ends = self.ends.drain(index..).map(moved).collect();
+        Self { height: self.height, text: self.text.split_off(start.bytes), ends }
+    }
+
+    /// Halves the node until each part has at most `max_bytes` or one entry. An empty node has no parts.
+    pub(crate) fn into_parts(mut self, max_bytes: usize, parts: &mut Vec<Self>) {
+        if self.bytes() > max_bytes && self.len() > 1 {
+            let middle = self.ends.partition_point(|end| end.bytes <= self.bytes() / 2);
+            let right = self.split_off(middle.max(1));
+            self.into_parts(max_bytes, parts);
+            right.into_parts(max_bytes, parts);
+        } else if !self.is_empty() {
+            parts.push(self);
+        }
+    }
+
+    fn start(&self, index: usize) -> End {
+        index.checked_sub(1).map_or_else(End::default, |previous| self.ends[previous])
+    }
+}
