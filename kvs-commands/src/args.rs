@@ -1,12 +1,13 @@
 //! `Args` gives a command its arguments in order, and parses them with the errors of Redis.
 //!
-//! Invariant: only a word that the command's row declares as a key can become a [`Key`]. So a command accesses only
-//! keys that are locked, and only those of its database.
+//! Invariant: a word becomes a [`Key`] only if the command's row declares it as a key, or declares computed keys. So a
+//! command accesses only keys that are locked, and only those of its database.
 
 use std::borrow::Cow;
 
-use kvs_engine::database::{DATABASES, stored_key};
+use kvs_engine::database::{DATABASES, is_internal, split, stored_key};
 use kvs_protocol::resp::{MAX_PATTERN_BYTES, Pattern};
+use kvs_protocol::{ErrorCode, WireError};
 
 use crate::value::{Failure, Result};
 
@@ -71,6 +72,11 @@ impl<'a> Key<'a> {
         Self { name, stored: stored_key(database, name) }
     }
 
+    /// The key as the client names it.
+    pub(crate) fn name(&self) -> &'a [u8] {
+        self.name
+    }
+
     /// The key in the store.
     pub(crate) fn stored(&self) -> &[u8] {
         &self.stored
@@ -107,7 +113,7 @@ impl<'a> Args<'a> {
 
     /// The next argument as a key.
     pub(crate) fn key(&mut self) -> Key<'a> {
-        let is_declared = self.keys.are_computed || self.keys.contains(self.at, self.words.len());
+        let is_declared = self.keys.contains(self.at, self.words.len());
         assert!(is_declared, "the row of {} must declare word {} as a key", self.command, self.at);
         Key::new(self.database, self.word())
     }
@@ -115,6 +121,21 @@ impl<'a> Args<'a> {
     /// All remaining arguments as keys.
     pub(crate) fn keys(mut self) -> impl Iterator<Item = Key<'a>> {
         std::iter::from_fn(move || (!self.rest().is_empty()).then(|| self.key()))
+    }
+
+    /// A key whose position is not fixed, or that is not a word of the command.
+    pub(crate) fn computed_key<'k>(&self, name: &'k [u8]) -> Result<Key<'k>> {
+        assert!(self.keys.are_computed, "the row of {} must declare computed keys", self.command);
+        check_name(name)?;
+        Ok(Key::new(self.database, name))
+    }
+
+    /// The next `count` arguments as computed keys.
+    pub(crate) fn computed_keys(&mut self, count: i64) -> Result<Vec<Key<'a>>> {
+        let names =
+            usize::try_from(count).ok().and_then(|count| self.rest().get(..count)).ok_or_else(Failure::syntax)?;
+        self.at += names.len();
+        names.iter().map(|name| self.computed_key(name)).collect()
     }
 
     /// The key with the same name in another database.
@@ -135,6 +156,12 @@ impl<'a> Args<'a> {
 
     pub(crate) fn integer(&mut self) -> Result<i64> {
         integer(self.value()?)
+    }
+
+    /// The next argument as a whole number of at least `least`. `message` is the error for any other argument.
+    pub(crate) fn at_least(&mut self, least: u64, message: &str) -> Result<u64> {
+        let number = self.integer().ok().and_then(|number| u64::try_from(number).ok());
+        number.filter(|number| *number >= least).ok_or_else(|| Failure::invalid(message))
     }
 
     /// The next argument as the number of a database.
@@ -168,6 +195,17 @@ impl<'a> Iterator for Args<'a> {
         self.at += 1;
         Some(word)
     }
+}
+
+/// Refuses a key that would be a key of another database in the store, or an internal key.
+#[inline]
+pub(crate) fn check_name(key: &[u8]) -> std::result::Result<(), WireError> {
+    let message = match split(key).0 {
+        0 if !is_internal(key) => return Ok(()),
+        0 => "keys that begin with \\0kvs/page/ or \\0kvs/trash/ are reserved for collections".to_owned(),
+        database => format!("keys that begin with \\0kvs/{database}/ are reserved for database {database}"),
+    };
+    Err(WireError::new(ErrorCode::InvalidRequest, message))
 }
 
 /// Parses a whole number like Redis: without leading zeros, spaces or a plus sign.

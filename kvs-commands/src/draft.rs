@@ -1,7 +1,8 @@
 //! `Draft` gives a command the keys of the store. No other request changes them while the command runs, and the engine
 //! stores the command's changes as one atomic step.
 
-use kvs_engine::{Action, Error, Expected, Held, Operation, Outcome};
+use kvs_engine::collection::{self, Hash, List, Set, SortedSet, Stream};
+use kvs_engine::{Action, Error, Expected, Held, Kind, Operation, Outcome, WRONG_TYPE};
 
 use crate::args::Key;
 use crate::lua::Scripts;
@@ -51,7 +52,10 @@ impl<'a, 's> Draft<'a, 's> {
 
     /// The value and expiry of a string.
     pub(crate) fn string(&mut self, key: &Key) -> Result<Option<Held>> {
-        self.get(key)
+        match self.get(key)? {
+            Some(held) if held.kind != Kind::String => Err(WRONG_TYPE.into()),
+            held => Ok(held),
+        }
     }
 
     /// The value of a string.
@@ -70,7 +74,57 @@ impl<'a, 's> Draft<'a, 's> {
         Ok(held)
     }
 
-    /// Stores a value. If its expiry is in the past, removes the key instead.
+    /// The hash in a key, which is empty if the key is missing. The hash writes each change to this draft.
+    pub(crate) fn hash(&mut self, key: &Key) -> Result<Hash<'_, 's>> {
+        Ok(Hash::open(self.keys, key.stored())?)
+    }
+
+    /// Like [`hash`](Self::hash), for a list.
+    pub(crate) fn list(&mut self, key: &Key) -> Result<List<'_, 's>> {
+        Ok(List::open(self.keys, key.stored())?)
+    }
+
+    /// Like [`hash`](Self::hash), for a set.
+    pub(crate) fn set(&mut self, key: &Key) -> Result<Set<'_, 's>> {
+        Ok(Set::open(self.keys, key.stored())?)
+    }
+
+    /// Like [`hash`](Self::hash), for a sorted set.
+    pub(crate) fn sorted_set(&mut self, key: &Key) -> Result<SortedSet<'_, 's>> {
+        Ok(SortedSet::open(self.keys, key.stored())?)
+    }
+
+    /// Like [`hash`](Self::hash), for a stream.
+    pub(crate) fn stream(&mut self, key: &Key) -> Result<Stream<'_, 's>> {
+        Ok(Stream::open(self.keys, key.stored())?)
+    }
+
+    /// The type of a key; `None` if it is missing.
+    pub(crate) fn kind(&mut self, key: &Key) -> Result<Option<Kind>> {
+        Ok(self.peek(key)?.map(|held| held.kind))
+    }
+
+    /// Gives an existing key of any type another name, and replaces a key with that name.
+    pub(crate) fn rename(&mut self, from: &Key, to: &Key) -> Result<()> {
+        Ok(collection::rename(self.keys, from.stored(), to.stored())?)
+    }
+
+    /// Like [`rename`](Self::rename), but keeps the original.
+    pub(crate) fn copy(&mut self, from: &Key, to: &Key) -> Result<()> {
+        Ok(collection::copy(self.keys, from.stored(), to.stored())?)
+    }
+
+    /// Sends a message to the subscribers of a channel, once the draft's changes are durable.
+    pub(crate) fn publish(&mut self, channel: Vec<u8>, payload: Vec<u8>) {
+        self.keys.publish(channel, payload);
+    }
+
+    /// Sets whether the next changes are possible on a full disk, because they add no data.
+    pub(crate) fn may_use_reserve(&mut self, may: bool) {
+        self.keys.may_use_reserve(may);
+    }
+
+    /// Stores a string. If its expiry is in the past, removes the key instead.
     pub(crate) fn put(&mut self, key: &Key, held: Held) -> Result<()> {
         Ok(self.keys.put(key.stored().to_vec(), held)?)
     }

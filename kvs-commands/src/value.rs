@@ -1,6 +1,7 @@
 //! Defines `Value`, the reply of a command, and `Failure`, its error.
 
 use std::borrow::Cow;
+use std::time::Duration;
 
 use kvs_engine::Error;
 use kvs_protocol::{ErrorCode, WireError};
@@ -34,6 +35,10 @@ pub enum Value {
     Array(Vec<Value>),
     /// Pairs of a name and a value.
     Map(Vec<(Value, Value)>),
+    /// A list of pairs, which is flat in RESP2 and nested in RESP3.
+    Pairs(Vec<(Value, Value)>),
+    /// Pairs of a key and its reply, which are an array of arrays in RESP2, and a map in RESP3.
+    ByKey(Vec<(Value, Value)>),
     /// A list without an order.
     Set(Vec<Value>),
     /// A floating-point number.
@@ -44,6 +49,23 @@ pub enum Value {
     BigNumber(String),
     /// A text for a user, with its format, such as `txt`.
     Verbatim([u8; 3], Vec<u8>),
+    /// A blocking command has found nothing.
+    Blocked(Box<Blocked>),
+}
+
+/// What a blocking command waits for.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Blocked {
+    /// The stored keys. The command is tried again when one of them changes.
+    pub keys: Vec<Vec<u8>>,
+    /// How long to wait; `None` for ever.
+    pub timeout: Option<Duration>,
+    /// The reply after the timeout. A transaction or a script gets it at once.
+    pub otherwise: Value,
+    /// The words for the next tries, if they differ from the command.
+    pub retry_with: Option<Vec<Vec<u8>>>,
+    /// Whether the command takes nothing away, so that a change serves all waiting clients.
+    pub wakes_all: bool,
 }
 
 impl Value {
@@ -72,6 +94,29 @@ impl Value {
     /// An array of strings.
     pub(crate) fn strings(strings: impl IntoIterator<Item = impl Into<Vec<u8>>>) -> Self {
         Self::Array(strings.into_iter().map(Self::bytes).collect())
+    }
+
+    /// A set of strings.
+    pub(crate) fn members(members: impl IntoIterator<Item = Vec<u8>>) -> Self {
+        Self::Set(members.into_iter().map(Self::Bytes).collect())
+    }
+
+    /// An array of replies that may be long. Stops at the first error, and at [`MAX_REPLY_BYTES`].
+    pub(crate) fn bounded(items: impl Iterator<Item = Result<Self>>) -> Result<Self> {
+        let mut bytes = 0;
+        let checked = items.map(|item| {
+            if bytes > MAX_REPLY_BYTES {
+                return Err(Failure::reply_too_large());
+            }
+            bytes += if let Ok(Self::Bytes(value)) = &item { value.len() } else { 0 };
+            item
+        });
+        checked.collect::<Result<_>>().map(Self::Array)
+    }
+
+    /// Pairs as an array of arrays.
+    pub(crate) fn nested(pairs: impl IntoIterator<Item = (Self, Self)>) -> Self {
+        Self::Array(pairs.into_iter().map(|pair| Self::Array(<[Self; 2]>::from(pair).into())).collect())
     }
 
     /// A map with fixed names.
@@ -104,6 +149,10 @@ impl Failure {
         Self::invalid("syntax error")
     }
 
+    pub(crate) fn no_such_key() -> Self {
+        Self::invalid("no such key")
+    }
+
     pub(crate) fn wrong_count(command: &str) -> Self {
         Self::invalid(format_args!("wrong number of arguments for '{command}' command"))
     }
@@ -128,6 +177,7 @@ impl From<WireError> for Failure {
             ErrorCode::Forbidden => {
                 "NOPERM the role `read` does not permit this command; use a token with the role `write`".to_owned()
             }
+            ErrorCode::WrongValue if message.starts_with("WRONGTYPE ") => message,
             ErrorCode::Busy => format!("BUSY {message}"),
             ErrorCode::NoSpace | ErrorCode::Poisoned => format!("MISCONF {message}"),
             // Redis clients retry after this error.

@@ -7,6 +7,7 @@ use super::errors::Failures;
 use super::limits::Guard;
 use super::numbers::{self, EXACT_DIGITS};
 use super::redis::{self, tagged};
+use crate::encoding::format_double;
 use crate::value::{Failure, Value};
 
 pub(super) struct Commands<'a> {
@@ -68,10 +69,14 @@ impl Commands<'_> {
             Value::Integer(number) => Ok(LuaValue::Number(number as f64)),
             Value::Bool(truth) => Ok(LuaValue::Number(f64::from(truth))),
             Value::Bytes(bytes) | Value::Verbatim(_, bytes) => lua.create_string(bytes).map(LuaValue::String),
-            Value::Double(number) => numbers::format(number, EXACT_DIGITS).into_lua(lua),
+            Value::Double(number) => format_double(number).into_lua(lua),
             Value::BigNumber(digits) => digits.into_lua(lua),
             Value::Array(items) | Value::Set(items) => self.list(lua, items, Self::resp2),
-            Value::Map(pairs) => self.list(lua, pairs.into_iter().flat_map(<[Value; 2]>::from).collect(), Self::resp2),
+            Value::ByKey(pairs) => self.resp2(lua, Value::nested(pairs)),
+            Value::Blocked(blocked) => self.resp2(lua, blocked.otherwise),
+            Value::Map(pairs) | Value::Pairs(pairs) => {
+                self.list(lua, pairs.into_iter().flat_map(<[Value; 2]>::from).collect(), Self::resp2)
+            }
         }
     }
 
@@ -88,7 +93,9 @@ impl Commands<'_> {
                 verbatim.raw_set("string", lua.create_string(text)?)?;
                 tagged(lua, "verbatim_string", verbatim)
             }
-            Value::Map(pairs) => tagged(lua, "map", self.map(lua, pairs)?),
+            Value::Pairs(pairs) => return self.resp3(lua, Value::nested(pairs)),
+            Value::Blocked(blocked) => return self.resp3(lua, blocked.otherwise),
+            Value::Map(pairs) | Value::ByKey(pairs) => tagged(lua, "map", self.map(lua, pairs)?),
             Value::Set(items) => {
                 tagged(lua, "set", self.map(lua, items.into_iter().map(|item| (item, Value::Bool(true))))?)
             }

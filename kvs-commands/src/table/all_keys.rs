@@ -3,9 +3,9 @@
 
 use std::hash::{BuildHasher as _, RandomState};
 
-use kvs_protocol::limits::MAX_PAGE_ENTRIES;
-use kvs_protocol::resp::Pattern;
+use kvs_engine::Kind;
 
+use super::collections::{DEFAULT_COUNT, ScanOptions, cursor, everything, page};
 use crate::args::Args;
 use crate::host::Host;
 use crate::label::Label::{Clear, Count, Scan};
@@ -24,28 +24,15 @@ pub(super) const ROWS: &[Row] = &[
     host_row("flushall", -1, REMOVE, flushall, "Removes every key of all databases.").label(Clear).pace(AllKeys),
 ];
 
-/// Default number of keys in a page of SCAN, as in Redis.
-const DEFAULT_COUNT: usize = 10;
-
 /// `SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]`.
 fn scan(host: &dyn Host, mut args: Args) -> Result<Value> {
-    let digits = str::from_utf8(args.word()).ok().filter(|text| text.bytes().all(|byte| byte.is_ascii_digit()));
-    let cursor = digits.and_then(|digits| digits.parse().ok()).ok_or_else(|| Failure::invalid("invalid cursor"))?;
-    let (mut pattern, mut count, mut wants_strings) = (everything(), DEFAULT_COUNT, true);
-    while let Some(option) = args.option() {
-        match &option[..] {
-            "match" => pattern = args.pattern()?,
-            "count" => {
-                count = usize::try_from(args.integer()?).ok().filter(|count| *count > 0).ok_or_else(Failure::syntax)?
-            }
-            "type" => wants_strings = args.value()?.eq_ignore_ascii_case(b"string"),
-            _ => return Err(Failure::syntax()),
-        }
-    }
-    let (mut keys, next) = host.scan(args.database, &pattern.prefix(), cursor, count.min(MAX_PAGE_ENTRIES as usize))?;
+    let (cursor, database) = (cursor(&mut args)?, args.database);
+    let ScanOptions { pattern, count, kind } = ScanOptions::parse(args)?;
+    let (keys, next) = host.scan(database, &pattern.prefix(), cursor, count)?;
     let matcher = pattern.matcher();
-    keys.retain(|key| wants_strings && matcher.matches(key));
-    Ok(Value::Array(vec![Value::bytes(next.to_string()), Value::strings(keys)]))
+    let has_kind = |found: Kind| kind.is_none_or(|kind| Kind::named(kind) == Some(found));
+    let keys = keys.into_iter().filter(|(key, found)| has_kind(*found) && matcher.matches(key));
+    Ok(page(next, keys.map(|(key, _)| key)))
 }
 
 /// `KEYS pattern`.
@@ -69,7 +56,7 @@ fn randomkey(host: &dyn Host, args: Args) -> Result<Value> {
         page = host.scan(args.database, b"", page.1, DEFAULT_COUNT)?;
     }
     let random = RandomState::new();
-    Ok(Value::bytes_or_nil(page.0.into_iter().min_by_key(|key| random.hash_one(key))))
+    Ok(Value::bytes_or_nil(page.0.into_iter().map(|(key, _)| key).min_by_key(|key| random.hash_one(key))))
 }
 
 /// `DBSIZE`.
@@ -96,8 +83,4 @@ fn skip_mode(args: &mut Args) -> Result<()> {
         None | Some("sync" | "async") => args.end(),
         Some(_) => Err(Failure::syntax()),
     }
-}
-
-fn everything() -> Pattern {
-    Pattern::new(b"*").expect("the pattern is short")
 }

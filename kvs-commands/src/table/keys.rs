@@ -1,5 +1,7 @@
 //! Implements the commands that work on a key of any type.
 
+use kvs_engine::Kind;
+
 use crate::args::{ALL_KEYS, Args, Key, Keys, ONE_KEY, TWO_KEYS};
 use crate::draft::Draft;
 use crate::label::Label;
@@ -39,22 +41,26 @@ fn exists(draft: &mut Draft, args: Args) -> Result<Value> {
 
 /// `TYPE key`.
 fn type_of(draft: &mut Draft, mut args: Args) -> Result<Value> {
-    Ok(Value::status(if draft.exists(&args.key())? { "string" } else { "none" }))
+    Ok(Value::status(draft.kind(&args.key())?.map_or("none", Kind::name)))
 }
 
 /// `RENAME key newkey`.
 fn rename(draft: &mut Draft, mut args: Args) -> Result<Value> {
     let (from, to) = (args.key(), args.key());
-    let held = draft.get(&from)?.ok_or_else(no_such_key)?;
-    draft.remove(&from)?;
-    draft.put(&to, held).map(|()| OK)
+    if !draft.exists(&from)? {
+        return Err(Failure::no_such_key());
+    }
+    if from != to {
+        draft.rename(&from, &to)?;
+    }
+    Ok(OK)
 }
 
 /// `RENAMENX key newkey`.
 fn renamenx(draft: &mut Draft, mut args: Args) -> Result<Value> {
     let (from, to) = (args.key(), args.key());
     if !draft.exists(&from)? {
-        return Err(no_such_key());
+        return Err(Failure::no_such_key());
     }
     move_unless_taken(draft, &from, &to)
 }
@@ -67,9 +73,10 @@ fn move_key(draft: &mut Draft, mut args: Args) -> Result<Value> {
 }
 
 fn move_unless_taken(draft: &mut Draft, from: &Key, to: &Key) -> Result<Value> {
-    let (Some(held), false) = (draft.get(from)?, draft.exists(to)?) else { return Ok(Value::flag(false)) };
-    draft.remove(from)?;
-    draft.put(to, held).map(|()| Value::flag(true))
+    if !draft.exists(from)? || draft.exists(to)? {
+        return Ok(Value::flag(false));
+    }
+    draft.rename(from, to).map(|()| Value::flag(true))
 }
 
 /// `COPY key newkey [DB database] [REPLACE]`.
@@ -85,28 +92,32 @@ fn copy(draft: &mut Draft, mut args: Args) -> Result<Value> {
     if from == to {
         return Err(same_objects());
     }
-    match draft.get(&from)? {
-        Some(held) if replaces || !draft.exists(&to)? => draft.put(&to, held).map(|()| Value::flag(true)),
-        _ => Ok(Value::flag(false)),
+    if !draft.exists(&from)? || !replaces && draft.exists(&to)? {
+        return Ok(Value::flag(false));
     }
+    draft.copy(&from, &to).map(|()| Value::flag(true))
 }
 
-/// `OBJECT ENCODING key`.
+/// `OBJECT ENCODING key`: the encoding that Redis has for a large value of this type.
 fn encoding(draft: &mut Draft, mut args: Args) -> Result<Value> {
-    Ok(Value::bytes_or_nil(draft.exists(&args.key())?.then(|| b"raw".to_vec())))
+    Ok(draft.kind(&args.key())?.map_or(Value::Nil, |kind| {
+        Value::bytes(match kind {
+            Kind::String => "raw",
+            Kind::Hash | Kind::Set => "hashtable",
+            Kind::List => "quicklist",
+            Kind::SortedSet => "skiplist",
+            Kind::Stream => "stream",
+        })
+    }))
 }
 
-/// `MEMORY USAGE key [SAMPLES count]`: the length of the value.
+/// `MEMORY USAGE key [SAMPLES count]`: the length of a string, or of the head of a collection.
 fn usage(draft: &mut Draft, mut args: Args) -> Result<Value> {
     let key = args.key();
     if args.option().is_some_and(|option| option != "samples" || args.integer().is_err() || args.end().is_err()) {
         return Err(Failure::syntax());
     }
     Ok(draft.get(&key)?.map_or(Value::Nil, |held| Value::count(held.value.len())))
-}
-
-fn no_such_key() -> Failure {
-    Failure::invalid("no such key")
 }
 
 fn same_objects() -> Failure {

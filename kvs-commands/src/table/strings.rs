@@ -1,6 +1,6 @@
 //! Implements the commands that read and store whole strings, or a range of their bytes.
 
-use kvs_engine::{Action, Held};
+use kvs_engine::{Action, Held, Kind};
 use kvs_protocol::limits::MAX_BATCH_CHANGES;
 
 use super::range::{REDIS_MAX_STRING_BYTES, clamped};
@@ -8,7 +8,6 @@ use super::time::{MILLISECONDS, SECONDS, Unit};
 use crate::args::{ALL_KEYS, Args, Key, Keys, ONE_KEY};
 use crate::draft::Draft;
 use crate::label::Label;
-use crate::limits::MAX_REPLY_BYTES;
 use crate::row::{READ, REMOVE, Row, WRITE, row};
 use crate::value::{Failure, OK, Result, Value};
 
@@ -135,18 +134,12 @@ fn getex(draft: &mut Draft, mut args: Args) -> Result<Value> {
     Ok(Value::Bytes(held.value))
 }
 
-/// `MGET key [key ...]`. A value that can't be read becomes an error in the array.
+/// `MGET key [key ...]`. A collection counts as missing. A value that can't be read becomes an error in the array.
 fn mget(draft: &mut Draft, args: Args) -> Result<Value> {
-    let (mut values, mut bytes) = (Vec::new(), 0);
-    for key in args.keys() {
-        if bytes > MAX_REPLY_BYTES {
-            return Err(Failure::reply_too_large());
-        }
-        let value = draft.value(&key);
-        bytes += value.iter().flatten().map(Vec::len).sum::<usize>();
-        values.push(value.map_or_else(Value::Error, Value::bytes_or_nil));
-    }
-    Ok(Value::Array(values))
+    let value_of = |held: Option<Held>| held.filter(|held| held.kind == Kind::String).map(|held| held.value);
+    Value::bounded(
+        args.keys().map(|key| Ok(draft.get(&key).map(value_of).map_or_else(Value::Error, Value::bytes_or_nil))),
+    )
 }
 
 /// `MSET key value [key value ...]`.

@@ -7,37 +7,20 @@ type Advice = (&'static str, &'static str);
 /// The unsupported commands. Each row lists lower-case command names, separated by spaces.
 const GROUPS: &[Advice] = &[
     (
-        "hset hget hgetall hmset hmget hdel hexists hincrby hincrbyfloat hkeys hlen hscan hsetnx hstrlen hvals hrandfield \
-         hexpire hpexpire httl hpttl hpersist",
-        "there are no hashes: store the fields as one value, such as JSON, or each field as a key, such as user/1/name",
+        "hexpire hpexpire hexpireat hpexpireat httl hpttl hexpiretime hpexpiretime hpersist hgetex hsetex",
+        "fields do not expire: let the whole hash expire, or store each field as a key",
     ),
     (
-        "lpush rpush lpop rpop lrange llen lindex lset linsert lrem ltrim lpos lmove lmpop blpop brpop blmove blmpop \
-         brpoplpush rpoplpush lpushx rpushx",
-        "there are no lists: store the list as one value, or each element as a key; for a queue, use another server",
+        "geoadd geodist geopos geohash geosearch geosearchstore georadius georadius_ro georadiusbymember \
+         georadiusbymember_ro",
+        "there is no index of places: use another server",
     ),
     (
-        "sadd srem smembers sismember smismember scard spop srandmember sscan sinter sintercard sinterstore sunion \
-         sunionstore sdiff sdiffstore smove",
-        "there are no sets: store each member as a key with a common beginning, and list them with SCAN MATCH",
+        "xreadgroup xgroup xack xclaim xautoclaim xpending",
+        "streams have no consumer groups: read with XREAD, or use a list with BLMOVE",
     ),
-    (
-        "zadd zrem zrange zrevrange zrangebyscore zrevrangebyscore zrangebylex zrangestore zrank zrevrank zscore zmscore \
-         zcard zcount zlexcount zincrby zpopmin zpopmax bzpopmin bzpopmax zmpop bzmpop zscan zunion zunionstore zinter \
-         zinterstore zdiff zdiffstore zremrangebyscore zremrangebyrank zremrangebylex zrandmember geoadd geodist \
-         geopos geohash geosearch geosearchstore georadius georadius_ro georadiusbymember georadiusbymember_ro zintercard",
-        "there are no sorted sets: store each member as a key, and sort in the client",
-    ),
-    (
-        "xadd xread xreadgroup xrange xrevrange xlen xdel xtrim xgroup xack xclaim xautoclaim xpending xinfo",
-        "there are no streams: use a message broker",
-    ),
-    (
-        "subscribe unsubscribe psubscribe punsubscribe ssubscribe sunsubscribe publish spublish pubsub",
-        "there are no channels: use a message broker",
-    ),
-    ("pfadd pfcount pfmerge", "count with INCR, or store each element as a key"),
-    ("sort sort_ro lcs", "do this in the client"),
+    ("pfadd pfcount pfmerge", "count with a set and SCARD"),
+    ("lcs", "do this in the client"),
     ("dump restore migrate", "use kvs-client export and kvs-client import"),
     ("fcall fcall_ro function", "there are no functions: use EVAL"),
     (
@@ -77,6 +60,7 @@ const SUBCOMMANDS: &[Advice] = &[
     ("config resetstat", "Metrics on the admin port count from the server's start."),
     ("memory doctor,memory malloc-stats,memory purge,memory stats", "Admin port metrics report memory usage."),
     ("object freq,object idletime,object refcount", "The server evicts no keys, so it does not count their use."),
+    ("xinfo consumers,xinfo groups", "Streams have no consumer groups."),
     ("script debug", "Return values from the script, or write them with redis.log."),
 ];
 

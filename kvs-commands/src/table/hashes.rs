@@ -1,0 +1,154 @@
+//! Implements the commands of hashes, which map fields to values.
+
+use super::collections::{ScanOptions, cursor, page, sample, sample_options};
+use super::numbers::add_decimals;
+use crate::args::{Args, ONE_KEY, float, integer};
+use crate::draft::Draft;
+use crate::row::{READ, REMOVE, Row, WRITE, row};
+use crate::value::{Failure, OK, Result, Value};
+
+pub(super) const ROWS: &[Row] = &[
+    row("hset", -4, WRITE, ONE_KEY, hset, "Sets fields; returns how many are new."),
+    row("hmset", -4, WRITE, ONE_KEY, |draft, args| hset(draft, args).map(|_| OK), "Sets fields."),
+    row("hsetnx", 4, WRITE, ONE_KEY, hsetnx, "Sets a field if it does not exist."),
+    row("hincrby", 4, WRITE, ONE_KEY, hincrby, "Adds to the whole number in a field."),
+    row("hincrbyfloat", 4, WRITE, ONE_KEY, hincrbyfloat, "Adds to the decimal number in a field."),
+    row("hdel", -3, REMOVE, ONE_KEY, hdel, "Removes fields; returns how many existed."),
+    row("hget", 3, READ, ONE_KEY, hget, "Returns the value of a field."),
+    row("hmget", -3, READ, ONE_KEY, hmget, "Returns the values of fields."),
+    row("hexists", 3, READ, ONE_KEY, hexists, "Returns whether a field exists."),
+    row("hstrlen", 3, READ, ONE_KEY, hstrlen, "Returns the length of the value of a field."),
+    row("hlen", 2, READ, ONE_KEY, hlen, "Returns the number of fields."),
+    row("hgetall", 2, READ, ONE_KEY, hgetall, "Returns all fields with their values."),
+    row("hkeys", 2, READ, ONE_KEY, hkeys, "Returns all fields."),
+    row("hvals", 2, READ, ONE_KEY, hvals, "Returns all values."),
+    row("hrandfield", -2, READ, ONE_KEY, hrandfield, "Returns random fields."),
+    row("hscan", -3, READ, ONE_KEY, hscan, "Returns a page of the fields with their values."),
+];
+
+/// A field and its value.
+type Entry = (Vec<u8>, Vec<u8>);
+
+/// `HSET key field value [field value ...]`.
+fn hset(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let key = args.key();
+    let (pairs, []) = args.rest().as_chunks() else { return Err(Failure::wrong_count(args.command)) };
+    let (mut hash, mut new) = (draft.hash(&key)?, 0);
+    for [field, value] in pairs {
+        new += i64::from(hash.insert(field, value)?);
+    }
+    Ok(Value::Integer(new))
+}
+
+/// `HSETNX key field value`.
+fn hsetnx(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let (mut hash, field) = (draft.hash(&args.key())?, args.word());
+    Ok(Value::flag(hash.get(field)?.is_none() && hash.insert(field, args.word())?))
+}
+
+/// `HINCRBY key field number`.
+fn hincrby(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let (key, field, by) = (args.key(), args.word(), args.integer()?);
+    let mut hash = draft.hash(&key)?;
+    let old = hash.get(field)?.map_or(Ok(0), |old| integer(&old));
+    let sum = old.map_err(|_| Failure::invalid("hash value is not an integer"))?.checked_add(by);
+    let sum = sum.ok_or_else(|| Failure::invalid("increment or decrement would overflow"))?;
+    hash.insert(field, sum.to_string().as_bytes())?;
+    Ok(Value::Integer(sum))
+}
+
+/// `HINCRBYFLOAT key field number`.
+fn hincrbyfloat(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let (key, field, by) = (args.key(), args.word(), args.word());
+    if float(by)?.is_infinite() {
+        return Err(Failure::invalid("value is NaN or Infinity"));
+    }
+    let mut hash = draft.hash(&key)?;
+    let old = hash.get(field)?.unwrap_or_else(|| b"0".to_vec());
+    float(&old).map_err(|_| Failure::invalid("hash value is not a float"))?;
+    let sum = add_decimals(&old, by)?;
+    hash.insert(field, &sum)?;
+    Ok(Value::Bytes(sum))
+}
+
+/// `HDEL key field [field ...]`.
+fn hdel(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let mut hash = draft.hash(&args.key())?;
+    args.map(|field| Ok(i64::from(hash.remove(field)?))).sum::<Result<_>>().map(Value::Integer)
+}
+
+/// `HGET key field`.
+fn hget(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    Ok(Value::bytes_or_nil(draft.hash(&args.key())?.get(args.word())?))
+}
+
+/// `HMGET key field [field ...]`.
+fn hmget(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let mut hash = draft.hash(&args.key())?;
+    Value::bounded(args.map(|field| Ok(Value::bytes_or_nil(hash.get(field)?))))
+}
+
+/// `HEXISTS key field`.
+fn hexists(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    Ok(Value::flag(draft.hash(&args.key())?.get(args.word())?.is_some()))
+}
+
+/// `HSTRLEN key field`.
+fn hstrlen(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    Ok(Value::count(draft.hash(&args.key())?.get(args.word())?.map_or(0, |value| value.len())))
+}
+
+/// `HLEN key`.
+fn hlen(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    Ok(Value::count(draft.hash(&args.key())?.len()))
+}
+
+/// `HGETALL key`.
+fn hgetall(draft: &mut Draft, args: Args) -> Result<Value> {
+    Ok(Value::Map(entries(draft, args)?.into_iter().map(pair).collect()))
+}
+
+/// `HKEYS key`.
+fn hkeys(draft: &mut Draft, args: Args) -> Result<Value> {
+    Ok(Value::strings(entries(draft, args)?.into_iter().map(|(field, _)| field)))
+}
+
+/// `HVALS key`.
+fn hvals(draft: &mut Draft, args: Args) -> Result<Value> {
+    Ok(Value::strings(entries(draft, args)?.into_iter().map(|(_, value)| value)))
+}
+
+/// `HRANDFIELD key [count [WITHVALUES]]`.
+fn hrandfield(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let key = args.key();
+    let options = sample_options(args, "withvalues")?;
+    let mut hash = draft.hash(&key)?;
+    let count = options.map_or(1, |(count, _)| count);
+    let mut picked = sample(hash.len(), count, |ranks| hash.range(ranks), |(field, value)| field.len() + value.len())?;
+    Ok(match options {
+        None => Value::bytes_or_nil(picked.pop().map(|(field, _)| field)),
+        Some((_, false)) => Value::strings(picked.into_iter().map(|(field, _)| field)),
+        Some((_, true)) => Value::Pairs(picked.into_iter().map(pair).collect()),
+    })
+}
+
+/// `HSCAN key cursor [MATCH pattern] [COUNT count]`.
+fn hscan(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let (key, cursor) = (args.key(), cursor(&mut args)?);
+    let mut hash = draft.hash(&key)?;
+    if hash.len() == 0 {
+        return Ok(page(0, []));
+    }
+    let ScanOptions { pattern, count, .. } = ScanOptions::parse(args)?;
+    let ((entries, next), matcher) = (hash.scan(cursor, count)?, pattern.matcher());
+    Ok(page(next, entries.into_iter().filter(|(field, _)| matcher.matches(field)).flat_map(<[_; 2]>::from)))
+}
+
+fn entries(draft: &mut Draft, mut args: Args) -> Result<Vec<Entry>> {
+    let mut hash = draft.hash(&args.key())?;
+    Ok(hash.range(0..hash.len())?)
+}
+
+fn pair((field, value): Entry) -> (Value, Value) {
+    (Value::Bytes(field), Value::Bytes(value))
+}

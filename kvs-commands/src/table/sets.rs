@@ -1,0 +1,189 @@
+//! Implements the commands of sets, which hold distinct members.
+
+use std::collections::BTreeSet;
+
+use super::collections::{ELEMENT_BYTES, NOT_POSITIVE, ScanOptions, cardinality_limit, cursor, page, sample};
+use crate::args::{ALL_KEYS, Args, Key, NO_KEY, ONE_KEY, TWO_KEYS};
+use crate::draft::Draft;
+use crate::limits::MAX_REPLY_BYTES;
+use crate::row::{READ, REMOVE, Row, WRITE, row};
+use crate::value::{Failure, Result, Value};
+
+#[rustfmt::skip]
+pub(super) const ROWS: &[Row] = &[
+    row("sadd", -3, WRITE, ONE_KEY, sadd, "Adds members; returns how many are new."),
+    row("srem", -3, REMOVE, ONE_KEY, srem, "Removes members; returns how many existed."),
+    row("smove", 4, REMOVE, TWO_KEYS, smove, "Moves a member to another set."),
+    row("spop", -2, REMOVE, ONE_KEY, spop, "Removes random members, and returns them."),
+    row("scard", 2, READ, ONE_KEY, scard, "Returns the number of members."),
+    row("sismember", 3, READ, ONE_KEY, sismember, "Returns whether a set has a member."),
+    row("smismember", -3, READ, ONE_KEY, smismember, "Returns which members a set has."),
+    row("smembers", 2, READ, ONE_KEY, smembers, "Returns all members."),
+    row("srandmember", -2, READ, ONE_KEY, srandmember, "Returns random members."),
+    row("sscan", -3, READ, ONE_KEY, sscan, "Returns a page of the members."),
+    row("sinter", -2, READ, ALL_KEYS, |draft, args| reply(draft, args, intersection), "Intersects sets."),
+    row("sunion", -2, READ, ALL_KEYS, |draft, args| reply(draft, args, union), "Unites sets."),
+    row("sdiff", -2, READ, ALL_KEYS, |draft, args| reply(draft, args, difference), "Subtracts sets from the first."),
+    row("sinterstore", -3, WRITE, ALL_KEYS, |draft, args| store(draft, args, intersection), "Stores an intersection."),
+    row("sunionstore", -3, WRITE, ALL_KEYS, |draft, args| store(draft, args, union), "Stores a union."),
+    row("sdiffstore", -3, WRITE, ALL_KEYS, |draft, args| store(draft, args, difference), "Stores a difference."),
+    row("sintercard", -3, READ, NO_KEY.and_computed(), sintercard, "Counts the members of an intersection."),
+];
+
+/// Computes a set from the sets in at least one key.
+type Combine = fn(&mut Draft, &[Key]) -> Result<Vec<Vec<u8>>>;
+
+/// `SADD key member [member ...]`.
+fn sadd(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let mut set = draft.set(&args.key())?;
+    args.map(|member| Ok(i64::from(set.insert(member)?))).sum::<Result<_>>().map(Value::Integer)
+}
+
+/// `SREM key member [member ...]`.
+fn srem(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let mut set = draft.set(&args.key())?;
+    args.map(|member| Ok(i64::from(set.remove(member)?))).sum::<Result<_>>().map(Value::Integer)
+}
+
+/// `SMOVE source destination member`.
+fn smove(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let (from, to, member) = (args.key(), args.key(), args.word());
+    if !draft.exists(&from)? {
+        return Ok(Value::flag(false));
+    }
+    let is_member = draft.set(&from)?.contains(member)?;
+    let mut destination = draft.set(&to)?;
+    if is_member && from != to {
+        destination.insert(member)?;
+        draft.set(&from)?.remove(member)?;
+    }
+    Ok(Value::flag(is_member))
+}
+
+/// `SPOP key [count]`.
+fn spop(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let key = args.key();
+    let count = match args.rest() {
+        [] => None,
+        [_] => Some(args.at_least(0, NOT_POSITIVE)?.cast_signed()),
+        _ => return Err(Failure::syntax()),
+    };
+    let mut set = draft.set(&key)?;
+    let mut members = sample(set.len(), count.unwrap_or(1), |ranks| set.range(ranks), Vec::len)?;
+    members.iter().try_for_each(|member| set.remove(member).map(drop))?;
+    Ok(if count.is_some() { Value::members(members) } else { Value::bytes_or_nil(members.pop()) })
+}
+
+/// `SCARD key`.
+fn scard(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    Ok(Value::count(draft.set(&args.key())?.len()))
+}
+
+/// `SISMEMBER key member`.
+fn sismember(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    Ok(Value::flag(draft.set(&args.key())?.contains(args.word())?))
+}
+
+/// `SMISMEMBER key member [member ...]`.
+fn smismember(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let mut set = draft.set(&args.key())?;
+    Value::bounded(args.map(|member| Ok(Value::flag(set.contains(member)?))))
+}
+
+/// `SMEMBERS key`.
+fn smembers(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    members(draft, &args.key()).map(Value::members)
+}
+
+/// `SRANDMEMBER key [count]`.
+fn srandmember(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let key = args.key();
+    let count = match args.rest() {
+        [] => None,
+        [_] => Some(args.integer()?),
+        _ => return Err(Failure::syntax()),
+    };
+    let mut set = draft.set(&key)?;
+    let mut members = sample(set.len(), count.unwrap_or(1), |ranks| set.range(ranks), Vec::len)?;
+    Ok(if count.is_some() { Value::strings(members) } else { Value::bytes_or_nil(members.pop()) })
+}
+
+/// `SSCAN key cursor [MATCH pattern] [COUNT count]`.
+fn sscan(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let (key, cursor) = (args.key(), cursor(&mut args)?);
+    let mut set = draft.set(&key)?;
+    if set.len() == 0 {
+        return Ok(page(0, []));
+    }
+    let ScanOptions { pattern, count, .. } = ScanOptions::parse(args)?;
+    let ((members, next), matcher) = (set.scan(cursor, count)?, pattern.matcher());
+    Ok(page(next, members.into_iter().filter(|member| matcher.matches(member))))
+}
+
+/// `SINTER key [key ...]`, `SUNION` and `SDIFF`.
+fn reply(draft: &mut Draft, args: Args, combine: Combine) -> Result<Value> {
+    combine(draft, &args.keys().collect::<Vec<_>>()).map(Value::members)
+}
+
+/// `SINTERSTORE destination key [key ...]`, `SUNIONSTORE` and `SDIFFSTORE`.
+fn store(draft: &mut Draft, mut args: Args, combine: Combine) -> Result<Value> {
+    let destination = args.key();
+    let members = combine(draft, &args.keys().collect::<Vec<_>>())?;
+    draft.remove(&destination)?;
+    let mut set = draft.set(&destination)?;
+    members.iter().try_for_each(|member| set.insert(member).map(drop))?;
+    Ok(Value::count(members.len()))
+}
+
+/// `SINTERCARD numkeys key [key ...] [LIMIT limit]`.
+fn sintercard(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let count = args.at_least(1, "numkeys should be greater than 0")?;
+    if count > args.rest().len() as u64 {
+        return Err(Failure::invalid("Number of keys can't be greater than number of args"));
+    }
+    let (keys, limit) = (args.computed_keys(count.cast_signed())?, cardinality_limit(args)?);
+    Ok(Value::count(intersection(draft, &keys)?.len().min(limit)))
+}
+
+/// Reads only the smallest set, and looks its members up in the others.
+fn intersection(draft: &mut Draft, keys: &[Key]) -> Result<Vec<Vec<u8>>> {
+    let mut sized = keys.iter().map(|key| Ok((draft.set(key)?.len(), key))).collect::<Result<Vec<_>>>()?;
+    sized.sort_by_key(|(len, _)| *len);
+    let smallest = members(draft, sized[0].1)?;
+    sized[1..].iter().try_fold(smallest, |members, (_, key)| filtered(draft, members, key, true))
+}
+
+fn difference(draft: &mut Draft, keys: &[Key]) -> Result<Vec<Vec<u8>>> {
+    let first = members(draft, &keys[0])?;
+    keys[1..].iter().try_fold(first, |members, key| filtered(draft, members, key, false))
+}
+
+fn union(draft: &mut Draft, keys: &[Key]) -> Result<Vec<Vec<u8>>> {
+    let (mut all, mut bytes) = (BTreeSet::new(), 0);
+    for key in keys {
+        for member in members(draft, key)? {
+            let member_bytes = ELEMENT_BYTES + member.len();
+            bytes += if all.insert(member) { member_bytes } else { 0 };
+        }
+        if bytes > MAX_REPLY_BYTES {
+            return Err(Failure::reply_too_large());
+        }
+    }
+    Ok(all.into_iter().collect())
+}
+
+/// The members that the set in `key` has, or those that it lacks.
+fn filtered(draft: &mut Draft, members: Vec<Vec<u8>>, key: &Key, keeps_contained: bool) -> Result<Vec<Vec<u8>>> {
+    let (mut set, mut kept) = (draft.set(key)?, Vec::new());
+    for member in members {
+        if set.contains(&member)? == keeps_contained {
+            kept.push(member);
+        }
+    }
+    Ok(kept)
+}
+
+pub(super) fn members(draft: &mut Draft, key: &Key) -> Result<Vec<Vec<u8>>> {
+    let mut set = draft.set(key)?;
+    Ok(set.range(0..set.len())?)
+}

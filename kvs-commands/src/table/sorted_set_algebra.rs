@@ -1,0 +1,176 @@
+//! Implements the union, intersection and difference of sorted sets. A plain set counts as one whose scores are all 1.
+
+use std::collections::BTreeMap;
+
+use kvs_engine::Kind;
+
+use super::collections::{ELEMENT_BYTES, cardinality_limit};
+use super::sets;
+use super::sorted_sets::{Scored, listed, store};
+use crate::args::{Args, Key, Keys, NO_KEY, ONE_KEY, float};
+use crate::draft::Draft;
+use crate::limits::MAX_REPLY_BYTES;
+use crate::row::{READ, Row, WRITE, row};
+use crate::value::{Failure, Result, Value};
+use Operator::{Difference, Intersection, Union};
+
+const SOURCES: Keys = NO_KEY.and_computed();
+const DESTINATION: Keys = ONE_KEY.and_computed();
+
+#[rustfmt::skip]
+pub(super) const ROWS: &[Row] = &[
+    row("zunion", -3, READ, SOURCES, |draft, args| reply(draft, args, Union), "Unites sorted sets."),
+    row("zinter", -3, READ, SOURCES, |draft, args| reply(draft, args, Intersection), "Intersects sorted sets."),
+    row("zdiff", -3, READ, SOURCES, |draft, args| reply(draft, args, Difference), "Subtracts sets from the first."),
+    row("zunionstore", -4, WRITE, DESTINATION, |draft, args| keep(draft, args, Union), "Stores a union."),
+    row("zinterstore", -4, WRITE, DESTINATION, |draft, args| keep(draft, args, Intersection), "Stores an intersection."),
+    row("zdiffstore", -4, WRITE, DESTINATION, |draft, args| keep(draft, args, Difference), "Stores a difference."),
+    row("zintercard", -3, READ, SOURCES, zintercard, "Counts the members of an intersection."),
+];
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Operator {
+    Union,
+    Intersection,
+    Difference,
+}
+
+/// One of the sets that are combined.
+struct Source<'a> {
+    key: Key<'a>,
+    is_plain: bool,
+    len: u64,
+    /// The factor for its scores.
+    weight: f64,
+}
+
+/// Combines the scores that a member has in two sets.
+type Aggregate = fn(f64, f64) -> f64;
+
+/// `ZUNION numkeys key [key ...] [WEIGHTS weight ...] [AGGREGATE SUM | MIN | MAX] [WITHSCORES]`, `ZINTER` and `ZDIFF`.
+fn reply(draft: &mut Draft, args: Args, operator: Operator) -> Result<Value> {
+    run(draft, args, operator).map(|(members, with_scores)| listed(members, with_scores))
+}
+
+/// `ZUNIONSTORE destination numkeys key [key ...] ...`, `ZINTERSTORE` and `ZDIFFSTORE`.
+fn keep(draft: &mut Draft, mut args: Args, operator: Operator) -> Result<Value> {
+    let destination = args.key();
+    let (members, _) = run(draft, args, operator)?;
+    store(draft, &destination, &members)
+}
+
+/// `ZINTERCARD numkeys key [key ...] [LIMIT limit]`.
+fn zintercard(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let (sources, limit) = (sources(draft, &mut args)?, cardinality_limit(args)?);
+    Ok(Value::count(combine(draft, sources, Intersection, sum)?.len().min(limit)))
+}
+
+/// Returns the members of the result in their order, and whether the client wants their scores.
+fn run(draft: &mut Draft, mut args: Args, operator: Operator) -> Result<(Vec<Scored>, bool)> {
+    let (mut sources, mut aggregate, mut with_scores) = (sources(draft, &mut args)?, sum as Aggregate, false);
+    while let Some(option) = args.option() {
+        match &option[..] {
+            "weights" if operator != Difference && args.rest().len() >= sources.len() => {
+                for source in &mut sources {
+                    source.weight = float(args.word()).map_err(|_| Failure::invalid("weight value is not a float"))?;
+                }
+            }
+            "aggregate" if operator != Difference => {
+                aggregate = match args.option().as_deref() {
+                    Some("sum") => sum,
+                    Some("min") => f64::min,
+                    Some("max") => f64::max,
+                    _ => return Err(Failure::syntax()),
+                }
+            }
+            "withscores" if !args.command.ends_with("store") => with_scores = true,
+            _ => return Err(Failure::syntax()),
+        }
+    }
+    let mut members = combine(draft, sources, operator, aggregate)?;
+    // Adding zero turns -0 into 0, which `total_cmp` would tell apart.
+    members.sort_by(|one, other| (one.1 + 0.0).total_cmp(&(other.1 + 0.0)).then_with(|| one.0.cmp(&other.0)));
+    Ok((members, with_scores))
+}
+
+/// Reads `numkeys key [key ...]`.
+fn sources<'a>(draft: &mut Draft, args: &mut Args<'a>) -> Result<Vec<Source<'a>>> {
+    let count @ 1.. = args.integer()? else {
+        return Err(Failure::invalid(format_args!("at least 1 input key is needed for '{}' command", args.command)));
+    };
+    let source = |key: Key<'a>| {
+        let is_plain = draft.kind(&key)? == Some(Kind::Set);
+        let len = if is_plain { draft.set(&key)?.len() } else { draft.sorted_set(&key)?.len() };
+        Ok(Source { key, is_plain, len, weight: 1.0 })
+    };
+    args.computed_keys(count)?.into_iter().map(source).collect()
+}
+
+fn combine(
+    draft: &mut Draft,
+    mut sources: Vec<Source>,
+    operator: Operator,
+    aggregate: Aggregate,
+) -> Result<Vec<Scored>> {
+    if operator != Difference {
+        // An intersection reads only the smallest set. Redis adds the scores in this order too, so they round alike.
+        sources.sort_by_key(|source| source.len);
+    }
+    if operator == Union {
+        return union(draft, &sources, aggregate);
+    }
+    sources[1..].iter().try_fold(sources[0].members(draft)?, |members, source| {
+        let mut kept = Vec::new();
+        for (member, score) in members {
+            match (operator, source.score(draft, &member)?) {
+                (Intersection, Some(other)) => kept.push((member, aggregate(score, other))),
+                (Difference, None) => kept.push((member, score)),
+                _ => {}
+            }
+        }
+        Ok(kept)
+    })
+}
+
+fn union(draft: &mut Draft, sources: &[Source], aggregate: Aggregate) -> Result<Vec<Scored>> {
+    let (mut all, mut bytes) = (BTreeMap::new(), 0);
+    for source in sources {
+        for (member, score) in source.members(draft)? {
+            bytes += if all.contains_key(&member) { 0 } else { ELEMENT_BYTES + member.len() };
+            all.entry(member).and_modify(|old| *old = aggregate(*old, score)).or_insert(score);
+        }
+        if bytes > MAX_REPLY_BYTES {
+            return Err(Failure::reply_too_large());
+        }
+    }
+    Ok(all.into_iter().collect())
+}
+
+impl Source<'_> {
+    /// All members, with weighted scores.
+    fn members(&self, draft: &mut Draft) -> Result<Vec<Scored>> {
+        let members = match self.is_plain {
+            true => sets::members(draft, &self.key)?.into_iter().map(|member| (member, 1.0)).collect(),
+            false => draft.sorted_set(&self.key)?.range(0..self.len)?,
+        };
+        Ok(members.into_iter().map(|(member, score): Scored| (member, zero_if_nan(score * self.weight))).collect())
+    }
+
+    /// The weighted score of a member.
+    fn score(&self, draft: &mut Draft, member: &[u8]) -> Result<Option<f64>> {
+        let score = match self.is_plain {
+            true => draft.set(&self.key)?.contains(member)?.then_some(1.0),
+            false => draft.sorted_set(&self.key)?.score(member)?,
+        };
+        Ok(score.map(|score| score * self.weight))
+    }
+}
+
+fn sum(one: f64, other: f64) -> f64 {
+    zero_if_nan(one + other)
+}
+
+/// As in Redis, infinity minus infinity is 0, and so is infinity times 0.
+fn zero_if_nan(number: f64) -> f64 {
+    if number.is_nan() { 0.0 } else { number }
+}

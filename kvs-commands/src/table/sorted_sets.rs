@@ -1,0 +1,225 @@
+//! Implements the commands of sorted sets that concern single members, and those that take members from an end.
+
+use super::collections::{
+    NOT_POSITIVE, ScanOptions, blocked, cursor, end_ranks, multi_pop, page, reversed_if, sample, sample_options,
+    timeout,
+};
+use crate::args::{Args, Key, Keys, NO_KEY, ONE_KEY, float, lower};
+use crate::draft::Draft;
+use crate::encoding::format_double;
+use crate::row::{READ, REMOVE, Row, WRITE, row};
+use crate::value::{Failure, Result, Value};
+
+const ALL_BUT_LAST: Keys = Keys::at(1, -2, 1);
+const MIN: bool = false;
+const MAX: bool = true;
+
+#[rustfmt::skip]
+pub(super) const ROWS: &[Row] = &[
+    row("zadd", -4, WRITE, ONE_KEY, zadd, "Adds members, or changes their scores."),
+    row("zincrby", 4, WRITE, ONE_KEY, zadd, "Adds to the score of a member."),
+    row("zrem", -3, REMOVE, ONE_KEY, zrem, "Removes members; returns how many existed."),
+    row("zcard", 2, READ, ONE_KEY, zcard, "Returns the number of members."),
+    row("zscore", 3, READ, ONE_KEY, zscore, "Returns the score of a member."),
+    row("zmscore", -3, READ, ONE_KEY, zmscore, "Returns the scores of members."),
+    row("zrank", 3, READ, ONE_KEY, |draft, args| zrank(draft, args, MIN), "Returns the rank of a member."),
+    row("zrevrank", 3, READ, ONE_KEY, |draft, args| zrank(draft, args, MAX), "Returns the rank from the highest score."),
+    row("zrandmember", -2, READ, ONE_KEY, zrandmember, "Returns random members."),
+    row("zscan", -3, READ, ONE_KEY, zscan, "Returns a page of the members with their scores."),
+    row("zpopmin", -2, REMOVE, ONE_KEY, |draft, args| zpop(draft, args, MIN), "Takes the lowest members."),
+    row("zpopmax", -2, REMOVE, ONE_KEY, |draft, args| zpop(draft, args, MAX), "Takes the highest members."),
+    row("bzpopmin", -3, REMOVE, ALL_BUT_LAST, |draft, args| bzpop(draft, args, MIN), "ZPOPMIN that waits.").blocks(),
+    row("bzpopmax", -3, REMOVE, ALL_BUT_LAST, |draft, args| bzpop(draft, args, MAX), "ZPOPMAX that waits.").blocks(),
+    row("zmpop", -4, REMOVE, NO_KEY.and_computed(), zmpop, "Takes members from the first set that has some."),
+    row("bzmpop", -5, REMOVE, NO_KEY.and_computed(), zmpop, "ZMPOP that waits.").blocks(),
+];
+
+/// A member and its score.
+pub(super) type Scored = (Vec<u8>, f64);
+
+/// The options of ZADD.
+#[derive(Default)]
+struct Options {
+    only_new: bool,
+    only_existing: bool,
+    only_higher: bool,
+    only_lower: bool,
+    counts_changes: bool,
+    adds: bool,
+}
+
+/// `ZADD key [NX | XX] [GT | LT] [CH] [INCR] score member [score member ...]`, and `ZINCRBY key number member`.
+fn zadd(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let key = args.key();
+    let options = Options::parse(&mut args)?;
+    let pairs = args.rest().chunks(2).map(|pair| Ok((float(pair[0])?, pair[1]))).collect::<Result<Vec<_>>>()?;
+    let (mut set, mut counted, mut last) = (draft.sorted_set(&key)?, 0, None);
+    for (number, member) in pairs {
+        let old = set.score(member)?;
+        last = options.new_score(old, number)?;
+        if let Some(score) = last.filter(|score| Some(*score) != old) {
+            set.insert(member, score)?;
+            counted += i64::from(old.is_none() || options.counts_changes);
+        }
+    }
+    Ok(if options.adds { last.map_or(Value::Nil, Value::Double) } else { Value::Integer(counted) })
+}
+
+impl Options {
+    /// Reads the options, and checks that pairs of a score and a member follow.
+    fn parse(args: &mut Args) -> Result<Self> {
+        let mut options = Self { adds: args.command == "zincrby", ..Self::default() };
+        while let Some(word) = args.rest().first() {
+            *match &lower(word)[..] {
+                "nx" => &mut options.only_new,
+                "xx" => &mut options.only_existing,
+                "gt" => &mut options.only_higher,
+                "lt" => &mut options.only_lower,
+                "ch" => &mut options.counts_changes,
+                "incr" => &mut options.adds,
+                _ => break,
+            } = true;
+            args.next();
+        }
+        let words = args.rest().len();
+        let message = match options {
+            _ if words == 0 || words % 2 == 1 => "syntax error",
+            Self { only_new: true, only_existing: true, .. } => "XX and NX options at the same time are not compatible",
+            _ if [options.only_new, options.only_higher, options.only_lower].iter().filter(|it| **it).count() > 1 => {
+                "GT, LT, and/or NX options at the same time are not compatible"
+            }
+            Self { adds: true, .. } if words > 2 => "INCR option supports a single increment-element pair",
+            _ => return Ok(options),
+        };
+        Err(Failure::invalid(message))
+    }
+
+    /// The score that a member gets; `None` if a condition does not hold.
+    fn new_score(&self, old: Option<f64>, number: f64) -> Result<Option<f64>> {
+        let Some(old) = old else { return Ok((!self.only_existing).then_some(number)) };
+        let score = if self.adds { old + number } else { number };
+        if score.is_nan() && !self.only_new {
+            return Err(Failure::invalid("resulting score is not a number (NaN)"));
+        }
+        let is_refused = self.only_new || self.only_higher && score <= old || self.only_lower && score >= old;
+        Ok((!is_refused).then_some(score))
+    }
+}
+
+/// `ZREM key member [member ...]`.
+fn zrem(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let mut set = draft.sorted_set(&args.key())?;
+    args.map(|member| Ok(i64::from(set.remove(member)?))).sum::<Result<_>>().map(Value::Integer)
+}
+
+/// `ZCARD key`.
+fn zcard(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    Ok(Value::count(draft.sorted_set(&args.key())?.len()))
+}
+
+/// `ZSCORE key member`.
+fn zscore(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    Ok(draft.sorted_set(&args.key())?.score(args.word())?.map_or(Value::Nil, Value::Double))
+}
+
+/// `ZMSCORE key member [member ...]`.
+fn zmscore(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let mut set = draft.sorted_set(&args.key())?;
+    Value::bounded(args.map(|member| Ok(set.score(member)?.map_or(Value::Nil, Value::Double))))
+}
+
+/// `ZRANK key member` and `ZREVRANK`.
+fn zrank(draft: &mut Draft, mut args: Args, is_from_max: bool) -> Result<Value> {
+    let mut set = draft.sorted_set(&args.key())?;
+    let rank = set.rank(args.word())?.map(|rank| if is_from_max { set.len() - 1 - rank } else { rank });
+    Ok(rank.map_or(Value::Nil, Value::count))
+}
+
+/// `ZRANDMEMBER key [count [WITHSCORES]]`.
+fn zrandmember(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let key = args.key();
+    let options = sample_options(args, "withscores")?;
+    let mut set = draft.sorted_set(&key)?;
+    let count = options.map_or(1, |(count, _)| count);
+    let mut picked = sample(set.len(), count, |ranks| set.range(ranks), |(member, _)| member.len())?;
+    Ok(match options {
+        None => Value::bytes_or_nil(picked.pop().map(|(member, _)| member)),
+        Some((_, with_scores)) => listed(picked, with_scores),
+    })
+}
+
+/// `ZSCAN key cursor [MATCH pattern] [COUNT count]`.
+fn zscan(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let (key, cursor) = (args.key(), cursor(&mut args)?);
+    let mut set = draft.sorted_set(&key)?;
+    if set.len() == 0 {
+        return Ok(page(0, []));
+    }
+    let ScanOptions { pattern, count, .. } = ScanOptions::parse(args)?;
+    let ((members, next), matcher) = (set.scan(cursor, count)?, pattern.matcher());
+    let members = members.into_iter().filter(|(member, _)| matcher.matches(member));
+    Ok(page(next, members.flat_map(|(member, score)| [member, format_double(score).into_bytes()])))
+}
+
+/// `ZPOPMIN key [count]` and `ZPOPMAX`.
+fn zpop(draft: &mut Draft, mut args: Args, is_max: bool) -> Result<Value> {
+    let key = args.key();
+    match args.rest() {
+        [] => Ok(Value::Array(pop(draft, &key, is_max, 1)?.into_iter().map(pair).flat_map(<[_; 2]>::from).collect())),
+        [_] => Ok(listed(pop(draft, &key, is_max, args.at_least(0, NOT_POSITIVE)?)?, true)),
+        _ => Err(Failure::syntax()),
+    }
+}
+
+/// `BZPOPMIN key [key ...] timeout` and `BZPOPMAX`.
+fn bzpop(draft: &mut Draft, mut args: Args, is_max: bool) -> Result<Value> {
+    let keys: Vec<Key> = (1..args.rest().len()).map(|_| args.key()).collect();
+    let timeout = timeout(args.word())?;
+    for key in &keys {
+        if let Some((member, score)) = pop(draft, key, is_max, 1)?.pop().map(pair) {
+            return Ok(Value::Array(vec![Value::bytes(key.name()), member, score]));
+        }
+    }
+    Ok(blocked(&keys, timeout, Value::NilArray).into())
+}
+
+/// `ZMPOP numkeys key [key ...] MIN | MAX [COUNT count]`, and `BZMPOP timeout ...`.
+fn zmpop(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let time = (args.command == "bzmpop").then(|| args.word());
+    let (keys, is_max, count) = multi_pop(&mut args, ["min", "max"])?;
+    let timeout = time.map(timeout).transpose()?;
+    for key in &keys {
+        let members = pop(draft, key, is_max, count)?;
+        if !members.is_empty() {
+            return Ok(Value::Array(vec![Value::bytes(key.name()), Value::nested(members.into_iter().map(pair))]));
+        }
+    }
+    Ok(timeout.map_or(Value::NilArray, |timeout| blocked(&keys, timeout, Value::NilArray).into()))
+}
+
+/// Removes up to `count` members at one end, and returns them beginning at that end.
+fn pop(draft: &mut Draft, key: &Key, is_max: bool, count: u64) -> Result<Vec<Scored>> {
+    let mut set = draft.sorted_set(key)?;
+    let ranks = end_ranks(count, set.len(), is_max);
+    let members = set.range(ranks.clone())?;
+    set.remove_range(ranks)?;
+    Ok(reversed_if(is_max, members))
+}
+
+/// Replaces a key of any type by a sorted set; returns the number of members.
+pub(super) fn store(draft: &mut Draft, key: &Key, members: &[Scored]) -> Result<Value> {
+    draft.remove(key)?;
+    let mut set = draft.sorted_set(key)?;
+    members.iter().try_for_each(|(member, score)| set.insert(member, *score))?;
+    Ok(Value::count(members.len()))
+}
+
+/// The reply for a list of members.
+pub(super) fn listed(members: Vec<Scored>, with_scores: bool) -> Value {
+    let members = members.into_iter();
+    if with_scores { Value::Pairs(members.map(pair).collect()) } else { Value::strings(members.map(|it| it.0)) }
+}
+
+fn pair((member, score): Scored) -> (Value, Value) {
+    (Value::Bytes(member), Value::Double(score))
+}
