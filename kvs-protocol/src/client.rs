@@ -13,6 +13,7 @@ use crate::frame::{FrameBuffer, FrameTooLarge};
 use crate::limits::HIGHEST_MAX_FRAME_BYTES;
 use crate::request::{Change, Request, Token, Verb};
 use crate::response::{Answer, Response, WireError};
+use crate::watch::{Watch, WatchLine};
 
 /// Size of a pipeline's write buffer, in bytes. One system call then sends many small requests.
 const WRITE_BUFFER_BYTES: usize = 64 * 1024;
@@ -87,6 +88,15 @@ impl<W: AsyncWrite + Unpin> RequestSender<W> {
         Ok(())
     }
 
+    /// Sends a watch at once. The connection takes no further requests.
+    ///
+    /// # Errors
+    /// Returns the I/O error of the connection.
+    pub async fn send_watch(&mut self, watch: &Watch) -> io::Result<()> {
+        watch.encode(self.buffer.get_mut());
+        self.flush().await
+    }
+
     /// Sends the buffered requests.
     ///
     /// # Errors
@@ -144,9 +154,21 @@ impl<R: AsyncRead + Unpin> ResponseReceiver<R> {
     /// # Errors
     /// Can return any [`ClientError`] except `Refused` and `Broken`.
     pub async fn receive(&mut self) -> Result<Response, ClientError> {
+        self.receive_with(Response::decode).await
+    }
+
+    /// Waits for the next response to a watch. Can be cancelled without losing bytes.
+    ///
+    /// # Errors
+    /// Can return any [`ClientError`] except `Broken`. Each error ends the watch.
+    pub async fn receive_watch_line(&mut self) -> Result<WatchLine, ClientError> {
+        Ok(self.receive_with(WatchLine::decode).await??)
+    }
+
+    async fn receive_with<T>(&mut self, decode: fn(&[u8]) -> serde_json::Result<T>) -> Result<T, ClientError> {
         loop {
             if let Some(line) = self.frames.next_line()? {
-                return Response::decode(line).map_err(|error| ClientError::NotAResponse(error.to_string()));
+                return decode(line).map_err(|error| ClientError::NotAResponse(error.to_string()));
             }
             if self.frames.fill_from(&mut self.reader).await? == 0 {
                 return Err(ClientError::ConnectionClosed);

@@ -4,6 +4,7 @@
 //! * [`names`]: the names of options in flags, YAML files, the custom resource and log lines.
 //! * [`config`]: the server's configuration file, which the operator writes and the server reads.
 //! * [`Request`] and [`Response`]: one line of JSON each. [`ErrorCode`] lists the machine-readable error codes.
+//! * [`watch`]: the request that streams changes, and its responses.
 //! * [`BatchInput`]: a batch of changes that a command reads from standard input.
 //! * [`resp`]: the same requests and responses in the protocol of Redis.
 //! * [`certificate`]: the validity of a certificate.
@@ -39,6 +40,7 @@ mod response;
 pub mod termination;
 mod text;
 pub mod version;
+pub mod watch;
 
 pub use client::{Client, ClientError, RequestSender, ResponseReceiver};
 #[cfg(feature = "tls")]

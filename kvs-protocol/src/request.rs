@@ -19,6 +19,7 @@ mod token;
 mod update;
 mod verb;
 mod visitors;
+pub(crate) mod watch;
 
 use crate::error_code::ErrorCode;
 use crate::id::RequestId;

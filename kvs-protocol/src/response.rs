@@ -2,7 +2,7 @@
 //! `{"error":{"code":..,"message":..}}`.
 //!
 //! Invariants:
-//! * Responses come in the order of the requests. Only `backup` has more than one response.
+//! * Responses come in the order of the requests. Only `backup` and `watch` have more than one response.
 //! * A response has exactly one of `ok`, `ok64` and `error`.
 //! * A response repeats the request's `id` unchanged.
 //! * Clients ignore unknown fields, so that newer servers can add fields.
@@ -10,6 +10,7 @@
 mod backup;
 mod info;
 mod page;
+pub(crate) mod watch;
 
 use std::fmt;
 

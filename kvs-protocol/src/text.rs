@@ -21,6 +21,11 @@ impl<'de> Deserialize<'de> for Base64 {
     }
 }
 
+/// The bytes of a field that arrives as text or as base64.
+pub(crate) fn either(text: Option<String>, base64: Option<Base64>) -> Option<Vec<u8>> {
+    text.map(String::into_bytes).or_else(|| base64.map(|Base64(bytes)| bytes))
+}
+
 /// A serde visitor that accepts only a string, without copying it. The first field describes the expected input. The
 /// second field is a function that converts the string or returns an error message.
 pub(crate) struct StrVisitor<F>(pub(crate) &'static str, pub(crate) F);

@@ -3,4 +3,5 @@
 
 mod client;
 mod databases;
+mod watch;
 mod wire;

@@ -85,11 +85,11 @@ impl Change {
 
 /// Lists all verbs, for use in error messages.
 fn verbs() -> String {
-    VerbName::ALL.iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ")
+    VerbName::ALL.iter().map(|name| format!("`{name}`, ")).collect::<String>() + "`watch`"
 }
 
 /// The response to a line that could not be decoded.
-fn error_response(error: &serde_json::Error, line: &[u8]) -> Response {
+pub(super) fn error_response(error: &serde_json::Error, line: &[u8]) -> Response {
     if let Some(cause) = json_syntax_error(line) {
         let message = format!("the line is not a JSON object: {cause}");
         return Response { body: Err(WireError { code: ErrorCode::Malformed, message }), id: None };

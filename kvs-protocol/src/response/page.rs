@@ -88,10 +88,7 @@ impl TryFrom<Fields> for Entry {
     type Error = &'static str;
 
     fn try_from(fields: Fields) -> Result<Self, &'static str> {
-        let bytes = |text: Option<String>, base64: Option<Base64>| {
-            text.map(String::into_bytes).or_else(|| base64.map(|Base64(bytes)| bytes))
-        };
-        let key = bytes(fields.key, fields.key64).ok_or("an entry has `key` or `key64`")?;
-        Ok(Self { key, value: bytes(fields.value, fields.value64), expires_at_ms: fields.expires_at_ms })
+        let key = text::either(fields.key, fields.key64).ok_or("an entry has `key` or `key64`")?;
+        Ok(Self { key, value: text::either(fields.value, fields.value64), expires_at_ms: fields.expires_at_ms })
     }
 }
