@@ -32,7 +32,7 @@ fn info(host: &dyn Host, args: Args) -> Result<Value> {
 }
 
 fn keyspace(databases: &[DatabaseStats]) -> Section {
-    let field = |&DatabaseStats { database, keys, expiring_keys, mean_ttl_ms }: &DatabaseStats| {
+    let field = |&DatabaseStats { database, keys, expiring_keys, mean_ttl_ms, .. }: &DatabaseStats| {
         (format!("db{database}"), format!("keys={keys},expires={expiring_keys},avg_ttl={mean_ttl_ms}"))
     };
     ("keyspace", databases.iter().filter(|database| database.keys > 0).map(field).collect())
