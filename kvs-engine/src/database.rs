@@ -4,6 +4,9 @@
 
 use std::borrow::Cow;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+
 use crate::kind::Kind;
 
 /// The number of databases.
@@ -76,6 +79,13 @@ pub fn split(stored: &[u8]) -> (u8, &[u8]) {
         Some([b'1', digit @ b'0'..=b'5', b'/', key @ ..]) => (10 + (digit - b'0'), key),
         _ => (0, stored),
     }
+}
+
+/// A stored key as text for a report: in base64 after `key64:` unless it is UTF-8, and after `db3:` in database 3.
+pub(crate) fn name_of(stored: &[u8]) -> String {
+    let (database, key) = split(stored);
+    let key = std::str::from_utf8(key).map_or_else(|_| format!("key64:{}", BASE64.encode(key)), str::to_owned);
+    if database == 0 { key } else { format!("db{database}:{key}") }
 }
 
 #[cfg(test)]

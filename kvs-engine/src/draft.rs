@@ -82,6 +82,24 @@ impl<F: FnMut(&[u8], bool) -> Result<Option<Held>>> Source for F {
     }
 }
 
+/// A source whose owner knows whether it may have collections.
+pub struct KnownSource<F> {
+    /// Reads a key, as [`Source::read`] does.
+    pub read: F,
+    /// See [`Source::may_have_collections`].
+    pub may_have_collections: bool,
+}
+
+impl<F: FnMut(&[u8], bool) -> Result<Option<Held>>> Source for KnownSource<F> {
+    fn read(&mut self, key: &[u8], wants_value: bool) -> Result<Option<Held>> {
+        (self.read)(key, wants_value)
+    }
+
+    fn may_have_collections(&self) -> bool {
+        self.may_have_collections
+    }
+}
+
 /// What an engine must store for a draft.
 #[derive(Debug, Default)]
 #[non_exhaustive]
@@ -214,7 +232,9 @@ impl<'a> Draft<'a> {
     /// # Errors
     /// [`Error::TooLarge`], and as [`check_size`](Self::check_size).
     pub fn put_head(&mut self, key: Vec<u8>, head: Option<Held>) -> Result<()> {
-        self.limits.check_key(&key)?;
+        if !is_internal(&key) {
+            self.limits.check_key(&key)?;
+        }
         self.store(key, head);
         self.check_size()
     }
@@ -313,7 +333,7 @@ impl<'a> Draft<'a> {
     }
 
     /// Like [`put`](Self::put), without checking the limits.
-    fn replace(&mut self, key: Vec<u8>, held: Held) -> Result<()> {
+    pub(crate) fn replace(&mut self, key: Vec<u8>, held: Held) -> Result<()> {
         if self.adds_trash
             && self.may_have_collections
             && !is_internal(&key)

@@ -1,20 +1,27 @@
-//! Exports a store as lines of JSON, which `kvs-client import` and other programs can read. Each key appears once, and
-//! the lines are not sorted. Text is in JSON strings, other bytes are in base64 (RFC 4648 section 4).
+//! Exports a store as lines of JSON, which `kvs-client import` and other programs can read. The keys are not sorted.
+//! Text is in JSON strings, other bytes are in base64 (RFC 4648 section 4).
 //!
 //! ```text
 //! {"key":"k","value":"v"}    {"key64":"/w==","value64":"AAE="}    {"key":"k","value":"v","expiresAtMs":1767225600000}
-//! {"db":3,"key":"k","value":"v"}
+//! {"db":3,"key":"k","value":"v"}    {"key":"k","type":"hash","elements":[["field",{"base64":"/w=="}]]}
 //! ```
 //!
-//! Only a key outside database 0 has the field `db`.
+//! Only a key outside database 0 has the field `db`. Each key has one line, except that a collection with over 1 MiB of
+//! elements continues in further lines. If such a collection changes meanwhile, its lines may repeat or omit elements.
+
+mod elements;
+mod fields;
 
 use std::io::Write;
 
-use crate::database::split;
+pub(crate) use elements::{collection_line, write_collection};
+
 use crate::engine::KvsEngine;
 use crate::error::{Error, Result};
+use crate::kind::Kind;
 use crate::kvs::record;
-use crate::scan::Entry;
+use crate::scan::{Entry, Scan};
+use fields::{begin_line, end_line};
 
 /// The output buffer is flushed once it holds this many bytes.
 const WRITE_BYTES: usize = 256 * 1024;
@@ -23,11 +30,11 @@ const WRITE_BYTES: usize = 256 * 1024;
 #[must_use]
 pub fn line_of(entry: &Entry) -> Vec<u8> {
     let mut line = Vec::new();
-    append_line(&mut line, entry);
+    append_line(&mut line, entry, Kind::String);
     line
 }
 
-/// Writes one line for each entry whose key begins with `prefix`; returns the number of entries.
+/// Writes the lines of all keys that begin with `prefix`; returns the number of keys.
 ///
 /// ```
 /// use kvs_engine::{KvStore, KvsEngine, dump};
@@ -46,34 +53,64 @@ pub fn line_of(entry: &Entry) -> Vec<u8> {
 pub fn write_lines(engine: &impl KvsEngine, prefix: &[u8], out: &mut dyn Write) -> Result<u64> {
     let failed = |error| Error::io("writing the dump", error);
     let mut buffer = Vec::with_capacity(WRITE_BYTES);
-    let mut entries = 0;
-    for entry in engine.entries(prefix) {
-        append_line(&mut buffer, &entry?);
-        entries += 1;
+    let scan = Scan { prefix: prefix.to_vec(), ..Scan::default() };
+    let keys = for_each_line::<Error>(engine, scan, &|_| true, u64::MAX, &mut |line| {
+        buffer.extend_from_slice(line);
         if buffer.len() >= WRITE_BYTES {
             out.write_all(&buffer).map_err(failed)?;
             buffer.clear();
         }
-    }
+        Ok(())
+    })?;
     out.write_all(&buffer).and_then(|()| out.flush()).map_err(failed)?;
-    Ok(entries)
+    Ok(keys)
 }
 
-fn append_line(line: &mut Vec<u8>, Entry { key, value, expires_at }: &Entry) {
-    let (database, key) = split(key);
-    line.push(b'{');
-    if database != 0 {
-        line.extend_from_slice(format!("\"db\":{database},").as_bytes());
+/// Passes the lines of at most `max_keys` keys to `write`; returns the number of keys. Leaves out the stored keys that
+/// `is_wanted` rejects. If `scan` asks for no values, a collection has its type, but no elements.
+///
+/// # Errors
+/// As [`KvsEngine::scan`], and errors of `write`.
+#[doc(hidden)]
+pub fn for_each_line<E: From<Error>>(
+    engine: &impl KvsEngine,
+    mut scan: Scan,
+    is_wanted: &dyn Fn(&[u8]) -> bool,
+    max_keys: u64,
+    write: &mut dyn FnMut(&[u8]) -> std::result::Result<(), E>,
+) -> std::result::Result<u64, E> {
+    let (mut keys, mut line) = (0, Vec::new());
+    while keys < max_keys {
+        let (page, kinds) = engine.scan_all_kinds(&scan)?;
+        for (entry, kind) in page.entries.iter().zip(kinds).filter(|(entry, _)| is_wanted(&entry.key)) {
+            if keys == max_keys {
+                break;
+            }
+            if scan.values && kind != Kind::String {
+                keys += u64::from(write_collection(|first| elements::read_line(engine, &entry.key, first), write)?);
+            } else {
+                line.clear();
+                append_line(&mut line, entry, kind);
+                write(&line)?;
+                keys += 1;
+            }
+        }
+        let Some(next) = page.next else { break };
+        scan.after = Some(next);
     }
-    record::append_field(line, "key", key);
+    Ok(keys)
+}
+
+fn append_line(line: &mut Vec<u8>, Entry { key, value, expires_at }: &Entry, kind: Kind) {
+    begin_line(line, key);
+    if kind != Kind::String {
+        line.extend_from_slice(format!(r#","type":"{}""#, kind.name()).as_bytes());
+    }
     if let Some(value) = value {
         line.push(b',');
         record::append_field(line, "value", value);
     }
-    if let Some(at) = expires_at {
-        line.extend_from_slice(format!(",\"expiresAtMs\":{at}").as_bytes());
-    }
-    line.extend_from_slice(b"}\n");
+    end_line(line, *expires_at);
 }
 
 #[cfg(test)]

@@ -153,9 +153,16 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     /// As [`scan`](Self::scan).
     #[doc(hidden)]
     fn scan_kinds(&self, database: u8, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
-        let page = self.scan_database(database, scan)?;
-        let kinds = vec![Kind::String; page.entries.len()];
-        Ok((page, kinds))
+        self.scan_database(database, scan).map(Page::of_strings)
+    }
+
+    /// Like [`scan_kinds`](Self::scan_kinds), for the stored keys of all databases.
+    ///
+    /// # Errors
+    /// As [`scan`](Self::scan).
+    #[doc(hidden)]
+    fn scan_all_kinds(&self, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
+        self.scan(scan).map(Page::of_strings)
     }
 
     /// Up to `max` keys of the [trash](crate::database::TRASH), from this process alone. The result is empty only if

@@ -26,6 +26,7 @@
 //! | repair a damaged directory | [`repair::plan`] |
 //! | export it as lines of JSON | [`dump::write_lines`] |
 
+mod announce;
 mod backup_summary;
 mod clock;
 #[doc(hidden)]
@@ -50,6 +51,7 @@ mod log_throttle;
 mod memory;
 mod operation;
 mod options;
+mod ownership;
 mod parallel;
 mod prefetch;
 mod program;
@@ -58,6 +60,7 @@ mod scan;
 #[cfg(feature = "sled")]
 mod sled;
 mod stats;
+mod step;
 pub mod storage;
 mod sync;
 pub mod text;
@@ -70,7 +73,7 @@ mod threads;
 pub use clock::Clock;
 pub use completion::{Complete, Completion};
 #[doc(hidden)]
-pub use draft::{Change, Draft, Effects, Held, Source, decimal_sum, version_of};
+pub use draft::{Change, Draft, Effects, Held, KnownSource, Source, decimal_sum, version_of};
 pub use engine::{Entries, KvsEngine};
 pub use error::{Error, Result};
 #[doc(hidden)]
@@ -87,5 +90,7 @@ pub use scan::{Cursor, Entry, Page, Scan};
 #[cfg(feature = "sled")]
 pub use sled::SledEngine;
 pub use stats::{NoObserver, Observer, Stats};
+#[doc(hidden)]
+pub use step::Step;
 #[cfg(fuzzing)]
 pub use testing::fuzzing;

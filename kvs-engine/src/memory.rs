@@ -3,18 +3,21 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
+use crate::announce::announce;
 use crate::clock::Clock;
 use crate::completion::Completion;
-use crate::database::{DatabaseStats, split};
+use crate::database::{DatabaseStats, TRASH, is_internal, split};
 use crate::draft::{Draft, Held, version_of};
 use crate::engine::KvsEngine;
 use crate::error::{Error, Result};
+use crate::feed::Feed;
+use crate::kind::Kind;
 use crate::limits::Limits;
 use crate::operation::{Operation, Outcome};
 use crate::program::{Program, run_within_limits};
-use crate::scan::{Page, PageBuilder, Scan};
+use crate::scan::{Page, PageBuilder, Scan, TypedPage};
 use crate::stats::Stats;
-use crate::sync::{Arc, Lock as _, Mutex, MutexGuard};
+use crate::sync::{Arc, Lock as _, Mutex, MutexGuard, StdArc};
 
 /// An engine that stores all entries in one map in memory. A write counts as durable as soon as it is in the map.
 #[derive(Debug, Clone, Default)]
@@ -23,6 +26,7 @@ pub struct MemoryEngine {
     map: Arc<Mutex<State>>,
     limits: Limits,
     clock: Clock,
+    feed: StdArc<Feed>,
 }
 
 #[derive(Debug, Default)]
@@ -31,6 +35,13 @@ struct State {
     /// Whether any key was ever set with an expiry.
     has_expiry: bool,
     closed: bool,
+}
+
+impl State {
+    /// The entries from `begin` on, without internal keys.
+    fn visible(&self, begin: Bound<Vec<u8>>) -> impl Iterator<Item = (&Vec<u8>, &Held)> {
+        self.entries.range((begin, Bound::Unbounded)).filter(|(key, _)| !is_internal(key))
+    }
 }
 
 impl MemoryEngine {
@@ -51,7 +62,13 @@ impl MemoryEngine {
         let mut state = self.map.locked();
         if state.has_expiry {
             let now = self.clock.now();
-            state.entries.retain(|_, held| !held.is_expired(now));
+            let expired = state.entries.iter().filter(|(_, held)| held.is_expired(now));
+            let expired: Vec<Vec<u8>> = expired.map(|(key, _)| key.clone()).collect();
+            let read = |draft: &mut Draft<'_>| {
+                expired.iter().try_fold(Outcome::Done, |done, key| draft.peek(key).and(Ok(done)))
+            };
+            let (completion, result) = self.change(&mut state, now, read, Completion::call(drop));
+            completion.complete(result);
         }
         state
     }
@@ -61,20 +78,46 @@ impl MemoryEngine {
         Some(self.state()).filter(|state| !state.closed).ok_or(Error::Closed)
     }
 
-    /// Calls `act` with a draft, and stores the draft's changes.
-    fn run_round(&self, act: impl FnOnce(&mut Draft<'_>) -> Result<Outcome>) -> Result<Outcome> {
-        let mut state = self.open_state()?;
+    /// Runs a request. The completion gets its result after the state is unlocked.
+    fn run_round(&self, act: impl FnOnce(&mut Draft<'_>) -> Result<Outcome>, completion: Completion) {
+        let (completion, result) = match self.open_state() {
+            Ok(mut state) => self.change(&mut state, self.clock.now(), act, completion),
+            Err(error) => (completion, Err(error)),
+        };
+        completion.complete(result);
+    }
+
+    /// Calls `act` with a draft, and stores the draft's changes. The caller must deliver the returned response.
+    fn change(
+        &self,
+        state: &mut State,
+        now: u64,
+        act: impl FnOnce(&mut Draft<'_>) -> Result<Outcome>,
+        completion: Completion,
+    ) -> (Completion, Result<Outcome>) {
         let mut source = |key: &[u8], wants_value| Ok(state.entries.get(key).map(|held| held.copy(wants_value)));
-        let mut draft = Draft::new(&mut source, self.limits, self.clock.now());
+        let mut draft = Draft::new(&mut source, self.limits, now);
         let result = act(&mut draft);
-        for (key, held) in draft.finish()?.changes {
+        let effects = match draft.finish() {
+            Ok(effects) => effects,
+            Err(error) => return (completion, Err(error)),
+        };
+        let events = self.feed.events_of(&effects.changes, &effects.expired, &effects.messages);
+        for (key, held) in effects.changes {
             state.has_expiry |= held.as_ref().is_some_and(|held| held.expires_at.is_some());
             match held {
                 Some(held) => state.entries.insert(key, held),
                 None => state.entries.remove(&key),
             };
         }
-        result
+        announce(&self.feed, events, completion, result)
+    }
+
+    fn typed_page(&self, scan: &Scan) -> Result<TypedPage> {
+        let begin = scan.start_bound()?;
+        let state = self.open_state()?;
+        let entries = state.visible(begin).map(|(key, held)| Ok((key, &held.value, held.expires_at, held.kind)));
+        PageBuilder::new(scan).fill_from_sorted(entries)
     }
 }
 
@@ -82,18 +125,22 @@ impl KvsEngine for MemoryEngine {
     const NAME: &'static str = "memory";
 
     fn submit(&self, operation: Operation, completion: Completion) {
-        let checked = self.limits.check_operation(&operation);
-        completion.complete(checked.and_then(|()| self.run_round(|draft| draft.apply(operation))));
+        match self.limits.check_operation(&operation) {
+            Ok(()) => self.run_round(|draft| draft.apply(operation), completion),
+            Err(error) => completion.complete(Err(error)),
+        }
     }
 
     fn run(&self, program: Box<dyn Program>, completion: Completion) {
-        completion.complete(self.run_round(|draft| run_within_limits(&*program, draft)));
+        self.run_round(|draft| run_within_limits(&*program, draft), completion);
     }
 
     fn show_values(&self, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) {
         let state = self.state();
         for key in self.limits.keys_within(keys) {
-            if state.closed || !show(state.entries.get(*key).map(|held| &held.value[..])) {
+            let held = state.entries.get(*key);
+            let is_collection = held.is_some_and(|held| held.kind != Kind::String);
+            if state.closed || is_collection || !show(held.map(|held| &held.value[..])) {
                 return;
             }
         }
@@ -108,30 +155,45 @@ impl KvsEngine for MemoryEngine {
     }
 
     fn scan(&self, scan: &Scan) -> Result<Page> {
-        let begin = scan.start_bound()?;
+        Ok(self.typed_page(scan)?.into_page(scan))
+    }
+
+    fn scan_kinds(&self, database: u8, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
+        Ok(self.typed_page(&scan.in_database(database))?.of_database(database))
+    }
+
+    fn scan_all_kinds(&self, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
+        self.typed_page(scan).map(TypedPage::with_kinds)
+    }
+
+    fn trash(&self, max: usize) -> Result<Vec<Vec<u8>>> {
         let state = self.open_state()?;
-        let entries = state.entries.range((begin, Bound::Unbounded));
-        PageBuilder::new(scan).fill_from_sorted(entries.map(|(key, held)| Ok((key, &held.value, held.expires_at))))
+        let keys = state.entries.range(TRASH.to_vec()..).map(|(key, _)| key);
+        Ok(keys.take_while(|key| key.starts_with(TRASH)).take(max).cloned().collect())
+    }
+
+    fn feed(&self) -> Option<StdArc<Feed>> {
+        Some(StdArc::clone(&self.feed))
     }
 
     fn count(&self) -> Result<u64> {
-        Ok(self.open_state()?.entries.len() as u64)
+        Ok(self.open_state()?.visible(Bound::Unbounded).count() as u64)
     }
 
     fn database_stats(&self) -> Option<Vec<DatabaseStats>> {
-        let mut expiries = BTreeMap::<u8, Vec<_>>::new();
-        for (key, held) in &self.state().entries {
-            expiries.entry(split(key).0).or_default().push(held.expires_at);
+        let mut samples = BTreeMap::<u8, Vec<_>>::new();
+        for (key, held) in self.state().visible(Bound::Unbounded) {
+            samples.entry(split(key).0).or_default().push((held.kind, held.expires_at));
         }
         let now = self.clock.now();
         let stats = |(database, all): (u8, Vec<_>)| DatabaseStats::from_sample(database, all.len() as u64, &all, now);
-        Some(expiries.into_iter().map(stats).collect())
+        Some(samples.into_iter().map(stats).collect())
     }
 
     fn stats(&self) -> Stats {
         let state = self.state();
         let live_bytes = state.entries.iter().map(|(key, held)| key.len() + held.value.len()).sum::<usize>() as u64;
-        Stats { keys: state.entries.len() as u64, live_bytes, ..Stats::default() }
+        Stats { keys: state.visible(Bound::Unbounded).count() as u64, live_bytes, ..Stats::default() }
     }
 
     fn flush(&self) -> Result<()> {

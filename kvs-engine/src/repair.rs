@@ -10,7 +10,7 @@
 //! says whether other keys may be affected.
 //!
 //! A batch can span several lines. If one of them is damaged, the repair still saves the intact lines, so the batch is
-//! saved only in part.
+//! saved only in part. A collection whose pages don't fit together afterwards is dropped, and reported as a loss.
 //!
 //! Invariants: the repair uses every record with a valid checksum, except the unacknowledged records in a torn tail;
 //! the new store contains only data from the damaged store.
@@ -33,6 +33,7 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
+mod collections;
 mod loss;
 mod salvage;
 
@@ -42,21 +43,24 @@ use std::sync::Arc;
 pub use loss::{KeyLoss, Loss, Then};
 use serde::Serialize;
 
+use crate::database::is_internal;
 use crate::directory::{check_empty, existing, new_copy_of, sorted_names};
+use crate::draft::{Draft, Held};
+use crate::dump;
 use crate::engine::KvsEngine as _;
-#[cfg(doc)]
-use crate::error::Error;
-use crate::error::Result;
+use crate::error::{Error, Result};
+use crate::kind::Kind;
 use crate::kvs::KvStore;
+use crate::kvs::backup::GROUP_KEYS;
 use crate::kvs::directory::lock_store;
-use crate::kvs::verify::{self, Finding, FindingKind};
-use crate::limits::{HIGHEST_MAX_VALUE_BYTES, MAX_BATCH_BYTES, MAX_BATCH_OPERATIONS};
+use crate::kvs::verify::{self, Finding, FindingKind, MAX_FINDINGS};
+use crate::limits::{HIGHEST_MAX_VALUE_BYTES, Limits, MAX_BATCH_BYTES, MAX_BATCH_OPERATIONS};
 use crate::log::ballast;
 use crate::log::format::id_of;
 use crate::log::format::manifest::Holds;
-use crate::operation::{Action, Expected, Expiry, Operation};
 use crate::options::Options;
 use crate::scan::Entry;
+use crate::step::Step;
 use crate::storage::Storage;
 
 /// The size limit for the keys and values in one batch that is written to the new store, in bytes.
@@ -71,9 +75,9 @@ const SMALLEST_SEGMENT_BYTES: u64 = 1024 * 1024;
 pub struct Plan {
     storage: Arc<dyn Storage>,
     salvage: salvage::Salvage,
-    /// The losses, one for each damaged range.
+    /// The losses, one for each damaged range and for each broken collection.
     pub losses: Vec<Loss>,
-    /// Number of damaged ranges that `losses` omits because of [`MAX_FINDINGS`](verify::MAX_FINDINGS).
+    /// Number of damaged ranges that `losses` omits because of [`MAX_FINDINGS`].
     pub further_damage: u64,
     /// Number of keys that are saved, with their newest intact values. The keys of the replication are not counted.
     pub saved_keys: u64,
@@ -116,18 +120,20 @@ pub fn plan_storage(storage: Arc<dyn Storage>) -> Result<Plan> {
     let is_listed = |id| manifest.as_ref().is_some_and(|manifest| manifest.lists(id));
     let is_unlisted = |name: &String| id_of(name).is_some_and(|id| !is_listed(id));
     let without_manifest = manifest.is_none() || reads_all && names.iter().any(is_unlisted);
-    let salvage = salvage::Salvage::read(storage.as_ref(), &names, manifest.as_ref(), reads_all)?;
+    let mut salvage = salvage::Salvage::read(storage.as_ref(), &names, manifest.as_ref(), reads_all)?;
+    let broken = collections::drop_broken(&mut salvage, storage.as_ref())?;
     // A damaged checkpoint loses no data, because the log has all records.
     let is_loss = |finding: &Finding| finding.kind.is_damage() && finding.kind != FindingKind::DamagedCheckpoint;
     let damage = report.findings.into_iter().filter(is_loss);
     let loss_of = |finding| salvage.loss_of(storage.as_ref(), manifest.as_ref(), finding);
-    let losses = damage.map(loss_of).collect::<Result<_>>()?;
+    let mut losses = damage.map(loss_of).chain(broken.into_iter().map(Ok)).collect::<Result<Vec<_>>>()?;
+    let left_out = losses.drain(MAX_FINDINGS.min(losses.len())..).len() as u64;
     Ok(Plan {
         saved_keys: salvage.live_keys(),
         records: salvage.records,
         without_manifest,
         losses,
-        further_damage: report.further_damage,
+        further_damage: report.further_damage + left_out,
         salvage,
         storage,
         _lock: lock,
@@ -165,12 +171,32 @@ impl Plan {
         self.losses.iter().any(Loss::loses_data) || self.further_damage > 0 || self.without_manifest
     }
 
-    /// Passes every saved entry to `show`, in arbitrary order.
+    /// Passes every saved string to `show`, in arbitrary order. Leaves out collections.
     ///
     /// # Errors
     /// I/O errors, and errors of `show`.
     pub fn entries(&self, mut show: impl FnMut(Entry) -> Result<()>) -> Result<()> {
-        self.salvage.entries(self.storage.as_ref(), &mut show)
+        self.salvage.entries(self.storage.as_ref(), &mut |key, Held { value, expires_at, kind }| {
+            let is_string = kind == Kind::String && !is_internal(&key);
+            if is_string { show(Entry { key, value: Some(value), expires_at }) } else { Ok(()) }
+        })
+    }
+
+    /// Passes the lines of a [dump] of all saved keys to `write`, without the keys of the replication.
+    ///
+    /// # Errors
+    /// I/O errors, and errors of `write`.
+    #[doc(hidden)]
+    pub fn dump(&self, write: &mut dyn FnMut(&[u8]) -> Result<()>) -> Result<()> {
+        self.entries(
+            |entry| if GROUP_KEYS.contains(&&entry.key[..]) { Ok(()) } else { write(&dump::line_of(&entry)) },
+        )?;
+        let mut source = self.salvage.source(self.storage.as_ref());
+        let mut draft = Draft::new(&mut source, Limits::default(), 0);
+        for key in self.salvage.collections_from_newest() {
+            dump::write_collection(|first| dump::collection_line(&mut draft, key, first), write)?;
+        }
+        Ok(())
     }
 
     /// Deletes the ballast file of the damaged directory. That file only reserves disk space, and a repaired copy on
@@ -196,22 +222,32 @@ impl Plan {
         check_empty(target.as_ref())?;
         let mut options = Options { segment_bytes: segment_bytes_beside(self.salvage.log_bytes), ..Options::default() };
         options.limits.value_bytes = HIGHEST_MAX_VALUE_BYTES;
+        let (limits, now) = (options.limits, options.clock.now());
         let keys = KvStore::build(&target, options, |store| {
+            let write = |batch: Vec<Step>| {
+                // Steps may use the ballast, but a copy that needs it would be full from the start.
+                if store.is_read_only() {
+                    return Err(Error::NoSpace);
+                }
+                // With the time 0, a collection that has just expired is stored too, so that its pages have an owner.
+                store.apply_steps(batch, 0, limits).map(|_| store.kick())
+            };
             let (mut batch, mut bytes) = (Vec::new(), 0);
-            self.entries(|Entry { key, value, expires_at }| {
-                let value = value.unwrap_or_default();
-                let entry_bytes = key.len() + value.len();
+            self.salvage.entries(self.storage.as_ref(), &mut |key, held| {
+                if held.kind == Kind::String && held.is_expired(now) {
+                    return Ok(());
+                }
+                let entry_bytes = key.len() + held.value.len();
                 if !batch.is_empty() && (bytes + entry_bytes > BATCH_BYTES || batch.len() == MAX_BATCH_OPERATIONS) {
-                    store.execute(Operation::all(std::mem::take(&mut batch)))?;
+                    write(std::mem::take(&mut batch))?;
                     bytes = 0;
                 }
                 bytes += entry_bytes;
-                let expiry = expires_at.map_or(Expiry::Never, Expiry::At);
-                let action = Action::Set { value, expiry };
-                batch.push(Operation::Update { key, condition: Expected::Anything, action });
+                batch.push(Step::Put(key, held));
                 Ok(())
             })?;
-            store.execute(Operation::all(batch))?;
+            write(batch)?;
+            store.flush()?;
             Ok(store.stats().keys - store.group_keys())
         })?;
         Ok(Repaired { keys })
@@ -221,7 +257,6 @@ impl Plan {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kvs::verify::MAX_FINDINGS;
     use crate::log::format::FORMAT_VERSION;
     use crate::log::format::manifest::{Manifest, Sealed, SegmentEntry};
     use crate::storage::MemoryStorage;

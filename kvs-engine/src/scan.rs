@@ -19,6 +19,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 
 use crate::database::{split, stored_key};
 use crate::error::{Error, Result};
+use crate::kind::Kind;
 use crate::limits::{self, DEFAULT_PAGE_BYTES, DEFAULT_PAGE_KEYS, MAX_PAGE_BYTES, MAX_PAGE_KEYS, MAX_PAGE_RECORDS};
 
 /// The parameters of one page of a scan.
@@ -33,7 +34,7 @@ pub struct Scan {
     /// The limit for the bytes of keys and values, up to [`MAX_PAGE_BYTES`]. A larger single entry is returned as a
     /// page of its own.
     pub max_bytes: usize,
-    /// Whether to return the values as well.
+    /// Whether to return the values as well. A scan with values leaves out collections, such as hashes and lists.
     pub values: bool,
 }
 
@@ -71,12 +72,49 @@ pub struct Page {
 }
 
 impl Page {
+    /// Adds the types to a page that has only strings.
+    pub(crate) fn of_strings(self) -> (Self, Vec<Kind>) {
+        let kinds = vec![Kind::String; self.entries.len()];
+        (self, kinds)
+    }
+
     /// Keeps the entries of one database, and removes the database's prefix from their keys.
-    pub(crate) fn of_database(mut self, database: u8) -> Self {
+    pub(crate) fn of_database(self, database: u8) -> Self {
+        let entries = self.entries.into_iter().map(|entry| (entry, Kind::String)).collect();
+        TypedPage { entries, next: self.next }.of_database(database).0
+    }
+}
+
+/// A page as an engine reads it: with the type of each key. A collection has no value here.
+pub(crate) struct TypedPage {
+    pub(crate) entries: Vec<(Entry, Kind)>,
+    pub(crate) next: Option<Cursor>,
+}
+
+impl TypedPage {
+    /// The result of [`KvsEngine::scan`](crate::KvsEngine::scan).
+    pub(crate) fn into_page(self, scan: &Scan) -> Page {
+        let entries = self.entries.into_iter().filter(|(_, kind)| !scan.values || *kind == Kind::String);
+        Page { entries: entries.map(|(entry, _)| entry).collect(), next: self.next }
+    }
+
+    /// The result of [`KvsEngine::scan_kinds`](crate::KvsEngine::scan_kinds).
+    pub(crate) fn of_database(mut self, database: u8) -> (Page, Vec<Kind>) {
         let prefix_bytes = stored_key(database, b"").len();
-        self.entries.retain(|entry| split(&entry.key).0 == database);
-        self.entries.iter_mut().for_each(|entry| drop(entry.key.drain(..prefix_bytes)));
-        self
+        self.entries.retain(|(entry, _)| split(&entry.key).0 == database);
+        self.entries.iter_mut().for_each(|(entry, _)| drop(entry.key.drain(..prefix_bytes)));
+        self.with_kinds()
+    }
+
+    /// The result of [`KvsEngine::scan_all_kinds`](crate::KvsEngine::scan_all_kinds).
+    pub(crate) fn with_kinds(self) -> (Page, Vec<Kind>) {
+        let (entries, kinds) = self.entries.into_iter().unzip();
+        (Page { entries, next: self.next }, kinds)
+    }
+
+    /// The keys of the entries.
+    pub(crate) fn into_keys(self) -> impl Iterator<Item = Vec<u8>> {
+        self.entries.into_iter().map(|(entry, _)| entry.key)
     }
 }
 
@@ -200,7 +238,7 @@ impl Scan {
 /// A page that is being built.
 pub(crate) struct PageBuilder<'a> {
     scan: &'a Scan,
-    entries: Vec<Entry>,
+    entries: Vec<(Entry, Kind)>,
     bytes: usize,
     /// Number of records that were read.
     records: usize,
@@ -213,8 +251,8 @@ impl<'a> PageBuilder<'a> {
 
     /// Adds entries that must be on the same page, and counts `records` as read. If the page is full, adds nothing and
     /// returns `false`. An empty page accepts the entries even if they exceed `max_keys` or `max_bytes`.
-    pub(crate) fn push_group(&mut self, records: usize, entries: Vec<Entry>) -> bool {
-        let bytes_of = |entry: &Entry| entry.key.len() + entry.value.as_ref().map_or(0, Vec::len);
+    pub(crate) fn push_group(&mut self, records: usize, entries: Vec<(Entry, Kind)>) -> bool {
+        let bytes_of = |(entry, _): &(Entry, Kind)| entry.key.len() + entry.value.as_ref().map_or(0, Vec::len);
         let bytes = entries.iter().map(bytes_of).sum::<usize>();
         let fits = self.entries.len() + entries.len() <= self.scan.max_keys.max(1)
             && self.bytes + bytes <= self.scan.max_bytes
@@ -228,23 +266,23 @@ impl<'a> PageBuilder<'a> {
         true
     }
 
-    pub(crate) fn finish(self, next: Option<Cursor>) -> Page {
-        Page { entries: self.entries, next }
+    pub(crate) fn finish(self, next: Option<Cursor>) -> TypedPage {
+        TypedPage { entries: self.entries, next }
     }
 
     /// Builds the page from sorted entries. The entries must begin at `Scan::start_bound`.
     pub(crate) fn fill_from_sorted<K: AsRef<[u8]>, V: AsRef<[u8]>>(
         mut self,
-        entries: impl Iterator<Item = Result<(K, V, Option<u64>)>>,
-    ) -> Result<Page> {
+        entries: impl Iterator<Item = Result<(K, V, Option<u64>, Kind)>>,
+    ) -> Result<TypedPage> {
         for entry in entries {
-            let (key, value, expires_at) = entry?;
+            let (key, value, expires_at, kind) = entry?;
             if !key.as_ref().starts_with(&self.scan.prefix) {
                 break;
             }
-            let (key, value) = (key.as_ref().to_vec(), self.scan.values.then(|| value.as_ref().to_vec()));
-            if !self.push_group(1, vec![Entry { key, value, expires_at }]) {
-                let next = self.entries.last().map(|last| Cursor([&[AFTER_KEY], &last.key[..]].concat()));
+            let value = (self.scan.values && kind == Kind::String).then(|| value.as_ref().to_vec());
+            if !self.push_group(1, vec![(Entry { key: key.as_ref().to_vec(), value, expires_at }, kind)]) {
+                let next = self.entries.last().map(|(last, _)| Cursor([&[AFTER_KEY], &last.key[..]].concat()));
                 return Ok(self.finish(next));
             }
         }

@@ -42,11 +42,13 @@ use crate::directory::{existing_or_new, lock_to_write};
 use crate::draft::version_of;
 use crate::engine::KvsEngine;
 use crate::error::{Error, Result};
+use crate::feed::Feed;
+use crate::kind::Kind;
 use crate::limits::Limits;
 use crate::operation::{Operation, Outcome};
 use crate::options::Options;
 use crate::program::Program;
-use crate::scan::{Page, Scan};
+use crate::scan::{Page, Scan, TypedPage};
 use crate::stats::Stats;
 use crate::storage::{RealStorage, Storage as _, length_by_name};
 use crate::sync::Lock as _;
@@ -160,8 +162,8 @@ impl KvsEngine for SledEngine {
     fn show_values(&self, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) {
         let database = self.inner.database();
         let Some(database) = database.as_ref().filter(|_| self.inner.queue.check().is_ok()) else { return };
-        for key in self.inner.limits.keys_within(keys).iter().take_while(|_| !database.has_expiry()) {
-            if !matches!(database.read(key), Ok((value, false)) if show(value.as_deref())) {
+        for key in self.inner.limits.keys_within(keys) {
+            if !matches!(database.read_plain(key), Ok(Some((value, false))) if show(value.as_deref())) {
                 return;
             }
         }
@@ -178,11 +180,27 @@ impl KvsEngine for SledEngine {
     }
 
     fn scan(&self, scan: &Scan) -> Result<Page> {
-        self.inner.scan(scan, false)
+        Ok(self.inner.scan(scan, false)?.into_page(scan))
     }
 
     fn scan_database(&self, database: u8, scan: &Scan) -> Result<Page> {
+        Ok(self.inner.scan(&scan.in_database(database), database == 0)?.into_page(scan).of_database(database))
+    }
+
+    fn scan_kinds(&self, database: u8, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
         Ok(self.inner.scan(&scan.in_database(database), database == 0)?.of_database(database))
+    }
+
+    fn scan_all_kinds(&self, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
+        self.inner.scan(scan, false).map(TypedPage::with_kinds)
+    }
+
+    fn trash(&self, max: usize) -> Result<Vec<Vec<u8>>> {
+        self.inner.while_open(|database| database.trash(max))
+    }
+
+    fn feed(&self) -> Option<Arc<Feed>> {
+        self.inner.database().as_ref().map(|database| Arc::clone(&database.feed))
     }
 
     fn stats(&self) -> Stats {
@@ -238,7 +256,7 @@ impl Inner {
     }
 
     /// Reads a page as [`Database::scan`] does, and waits until the page is durable.
-    fn scan(&self, scan: &Scan, is_database_0: bool) -> Result<Page> {
+    fn scan(&self, scan: &Scan, is_database_0: bool) -> Result<TypedPage> {
         let begin = scan.start_bound()?;
         let (page, durable) = self.while_open(|database| {
             Ok((database.scan(scan, begin, is_database_0)?, database.queue.push_marker(&Queued::Read)))

@@ -6,13 +6,21 @@ use std::sync::Arc;
 
 use kvs_engine::backup::Backup;
 use kvs_engine::database::DatabaseStats;
+use kvs_engine::feed::Feed;
 use kvs_engine::storage::Storage;
 use kvs_engine::{
-    Completion, Entries, Entry, Error, KvsEngine, Mutation, Operation, Options, Outcome, Page, Program, Result, Scan,
+    Completion, Entries, Entry, Error, Kind, KvsEngine, Mutation, Operation, Options, Outcome, Page, Program, Result, Scan,
     Stats,
 };
 
 use crate::error::ServerError;
+
+/// Selects the stored keys of a dump.
+type Filter<'a> = dyn Fn(&[u8]) -> bool + 'a;
+/// Receives the lines of a dump.
+type Sink<'a> = dyn FnMut(&[u8]) -> std::result::Result<(), ServerError> + 'a;
+/// The number of keys in a dump.
+type Written = std::result::Result<u64, ServerError>;
 
 /// Declares the trait `Store`, and implements each method by delegating to the engine.
 macro_rules! store {
@@ -23,6 +31,9 @@ macro_rules! store {
 
             /// Iterates over all entries that match `scan`, across page boundaries.
             fn all_entries(&self, scan: Scan) -> Box<dyn Iterator<Item = Result<Entry>>>;
+
+            /// See [`kvs_engine::dump::for_each_line`].
+            fn for_each_line(&self, scan: Scan, is_wanted: &Filter<'_>, max_keys: u64, write: &mut Sink<'_>) -> Written;
         }
 
         impl<E: KvsEngine> Store for E {
@@ -32,6 +43,10 @@ macro_rules! store {
 
             fn all_entries(&self, scan: Scan) -> Box<dyn Iterator<Item = Result<Entry>>> {
                 Box::new(Entries::new(self.clone(), scan))
+            }
+
+            fn for_each_line(&self, scan: Scan, is_wanted: &Filter<'_>, max_keys: u64, write: &mut Sink<'_>) -> Written {
+                kvs_engine::dump::for_each_line(self, scan, is_wanted, max_keys, write)
             }
         }
     };
@@ -49,6 +64,9 @@ store! {
     fn version(&self, key: &[u8]) -> Result<u64>;
     fn write_batch(&self, mutations: Vec<Mutation>) -> Result<()>;
     fn scan_database(&self, database: u8, scan: &Scan) -> Result<Page>;
+    fn scan_kinds(&self, database: u8, scan: &Scan) -> Result<(Page, Vec<Kind>)>;
+    fn trash(&self, max: usize) -> Result<Vec<Vec<u8>>>;
+    fn feed(&self) -> Option<Arc<Feed>>;
     fn count_database(&self, database: u8) -> Result<u64>;
     fn database_stats(&self) -> Option<Vec<DatabaseStats>>;
     fn clear(&self) -> Result<()>;

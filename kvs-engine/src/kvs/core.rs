@@ -14,7 +14,7 @@ use super::compaction::Compactor;
 use super::compaction_trigger::backlog_bytes;
 use super::expiry::ExpiryRemover;
 use super::key_locks::KeyLocks;
-use super::mutate::{PENDING, Writer};
+use super::mutate::{PENDING, Path, Writer};
 use super::read::Reader;
 use super::response::{StoreLog, respond_when_visible, wait, wait_until_visible};
 use super::update::Updater;
@@ -23,7 +23,7 @@ use crate::completion::Completion;
 use crate::error::{Error, Result};
 use crate::log::segments::missing::missing_files;
 use crate::log::segments::segment::Segment;
-use crate::operation::{Mutation, Operation, Outcome};
+use crate::operation::{Operation, Outcome};
 use crate::options::Options;
 use crate::stats::Stats;
 use crate::sync::atomic::{AtomicU64, Ordering};
@@ -76,6 +76,7 @@ impl Core {
             usage: Arc::clone(&usage),
             checkpoints: Arc::clone(&scheduler),
             background: Arc::clone(&background),
+            feed: StdArc::default(),
             #[cfg(test)]
             fault: false.into(),
         });
@@ -127,22 +128,27 @@ impl Core {
     /// request the commit.
     pub(super) fn begin(&self, operation: Operation, completion: Completion) {
         let mut completion = Some(completion);
-        let written = match operation {
+        let path = match &operation {
             Operation::Get { key } => return self.get(key, completion.take().expect(PENDING)),
-            Operation::Set { key, value } => self.writer.set(&Mutation::Set { key, value }, &mut completion),
+            _ if self.writer.feed.wants_strings() => Ok(Path::Draft),
+            Operation::Set { key, value } => self.writer.set(key, value, &mut completion),
             Operation::Remove { key } => self.writer.remove(key, &mut completion),
-            Operation::Batch(mutations) => self.writer.batch(&mutations, &mut completion),
-            operation => return self.updater.decide(operation, completion.take().expect(PENDING)),
+            Operation::Batch(mutations) => self.writer.batch(mutations, &mut completion),
+            _ => Ok(Path::Draft),
         };
-        self.writer.refuse(written, completion);
+        match path {
+            Ok(Path::Direct) => {}
+            Ok(Path::Draft) => self.updater.decide(operation, completion.take().expect(PENDING)),
+            Err(error) => self.writer.refuse(Err(error), completion),
+        }
     }
 
-    fn get(&self, key: Vec<u8>, completion: Completion) {
+    fn get(&self, key: &[u8], completion: Completion) {
         let log = &self.reader.log;
-        match self.reader.get(&key) {
-            Ok(Some((value, sequence))) => respond_when_visible(log, sequence, Ok(Outcome::Value(value)), completion),
+        match self.reader.get(key) {
+            Ok(Some((result, sequence))) => respond_when_visible(log, sequence, result, completion),
             Ok(None) => {
-                self.remover.read_and_remove_expired(Operation::Get { key }, completion);
+                self.remover.read_and_remove_expired(Operation::Get { key: key.to_vec() }, completion);
                 log.commit.request_commit();
             }
             Err(error) => completion.complete(Err(error)),
@@ -156,7 +162,7 @@ impl Core {
             return wait(log, |completion| self.begin(operation, completion));
         };
         match self.reader.get(key)? {
-            Some((value, sequence)) => wait_until_visible(log, sequence).map(|()| Outcome::Value(value)),
+            Some((result, sequence)) => wait_until_visible(log, sequence).and(result),
             None => wait(log, |completion| self.remover.read_and_remove_expired(operation, completion)),
         }
     }

@@ -8,7 +8,7 @@
 //! record. The caller releases the shard's lock first, because the comparison may read from the disk.
 //!
 //! Each [database](crate::database) has its own *space* of shards, so the index alone can count and list its keys. The
-//! shards of all spaces are numbered consecutively.
+//! pages of collections and the trash have one space each. The shards of all spaces are numbered consecutively.
 //!
 //! A key's entry is in the space of its database, with one exception. A program without databases puts every key into
 //! the first space, even if the key has the prefix of a database, and its checkpoint does not reveal such a *stray*
@@ -22,13 +22,17 @@ use std::hash::{BuildHasher, RandomState};
 use siphasher::sip::SipHasher13;
 
 use super::location::Location;
-use crate::database::{DATABASES, split};
+use crate::database::{DATABASES, TRASH, is_internal, split};
 use crate::sync::{Lock as _, Mutex, MutexGuard, OnceLock};
 pub(crate) use key_hash::{KeyHash, SHARDS, shards_of};
 pub(crate) use shard::Shard;
 
-/// The number of spaces. Space `n` has the keys of database `n`.
-pub(crate) const SPACES: usize = DATABASES as usize;
+/// The space of the pages of collections. Each lower space `n` has the keys of database `n`.
+pub(crate) const PAGE_SPACE: usize = DATABASES as usize;
+/// The space of the trash.
+pub(crate) const TRASH_SPACE: usize = PAGE_SPACE + 1;
+/// The number of spaces.
+pub(crate) const SPACES: usize = TRASH_SPACE + 1;
 
 /// The index of a store.
 pub(crate) struct Index {
@@ -57,6 +61,16 @@ impl HashKey {
     }
 }
 
+/// The space of a key.
+#[inline]
+pub(super) fn space_of(key: &[u8]) -> usize {
+    match is_internal(key) {
+        true if key.starts_with(TRASH) => TRASH_SPACE,
+        true => PAGE_SPACE,
+        false => split(key).0.into(),
+    }
+}
+
 fn empty_space() -> Box<[Mutex<Shard>]> {
     (0..SHARDS).map(|_| Mutex::new(Shard::default())).collect()
 }
@@ -76,7 +90,7 @@ impl Index {
     pub(crate) fn hash(&self, key: &[u8]) -> KeyHash {
         let hash = SipHasher13::new_with_key(&self.hash_key.0).hash(key);
         KeyHash {
-            shard: usize::from(split(key).0) * SHARDS + usize::try_from(hash >> 32).expect("32 bits") % SHARDS,
+            shard: space_of(key) * SHARDS + usize::try_from(hash >> 32).expect("32 bits") % SHARDS,
             bits: u32::try_from(hash & u64::from(u32::MAX)).expect("32 bits").max(1),
         }
     }

@@ -2,6 +2,9 @@
 //! record and points the index at that record. The response waits until the record is durable; the caller requests the
 //! commit.
 //!
+//! This direct path is only for strings that nobody watches. If a key is a collection, or if the feed wants strings,
+//! the write is [left to a draft](Path::Draft), which computes the trash and the events.
+//!
 //! Invariants:
 //! * the append and the index update happen under the shard's lock, before another thread can see the key;
 //! * a lookup is validated under the same lock.
@@ -12,21 +15,23 @@
 use super::background::Background;
 use super::batch::{EncodedBatch, Shards, find_and_lock_all, last_of_each_key};
 use super::checkpoint::scheduler::CheckpointScheduler;
-use super::index::{KeyHash, Shard};
+use super::index::{KeyHash, PAGE_SPACE, SHARDS, Shard, space_of};
 use super::key_locks::{KeyGuard, KeyLocks};
 use super::location::Location;
 use super::read::{Found, Reader};
 use super::record::{self, Write};
 use super::response::{PendingResponse, respond_when_visible};
 use super::usage::Usage;
+use crate::announce::announce;
 use crate::completion::Completion;
-use crate::database::split;
 use crate::error::{Error, Result};
-use crate::log::format::{DATABASES_VERSION, EXPIRY_VERSION};
+use crate::feed::{Event, Feed};
+use crate::kind::Kind;
+use crate::log::format::{COLLECTIONS_VERSION, DATABASES_VERSION, EXPIRY_VERSION};
 use crate::log::space::Purpose;
 use crate::operation::{Mutation, Outcome};
 use crate::sync::atomic::Ordering;
-use crate::sync::{Arc, MutexGuard};
+use crate::sync::{Arc, MutexGuard, StdArc};
 
 /// The error text for a panic between the append and the index update. Such a panic poisons the log, because readers
 /// would not find the acknowledged record.
@@ -38,6 +43,15 @@ pub(super) const PENDING: &str = "the response is still pending";
 /// The result of looking up a key, with the locks that keep the result valid.
 type Locked<'a> = (Found, MutexGuard<'a, Shard>, KeyGuard<'a>);
 
+/// Which path a write takes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Path {
+    /// The writer has handled the write.
+    Direct,
+    /// The writer has done nothing. The caller must run the write on a draft.
+    Draft,
+}
+
 /// Write access to the keys of a store. A method takes the completion out of its `Option` only on success. After an
 /// error, the caller passes the completion to [`refuse`](Self::refuse).
 pub(super) struct Writer {
@@ -46,6 +60,7 @@ pub(super) struct Writer {
     pub(super) usage: Arc<Usage>,
     pub(super) checkpoints: Arc<CheckpointScheduler>,
     pub(super) background: Arc<Background>,
+    pub(super) feed: StdArc<Feed>,
     /// A test sets this flag to cause a panic after the next record is appended, before the index refers to it.
     #[cfg(test)]
     pub(super) fault: crate::sync::atomic::AtomicBool,
@@ -63,24 +78,42 @@ impl Writer {
         completion.complete(Err(error));
     }
 
-    pub(super) fn set(&self, mutation: &Mutation, completion: &mut Option<Completion>) -> Result<()> {
-        self.raise_version_for(mutation.into())?;
-        let payload = record::encode(mutation);
-        self.write(self.find_and_lock(mutation.key())?, &payload, Purpose::Grow, Ok(Outcome::Done), completion)
+    pub(super) fn set(&self, key: &[u8], value: &[u8], completion: &mut Option<Completion>) -> Result<Path> {
+        let write = Write::plain(key, Some(value));
+        self.raise_version_for(write)?;
+        let payload = record::encode(write);
+        let locked = self.find_and_lock(key)?;
+        if self.needs_draft(&locked.0) {
+            return Ok(Path::Draft);
+        }
+        self.write(locked, &payload, Purpose::Grow, Ok(Outcome::Done), completion)
+    }
+
+    /// Whether the write of a key must run on a draft. Call it under the shard's lock. A scan that begins after the
+    /// feed was switched on then either sees the write, or the feed reports the write.
+    #[inline]
+    fn needs_draft(&self, found: &Found) -> bool {
+        found.is_collection() || self.feed.wants_strings()
     }
 
     /// Raises the format version if older programs would misread a write. Call it before locking a shard.
     #[inline]
     pub(super) fn raise_version_for(&self, write: Write<'_>) -> Result<()> {
-        match write {
-            Write { key, value: Some(_), .. } if split(key).0 != 0 => self.reader.log.raise_version(DATABASES_VERSION),
-            Write { expires_at: Some(_), .. } => self.reader.log.raise_version(EXPIRY_VERSION),
-            _ => Ok(()),
-        }
+        let version = match space_of(write.key) {
+            _ if write.value.is_none() => return Ok(()),
+            space if space >= PAGE_SPACE || write.kind != Kind::String => COLLECTIONS_VERSION,
+            1.. => DATABASES_VERSION,
+            0 if write.expires_at.is_some() => EXPIRY_VERSION,
+            0 => return Ok(()),
+        };
+        self.reader.log.raise_version(version)
     }
 
-    pub(super) fn remove(&self, key: Vec<u8>, completion: &mut Option<Completion>) -> Result<()> {
-        let (found, shard, key_lock) = self.find_and_lock(&key)?;
+    pub(super) fn remove(&self, key: &[u8], completion: &mut Option<Completion>) -> Result<Path> {
+        let (found, shard, key_lock) = self.find_and_lock(key)?;
+        if self.needs_draft(&found) {
+            return Ok(Path::Draft);
+        }
         if found.place.is_none() {
             drop((shard, key_lock));
             respond_when_visible(
@@ -89,10 +122,10 @@ impl Writer {
                 Err(Error::KeyNotFound),
                 completion.take().expect(PENDING),
             );
-            return Ok(());
+            return Ok(Path::Direct);
         }
         let result = if found.is_expired(&self.reader.clock) { Err(Error::KeyNotFound) } else { Ok(Outcome::Done) };
-        let payload = record::encode(&Mutation::Remove { key });
+        let payload = record::encode(Write::plain(key, None));
         self.write((found, shard, key_lock), &payload, Purpose::Shrink, result, completion)
     }
 
@@ -106,7 +139,7 @@ impl Writer {
         purpose: Purpose,
         result: Result<Outcome>,
         completion: &mut Option<Completion>,
-    ) -> Result<()> {
+    ) -> Result<Path> {
         let _poison_on_panic = self.reader.log.commit.or_poison(APPEND_AND_INDEX);
         let response = |_: &_| PendingResponse { completion: completion.take().expect(PENDING), result };
         let placed = self.reader.log.commit.append(payload, purpose, response)?;
@@ -115,14 +148,14 @@ impl Writer {
         self.update_index(&mut shard, found.hash, found.place, new, placed.sequence);
         drop((shard, key_lock));
         self.count_appended(placed.bytes);
-        Ok(())
+        Ok(Path::Direct)
     }
 
     /// Applies mutations together under the locks of all their keys; the response waits until they are durable.
-    pub(super) fn batch(&self, mutations: &[Mutation], completion: &mut Option<Completion>) -> Result<()> {
+    pub(super) fn batch(&self, mutations: &[Mutation], completion: &mut Option<Completion>) -> Result<Path> {
         if mutations.is_empty() {
             completion.take().expect(PENDING).complete(Ok(Outcome::Done));
-            return Ok(());
+            return Ok(Path::Direct);
         }
         let writes: Vec<Write<'_>> = last_of_each_key(mutations).into_iter().map(Write::from).collect();
         let keys: Vec<&[u8]> = writes.iter().map(|write| write.key).collect();
@@ -131,21 +164,30 @@ impl Writer {
         let batch = EncodedBatch::of(&writes, &hashes, false);
         let _key_locks = self.key_locks.lock_some(&hashes);
         let (found, shards) = find_and_lock_all(&self.reader, &keys, &hashes)?;
-        self.write_all(&batch, &found, shards, &mut Some(Ok(Outcome::Done)), completion)
+        if found.iter().any(|found| self.needs_draft(found)) {
+            return Ok(Path::Draft);
+        }
+        self.write_all(&batch, &found, shards, Vec::new(), &mut Some(Ok(Outcome::Done)), completion)?;
+        Ok(Path::Direct)
     }
 
-    /// Appends the lines of a batch, and makes the index refer to them. `found` has the lookup of each key.
+    /// Appends the lines of a batch, and makes the index refer to them. `found` has the lookup of each key. The feed
+    /// gets `events` once the batch is durable.
     pub(super) fn write_all(
         &self,
         batch: &EncodedBatch<'_>,
         found: &[Found],
         mut shards: Shards<'_>,
+        events: Vec<Event>,
         result: &mut Option<Result<Outcome>>,
         completion: &mut Option<Completion>,
     ) -> Result<()> {
         let _poison_on_panic = self.reader.log.commit.or_poison(APPEND_AND_INDEX);
-        let response =
-            || PendingResponse { completion: completion.take().expect(PENDING), result: result.take().expect(PENDING) };
+        let response = || {
+            let (completion, result) = (completion.take().expect(PENDING), result.take().expect(PENDING));
+            let (completion, result) = announce(&self.feed, events, completion, result);
+            PendingResponse { completion, result }
+        };
         let placed = self.reader.log.commit.append_atomic(&batch.payloads, batch.purpose, response)?;
         for (line, placed) in batch.lines.iter().zip(&placed) {
             let alone = line.len() == 1;
@@ -212,6 +254,7 @@ impl Writer {
         if let Some(new) = new {
             self.usage.add_live(view.segment(new.slot()), new);
         }
+        let is_counted = hash.shard < PAGE_SPACE * SHARDS;
         match (old, new) {
             (Some(old), Some(new)) => {
                 let replaced = shard.replace(hash, old, new);
@@ -220,7 +263,7 @@ impl Writer {
             (None, Some(new)) => {
                 let before_bytes = shard.heap_bytes() as u64;
                 shard.insert(hash, new);
-                self.usage.keys.fetch_add(1, Ordering::Relaxed);
+                self.usage.keys.fetch_add(u64::from(is_counted), Ordering::Relaxed);
                 let after_bytes = shard.heap_bytes() as u64;
                 if after_bytes != before_bytes {
                     // A rebuilt table may be smaller. The subtraction then wraps around, but the wrapping addition
@@ -231,7 +274,7 @@ impl Writer {
             (Some(old), None) => {
                 let removed = shard.remove(hash, old);
                 debug_assert!(removed, "the candidates were compared under this lock");
-                self.usage.keys.fetch_sub(u64::from(removed), Ordering::Relaxed);
+                self.usage.keys.fetch_sub(u64::from(removed && is_counted), Ordering::Relaxed);
             }
             (None, None) => {}
         }

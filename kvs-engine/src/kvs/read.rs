@@ -13,8 +13,10 @@ use super::response::StoreLog;
 use crate::clock::Clock;
 use crate::draft::{Held, version_of};
 use crate::error::Result;
+use crate::kind::{Kind, WRONG_TYPE};
 use crate::log::format::frame::{self, Line};
 use crate::log::segments::table::View;
+use crate::operation::Outcome;
 use crate::storage::{StorageFile, read_exact_at};
 use crate::sync::Arc;
 use crate::sync::atomic::Ordering;
@@ -70,7 +72,7 @@ pub(super) struct Found {
     pub(super) candidates: Candidates,
     /// The location of the key's record, if it has one.
     pub(super) place: Option<Location>,
-    /// The record's expiry time and, if requested, its value. This field is set even if the record has expired.
+    /// The record's type, expiry time and, if requested, its value. This field is set even if the record has expired.
     pub(super) held: Option<Held>,
     /// The result may be returned to the client once all records up to this sequence are durable. For an existing key,
     /// this is the sequence of its record. For a missing key, this is the sequence of the last removal in the key's
@@ -79,6 +81,11 @@ pub(super) struct Found {
 }
 
 impl Found {
+    /// Whether the key's record is the head of a collection, even an expired one.
+    pub(super) fn is_collection(&self) -> bool {
+        self.held.as_ref().is_some_and(|held| held.kind != Kind::String)
+    }
+
     /// Whether the key has a record that has expired.
     pub(super) fn is_expired(&self, clock: &Clock) -> bool {
         // Read the clock only for keys that expire.
@@ -168,7 +175,7 @@ impl Reader {
         let found = self.search(key, &candidates, &view, &mut buffer, |line| {
             let Some(element) = record::last_element(line.payload, key)? else { return Ok(None) };
             let value = element.value.filter(|_| wants_value).map(Text::to_bytes).transpose()?;
-            let held = Held { value: value.map(Cow::into_owned).unwrap_or_default(), expires_at: element.expires_at };
+            let held = Held::of_kind(element.kind, value.map(Cow::into_owned).unwrap_or_default(), element.expires_at);
             Ok(Some((line.sequence, held)))
         })?;
         if buffer.capacity() <= MAX_SPARE_BYTES {
@@ -179,12 +186,18 @@ impl Reader {
         Ok(Found { hash, candidates, place, held, sequence })
     }
 
-    /// Returns the value of a key and a sequence. The caller may send the value to the client once the log is durable
+    /// Returns the result of a get and a sequence. The caller may send the result to the client once the log is durable
     /// up to that sequence. Returns `None` if the key has expired; the caller must then remove the key.
-    pub(super) fn get(&self, key: &[u8]) -> Result<Option<(Option<Vec<u8>>, u64)>> {
+    #[inline]
+    pub(super) fn get(&self, key: &[u8]) -> Result<Option<(Result<Outcome>, u64)>> {
         let found = self.find(self.index.hash(key), key, true)?;
-        let is_expired = found.is_expired(&self.clock);
-        Ok((!is_expired).then_some((found.held.map(|held| held.value), found.sequence)))
+        if found.is_expired(&self.clock) {
+            return Ok(None);
+        }
+        if found.is_collection() {
+            return Ok(Some((Err(WRONG_TYPE), found.sequence)));
+        }
+        Ok(Some((Ok(Outcome::Value(found.held.map(|held| held.value))), found.sequence)))
     }
 
     /// See [`KvsEngine::version`](crate::KvsEngine::version).

@@ -1,10 +1,10 @@
 //! Encodes writes as records, and splits records into their mutations. A record is the JSON payload of one line of the
-//! log: `{"set":…}`, `{"rm":…}` or `{"batch":[…]}`. If a key expires, the expiry time is the first field of its set
-//! record. This module does no I/O.
+//! log: `{"set":…}`, `{"rm":…}` or `{"batch":[…]}`. A set begins with the type, unless the value is a string, and
+//! then with the expiry time, if the key expires. This module does no I/O.
 //!
 //! Keys and values are arbitrary bytes. They are stored as JSON strings (`key`, `value`) if they are valid UTF-8, and
 //! as base64 (`key64`, `value64`) otherwise. serde_json escapes newlines, so a record never contains one. If both the
-//! key and the value are UTF-8 and the key never expires, a compaction rewrites the set in the short form `["k","v"]`.
+//! key and the value are UTF-8 and the set has no other field, a compaction rewrites it in the short form `["k","v"]`.
 //! The short form saves 22 bytes for each set, which is a tenth of the log if values are short.
 
 mod parser;
@@ -16,11 +16,12 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
 use crate::draft::Change;
+use crate::kind::Kind;
 use crate::limits::MAX_BATCH_OPERATIONS;
 use crate::log::format::frame::OVERHEAD_BYTES;
 use crate::log::format::group;
 use crate::operation::Mutation;
-use parser::{AFTER_BATCH, EXPIRY};
+use parser::{AFTER_BATCH, EXPIRY, TYPE};
 pub(crate) use parser::{BEFORE_BATCH, Element, Elements, RecordError, Text};
 
 /// The buffer space that is allocated for a record in addition to its key and value, in bytes. It covers the JSON
@@ -41,30 +42,41 @@ pub(crate) struct Write<'a> {
     pub(crate) value: Option<&'a [u8]>,
     /// When the key expires, in milliseconds since 1970.
     pub(crate) expires_at: Option<u64>,
+    pub(crate) kind: Kind,
+}
+
+impl<'a> Write<'a> {
+    /// The set of a string that never expires, or a removal.
+    pub(crate) fn plain(key: &'a [u8], value: Option<&'a [u8]>) -> Self {
+        Self { key, value, expires_at: None, kind: Kind::String }
+    }
 }
 
 impl<'a> From<&'a Mutation> for Write<'a> {
     fn from(mutation: &'a Mutation) -> Self {
-        Self { key: mutation.key(), value: mutation.value(), expires_at: None }
+        Self::plain(mutation.key(), mutation.value())
     }
 }
 
 impl<'a> From<&'a Change> for Write<'a> {
     fn from((key, held): &'a Change) -> Self {
-        let expires_at = held.as_ref().and_then(|held| held.expires_at);
-        Self { key, value: held.as_ref().map(|held| &held.value[..]), expires_at }
+        let Some(held) = held else { return Self::plain(key, None) };
+        Self { key, value: Some(&held.value), expires_at: held.expires_at, kind: held.kind }
     }
 }
 
 /// Encodes one write as a record.
 pub(crate) fn encode<'a>(write: impl Into<Write<'a>>) -> Vec<u8> {
-    let Write { key, value, expires_at } = write.into();
+    let Write { key, value, expires_at, kind } = write.into();
     // Base64 needs four bytes for three.
     let bytes = key.len() + value.map_or(0, |value| value.len() / 3 * 4);
     let mut payload = Vec::with_capacity(bytes + ROOM_BYTES);
     match value {
         Some(value) => {
             payload.extend_from_slice(br#"{"set":{"#);
+            if kind != Kind::String {
+                payload.extend_from_slice(format!("{TYPE}{}\",", kind.name()).as_bytes());
+            }
             if let Some(at) = expires_at {
                 payload.extend_from_slice(format!("{EXPIRY}{at},").as_bytes());
             }

@@ -1,9 +1,10 @@
-//! Computes the statistics of each database. The index has the number of keys, but no expiry times. So those come from
-//! the records of a database's first keys in hash order, which are a random sample.
+//! Computes the statistics of each database. The index has the number of keys, but no types or expiry times. So those
+//! come from the records of a database's first keys in hash order, which are a random sample.
 
 use super::index::{KeyHash, shards_of};
 use super::read::{Reader, part_with_hash};
 use crate::database::{DATABASES, DatabaseStats};
+use crate::kind::Kind;
 
 /// The largest sample of a database. The estimated share of expiring keys is then usually within 6 percentage points.
 const SAMPLE_KEYS: usize = 256;
@@ -14,14 +15,14 @@ const SAMPLE_BYTES: u64 = 16 * 1024 * 1024;
 pub(super) fn database_stats(reader: &Reader) -> Vec<DatabaseStats> {
     let counts = (0..DATABASES).map(|database| (database, reader.index.entries_in(database.into())));
     let stats = |(database, keys): (u8, u64)| {
-        let sample = if reader.log.segments.may_have_expiry() { expiries(reader, database) } else { Vec::new() };
+        let sample = if reader.log.segments.may_have_expiry() { sample_of(reader, database) } else { Vec::new() };
         DatabaseStats::from_sample(database, keys, &sample, reader.clock.now())
     };
     counts.filter(|(_, keys)| *keys > 0).map(stats).collect()
 }
 
-/// The expiry times of a sample. Leaves out unreadable records; a request for their keys reports the error.
-fn expiries(reader: &Reader, database: u8) -> Vec<Option<u64>> {
+/// The types and expiry times of a sample. Leaves out unreadable records; a request for their keys reports the error.
+fn sample_of(reader: &Reader, database: u8) -> Vec<(Kind, Option<u64>)> {
     let (mut sample, mut buffer) = (Vec::new(), Vec::new());
     let (mut keys, mut bytes) = (0, 0);
     for number in shards_of(database.into()) {
@@ -32,7 +33,8 @@ fn expiries(reader: &Reader, database: u8) -> Vec<Option<u64>> {
         drop(shard);
         for (bits, place) in entries {
             sample.extend(reader.with_line(&view, place, &mut buffer, |line| {
-                Ok(part_with_hash(&reader.index, line.payload, KeyHash::at(number, bits))?.element.expires_at)
+                let element = part_with_hash(&reader.index, line.payload, KeyHash::at(number, bits))?.element;
+                Ok((element.kind, element.expires_at))
             }));
             (keys, bytes) = (keys + 1, bytes + place.charge_bytes());
             if keys == SAMPLE_KEYS || bytes >= SAMPLE_BYTES {

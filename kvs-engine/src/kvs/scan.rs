@@ -17,8 +17,9 @@ use super::read::{Reader, part_with_hash};
 use super::record::Text;
 use super::response::wait_until_visible;
 use crate::error::{Error, Result};
+use crate::kind::Kind;
 use crate::log::segments::table::View;
-use crate::scan::{Cursor, Entry, Page, PageBuilder, Scan};
+use crate::scan::{Cursor, Entry, PageBuilder, Scan, TypedPage};
 
 /// How many entries of a shard are copied at once under the shard's lock. The copy takes a few microseconds.
 const SLICE_ENTRIES: usize = 256;
@@ -28,7 +29,7 @@ const SLICE_ENTRIES: usize = 256;
 const COUNTED_BYTES: u64 = 1024;
 
 /// Reads one page from the index's spaces with these numbers.
-pub(super) fn scan(reader: &Reader, remover: &ExpiryRemover, scan: &Scan, spaces: Range<usize>) -> Result<Page> {
+pub(super) fn scan(reader: &Reader, remover: &ExpiryRemover, scan: &Scan, spaces: Range<usize>) -> Result<TypedPage> {
     // A cursor counts the shards from here, so that it is short enough for a number in a scan of one space.
     let first_shard = spaces.start * SHARDS;
     let (skipped_shards, mut bits) = begin_of(&reader.index, scan, spaces.len() * SHARDS)?;
@@ -53,11 +54,11 @@ pub(super) fn scan(reader: &Reader, remover: &ExpiryRemover, scan: &Scan, spaces
             let mut entries = Vec::new();
             for (_, place) in group {
                 let read = read_entry(reader, hash, *place, &view, scan, &mut buffer)?;
-                let Some((written, entry)) = read else { continue };
+                let Some((written, entry, kind)) = read else { continue };
                 sequence = sequence.max(written);
                 match entry.expires_at.is_some_and(|at| at <= reader.clock.now()) {
                     true => expired.push(entry.key),
-                    false => entries.push(entry),
+                    false => entries.push((entry, kind)),
                 }
             }
             if !page.push_group(count_of(group), entries) {
@@ -83,8 +84,8 @@ fn begin_of(index: &Index, scan: &Scan, shards: usize) -> Result<(usize, u32)> {
     if usize::from(shard) < shards { Ok((shard.into(), bits)) } else { Err(Error::WrongCursor) }
 }
 
-/// Reads the record of an index entry. Returns the record's sequence and an `Entry` for the page, if the key has the
-/// scan's prefix.
+/// Reads the record of an index entry. Returns the record's sequence, an `Entry` for the page and the type, if the
+/// key has the scan's prefix.
 fn read_entry(
     reader: &Reader,
     hash: KeyHash,
@@ -92,15 +93,17 @@ fn read_entry(
     view: &View,
     scan: &Scan,
     buffer: &mut Vec<u8>,
-) -> Result<Option<(u64, Entry)>> {
+) -> Result<Option<(u64, Entry, Kind)>> {
     reader.with_line(view, place, buffer, |line| {
         let part = part_with_hash(&reader.index, line.payload, hash)?;
         if !part.sets() || !part.key.starts_with(&scan.prefix) {
             return Ok(None);
         }
-        let value = part.element.value.filter(|_| scan.values).map(Text::to_bytes).transpose()?;
+        let kind = part.element.kind;
+        let value =
+            part.element.value.filter(|_| scan.values && kind == Kind::String).map(Text::to_bytes).transpose()?;
         let (key, expires_at) = (part.key.into_owned(), part.element.expires_at);
-        Ok(Some((line.sequence, Entry { key, value: value.map(Cow::into_owned), expires_at })))
+        Ok(Some((line.sequence, Entry { key, value: value.map(Cow::into_owned), expires_at }, kind)))
     })
 }
 

@@ -11,6 +11,7 @@ use super::prefetch::{KEYS, hash_and_prefetch, look_up_and_prefetch};
 use super::read::{Lookup, Reader};
 use super::record::{self, Text};
 use crate::database::split;
+use crate::kind::Kind;
 
 /// How many records are prefetched ahead of the record that is being read. The number is small, so that the records are
 /// still in the cache when they are read.
@@ -51,7 +52,7 @@ fn show_one(
         let Some(element) = record::last_element(line.payload, key)? else { return Ok(None) };
         let value = element.value.map(Text::to_bytes).transpose()?;
         let is_expired = element.expires_at.is_some_and(|at| at <= reader.clock.now());
-        let may_show = line.sequence <= visible_sequence && !is_expired;
+        let may_show = line.sequence <= visible_sequence && !is_expired && element.kind == Kind::String;
         Ok(Some(may_show && show(value.as_deref())))
     });
     match shown {

@@ -3,31 +3,36 @@
 //! such as compaction. The handle passes each call to a component. Only two functions here change files directly:
 //! `remove_from` deletes a store's files, and `build` creates and deletes the marker file `UNFINISHED`.
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use super::backup::{Backup, GROUP_KEYS, create};
 use super::checkpoint::{CHECKPOINT_NAME, NEW_CHECKPOINT_NAME};
 use super::core::{Access, Core};
 use super::directory::{UNFINISHED_NAME, check_finished, check_holds_store};
-use super::verify::{Report, online};
+use super::index::{PAGE_SPACE, TRASH_SPACE};
+use super::verify::{Report, collections, online};
 use super::{open, prefetch, sample, scan, show};
 use crate::completion::Completion;
-use crate::database::{DATABASES, DatabaseStats};
+use crate::database::DatabaseStats;
 use crate::directory::{existing, existing_or_new};
-use crate::draft::Held;
+use crate::draft::{Effects, Held};
 use crate::engine::KvsEngine;
 use crate::error::{Error, Result};
-use crate::limits::Limits;
+use crate::feed::Feed;
+use crate::kind::Kind;
+use crate::limits::{Limits, MAX_PAGE_KEYS};
 use crate::log::format::id_of;
 use crate::log::format::manifest::{MANIFEST_NAME, needs_manifest};
 use crate::log::segments::missing::missing_files;
 use crate::operation::{Operation, Outcome};
 use crate::options::Options;
 use crate::program::Program;
-use crate::scan::{Page, Scan};
+use crate::scan::{Page, Scan, TypedPage};
 use crate::stats::Stats;
+use crate::step::Step;
 use crate::storage::{Overlay, Storage};
-use crate::sync::Arc;
+use crate::sync::{Arc, StdArc};
 use crate::threads::{Handle, Job};
 
 /// A persistent key-value store: a handle that is cheap to clone. Dropping the last handle closes the store.
@@ -199,8 +204,32 @@ impl KvStore {
     /// # Errors
     /// As [`set`](KvsEngine::set). Unless the store is poisoned, none of the operations took effect.
     pub fn apply(&self, operations: Vec<Operation>, now: u64, limits: Limits) -> Result<Vec<Result<Outcome>>> {
+        Ok(self.apply_steps(operations.into_iter().map(Step::Operation).collect(), now, limits)?.0)
+    }
+
+    /// Like [`apply`](Self::apply), and can store values of any type. Returns the result of each step, and what has
+    /// changed. The steps add nothing to the trash, because the effects of a leader include it. The feed gets no event.
+    ///
+    /// # Errors
+    /// As [`apply`](Self::apply).
+    #[doc(hidden)]
+    pub fn apply_steps(&self, steps: Vec<Step>, now: u64, limits: Limits) -> Result<(Vec<Result<Outcome>>, Effects)> {
         self.core().check_writable()?;
-        self.core().updater.apply(operations, now, limits)
+        self.core().updater.apply(steps, now, limits)
+    }
+
+    /// Whether the store has ever had a collection; see [`Source`](crate::Source).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn may_have_collections(&self) -> bool {
+        self.core().reader.log.segments.may_have_collections()
+    }
+
+    /// Reads one page of a scan from these spaces of the index.
+    fn scan_spaces(&self, scan: &Scan, spaces: Range<usize>) -> Result<TypedPage> {
+        let core = self.core();
+        core.background.check_open()?;
+        scan::scan(&core.reader, &core.remover, scan, spaces)
     }
 
     /// Reads a key for a [`Draft`](crate::Draft), even if it has expired or is not durable yet.
@@ -231,13 +260,18 @@ impl KvStore {
     }
 
     /// Reads and checks every durable byte of this store, while it serves requests. For a closed directory, use
-    /// [`crate::verify::verify`], which also checks the zeros after the end of the log and finds orphaned files.
+    /// [`crate::verify::verify`], which also checks the zeros after the end of the log, and finds orphaned files and
+    /// leaked pages. Writes to a collection wait while it is checked.
     ///
     /// # Errors
     /// [`Error::Closed`] and I/O errors. Damage is not an error, but part of the report.
     pub fn verify(&self) -> Result<Report> {
         let _lock = self.core().hold_directory_lock()?;
-        online::verify(&self.core().reader.log)
+        let mut report = online::verify(&self.core().reader.log)?;
+        if report.is_sound() && self.may_have_collections() {
+            collections::check_open(self.core(), &mut report)?;
+        }
+        Ok(report)
     }
 
     /// Makes a backup of this store in a directory, which must be empty or missing, while the store serves requests.
@@ -355,20 +389,34 @@ impl KvsEngine for KvStore {
     }
 
     fn scan(&self, scan: &Scan) -> Result<Page> {
-        let core = self.core();
-        core.background.check_open()?;
-        scan::scan(&core.reader, &core.remover, scan, 0..DATABASES.into())
+        Ok(self.scan_spaces(scan, 0..PAGE_SPACE)?.into_page(scan))
     }
 
     fn scan_database(&self, database: u8, scan: &Scan) -> Result<Page> {
-        let (core, space) = (self.core(), usize::from(database));
-        core.background.check_open()?;
-        let page = scan::scan(&core.reader, &core.remover, &scan.in_database(database), space..space + 1)?;
+        let page = self.scan_spaces(&scan.in_database(database), database.into()..usize::from(database) + 1)?;
+        Ok(page.into_page(scan).of_database(database))
+    }
+
+    fn scan_kinds(&self, database: u8, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
+        let page = self.scan_spaces(&scan.in_database(database), database.into()..usize::from(database) + 1)?;
         Ok(page.of_database(database))
     }
 
+    fn scan_all_kinds(&self, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
+        self.scan_spaces(scan, 0..PAGE_SPACE).map(TypedPage::with_kinds)
+    }
+
+    fn trash(&self, max: usize) -> Result<Vec<Vec<u8>>> {
+        let scan = Scan { max_keys: max.min(MAX_PAGE_KEYS), values: false, ..Scan::default() };
+        Ok(self.scan_spaces(&scan, TRASH_SPACE..TRASH_SPACE + 1)?.into_keys().take(max).collect())
+    }
+
+    fn feed(&self) -> Option<StdArc<Feed>> {
+        Some(StdArc::clone(&self.core().writer.feed))
+    }
+
     fn count(&self) -> Result<u64> {
-        self.core().count(0..DATABASES.into())
+        self.core().count(0..PAGE_SPACE)
     }
 
     fn count_database(&self, database: u8) -> Result<u64> {

@@ -11,13 +11,15 @@ use super::key_locks::KeyGuard;
 use super::mutate::{PENDING, Writer};
 use super::record::Write;
 use super::response::respond_when_visible;
+use crate::announce::announce;
 use crate::completion::Completion;
-use crate::draft::{Change, Draft};
+use crate::draft::{Draft, Effects, KnownSource};
 use crate::error::{Error, Result};
 use crate::limits::Limits;
 use crate::operation::{Operation, Outcome};
 use crate::program::{Program, run_within_limits};
 use crate::stats::{Observer, observe};
+use crate::step::Step;
 use crate::sync::{Arc, StdArc};
 
 #[derive(Clone)]
@@ -35,8 +37,8 @@ struct Round<'a> {
     locks: Vec<KeyGuard<'a>>,
     limits: Limits,
     now: u64,
-    /// Whether the changes may use the space that is reserved for removals.
-    uses_ballast: bool,
+    /// Whether the feed gets the events of the request. In a group, the caller fills the feed instead.
+    is_announced: bool,
 }
 
 impl Updater {
@@ -52,16 +54,18 @@ impl Updater {
         self.respond(locks, |draft| run_within_limits(program, draft), completion);
     }
 
-    /// See [`KvStore::apply`](crate::KvStore::apply).
-    pub(super) fn apply(&self, operations: Vec<Operation>, now: u64, limits: Limits) -> Result<Vec<Result<Outcome>>> {
-        let locks = self.lock(&operations.iter().flat_map(Operation::keys).collect::<Vec<_>>());
-        let mut results = Vec::with_capacity(operations.len());
+    /// See [`KvStore::apply_steps`](crate::KvStore::apply_steps).
+    pub(super) fn apply(&self, steps: Vec<Step>, now: u64, limits: Limits) -> Result<(Vec<Result<Outcome>>, Effects)> {
+        let locks = self.lock(&steps.iter().flat_map(Step::keys).collect::<Vec<_>>());
+        let mut results = Vec::with_capacity(steps.len());
         let act = |draft: &mut Draft<'_>| {
-            results.extend(operations.into_iter().map(|operation| draft.apply(operation)));
+            draft.repeat_effects();
+            results.extend(steps.into_iter().map(|step| step.apply(draft)));
             Ok(Outcome::Done)
         };
-        self.run_round(Round { locks, limits, now, uses_ballast: true }, act, &mut Some(Completion::call(drop)))?;
-        Ok(results)
+        let round = Round { locks, limits, now, is_announced: false };
+        let effects = self.run_round(round, act, &mut Some(Completion::call(drop)))?;
+        Ok((results, effects))
     }
 
     fn lock(&self, keys: &[impl AsRef<[u8]>]) -> Vec<KeyGuard<'_>> {
@@ -76,10 +80,10 @@ impl Updater {
         act: impl FnOnce(&mut Draft<'_>) -> Result<Outcome>,
         completion: Completion,
     ) {
-        let round = Round { locks, limits: self.limits, now: self.writer.reader.clock.now(), uses_ballast: false };
+        let round = Round { locks, limits: self.limits, now: self.writer.reader.clock.now(), is_announced: true };
         let mut completion = Some(completion);
         let written = self.run_round(round, act, &mut completion);
-        self.writer.refuse(written, completion);
+        self.writer.refuse(written.map(drop), completion);
     }
 
     /// Calls `act` with a draft, writes the draft's changes, and releases the locks. After an error, nothing is written.
@@ -88,25 +92,26 @@ impl Updater {
         round: Round<'_>,
         act: impl FnOnce(&mut Draft<'_>) -> Result<Outcome>,
         completion: &mut Option<Completion>,
-    ) -> Result<()> {
-        let reader = &self.writer.reader;
+    ) -> Result<Effects> {
+        let Writer { reader, feed, .. } = &*self.writer;
         // The result may be sent once the log is durable up to this sequence.
         let mut sequence = 0;
-        let mut source = |key: &[u8], wants_value| {
+        let read = |key: &[u8], wants_value| {
             let found = reader.find(reader.index.hash(key), key, wants_value)?;
             sequence = sequence.max(found.sequence);
             Ok(found.held)
         };
+        let mut source = KnownSource { read, may_have_collections: reader.log.segments.may_have_collections() };
         let mut draft = Draft::new(&mut source, round.limits, round.now);
         let result = act(&mut draft);
         let effects = draft.finish()?;
         let mut result = Some(result);
         if !effects.changes.is_empty() && !self.is_read_only {
-            match self.write(&effects.changes, round.uses_ballast, &mut result, completion) {
-                Ok(()) if effects.expired_keys == 0 => return Ok(()),
+            match self.write(&effects, round.is_announced, &mut result, completion) {
+                Ok(()) if effects.expired.is_empty() => return Ok(effects),
                 Ok(()) => {
-                    observe(&*self.observer, |observer| observer.expired(effects.expired_keys));
-                    return Ok(());
+                    observe(&*self.observer, |observer| observer.expired(effects.expired.len() as u64));
+                    return Ok(effects);
                 }
                 // The only writes were removals of expired keys, and the log has no room for them. The request still
                 // succeeds, and treats these keys as missing.
@@ -114,26 +119,30 @@ impl Updater {
                 Err(error) => return Err(error),
             }
         }
+        let messages = feed.events_of(&[], &[], &effects.messages);
+        let (completion, result) = announce(feed, messages, completion.take().expect(PENDING), result.expect(PENDING));
         drop(round.locks);
-        respond_when_visible(&reader.log, sequence, result.expect(PENDING), completion.take().expect(PENDING));
-        Ok(())
+        respond_when_visible(&reader.log, sequence, result, completion);
+        Ok(effects)
     }
 
-    /// Appends changes as one batch. Takes the result and the completion only on success.
+    /// Appends the changes as one batch. Takes the result and the completion only on success.
     fn write(
         &self,
-        changes: &[Change],
-        uses_ballast: bool,
+        Effects { changes, expired, messages, needs_space, .. }: &Effects,
+        is_announced: bool,
         result: &mut Option<Result<Outcome>>,
         completion: &mut Option<Completion>,
     ) -> Result<()> {
-        let reader = &self.writer.reader;
+        let Writer { reader, feed, .. } = &*self.writer;
         let writes: Vec<Write<'_>> = changes.iter().map(Write::from).collect();
         let keys: Vec<&[u8]> = writes.iter().map(|write| write.key).collect();
         let hashes: Vec<KeyHash> = keys.iter().map(|key| reader.index.hash(key)).collect();
         writes.iter().try_for_each(|write| self.writer.raise_version_for(*write))?;
-        let batch = EncodedBatch::of(&writes, &hashes, uses_ballast);
+        let batch = EncodedBatch::of(&writes, &hashes, !needs_space);
         let (found, shards) = find_and_lock_all(reader, &keys, &hashes)?;
-        self.writer.write_all(&batch, &found, shards, result, completion)
+        // As on the direct path, the feed is asked under the locks of the shards whether it wants strings.
+        let events = if is_announced { feed.events_of(changes, expired, messages) } else { Vec::new() };
+        self.writer.write_all(&batch, &found, shards, events, result, completion)
     }
 }

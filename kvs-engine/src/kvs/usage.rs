@@ -4,7 +4,7 @@
 //! totals from the segments.
 
 use super::compaction_trigger::bytes_per_second;
-use super::index::Index;
+use super::index::{Index, PAGE_SPACE};
 use super::location::Location;
 use crate::log::segments::segment::Segment;
 use crate::options::Options;
@@ -19,7 +19,7 @@ pub(super) struct Usage {
     pub(super) live_bytes: AtomicU64,
     /// The size of the removal records that compactions could not drop, in bytes, as of the compactor's last check.
     pub(super) kept_bytes: AtomicU64,
-    /// The number of index entries. This counter exists because counting in the index would need the shard locks. An
+    /// The number of keys, without internal ones. Counting them in the index would need the shard locks, and an
     /// append can hold a shard lock for as long as the disk hangs.
     pub(super) keys: AtomicU64,
     /// The memory of the index's tables, in bytes.
@@ -34,7 +34,7 @@ pub(super) struct Usage {
 impl Usage {
     /// The totals of a store that was just opened.
     pub(super) fn of(index: &Index, segments: &[Arc<Segment>]) -> Self {
-        let (keys, index_bytes) = index.size();
+        let (keys, index_bytes) = ((0..PAGE_SPACE).map(|space| index.entries_in(space)).sum(), index.size().1);
         let sum = |bytes: fn(&Arc<Segment>) -> u64| AtomicU64::new(segments.iter().map(bytes).sum());
         Self {
             record_bytes: sum(|segment| segment.record_bytes()),

@@ -4,10 +4,12 @@
 //! * if corruption prevents a store from opening, [`verify`] reports damage;
 //! * it also reports damage that recovery does not detect, in records that a checkpoint covers or in an unused
 //!   checkpoint;
-//! * it continues after the first damage, so that one report shows all damage.
+//! * it continues after the first damage, so that one report shows all damage;
+//! * if all records are intact, it also checks the trees of all collections.
 //!
 //! The report also has notes for torn tails and orphaned files. These are not damage, and recovery removes them.
 
+pub(super) mod collections;
 mod finding;
 pub(crate) mod online;
 mod segments;
@@ -26,7 +28,7 @@ use crate::kvs::checkpoint::{self, CHECKPOINT_NAME, NEW_CHECKPOINT_NAME, Unusabl
 use crate::kvs::directory::{lock_store, no_store};
 use crate::log::ballast;
 use crate::log::format::manifest::{Holds, MANIFEST_NAME, Manifest, NEW_MANIFEST_NAME, needs_manifest};
-use crate::log::format::{BACKUP_NAME, id_of};
+use crate::log::format::{BACKUP_NAME, COLLECTIONS_VERSION, id_of};
 use crate::log::recovery::orphans::{self, Orphan};
 use crate::storage::{Storage, read_exact_at};
 
@@ -64,11 +66,16 @@ pub fn verify_log(dir: &Path) -> Result<Report> {
 
 fn lock_and_check(storage: &dyn Storage, holds: Holds) -> Result<Report> {
     let _lock = lock_store(storage)?;
-    check_directory(storage, &sorted_names(storage)?, holds).map(|(report, _)| report)
+    let names = sorted_names(storage)?;
+    let (mut report, manifest) = check_directory(storage, &names, holds)?;
+    if report.is_sound() && manifest.is_some_and(|manifest| manifest.version >= COLLECTIONS_VERSION) {
+        collections::check_closed(storage, &names, &mut report)?;
+    }
+    Ok(report)
 }
 
-/// As [`verify_storage`], for a caller that has locked the directory. Also returns the manifest if it exists, is
-/// intact, and belongs to these files.
+/// As [`verify_storage`], without the collections, for a caller that has locked the directory. Also returns the
+/// manifest if it exists, is intact, and belongs to these files.
 pub(crate) fn check_directory(
     storage: &dyn Storage,
     names: &[String],

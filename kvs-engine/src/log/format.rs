@@ -19,8 +19,10 @@ pub(crate) const FORMAT_VERSION: u32 = 3;
 pub(crate) const EXPIRY_VERSION: u32 = 4;
 /// The format version of a log that has keys outside database 0. The manifest gets it when the first such key is written.
 pub(crate) const DATABASES_VERSION: u32 = 5;
+/// The format version of a log that has collections. The manifest gets it when the first head or page is written.
+pub(crate) const COLLECTIONS_VERSION: u32 = 6;
 /// The newest format version that this program reads.
-pub(crate) const NEWEST_VERSION: u32 = DATABASES_VERSION;
+pub(crate) const NEWEST_VERSION: u32 = COLLECTIONS_VERSION;
 /// The oldest format version that this program reads. The program upgrades an older directory to [`FORMAT_VERSION`]
 /// when it next writes the manifest.
 pub(crate) const OLDEST_VERSION: u32 = 1;

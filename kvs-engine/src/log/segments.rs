@@ -32,7 +32,7 @@ use rustix::fs::fstat;
 
 use crate::error::{Error, Result};
 use crate::log::format::manifest::{Manifest, SegmentEntry};
-use crate::log::format::{EXPIRY_VERSION, name_of};
+use crate::log::format::{COLLECTIONS_VERSION, EXPIRY_VERSION, name_of};
 use crate::log::preallocation::Preallocation;
 use crate::storage::Storage;
 use crate::sync::atomic::{AtomicU32, AtomicU64, Ordering};
@@ -141,6 +141,11 @@ impl SegmentManager {
     /// Whether the log may contain set records with an expiry time.
     pub(crate) fn may_have_expiry(&self) -> bool {
         self.version.load(Ordering::Acquire) >= EXPIRY_VERSION
+    }
+
+    /// Whether the log may contain the heads or pages of collections.
+    pub(crate) fn may_have_collections(&self) -> bool {
+        self.version.load(Ordering::Acquire) >= COLLECTIONS_VERSION
     }
 
     /// Raises the format version to at least `version`, durably.

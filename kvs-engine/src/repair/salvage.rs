@@ -2,14 +2,16 @@
 //! that are still legible in damaged bytes.
 
 use std::borrow::Cow;
+use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap};
-
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD as BASE64;
+use std::sync::Arc;
 
 use super::loss::{KeyLoss, Loss, Then};
-use crate::database::split;
+use crate::database::{PAGES, is_internal, name_of};
+use crate::draft::Held;
 use crate::error::{Error, Result};
+use crate::head::parse_hex;
+use crate::kind::Kind;
 use crate::kvs::backup::GROUP_KEYS;
 use crate::kvs::record::{self, Part, Text};
 use crate::kvs::verify::{Finding, FindingKind};
@@ -18,8 +20,7 @@ use crate::log::format::manifest::Manifest;
 use crate::log::format::{MAX_FILE_BYTES, absence, frame, group, id_of};
 use crate::log::recovery::scan::{self, Scan, Verdict};
 use crate::log::segments::used::read_used;
-use crate::scan::Entry;
-use crate::storage::{Storage, read_exact_at};
+use crate::storage::{Storage, StorageFile, read_exact_at};
 
 /// The maximum number of keys that one [`Loss`] lists. If more keys are affected, `Loss::others` is set.
 const MAX_KEYS_OF_A_LOSS: usize = 1_000;
@@ -33,6 +34,7 @@ struct Location {
     offset: u64,
     bytes: usize,
     removed: bool,
+    kind: Kind,
 }
 
 /// All intact records of a store.
@@ -45,6 +47,8 @@ pub(super) struct Salvage {
     pub(super) log_bytes: u64,
     /// The sequences of all intact records.
     sequences: BTreeSet<u64>,
+    /// The key of each collection that has pages, by the id in the keys of its pages.
+    pub(super) owners: HashMap<u128, Vec<u8>>,
 }
 
 impl Salvage {
@@ -107,8 +111,14 @@ impl Salvage {
             self.sequences.insert(line.sequence);
             for Part { key, element } in parts {
                 let removed = element.value.is_none();
-                let place =
-                    Location { sequence: line.sequence, file, offset: start as u64, bytes: line.bytes(), removed };
+                let place = Location {
+                    sequence: line.sequence,
+                    file,
+                    offset: start as u64,
+                    bytes: line.bytes(),
+                    removed,
+                    kind: element.kind,
+                };
                 match self.keys.get_mut(&*key) {
                     Some(known) if known.sequence > line.sequence => {}
                     Some(known) => *known = place,
@@ -118,37 +128,75 @@ impl Salvage {
         }
     }
 
-    pub(super) fn live_keys(&self) -> u64 {
-        self.keys.iter().filter(|(key, place)| !place.removed && !GROUP_KEYS.contains(&key.as_slice())).count() as u64
+    /// The saved keys, with the internal ones.
+    pub(super) fn keys(&self) -> impl Iterator<Item = &Vec<u8>> {
+        self.keys.iter().filter(|(_, place)| !place.removed).map(|(key, _)| key)
     }
 
-    /// Passes every saved entry to `show`.
-    pub(super) fn entries(&self, storage: &dyn Storage, show: &mut dyn FnMut(Entry) -> Result<()>) -> Result<()> {
-        // Sort by location, so that only one file is open at a time and its reads are sequential.
-        let mut places: Vec<_> = self.keys.iter().filter(|(_, place)| !place.removed).collect();
+    pub(super) fn live_keys(&self) -> u64 {
+        self.keys().filter(|key| !is_internal(key) && !GROUP_KEYS.contains(&key.as_slice())).count() as u64
+    }
+
+    /// The keys of the saved collections, beginning with the one that was written last.
+    pub(super) fn collections_from_newest(&self) -> Vec<&Vec<u8>> {
+        let mut heads: Vec<_> =
+            self.keys.iter().filter(|(_, place)| !place.removed && place.kind != Kind::String).collect();
+        heads.sort_unstable_by_key(|(key, place)| (Reverse(place.sequence), *key));
+        heads.into_iter().map(|(key, _)| key).collect()
+    }
+
+    /// Treats a key as removed.
+    pub(super) fn drop_key(&mut self, key: &[u8]) {
+        if let Some(place) = self.keys.get_mut(key) {
+            place.removed = true;
+        }
+    }
+
+    /// Passes every saved key to `show`, with the internal ones.
+    pub(super) fn entries(
+        &self,
+        storage: &dyn Storage,
+        show: &mut dyn FnMut(Vec<u8>, Held) -> Result<()>,
+    ) -> Result<()> {
+        // Sort by location, so that each file is opened once and its reads are sequential.
+        let mut places: Vec<_> = self.keys.iter().collect();
         places.sort_unstable_by_key(|(_, place)| (place.file, place.offset));
-        for of_file in places.chunk_by(|(_, one), (_, other)| one.file == other.file) {
-            let name = &self.files[of_file[0].1.file];
-            let failed = |error| Error::io(format!("reading {}", storage.path(name).display()), error);
-            let file = storage.open_to_read(name).map_err(failed)?;
-            for (key, place) in of_file {
-                let mut bytes = vec![0; place.bytes];
-                read_exact_at(file.as_ref(), &mut bytes, place.offset).map_err(failed)?;
-                let damaged = |reason: &str| Error::Corruption {
-                    file: storage.path(name),
-                    offset: place.offset,
-                    sequence: place.sequence,
-                    reason: reason.to_owned(),
-                };
-                let line = frame::read_line(&bytes).map_err(|defect| damaged(defect.reason()))?;
-                let element = record::last_element(line.payload, key).map_err(|error| damaged(&error.to_string()))?;
-                let element = element.ok_or_else(|| damaged("the record changed while it was read"))?;
-                let value = element.value.map(Text::to_bytes).transpose();
-                let value = value.map_err(|error| damaged(&error.to_string()))?.map(Cow::into_owned);
-                show(Entry { key: (*key).clone(), value, expires_at: element.expires_at })?;
+        let mut source = self.source(storage);
+        for (key, _) in places {
+            if let Some(held) = source(key, true)? {
+                show(key.clone(), held)?;
             }
         }
         Ok(())
+    }
+
+    /// A [`Source`](crate::Source) of the saved keys. It keeps one file open.
+    pub(super) fn source(&self, storage: &dyn Storage) -> impl FnMut(&[u8], bool) -> Result<Option<Held>> {
+        let mut open: Option<(usize, Arc<dyn StorageFile>)> = None;
+        move |key, _| {
+            let Some(place) = self.keys.get(key).filter(|place| !place.removed) else { return Ok(None) };
+            let name = &self.files[place.file];
+            let failed = |error| Error::io(format!("reading {}", storage.path(name).display()), error);
+            let file = match open.take() {
+                Some((number, file)) if number == place.file => file,
+                _ => storage.open_to_read(name).map_err(failed)?,
+            };
+            let mut bytes = vec![0; place.bytes];
+            read_exact_at(file.as_ref(), &mut bytes, place.offset).map_err(failed)?;
+            open = Some((place.file, file));
+            let damaged = |reason: &str| Error::Corruption {
+                file: storage.path(name),
+                offset: place.offset,
+                sequence: place.sequence,
+                reason: reason.to_owned(),
+            };
+            let line = frame::read_line(&bytes).map_err(|defect| damaged(defect.reason()))?;
+            let element = record::last_element(line.payload, key).map_err(|error| damaged(&error.to_string()))?;
+            let element = element.ok_or_else(|| damaged("the record changed while it was read"))?;
+            let value = element.value.map(Text::to_bytes).transpose();
+            let value = value.map_err(|error| damaged(&error.to_string()))?.map(Cow::into_owned);
+            Ok(value.map(|value| Held::of_kind(element.kind, value, element.expires_at)))
+        }
     }
 
     /// Determines which records and keys a finding affects.
@@ -208,10 +256,21 @@ impl Salvage {
             Some(_) => Then::OlderValue,
             None => Then::Missing,
         };
-        let (database, key) = split(key);
-        let key = std::str::from_utf8(key).map_or_else(|_| format!("key64:{}", BASE64.encode(key)), str::to_owned);
-        let key = if database == 0 { key } else { format!("db{database}:{key}") };
-        KeyLoss { key, was_removal, then }
+        let Some(owner) = self.owner_of(key) else { return KeyLoss { key: name_of(key), was_removal, then } };
+        // Users know only the key of a collection, so a page is reported under that key.
+        let is_saved = |key: &[u8]| self.keys.get(key).is_some_and(|place| !place.removed);
+        let then = match then {
+            Then::NothingIsLost => Then::NothingIsLost,
+            _ if !is_saved(owner) => Then::Missing,
+            _ if is_saved(key) => Then::OlderValue,
+            _ => Then::NothingIsLost,
+        };
+        KeyLoss { key: name_of(owner), was_removal: false, then }
+    }
+
+    /// The key of the collection that a page belongs to.
+    fn owner_of(&self, page: &[u8]) -> Option<&Vec<u8>> {
+        self.owners.get(&parse_hex(page.strip_prefix(PAGES)?.split(|byte| *byte == b'/').next()?)?)
     }
 }
 
@@ -246,7 +305,7 @@ fn torn_from(bytes: &[u8], durable: u64) -> usize {
 
 /// Patterns for finding keys in damaged bytes, as `(bytes before the key, bytes after the key, is a removal)`.
 /// Compactions write set records in a short form, which appears either after a line's prefix or inside a batch. In a
-/// set record with an expiry time, the key follows a number.
+/// set record with a type or an expiry time, the key follows a comma.
 const AROUND_KEYS: [(&[u8], &[u8], bool); 9] = [
     (br#"{"set":{"key":""#, b"", false),
     (br#"{"set":{"key64":""#, b"", false),

@@ -6,35 +6,41 @@
 //! * a writer locks its key's shard in `PendingKeys` before it changes the key. It unlocks the shard only after it has
 //!   queued the result and marked the key as pending;
 //! * a reader either reads the value first and then checks whether the key is pending, or holds the shard's lock during
-//!   the read.
+//!   the read;
+//! * the lock of a collection's key covers its pages. Pages are never pending, because every change of a page also
+//!   changes the head.
 
 use std::ops::Bound;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 
 use ::sled::IVec;
 use ::sled::transaction::{TransactionError, Transactional as _};
 
 use super::commit::{Queue, Queued};
-use super::files::mark_databases;
+use super::files::{COLLECTIONS_MARKER, DATABASES_MARKER, Marker};
 use super::open::{from_sled, open_sled, panic_message};
 use super::pending::{Locked, PendingKeys};
+use crate::announce::announce;
 use crate::completion::Completion;
-use crate::database::{split, stored_key};
-use crate::draft::{Change, Draft, Effects, Held};
-use crate::error::Result;
+use crate::database::{PAGES, TRASH, is_internal, split, stored_key};
+use crate::draft::{Change, Draft, Effects, Held, KnownSource};
+use crate::error::{Error, Result};
+use crate::feed::Feed;
+use crate::kind::Kind;
 use crate::operation::{Operation, Outcome};
 use crate::options::Options;
 use crate::program::{Program, run_within_limits};
-use crate::scan::{Page, PageBuilder, Scan};
+use crate::scan::{PageBuilder, Scan, TypedPage};
 use crate::stats::observe;
-use crate::sync::Lock as _;
 
 /// The name of the tree with the expiry times. Older versions of this program ignore the tree, so they never expire
 /// keys.
 const EXPIRY_TREE: &str = "expiry";
+/// The name of the tree with the types of collections.
+const TYPE_TREE: &str = "types";
 
 /// The resources of an open store, which are released when it is closed.
 pub(super) struct Database {
@@ -45,9 +51,13 @@ pub(super) struct Database {
     pub(super) expiry: ::sled::Tree,
     /// Whether `expiry` may have entries.
     has_expiry: AtomicBool,
-    /// Whether this process has made the marker for databases durable. Taken after the shards' locks, and held
-    /// across that I/O.
-    is_marked: Mutex<bool>,
+    /// Maps the keys of collections to the names of their types.
+    types: ::sled::Tree,
+    /// Whether `types` may have entries.
+    has_types: AtomicBool,
+    databases_marker: Marker,
+    collections_marker: Marker,
+    pub(super) feed: Arc<Feed>,
     pending: PendingKeys,
     pub(super) queue: Arc<Queue>,
     /// The directory lock. It is the last field, so that it is released after `db` is dropped.
@@ -59,9 +69,32 @@ impl Database {
     pub(super) fn open(dir: &Path, options: Options, lock: Box<dyn Send + Sync>) -> Result<Self> {
         let db = open_sled(dir, options.sled_cache_bytes)?;
         let expiry = db.open_tree(EXPIRY_TREE).map_err(|error| from_sled(dir, error))?;
-        let (has_expiry, pending) = (AtomicBool::new(!expiry.is_empty()), PendingKeys::new());
-        let (queue, is_marked) = (Arc::new(Queue::new()), Mutex::new(false));
-        Ok(Self { dir: dir.to_owned(), options, db, expiry, has_expiry, is_marked, pending, queue, _lock: lock })
+        let types = db.open_tree(TYPE_TREE).map_err(|error| from_sled(dir, error))?;
+        Ok(Self {
+            dir: dir.to_owned(),
+            options,
+            db,
+            has_expiry: AtomicBool::new(!expiry.is_empty()),
+            expiry,
+            has_types: AtomicBool::new(!types.is_empty()),
+            types,
+            databases_marker: Marker::new(DATABASES_MARKER),
+            collections_marker: Marker::new(COLLECTIONS_MARKER),
+            feed: Arc::default(),
+            pending: PendingKeys::new(),
+            queue: Arc::new(Queue::new()),
+            _lock: lock,
+        })
+    }
+
+    /// Whether the store may have collections.
+    fn has_types(&self) -> bool {
+        self.has_types.load(Ordering::SeqCst)
+    }
+
+    /// Whether every key is a string that never expires. Once this is false, it stays false while the store is open.
+    fn is_plain(&self) -> bool {
+        !self.has_expiry() && !self.has_types()
     }
 
     /// Whether the store may have keys that expire.
@@ -82,23 +115,24 @@ impl Database {
     }
 
     /// Reads a page. The page may show writes that are not durable yet. So the caller must call `Queue::push_marker`
-    /// and wait for the marker before returning the page. With `is_database_0`, skips the keys of the other databases.
-    pub(super) fn scan(&self, scan: &Scan, begin: Bound<Vec<u8>>, is_database_0: bool) -> Result<Page> {
+    /// and wait for the marker before returning the page. Skips internal keys and, with `is_database_0`, the keys of
+    /// the other databases.
+    pub(super) fn scan(&self, scan: &Scan, begin: Bound<Vec<u8>>, is_database_0: bool) -> Result<TypedPage> {
         self.queue.check()?;
         let mut range = self.db.range((begin, Bound::Unbounded));
         let mut next = || loop {
             let entry = range.next().transpose()?;
-            match entry.as_ref().map_or(0, |(key, _)| split(key).0) {
-                database @ 1.. if is_database_0 => range = self.db.range(first_key_after(database)..),
-                _ => return Ok(entry),
+            match entry.as_ref().and_then(|(key, _)| end_of_skipped(key, is_database_0)) {
+                Some(end) => range = self.db.range(end..),
+                None => return Ok(entry),
             }
         };
-        let with_expiry = |(key, value): (IVec, IVec)| match self.has_expiry() {
-            true => Ok(self.unexpired(&key)?.map(|held| (key, held.value.into(), held.expires_at))),
-            false => Ok(Some((key, value, None))),
+        let complete = |(key, value): (IVec, IVec)| match self.is_plain() {
+            true => Ok(Some((key, value, None, Kind::String))),
+            false => Ok(self.unexpired(&key)?.map(|held| (key, held.value.into(), held.expires_at, held.kind))),
         };
         let entries = std::iter::from_fn(|| self.guarded(&mut next).transpose());
-        let entries = entries.filter_map(|entry| entry.and_then(with_expiry).transpose());
+        let entries = entries.filter_map(|entry| entry.and_then(complete).transpose());
         let page = PageBuilder::new(scan).fill_from_sorted(entries)?;
         // A writer keeps its key's shard locked while it changes the key and queues the result. So lock and unlock each
         // shard once. All writes that the page depends on are then queued ahead of the caller's marker.
@@ -106,20 +140,22 @@ impl Database {
         Ok(page)
     }
 
+    /// See [`KvsEngine::trash`](crate::KvsEngine::trash).
+    pub(super) fn trash(&self, max: usize) -> Result<Vec<Vec<u8>>> {
+        self.guarded(|| self.db.scan_prefix(TRASH).keys().take(max).map(|key| Ok(key?.to_vec())).collect())
+    }
+
     /// Applies an operation to sled and returns its result. If the result must wait for a commit, queues it with
     /// `completion` and returns `None`.
     pub(super) fn apply(&self, operation: Operation, completion: &mut Option<Completion>) -> Result<Option<Outcome>> {
         self.queue.check()?;
-        match operation {
-            Operation::Get { key } if !self.has_expiry() => {
-                let (value, is_pending) = self.read(&key)?;
-                self.finish_read(is_pending, Ok(Outcome::Value(value.map(|value| value.to_vec()))), completion)
-            }
-            operation => {
-                let shards = self.pending.lock_some(&operation.keys());
-                self.run_round(shards, |draft| draft.apply(operation), completion)
-            }
+        if let Operation::Get { key } = &operation
+            && let Some((value, is_pending)) = self.read_plain(key)?
+        {
+            return self.finish_read(is_pending, Ok(Outcome::Value(value.map(|value| value.to_vec()))), completion);
         }
+        let shards = self.pending.lock_some(&operation.keys());
+        self.run_round(shards, |draft| draft.apply(operation), completion)
     }
 
     /// Like [`apply`](Self::apply), for a program.
@@ -129,15 +165,21 @@ impl Database {
         self.run_round(shards, |draft| run_within_limits(program, draft), completion)
     }
 
-    /// Reads a key's value without checking its expiry. Also returns whether the key has a change that is not durable.
+    /// Reads a key's value, and whether the key has a change that is not durable. Returns `None` if the key may have a
+    /// type or an expiry.
     ///
     /// Reads the value first, and locks the shard afterwards. A writer keeps the shard locked while it changes the key
     /// and marks the key as pending. So if this read saw a change, either the key is marked as pending or the change is
     /// durable.
-    pub(super) fn read(&self, key: &[u8]) -> Result<(Option<IVec>, bool)> {
+    pub(super) fn read_plain(&self, key: &[u8]) -> Result<Option<(Option<IVec>, bool)>> {
+        if !self.is_plain() {
+            return Ok(None);
+        }
         let value = self.guarded(|| self.db.get(key))?;
         let hash = self.pending.hash(key);
-        Ok((value, self.pending.lock(hash).contains(hash, self.queue.visible_generation())))
+        let is_pending = self.pending.lock(hash).contains(hash, self.queue.visible_generation());
+        // Check again, because the value may be the head of the store's first collection.
+        Ok(self.is_plain().then_some((value, is_pending)))
     }
 
     /// Calls `act` with a draft of the keys in `shards`, and writes the draft's changes atomically. The return value is
@@ -149,26 +191,34 @@ impl Database {
         completion: &mut Option<Completion>,
     ) -> Result<Option<Outcome>> {
         let mut is_pending = false;
-        let mut source = |key: &[u8], _| {
-            let hash = self.pending.hash(key);
-            is_pending |= shards.of(hash).contains(hash, self.queue.visible_generation());
+        let read = |key: &[u8], _| {
+            if !is_internal(key) {
+                let hash = self.pending.hash(key);
+                is_pending |= shards.of(hash).contains(hash, self.queue.visible_generation());
+            }
             self.held(key)
         };
+        let mut source = KnownSource { read, may_have_collections: self.has_types() };
         let mut draft = Draft::new(&mut source, self.options.limits, self.options.clock.now());
         let result = act(&mut draft);
-        let Effects { changes: writes, expired_keys, .. } = draft.finish()?;
-        if writes.is_empty() {
+        let Effects { changes: writes, expired, messages, .. } = draft.finish()?;
+        if writes.is_empty() && messages.is_empty() {
             return self.finish_read(is_pending, result, completion);
         }
-        self.write(&writes)?;
-        if expired_keys > 0 {
-            observe(&*self.options.observer, |observer| observer.expired(expired_keys));
+        let mut queued = Queued::Read;
+        if !writes.is_empty() {
+            self.write(&writes)?;
+            let bytes_of = |(key, held): &Change| key.len() + held.as_ref().map_or(0, |held| held.value.len());
+            queued = Queued::Write(writes.iter().map(bytes_of).sum::<usize>() as u64);
         }
-        let bytes_of = |(key, held): &Change| key.len() + held.as_ref().map_or(0, |held| held.value.len());
-        let bytes = writes.iter().map(bytes_of).sum::<usize>() as u64;
-        let generation =
-            self.queue.push(completion.take().expect("the result is queued once"), result, &Queued::Write(bytes));
-        for hash in writes.iter().map(|(key, _)| self.pending.hash(key)) {
+        if !expired.is_empty() {
+            observe(&*self.options.observer, |observer| observer.expired(expired.len() as u64));
+        }
+        let events = self.feed.events_of(&writes, &expired, &messages);
+        let completion = completion.take().expect("the result is queued once");
+        let (completion, result) = announce(&self.feed, events, completion, result);
+        let generation = self.queue.push(completion, result, &queued);
+        for hash in writes.iter().filter(|(key, _)| !is_internal(key)).map(|(key, _)| self.pending.hash(key)) {
             shards.of(hash).mark(hash, generation);
         }
         Ok(None)
@@ -180,28 +230,34 @@ impl Database {
         Ok(self.held(key)?.filter(|held| !held.is_expired(self.options.clock.now())))
     }
 
-    /// The value and expiry of a key, even if it has expired. If the store has keys that expire, the caller must hold
-    /// the lock of this key's shard.
+    /// The value, type and expiry of a key, even if it has expired. The caller must hold the lock that covers the key.
     fn held(&self, key: &[u8]) -> Result<Option<Held>> {
         let Some(value) = self.guarded(|| self.db.get(key))? else { return Ok(None) };
-        let time = if self.has_expiry() { self.guarded(|| self.expiry.get(key))? } else { None };
+        let get = |tree: &::sled::Tree, is_used: bool| match is_used && !is_internal(key) {
+            true => self.guarded(|| tree.get(key)),
+            false => Ok(None),
+        };
+        let time = get(&self.expiry, self.has_expiry())?;
         let expires_at = time.and_then(|time| Some(u64::from_be_bytes(time[..].try_into().ok()?)));
-        Ok(Some(Held { value: value.to_vec(), expires_at }))
+        let kind = get(&self.types, self.has_types())?.map_or(Some(Kind::String), |name| Kind::named(&name));
+        let kind = kind.ok_or_else(|| Error::corrupt(self.dir.join("db"), "a key has an unknown type"))?;
+        Ok(Some(Held::of_kind(kind, value.to_vec(), expires_at)))
     }
 
-    /// Writes values and expiry times to sled atomically, without a flush. A change of `None` removes its key.
+    /// Writes values, types and expiry times to sled atomically, without a flush. A change of `None` removes its key.
     fn write(&self, writes: &[Change]) -> Result<()> {
-        if writes.iter().any(|(key, change)| change.is_some() && split(key).0 != 0) {
-            let mut is_marked = self.is_marked.locked();
-            if !*is_marked {
-                mark_databases(&self.dir)?;
-                *is_marked = true;
+        for (key, held) in writes.iter().filter_map(|(key, change)| Some((key, change.as_ref()?))) {
+            if held.kind != Kind::String {
+                self.collections_marker.create(&self.dir)?;
+                self.has_types.store(true, Ordering::SeqCst);
+            } else if split(key).0 != 0 {
+                self.databases_marker.create(&self.dir)?;
+            }
+            if held.expires_at.is_some() {
+                self.has_expiry.store(true, Ordering::SeqCst);
             }
         }
-        if writes.iter().any(|(_, change)| matches!(change, Some(Held { expires_at: Some(_), .. }))) {
-            self.has_expiry.store(true, Ordering::SeqCst);
-        }
-        if !self.has_expiry() {
+        if self.is_plain() {
             let mut batch = ::sled::Batch::default();
             for (key, change) in writes {
                 match change {
@@ -212,15 +268,24 @@ impl Database {
             return self.guarded(|| self.db.apply_batch(batch));
         }
         self.guarded(|| {
-            let written = (&*self.db, &self.expiry).transaction(|(values, expiry)| {
+            let written = (&*self.db, &self.expiry, &self.types).transaction(|(values, expiry, types)| {
                 for (key, change) in writes {
                     match change {
                         Some(held) => values.insert(&key[..], &held.value[..])?,
                         None => values.remove(&key[..])?,
                     };
+                    if is_internal(key) {
+                        continue;
+                    }
                     match change {
                         Some(Held { expires_at: Some(at), .. }) => expiry.insert(&key[..], &at.to_be_bytes())?,
-                        _ => expiry.remove(&key[..])?,
+                        _ if self.has_expiry() => expiry.remove(&key[..])?,
+                        _ => None,
+                    };
+                    match change {
+                        Some(held) if held.kind != Kind::String => types.insert(&key[..], held.kind.name())?,
+                        _ if self.has_types() => types.remove(&key[..])?,
+                        _ => None,
                     };
                 }
                 Ok(())
@@ -244,9 +309,12 @@ impl Database {
     }
 }
 
-/// The lowest stored key above all keys of a database other than 0.
-fn first_key_after(database: u8) -> Vec<u8> {
-    let mut key = stored_key(database, b"").into_owned();
-    *key.last_mut().expect("the database has a prefix") += 1;
-    key
+/// If a scan skips all keys with the same prefix as `key`, returns the lowest key above them.
+fn end_of_skipped(key: &[u8], is_database_0: bool) -> Option<Vec<u8>> {
+    let mut end = match split(key).0 {
+        database @ 1.. if is_database_0 => stored_key(database, b"").into_owned(),
+        _ => [PAGES, TRASH].into_iter().find(|prefix| key.starts_with(prefix))?.to_vec(),
+    };
+    *end.last_mut().expect("the prefix is not empty") += 1;
+    Some(end)
 }

@@ -9,6 +9,7 @@
 //! <dir>/blobs/N    one item (a large value, or a page of them) too large for a segment, named by its log position
 //! <dir>/snap.X     a snapshot that speeds up the next opening; recreated from `db` if it is missing
 //! <dir>/needs-a-newer-version.log   empty; exists since the first key outside database 0
+//! <dir>/collections-need-a-newer-version.log   empty; exists since the first collection
 //! ```
 //!
 //! Invariants: three calls make all earlier writes durable: first [`Barrier::prepare`], then sled's flush, then
@@ -18,12 +19,13 @@ use std::collections::HashMap;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
 use crate::directory::sorted_names;
 use crate::error::{Error, Result};
 use crate::storage::{RealStorage, Storage as _, StorageFile, give_to_owner};
+use crate::sync::Lock as _;
 
 /// If a file or directory has not been modified for this long, the engine assumes that sled has finished writing it.
 /// The margin is large because sled writes a blob with two or three calls, and modification times are coarse. Their
@@ -33,6 +35,8 @@ const COMPLETE_AFTER: Duration = Duration::from_secs(60);
 /// The file that keeps programs without databases from opening the store. Such a program refuses a directory with any
 /// `.log` file, and prints the file's name.
 pub(super) const DATABASES_MARKER: &str = "needs-a-newer-version.log";
+/// The file that keeps programs without collections from opening the store, in the same way.
+pub(super) const COLLECTIONS_MARKER: &str = "collections-need-a-newer-version.log";
 
 /// Fsyncs the data that sled's flush has written. The tests use barriers that block or fail.
 pub(super) trait Barrier: Send + 'static {
@@ -46,7 +50,8 @@ pub(super) trait Barrier: Send + 'static {
 /// Refuses a directory with data of the `kvs` engine, before any write to it.
 pub(super) fn refuse_other_engine(storage: &RealStorage) -> Result<()> {
     let is_of_kvs = |name: &String| name == "MANIFEST" || Path::new(name).extension().is_some_and(|end| end == "log");
-    let Some(name) = sorted_names(storage)?.into_iter().filter(|name| name != DATABASES_MARKER).find(is_of_kvs) else {
+    let is_marker = |name: &String| name == DATABASES_MARKER || name == COLLECTIONS_MARKER;
+    let Some(name) = sorted_names(storage)?.into_iter().filter(|name| !is_marker(name)).find(is_of_kvs) else {
         return Ok(());
     };
     let reason =
@@ -54,16 +59,34 @@ pub(super) fn refuse_other_engine(storage: &RealStorage) -> Result<()> {
     Err(Error::WrongFolder { folder: storage.path(""), reason })
 }
 
-/// Creates the [`DATABASES_MARKER`] durably, unless it exists.
-pub(super) fn mark_databases(dir: &Path) -> Result<()> {
-    let path = dir.join(DATABASES_MARKER);
-    let marked = RealStorage::existing(dir).and_then(|storage| {
-        let file = if path.exists() { storage.open(DATABASES_MARKER) } else { storage.create(DATABASES_MARKER) };
-        file?.sync_data().and_then(|()| storage.sync_folder())
-    });
-    marked.map_err(|error| {
-        Error::transient(&error).unwrap_or_else(|| Error::io(format!("creating {}", path.display()), error))
-    })
+/// A file that keeps older programs from opening the store.
+pub(super) struct Marker {
+    name: &'static str,
+    /// Whether this process has made the file durable. Taken after the shards' locks, and held across that I/O.
+    is_created: Mutex<bool>,
+}
+
+impl Marker {
+    pub(super) fn new(name: &'static str) -> Self {
+        Self { name, is_created: Mutex::new(false) }
+    }
+
+    /// Creates the file durably, unless it exists.
+    pub(super) fn create(&self, dir: &Path) -> Result<()> {
+        let mut is_created = self.is_created.locked();
+        if *is_created {
+            return Ok(());
+        }
+        let path = dir.join(self.name);
+        let created = RealStorage::existing(dir).and_then(|storage| {
+            let file = if path.exists() { storage.open(self.name) } else { storage.create(self.name) };
+            file?.sync_data().and_then(|()| storage.sync_folder())
+        });
+        *is_created = created.is_ok();
+        created.map_err(|error| {
+            Error::transient(&error).unwrap_or_else(|| Error::io(format!("creating {}", path.display()), error))
+        })
+    }
 }
 
 /// Deletes incomplete snapshots. sled would treat such a snapshot as complete and then refuse to open the store. If the

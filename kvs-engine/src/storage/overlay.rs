@@ -12,6 +12,7 @@ use std::os::fd::BorrowedFd;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
 
+use super::memory::MemoryStorage;
 use super::{Mapped, Storage, StorageFile, read_all, usize_of};
 use crate::sync::Lock as _;
 
@@ -25,6 +26,16 @@ pub(crate) struct Overlay {
 impl Overlay {
     pub(crate) fn new(below: Arc<dyn Storage>) -> Self {
         Self { below, files: Mutex::default() }
+    }
+
+    /// Opens some files of a borrowed directory. The overlay has only these files, and its lock protects nothing.
+    pub(crate) fn of_files<'a>(storage: &dyn Storage, names: impl Iterator<Item = &'a String>) -> io::Result<Self> {
+        let open = |name: &String| {
+            let file = OverlayFile(RwLock::new(Content::Unchanged(storage.open_to_read(name)?)));
+            Ok((name.clone(), Some(Arc::new(file))))
+        };
+        let files = Mutex::new(names.map(open).collect::<io::Result<_>>()?);
+        Ok(Self { below: Arc::new(MemoryStorage::new()), files })
     }
 }
 

@@ -4,6 +4,7 @@
 
 use std::borrow::Cow;
 
+use crate::kind::Kind;
 use crate::kvs::checkpoint;
 use crate::kvs::index::{HashKey, Index};
 use crate::kvs::record::{self, Element, Elements, Text, Write};
@@ -23,14 +24,14 @@ pub fn line(sequence: u64, durable_sequence: u64, payload: &[u8]) -> Vec<u8> {
 /// writes. Returns `None` if the payload is not a record.
 #[must_use]
 pub fn canonical(payload: &[u8]) -> Option<Vec<u8>> {
-    let write = |(key, value, expires_at): &Written| {
-        record::encode(Write { key, value: value.as_deref(), expires_at: *expires_at })
+    let write = |(key, value, expires_at, kind): &Written| {
+        record::encode(Write { key, value: value.as_deref(), expires_at: *expires_at, kind: *kind })
     };
     Some(record::join(&writes(payload)?.iter().map(write).collect::<Vec<_>>()))
 }
 
-/// The key, value and expiry of one mutation.
-type Written = (Vec<u8>, Option<Vec<u8>>, Option<u64>);
+/// The key, value, expiry and type of one mutation.
+type Written = (Vec<u8>, Option<Vec<u8>>, Option<u64>, Kind);
 
 fn writes(payload: &[u8]) -> Option<Vec<Written>> {
     Elements::of(payload).map(|element| written(&element.ok()?)).collect()
@@ -38,7 +39,7 @@ fn writes(payload: &[u8]) -> Option<Vec<Written>> {
 
 fn written(element: &Element<'_>) -> Option<Written> {
     let value = element.value.map(Text::to_bytes).transpose().ok()?.map(Cow::into_owned);
-    Some((element.key.to_bytes().ok()?.into_owned(), value, element.expires_at))
+    Some((element.key.to_bytes().ok()?.into_owned(), value, element.expires_at, element.kind))
 }
 
 /// Hashes a key as the index does, with `secret` as the key of the hash function. Returns the shard and the hash within

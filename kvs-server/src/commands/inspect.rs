@@ -6,7 +6,6 @@ use std::io::Write;
 use clap::Args;
 use kvs_engine::backup::GROUP_KEYS;
 use kvs_engine::database::split;
-use kvs_engine::{Entry, dump};
 
 use super::data_dir::{DataDirArguments, Mode, require_kvs};
 use super::result::{Verdict, stdout_error, succeed, to_json};
@@ -31,11 +30,8 @@ impl Dump {
     pub(crate) fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
         if self.salvage {
             let plan = kvs_engine::repair::plan(require_kvs(self.data_dir.choose()?, "repair")?)?;
-            plan.entries(|entry| {
-                if is_internal(&entry) {
-                    return Ok(());
-                }
-                out.write_all(&dump::line_of(&entry)).map_err(|error| kvs_engine::Error::io("writing the dump", error))
+            plan.dump(&mut |line| {
+                out.write_all(line).map_err(|error| kvs_engine::Error::io("writing the dump", error))
             })?;
             return Ok(if plan.loses_data() { Verdict::Damaged } else { Verdict::Sound });
         }
@@ -55,7 +51,7 @@ pub struct Scan {
 
     /// The maximum number of keys to print
     #[arg(long, value_name = "N")]
-    limit: Option<usize>,
+    limit: Option<u64>,
 
     /// Print the values, too
     #[arg(long)]
@@ -71,19 +67,14 @@ impl Scan {
         let store = self.data_dir.open(Mode::Read, Some(client_command))?;
         let scan = kvs_engine::Scan { values: self.values, ..Default::default() };
         // The prefix applies to the keys within each database.
-        let is_skipped = |entry: &Entry| is_internal(entry) || !split(&entry.key).1.starts_with(self.prefix.as_bytes());
-        let entries = store.all_entries(scan).filter(|entry| !entry.as_ref().is_ok_and(is_skipped));
-        for entry in entries.take(self.limit.unwrap_or(usize::MAX)) {
-            out.write_all(&dump::line_of(&entry?)).map_err(stdout_error)?;
-        }
+        let has_prefix = |key: &[u8]| split(key).1.starts_with(self.prefix.as_bytes());
+        // The backup of a replicated store has keys that belong to the replication.
+        let is_wanted = |key: &[u8]| has_prefix(key) && !GROUP_KEYS.contains(&key);
+        let mut write = |line: &[u8]| out.write_all(line).map_err(stdout_error);
+        store.for_each_line(scan, &is_wanted, self.limit.unwrap_or(u64::MAX), &mut write)?;
         store.close()?;
         Ok(Verdict::Sound)
     }
-}
-
-/// Whether an entry belongs to the replication. The backup of a replicated store has such entries.
-fn is_internal(entry: &Entry) -> bool {
-    GROUP_KEYS.contains(&&entry.key[..])
 }
 
 /// See [`Command::Stats`](super::Command::Stats).

@@ -73,9 +73,9 @@ fn print_report(out: &mut dyn Write, report: &Report, is_member: bool) -> std::i
     )
 }
 
-/// Checks a sled store by reading all its entries, because sled has no verification of its own.
+/// Checks a sled store by reading all its entries and elements, because sled has no verification of its own.
 fn read_all(store: &dyn Store, is_json: bool, out: &mut dyn Write) -> Result<Verdict, ServerError> {
-    let entries = store.all_entries(Scan::default()).try_fold(0_u64, |count, entry| entry.map(|_| count + 1))?;
+    let entries = store.for_each_line(Scan::default(), &|_| true, u64::MAX, &mut |_| Ok(()))?;
     store.close()?;
     if is_json {
         return succeed(out, &to_json(&serde_json::json!({ "readable": true, "entries": entries })));

@@ -10,11 +10,15 @@ use std::borrow::Cow;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
+use crate::kind::Kind;
+
 /// The prefix of a batch's record.
 pub(crate) const BEFORE_BATCH: &[u8] = br#"{"batch":["#;
 pub(super) const AFTER_BATCH: &[u8] = b"]}";
 const BEFORE_SET: &[u8] = br#"{"set":{"#;
-/// The name of the expiry field, which comes first in a set.
+/// The start of the type field, which comes first in a set.
+pub(super) const TYPE: &str = r#""type":""#;
+/// The name of the expiry field, which comes before the key.
 pub(super) const EXPIRY: &str = r#""expiresAtMs":"#;
 const BEFORE_REMOVAL: &[u8] = br#"{"rm":{"#;
 const KEY: &[u8; 7] = br#""key":""#;
@@ -110,6 +114,7 @@ pub(crate) struct Element<'a> {
     pub(crate) value: Option<Text<'a>>,
     /// When the key expires, in milliseconds since 1970; `None` if the key never expires.
     pub(crate) expires_at: Option<u64>,
+    pub(crate) kind: Kind,
     /// The mutation's JSON text: the whole payload, or an element of a batch.
     pub(crate) json: &'a [u8],
 }
@@ -119,20 +124,15 @@ impl<'a> Element<'a> {
     /// mutation must end exactly at the end of `rest`.
     #[inline]
     fn first(rest: &'a [u8], is_last: bool) -> Option<(Self, &'a [u8])> {
-        let mut expires_at = None;
+        let (mut kind, mut expires_at) = (Kind::String, None);
         let (key, value, behind) = if let Some(body) = rest.strip_prefix(BEFORE_PAIR) {
             let (key, body) = Text::first(body, false)?;
             let (value, behind) = value(body.strip_prefix(br#",""#)?, false, is_last, b"]")?;
             (key, Some(value), behind)
-        } else if let Some(body) = rest.strip_prefix(BEFORE_SET) {
-            let body = match body.strip_prefix(EXPIRY.as_bytes()) {
-                Some(time) => {
-                    let (at, body) = number(time)?;
-                    expires_at = Some(at);
-                    body
-                }
-                None => body,
-            };
+        } else if let Some(mut body) = rest.strip_prefix(BEFORE_SET) {
+            if !body.starts_with(KEY) {
+                (kind, expires_at, body) = optional_fields(body)?;
+            }
             let (is_base64, body) = field(body, KEY, KEY64)?;
             let (key, body) = Text::first(body, is_base64)?;
             let (is_base64, body) = field(body, br#","value":""#, br#","value64":""#)?;
@@ -144,18 +144,31 @@ impl<'a> Element<'a> {
             (key, None, body.strip_prefix(b"}}")?)
         };
         let is_whole = !is_last || behind.is_empty();
-        is_whole.then(|| (Self { key, value, expires_at, json: &rest[..rest.len() - behind.len()] }, behind))
+        is_whole.then(|| (Self { key, value, expires_at, kind, json: &rest[..rest.len() - behind.len()] }, behind))
     }
 
-    /// The mutation's JSON in the shortest form. A set with base64 or with an expiry keeps its long form, because it
-    /// needs field names.
+    /// The mutation's JSON in the shortest form. A set with base64, a type or an expiry keeps its long form, because
+    /// it needs field names.
     pub(crate) fn shortest(&self) -> Cow<'a, [u8]> {
-        match (self.key, self.value.filter(|_| self.expires_at.is_none())) {
+        match (self.key, self.value.filter(|_| self.expires_at.is_none() && self.kind == Kind::String)) {
             (Text::Plain(key) | Text::Escaped(key), Some(Text::Plain(value) | Text::Escaped(value))) => {
                 Cow::Owned([BEFORE_PAIR, key, br#"",""#, value, br#""]"#].concat())
             }
             _ => Cow::Borrowed(self.json),
         }
+    }
+}
+
+/// Parses the type and the expiry time at the start of a set. Also returns the bytes after these fields.
+fn optional_fields(mut body: &[u8]) -> Option<(Kind, Option<u64>, &[u8])> {
+    let mut kind = Kind::String;
+    if let Some(name) = body.strip_prefix(TYPE.as_bytes()) {
+        let after = |kind: Kind| Some((kind, name.strip_prefix(kind.name().as_bytes())?.strip_prefix(b"\",")?));
+        (kind, body) = Kind::ALL.into_iter().filter(|kind| *kind != Kind::String).find_map(after)?;
+    }
+    match body.strip_prefix(EXPIRY.as_bytes()) {
+        Some(time) => number(time).map(|(at, behind)| (kind, Some(at), behind)),
+        None => Some((kind, None, body)),
     }
 }
 

@@ -50,9 +50,22 @@ fn invalid_records_are_refused() {
 }
 
 #[test]
+fn the_type_comes_before_the_expiry_and_survives_a_compaction() {
+    for (kind, expires_at) in Kind::ALL[1..].iter().flat_map(|kind| [(*kind, None), (*kind, Some(7))]) {
+        let record = encode(Write { key: b"k", value: Some(b"v"), expires_at, kind });
+        assert!(record.starts_with(format!(r#"{{"set":{{"type":"{}","#, kind.name()).as_bytes()));
+        let element = last_element(&record, b"k").unwrap().unwrap();
+        assert_eq!((element.kind, element.expires_at, &*element.shortest()), (kind, expires_at, &record[..]));
+    }
+    for fields in [r#""type":"string""#, r#""type":"Hash""#, r#""type":"sets""#, r#""expiresAtMs":1,"type":"set""#] {
+        assert!(parts(format!(r#"{{"set":{{{fields},"key":"k","value":"v"}}}}"#).as_bytes()).is_err(), "{fields}");
+    }
+}
+
+#[test]
 fn the_expiry_is_the_first_field_of_a_set() {
     for (key, value) in [(&b"k"[..], &b"v"[..]), (b"\xff", b"\xff"), (b"", b"")] {
-        let record = encode(Write { key, value: Some(value), expires_at: Some(1_767_225_600_000) });
+        let record = encode(Write { expires_at: Some(1_767_225_600_000), ..Write::plain(key, Some(value)) });
         assert!(record.starts_with(br#"{"set":{"expiresAtMs":1767225600000,"key"#));
         for payload in [record.clone(), join(&[record.clone(), encode(&remove(b"other"))])] {
             let element = last_element(&payload, key).unwrap().unwrap();

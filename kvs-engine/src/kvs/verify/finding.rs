@@ -5,7 +5,9 @@ use std::path::{Path, PathBuf};
 
 use serde::{Serialize, Serializer};
 
+use crate::database::name_of;
 use crate::error::{Error, Result};
+use crate::kind::Kind;
 
 /// The maximum number of findings in a report. Damage beyond this limit is counted but not listed, to limit memory.
 pub const MAX_FINDINGS: usize = 10_000;
@@ -106,13 +108,17 @@ pub enum FindingKind {
     NotZero,
     /// An unknown file, which was not read.
     UnknownFile,
+    /// A page of a collection is missing, or does not fit into the collection.
+    BrokenCollection,
+    /// Pages belong to no collection, and will never be freed.
+    LeakedPages,
 }
 
 impl FindingKind {
     /// Whether data is damaged. Other findings are for information only.
     #[must_use]
     pub const fn is_damage(self) -> bool {
-        !matches!(self, Self::TornTail | Self::LeftOver | Self::NotZero | Self::UnknownFile)
+        !matches!(self, Self::TornTail | Self::LeftOver | Self::NotZero | Self::UnknownFile | Self::LeakedPages)
     }
 
     /// The recommended action for the user.
@@ -123,6 +129,7 @@ impl FindingKind {
             Self::LeftOver => "nothing to do: the next start deletes it",
             Self::NotZero => "nothing to do: the file contains no data",
             Self::UnknownFile => "nothing to do: it does not belong to the engine",
+            Self::LeakedPages => "they only take space; `repair --to DIR` makes a copy without them",
             Self::DamagedCheckpoint => {
                 "no data is lost: the next start reads the log instead and writes a new checkpoint; check the disk"
             }
@@ -156,6 +163,12 @@ impl Finding {
     /// A finding for a whole file.
     pub(crate) fn of(kind: FindingKind, file: impl Into<PathBuf>, reason: impl Into<String>) -> Self {
         Self { kind, file: file.into(), offset: 0, bytes: 0, sequence: 0, reason: reason.into() }
+    }
+
+    /// A finding for the collection with the stored key `key`.
+    pub(crate) fn of_broken_collection(directory: &Path, key: &[u8], kind: Kind, reason: &str) -> Self {
+        let reason = format!("the {} {:?} is broken: {reason}", kind.name(), name_of(key));
+        Self::of(FindingKind::BrokenCollection, directory, reason)
     }
 
     /// Narrows the finding to these bytes of the file, and to the record with this sequence.
