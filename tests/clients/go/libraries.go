@@ -15,7 +15,9 @@ import (
 	limiterstore "github.com/ulule/limiter/v3/drivers/store/redis"
 )
 
-var libraries = map[string]func(*redis.Client){"redislock": checkRedislock, "redsync": checkRedsync, "limiter": checkLimiter}
+var libraries = map[string]func(*redis.Client){
+	"redislock": checkRedislock, "redsync": checkRedsync, "limiter": checkLimiter, "asynq": checkAsynq,
+}
 
 func succeeds(err error) {
 	must(err == nil, "an error", err)

@@ -64,7 +64,7 @@ func commands(client *redis.Client) {
 	must(value(client.Del(background, "a", "b", "nobody").Result()) == 2, "DEL", "")
 	must(value(client.DBSize(background).Result()) == 1, "DBSIZE", "")
 	refused(client.Set(background, "larger", strings.Repeat("x", 1_048_577), 0).Err(), "larger than the limit")
-	refused(client.LPush(background, "k", "v").Err(), "unknown command 'lpush'")
+	refused(client.PFAdd(background, "k", "v").Err(), "unknown command 'pfadd'")
 	refused(client.Do(background, "get").Err(), "wrong number of arguments")
 	must(strings.Contains(value(client.Info(background, "server").Result()), "engine:kvs"), "INFO", "")
 	must(value(client.ConfigGet(background, "appendonly").Result())["appendonly"] == "yes", "CONFIG GET", "")

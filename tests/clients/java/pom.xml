@@ -1,4 +1,4 @@
-<!-- Jedis, Lettuce and Spring Integration, for the programs of this directory and the example of docs/connect.md. -->
+<!-- Jedis, Lettuce and Spring's libraries, for the programs of this directory and the example of docs/connect.md. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>io.aryavarth.kvs</groupId>
@@ -19,6 +19,21 @@
       <groupId>org.springframework.integration</groupId>
       <artifactId>spring-integration-redis</artifactId>
       <version>6.5.1</version>
+    </dependency>
+    <dependency>
+      <groupId>org.springframework.session</groupId>
+      <artifactId>spring-session-data-redis</artifactId>
+      <version>3.5.1</version>
+    </dependency>
+    <dependency>
+      <groupId>org.springframework</groupId>
+      <artifactId>spring-web</artifactId>
+      <version>6.2.9</version>
+    </dependency>
+    <dependency>
+      <groupId>jakarta.servlet</groupId>
+      <artifactId>jakarta.servlet-api</artifactId>
+      <version>6.0.0</version>
     </dependency>
   </dependencies>
 </project>

@@ -1,5 +1,5 @@
 // redis-semaphore against kvs-server: lock_semaphore.js HOST PORT [PASSWORD]. Exits with an error if a check fails.
-// It tests the mutexes. The semaphores of the library need sorted sets.
+// It tests the mutexes.
 "use strict";
 
 const assert = require("node:assert/strict");

@@ -1,0 +1,71 @@
+// BullMQ against kvs-server: queue_bullmq.js HOST PORT [PASSWORD]. Exits with an error if a check fails.
+"use strict";
+
+const assert = require("node:assert/strict");
+const { FlowProducer, Queue, QueueEvents, Worker } = require("bullmq");
+const { host, port, password, run } = require("./common");
+
+const connection = { host, port: Number(port), password: password || undefined };
+const PATIENCE_MS = 60_000;
+const queue = new Queue("orders", { connection });
+const events = new QueueEvents("orders", { connection, lastEventId: "0" });
+const order = [];
+
+async function work(job) {
+  order.push(job.name);
+  if (job.name === "parent") return Object.values(await job.getChildrenValues()).reduce((sum, value) => sum + value);
+  if (job.attemptsMade < (job.data.failures ?? 0)) throw new Error("out of stock");
+  await job.updateProgress(50);
+  await job.log("packed");
+  return job.data.number * 2;
+}
+
+const result = async (job) => (await job).waitUntilFinished(events, PATIENCE_MS);
+
+// Jobs without a priority run first, and then those with the lowest number.
+async function priorities() {
+  await queue.pause();
+  const jobs = [];
+  for (const [name, priority] of [["third", 9], ["second", 1], ["first", 0]]) {
+    jobs.push(await queue.add(name, { number: priority }, { priority, jobId: name }));
+  }
+  await queue.add("duplicate", {}, { jobId: "first" });
+  assert.equal(await queue.count(), 3);
+  await queue.resume();
+  assert.deepEqual(await Promise.all(jobs.map(result)), [18, 2, 0]);
+  assert.deepEqual(order, ["first", "second", "third"]);
+  assert.equal((await queue.getJob("first")).progress, 50);
+  assert.deepEqual((await queue.getJobLogs("first")).logs, ["packed"]);
+}
+
+async function delaysAndRetries() {
+  const delayed = await queue.add("delayed", { number: 1 }, { delay: 200 });
+  assert.equal(await result(delayed), 2);
+  assert.ok((await queue.getJob(delayed.id)).processedOn >= delayed.timestamp + 200, "a delayed job ran early");
+  assert.equal(await result(queue.add("retried", { number: 2, failures: 2 }, { attempts: 3, backoff: 20 })), 4);
+  await assert.rejects(result(queue.add("failed", { failures: 2 }, { attempts: 2 })), /out of stock/);
+  assert.deepEqual((await queue.getFailed()).map((job) => [job.name, job.attemptsMade]), [["failed", 2]]);
+}
+
+async function flow() {
+  const children = [1, 2, 3].map((number) => ({ name: "child", queueName: "orders", data: { number } }));
+  const tree = await new FlowProducer({ connection }).add({ name: "parent", queueName: "orders", children });
+  assert.equal(await result(tree.job), 12);
+}
+
+// The collections of so many jobs have several pages.
+async function bulk() {
+  const numbers = Array.from({ length: 100 }, (_, number) => number);
+  const jobs = await queue.addBulk(numbers.map((number) => ({ name: "bulk", data: { number } })));
+  await result(jobs.at(-1));
+  assert.deepEqual((await queue.getCompleted(0, 99)).map((job) => job.returnvalue / 2).sort((a, b) => a - b), numbers);
+  assert.deepEqual(await queue.getJobCounts("completed", "failed", "active"), { completed: 109, failed: 1, active: 0 });
+}
+
+run(async () => {
+  const worker = new Worker("orders", work, { connection });
+  for (const part of [priorities, delaysAndRetries, flow, bulk]) await part();
+  await worker.close();
+  await queue.obliterate();
+  assert.equal(await queue.getCompletedCount(), 0, "obliterate leaves jobs");
+}, "bullmq");

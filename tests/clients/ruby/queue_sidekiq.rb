@@ -1,0 +1,62 @@
+# frozen_string_literal: true
+
+# Sidekiq against kvs-server: queue_sidekiq.rb HOST PORT [PASSWORD]. Exits with an error if a check fails.
+# The program starts a Sidekiq process, which loads this file for its jobs.
+require "sidekiq"
+require "sidekiq/api"
+
+Redis.silence_deprecations = true
+Sidekiq.options[:poll_interval_average] = 0.1
+
+# Records its number. It fails at its first attempts.
+class Order
+  include Sidekiq::Worker
+  sidekiq_options retry: 1
+
+  def perform(number, failures = 0)
+    attempt = Sidekiq.redis { |redis| redis.hincrby("attempts", number, 1) }
+    raise "out of stock" if attempt <= failures
+
+    Sidekiq.redis { |redis| redis.rpush("done", number) }
+  end
+end
+
+def eventually(what)
+  1200.times { yield ? return : sleep(0.05) }
+  abort "not within a minute: #{what}"
+end
+
+def done
+  Sidekiq.redis { |redis| redis.lrange("done", 0, -1) }.map(&:to_i).sort
+end
+
+def check_jobs
+  eventually("all jobs run once") { done == (1..101).to_a }
+  eventually("the process reports itself") { Sidekiq::ProcessSet.new.map { |process| process["concurrency"] } == [4] }
+  eventually("two jobs wait for a retry") { Sidekiq::RetrySet.new.size == 2 }
+  # `retry` does not count as an attempt, so move the jobs' time instead.
+  Sidekiq::RetrySet.new.to_a.each { |job| job.reschedule(Time.now) }
+  eventually("one retry succeeds") { done == (1..102).to_a }
+  eventually("the other job is dead") { Sidekiq::DeadSet.new.map(&:args) == [[103, 2]] }
+end
+
+if $PROGRAM_NAME == __FILE__
+  host, port, password = ARGV
+  ENV["REDIS_URL"] = "redis://#{":#{password}@" unless password.to_s.empty?}#{host}:#{port}/0"
+  Sidekiq::Client.push_bulk("class" => Order, "args" => (1..100).map { |number| [number] })
+  Order.perform_in(0.5, 101)
+  Order.perform_async(102, 1)
+  Order.perform_async(103, 2)
+  abort "the jobs do not wait" unless [Sidekiq::Queue.new.size, Sidekiq::ScheduledSet.new.size] == [102, 1]
+  worker = spawn("sidekiq", "--require", File.expand_path(__FILE__), "--concurrency", "4", out: File::NULL)
+  begin
+    check_jobs
+  ensure
+    Process.kill("TERM", worker)
+    Process.wait(worker)
+  end
+  stats = Sidekiq::Stats.new
+  counts = [stats.processed, stats.failed, stats.enqueued, stats.processes_size]
+  abort "processed, failed and enqueued jobs, and processes: #{counts}" unless counts == [105, 3, 0, 0]
+  puts "Sidekiq #{Sidekiq::VERSION}: all well"
+end
