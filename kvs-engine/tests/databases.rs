@@ -123,7 +123,16 @@ fn statistics_are_exact_for_a_small_database_and_estimated_for_a_large_one() {
     fill(&store, 3, 1_000);
     (0..500).for_each(|number| store.set_until(key(3, number), "value", 1_500).unwrap());
     let [small, large] = store.database_stats().unwrap()[..] else { panic!("two databases have keys") };
-    assert_eq!(small, DatabaseStats { database: 0, keys: 10, expiring_keys: 2, mean_ttl_ms: 2_000 });
+    assert_eq!(
+        small,
+        DatabaseStats {
+            database: 0,
+            keys: 10,
+            expiring_keys: 2,
+            mean_ttl_ms: 2_000,
+            keys_by_kind: [10, 0, 0, 0, 0, 0]
+        }
+    );
     assert_eq!((large.database, large.keys, large.mean_ttl_ms), (3, 1_000, 500));
     // This range is more than seven standard deviations wide on each side.
     assert!((300..700).contains(&large.expiring_keys), "{large:?}");

@@ -3,6 +3,7 @@
 mod backup;
 mod bit_flips;
 mod clearing;
+mod collections;
 mod contract;
 mod crash_states;
 mod databases;

@@ -6,9 +6,11 @@
 
 mod batches;
 mod clearing;
+pub(crate) mod collections;
 mod concurrency;
 mod conditions;
 mod databases;
+mod feed;
 mod fixture;
 pub(crate) mod history;
 mod lifecycle;
@@ -76,6 +78,14 @@ macro_rules! every_engine {
             databases:
                 each_database_counts_and_scans_its_own_keys,
                 key_limit_is_the_same_in_every_database;
+            collections:
+                scans_list_collections_and_hide_their_pages,
+                string_operations_refuse_a_collection,
+                no_way_to_remove_a_collection_leaks_a_page,
+                a_new_expiry_keeps_the_elements,
+                dump_splits_a_large_collection_into_lines;
+            feed:
+                feed_reports_collections_and_messages_and_on_request_strings;
             clearing:
                 count_returns_the_number_of_keys,
                 cleared_store_is_empty_and_accepts_writes,
@@ -128,6 +138,8 @@ macro_rules! engine_with_disk {
                 read_only_program_waits_until_its_reads_are_durable;
             databases:
                 databases_survive_reopening;
+            collections:
+                collections_and_trash_survive_reopening;
             clearing:
                 cleared_keys_stay_removed_after_reopening;
             model:

@@ -7,6 +7,7 @@
 //! - every kind of record: set, set with expiry, removal, and batch in one line and in several lines;
 //! - text, escapes and binary data;
 //! - keys in several databases;
+//! - every type of collection, with and without pages, and a trash record;
 //! - a checkpoint that is older than the log.
 
 use std::collections::BTreeMap;
@@ -16,9 +17,10 @@ use std::time::{Duration, Instant};
 
 use kvs_engine::database::stored_key;
 use kvs_engine::storage::{MemoryStorage, Storage};
-use kvs_engine::{Action, Expected, Expiry, KvStore, KvsEngine, Mutation, Operation, Options, Outcome};
+use kvs_engine::{Action, Expected, Expiry, Kind, KvStore, KvsEngine, Mutation, Operation, Options, Outcome};
 use serde::{Deserialize, Serialize};
 
+use crate::contract::collections::{KINDS, contents_of, expire, fill, filled};
 use crate::format::log;
 
 /// How long to wait for the store's background threads.
@@ -35,12 +37,14 @@ pub(crate) type Contents = BTreeMap<Vec<u8>, Held>;
 pub(crate) struct Held {
     pub(crate) value: Vec<u8>,
     pub(crate) expires_at: Option<u64>,
+    /// Whether `value` is the JSON of a collection's type and elements.
+    pub(crate) is_collection: bool,
 }
 
 impl Held {
     /// A value that never expires.
     pub(crate) fn new(value: &[u8]) -> Self {
-        Self { value: value.to_vec(), expires_at: None }
+        Self { value: value.to_vec(), expires_at: None, is_collection: false }
     }
 }
 
@@ -69,8 +73,13 @@ fn set_expiring(store: &KvStore, contents: &mut Contents, entries: &[(&[u8], &[u
     store
         .execute(Operation::Transaction { conditions: Vec::new(), operations, stops_at_error: false })
         .expect("the directory is in memory");
-    let held = |value: &[u8]| Held { value: value.to_vec(), expires_at: Some(EXPIRES_AT) };
+    let held = |value: &[u8]| Held { expires_at: Some(EXPIRES_AT), ..Held::new(value) };
     contents.extend(entries.iter().map(|(key, value)| (key.to_vec(), held(value))));
+}
+
+fn collection(store: &KvStore, contents: &mut Contents, key: &str, kind: Kind, count: u32) {
+    fill(store, key.as_bytes(), kind, count);
+    contents.insert(key.into(), Held { is_collection: true, ..Held::new(filled(kind, count).to_string().as_bytes()) });
 }
 
 fn remove(store: &KvStore, contents: &mut Contents, key: &[u8]) {
@@ -116,7 +125,17 @@ pub(crate) fn write() -> (MemoryStorage, Contents) {
         value: format!("from the first batch {number}").into(),
     });
     batch(&store, &mut contents, changes.chain([Mutation::Remove { key: b"key-39".to_vec() }]).collect());
+    for kind in KINDS {
+        collection(&store, &mut contents, &format!("large {}", kind.name()), kind, 120);
+    }
     store.compact().expect("the directory is in memory");
+    for kind in KINDS {
+        collection(&store, &mut contents, &format!("small {}", kind.name()), kind, 2);
+    }
+    store.execute(expire("small set", EXPIRES_AT)).expect("the directory is in memory");
+    contents.entry(b"small set".to_vec()).and_modify(|held| held.expires_at = Some(EXPIRES_AT));
+    collection(&store, &mut contents, "a list before", Kind::List, 8);
+    set(&store, &mut contents, b"a list before", b"now a string");
     let group = (0..30).map(|number| Mutation::Set { key: format!("group-{number}").into(), value: vec![b'z'; 60] });
     batch(&store, &mut contents, group.collect());
     // Write enough to fill a segment that is sealed and never compacted.
@@ -200,7 +219,11 @@ pub(crate) fn differences(store: &KvStore, contents: &Contents) -> Vec<String> {
     for (key, held) in contents {
         let read_expiry =
             Operation::Update { key: key.clone(), condition: Expected::Anything, action: Action::ReadExpiry };
-        let got = (store.get(key.clone()).expect("readable"), store.execute(read_expiry));
+        let value = match held.is_collection {
+            true => Some(contents_of(store, key).to_string().into_bytes()),
+            false => store.get(key.clone()).expect("readable"),
+        };
+        let got = (value, store.execute(read_expiry));
         if got != (Some(held.value.clone()), Ok(Outcome::ExpiresAt(held.expires_at))) {
             found.push(format!("{:?} is {got:?}, not {held:?}", String::from_utf8_lossy(key)));
         }
@@ -212,21 +235,22 @@ pub(crate) fn differences(store: &KvStore, contents: &Contents) -> Vec<String> {
     found
 }
 
-/// A key, its value and its expiry time. Older fixtures have no expiry times.
+/// A key, its value, its expiry time and whether it is a collection. Older fixtures lack the last fields.
 #[derive(Serialize, Deserialize)]
-struct Line(Vec<u8>, Vec<u8>, #[serde(default)] Option<u64>);
+struct Line(Vec<u8>, Vec<u8>, #[serde(default)] Option<u64>, #[serde(default)] bool);
 
 /// Formats keys and values as JSON lines. Bytes are written as numbers, so that parsing does not depend on the engine's
 /// code.
 pub(crate) fn to_lines(contents: &Contents) -> String {
-    let line = |(key, held): (&Vec<u8>, &Held)| Line(key.clone(), held.value.clone(), held.expires_at);
+    let line =
+        |(key, held): (&Vec<u8>, &Held)| Line(key.clone(), held.value.clone(), held.expires_at, held.is_collection);
     contents.iter().map(|entry| serde_json::to_string(&line(entry)).expect("numbers") + "\n").collect()
 }
 
 /// Parses the result of [`to_lines`].
 pub(crate) fn from_lines(text: &str) -> Contents {
     let lines = text.lines().map(|line| serde_json::from_str::<Line>(line).expect("a line of a fixture"));
-    lines.map(|Line(key, value, expires_at)| (key, Held { value, expires_at })).collect()
+    lines.map(|Line(key, value, expires_at, is_collection)| (key, Held { value, expires_at, is_collection })).collect()
 }
 
 #[test]

@@ -1,4 +1,5 @@
-//! Checks FORMAT.md by running its Python script on real segments. Requires `python3` (Debian package `python3`).
+//! Checks FORMAT.md by running its Python script on real segments, and by reading collections with another script.
+//! Requires `python3` (Debian package `python3`).
 
 use std::fs;
 use std::path::Path;
@@ -12,6 +13,8 @@ use crate::format::fixture;
 use crate::format::upgrade::directory_of;
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/format/verify.py");
+
+const READ_COLLECTIONS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/format/read_collections.py");
 
 /// Python code that flips every bit of a segment in turn, and counts the flips that the script from FORMAT.md detects.
 /// All flips run in one process.
@@ -46,6 +49,30 @@ fn accepts(segment: &Path, compacted: bool) -> Result<(), String> {
     }
 }
 
+/// Writes a new fixture into a temporary directory.
+fn write_to_disk() -> (tempfile::TempDir, fixture::Contents) {
+    let (disk, contents) = fixture::write();
+    let written = tempfile::tempdir().expect("a temporary directory");
+    for name in kvs_engine::storage::Storage::list(&disk).expect("in memory") {
+        fs::write(written.path().join(&name), fixture::content_of(&disk, &name)).expect("the directory is writable");
+    }
+    (written, contents)
+}
+
+#[test]
+fn an_independent_reader_finds_the_elements_of_all_collections() {
+    let (written, contents) = write_to_disk();
+    let collections = contents.into_iter().filter(|(_, held)| held.is_collection).map(|(key, held)| {
+        (String::from_utf8(key).expect("text"), serde_json::from_slice::<serde_json::Value>(&held.value).expect("JSON"))
+    });
+    let expected: serde_json::Value = collections.collect();
+    for directory in [written.path(), &directory_of("format-6")] {
+        let output = python(&[READ_COLLECTIONS, directory.to_str().expect("text")]);
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        assert_eq!(serde_json::from_slice::<serde_json::Value>(&output.stdout).expect("JSON"), expected);
+    }
+}
+
 #[test]
 fn format_document_contains_the_script_verbatim() {
     let document = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../FORMAT.md")).expect("FORMAT.md");
@@ -57,11 +84,7 @@ fn format_document_contains_the_script_verbatim() {
 /// Uses three segments of a crashed store: one compacted, one sealed, and one with trailing zeros.
 #[test]
 fn script_accepts_segments_written_by_the_engine() {
-    let (disk, _) = fixture::write();
-    let written = tempfile::tempdir().expect("a temporary directory");
-    for name in kvs_engine::storage::Storage::list(&disk).expect("in memory") {
-        fs::write(written.path().join(&name), fixture::content_of(&disk, &name)).expect("the directory is writable");
-    }
+    let (written, _) = write_to_disk();
     for directory in [written.path(), &directory_of("format-1"), &directory_of("format-2"), &directory_of("format-3")] {
         let manifest = fs::read(directory.join("MANIFEST")).expect("a manifest");
         let manifest: serde_json::Value = serde_json::from_slice(&manifest[40..]).expect("JSON");

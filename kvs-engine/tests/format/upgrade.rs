@@ -5,8 +5,9 @@ use std::path::{Path, PathBuf};
 use kvs_engine::backup::restore;
 use kvs_engine::log::{Entry, FramedLog};
 use kvs_engine::verify::verify;
-use kvs_engine::{KvStore, KvsEngine as _};
+use kvs_engine::{Kind, KvStore, KvsEngine as _};
 
+use crate::contract::collections::{MANY, contents_of, fill, filled, sweep};
 use crate::format::fixture::{Held, content_of, differences, from_lines, options, parts_of, write, write_backup};
 use crate::format::log;
 
@@ -19,6 +20,7 @@ const FORMATS: &[(&str, u32)] = &[
     ("checkpoint-4", 3),
     ("format-4", 4),
     ("format-5", 5),
+    ("format-6", 6),
 ];
 
 pub(crate) fn directory_of(format: &str) -> PathBuf {
@@ -26,7 +28,8 @@ pub(crate) fn directory_of(format: &str) -> PathBuf {
 }
 
 /// The fixtures with a checkpoint, each with the version of its checkpoint.
-const CHECKPOINTS: &[(&str, u32)] = &[("checkpoint-3", 3), ("format-3", 3), ("checkpoint-4", 4), ("format-5", 4)];
+const CHECKPOINTS: &[(&str, u32)] =
+    &[("checkpoint-3", 3), ("format-3", 3), ("checkpoint-4", 4), ("format-5", 4), ("format-6", 4)];
 
 /// The backup fixtures, each with the version of its `BACKUP` file.
 const BACKUPS: &[(&str, u32)] = &[("backup-1", 1)];
@@ -67,6 +70,24 @@ fn every_format_opens_with_all_its_data() {
         contents.insert(b"written by".to_vec(), Held::new(b"this version"));
         let again = KvStore::open_with(copy.path(), options()).expect("the store reopens");
         assert_eq!(differences(&again, &contents), Vec::<String>::new(), "{format}, again");
+    }
+}
+
+#[test]
+fn every_format_migrates_at_its_first_collection() {
+    for (format, _) in FORMATS {
+        let copy = copy_of(format);
+        let store = KvStore::open_with(copy.path(), options()).expect("an old format opens");
+        fill(&store, b"new list", Kind::List, MANY);
+        sweep(&store);
+        store.close().expect("the store closes");
+        let manifest = std::fs::read_to_string(copy.path().join("MANIFEST")).expect("text");
+        assert!(manifest.contains(r#""version":6,"#), "{format}: {manifest}");
+        assert_eq!(verify(copy.path()).expect("the store is closed").findings, [], "{format}");
+        let again = KvStore::open_with(copy.path(), options()).expect("the store reopens");
+        assert_eq!(contents_of(&again, b"new list"), filled(Kind::List, MANY), "{format}");
+        again.remove("new list").expect("the key is there");
+        assert_eq!(differences(&again, &from_lines(&lines_of(format))), Vec::<String>::new(), "{format}");
     }
 }
 

@@ -1,0 +1,77 @@
+"""Prints the collections of a data directory as one JSON object. Uses only what FORMAT.md says, and no code of the engine."""
+import base64, json, pathlib, re, sys
+
+
+def field(record, name):
+    return record[name].encode() if name in record else base64.b64decode(record[name + "64"])
+
+
+def read_keys(directory):
+    """Maps each key to its type and value."""
+    records, keys = [], {}
+    for segment in json.loads((directory / "MANIFEST").read_bytes()[40:])["manifest"]["segments"]:
+        lines = (directory / f"{segment['id']:08}.log").read_bytes().split(b"\n")[1:-1]
+        records += [(int(line[18:34], 16), json.loads(line[40:])) for line in lines]
+    for _, record in sorted(records, key=lambda pair: pair[0]):
+        for mutation in record["batch"] if isinstance(record, dict) and "batch" in record else [record]:
+            if isinstance(mutation, list):
+                keys[mutation[0].encode()] = ("string", mutation[1].encode())
+            elif "set" in mutation:
+                keys[field(mutation["set"], "key")] = (mutation["set"].get("type", "string"), field(mutation["set"], "value"))
+            elif "rm" in mutation:
+                keys.pop(field(mutation["rm"], "key"), None)
+    return keys
+
+
+def read_node(text, page):
+    """Returns the elements below the first node of the text as (label, items), and the rest of the text."""
+    elements, label, items, text = [], None, [], text.split(b"[", 1)[1]
+    while text[:1] != b"]":
+        part = re.match(rb"#([^,]*)|(\d+):|(\d+)([@&/])(\d+)", text)
+        text = text[part.end():]
+        if part[1]:
+            label = part[1].decode()
+        elif part[2]:
+            items, text = items + [text[:int(part[2])]], text[int(part[2]):]
+        elif part[4] == b"/":
+            below, _ = read_node(page(part[5]), page)
+            assert len(below) == int(part[3])
+            elements, items = elements + below, []
+        else:
+            items.append(page(part[5]))
+        if text[:1] == b";":
+            elements, label, items = elements + [(label, items)] * bool(items), None, []
+        text = text[1:]
+    return elements, text[1:]
+
+
+def as_json(data):
+    try:
+        return data.decode()
+    except UnicodeDecodeError:
+        return {"base64": base64.b64encode(data).decode()}
+
+
+def unpack(text):
+    while text:
+        length, text = text.split(b":", 1)
+        yield as_json(text[:int(length)])
+        text = text[int(length) + 1:]
+
+
+def elements_of(kind, head, keys):
+    _, collection, _, _, roots = head.split(b",", 4)
+    page = lambda number: keys[b"\0kvs/page/" + collection + b"/" + number][1]
+    first, rest = read_node(roots, page)
+    if kind == "zset":
+        return [[as_json(name), score] for score, (name,) in read_node(rest, page)[0]]
+    if kind == "stream":
+        return [[label, list(unpack(name))] for label, (name,) in first]
+    if kind == "hash":
+        return [list(map(as_json, items)) for items in sorted(items for _, items in first)]
+    names = [name for _, (name,) in first]
+    return list(map(as_json, sorted(names) if kind == "set" else names))
+
+
+keys = read_keys(pathlib.Path(sys.argv[1]))
+print(json.dumps({key.decode(): [kind, elements_of(kind, head, keys)] for key, (kind, head) in keys.items() if kind != "string"}))
