@@ -74,15 +74,16 @@ trait Model: Default + Clone + PartialEq + Debug {
 fn grow_and_shrink<M: Model>(seed: u64) {
     let (mut store, mut model, mut random) = (Store::default(), M::default(), Random(seed));
     let mut height = 0;
-    for goal in [15, 0, 900, 0, 60] {
+    for (goal, goal_height) in [(15, 0), (0, 0), (600, 2), (0, 0), (60, 0)] {
         let is_growing = goal > 0;
         let mut steps = 0;
-        while if is_growing { model.size() < goal } else { model.size() > 0 } {
+        while if is_growing { model.size() < goal || height < goal_height } else { model.size() > 0 } {
             let (head, size) = (store.keys.get(KEY).cloned(), model.size());
             store.run(|draft| model.step(draft, &mut random, is_growing));
             assert!(size == model.size() || head.as_ref() != store.keys.get(KEY));
             height = height.max(head.map_or(0, |held| Head::parse(&held.value).unwrap().roots[0].height()));
             steps += 1;
+            assert!(steps < 50_000, "the collection does not reach its size and height");
             if model.size() > 0 && steps % (model.size() / 100 * 60 + 10) == 0 {
                 store.run(|draft| copy(draft, KEY, b"copy").and_then(|()| rename(draft, b"copy", KEY)));
                 store.run(|draft| model.compare_all(draft));
@@ -95,7 +96,7 @@ fn grow_and_shrink<M: Model>(seed: u64) {
     }
     store.run(|draft| draft.remove(KEY));
     store.sweep();
-    assert!(store.keys.is_empty() && height >= 2, "{} keys are left; the height was {height}", store.keys.len());
+    assert_eq!(store.keys.len(), 0);
 }
 
 type HashModel = BTreeMap<Vec<u8>, Vec<u8>>;
