@@ -15,6 +15,7 @@ use kvs_protocol::resp::Version;
 use kvs_protocol::resp::write::write_array;
 use serde_json::value::RawValue;
 
+use crate::channels::Channels;
 use crate::command::{self, Command};
 use crate::draft::Draft;
 use crate::encoding::{to_outcome, wrap, write_value};
@@ -33,6 +34,7 @@ pub struct Batch {
     watched: Option<Vec<(Vec<u8>, u64)>>,
     version: Version,
     scripts: Arc<Scripts>,
+    channels: Option<Arc<Channels>>,
     /// The scripts that the leader of a replicated store receives with the batch.
     attached: Vec<Arc<Script>>,
 }
@@ -41,7 +43,14 @@ impl Batch {
     /// A batch of one command that [needs a draft](Command::needs_draft).
     #[must_use]
     pub fn of_command(command: Command, version: Version, scripts: Arc<Scripts>) -> Self {
-        Self { steps: vec![Step::Command(command)], watched: None, version, scripts, attached: Vec::new() }
+        Self {
+            steps: vec![Step::Command(command)],
+            watched: None,
+            version,
+            scripts,
+            channels: None,
+            attached: Vec::new(),
+        }
     }
 
     /// A transaction. Its commands that need no draft run at once.
@@ -64,7 +73,19 @@ impl Batch {
             Step::Reply(reply)
         };
         let steps = commands.into_iter().map(step_of).collect();
-        Self { steps, watched: Some(watched), version, scripts, attached: Vec::new() }
+        Self { steps, watched: Some(watched), version, scripts, channels: None, attached: Vec::new() }
+    }
+
+    /// A batch without commands, which locks all keys. It therefore runs after every write that has begun.
+    #[must_use]
+    pub fn fence(scripts: Arc<Scripts>) -> Self {
+        Self { steps: Vec::new(), watched: None, version: Version::Two, scripts, channels: None, attached: Vec::new() }
+    }
+
+    /// Lets `PUBLISH` count the subscribers of its channel.
+    #[must_use]
+    pub fn with_channels(self, channels: &Arc<Channels>) -> Self {
+        Self { channels: Some(Arc::clone(channels)), ..self }
     }
 
     /// Keeps the batch's scripts in the cache of this member, and sends them along if the batch goes to the leader. A
@@ -86,7 +107,7 @@ impl Batch {
         let (steps, watched, version) = wire::decode(json, &scripts)?;
         // An error would refuse the requests of other clients too, so an unknown command becomes a batch without steps.
         let watched = watched.filter(|_| steps.is_some());
-        Ok(Self { steps: steps.unwrap_or_default(), watched, version, scripts, attached: Vec::new() })
+        Ok(Self { steps: steps.unwrap_or_default(), watched, version, scripts, channels: None, attached: Vec::new() })
     }
 
     /// The stored keys whose values the reply may contain.
@@ -120,7 +141,8 @@ fn check_reply(bytes: usize) -> Result<()> {
 
 impl Program for Batch {
     fn keys(&self) -> Option<Vec<Cow<'_, [u8]>>> {
-        if self.commands().any(|command| command.row.keys.are_computed) {
+        let is_fence = self.steps.is_empty() && self.watched.is_none();
+        if is_fence || self.commands().any(|command| command.row.keys.are_computed) {
             return None;
         }
         let watched = self.watched.iter().flatten().map(|(key, _)| Cow::Borrowed(&key[..]));
@@ -138,6 +160,7 @@ impl Program for Batch {
             }
         }
         let mut draft = Draft::new(keys, &self.scripts, command::call);
+        draft.channels = self.channels.as_deref();
         Ok(match (&self.watched, &self.steps[..]) {
             (None, [Step::Command(command)]) => to_outcome(command.run_on(&mut draft), self.version),
             (None, _) => wrap(Err(old_leader::try_again())),

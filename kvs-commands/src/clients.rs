@@ -6,10 +6,12 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::Instant;
 
 use kvs_protocol::resp::Version;
+
+use crate::channels::{Channels, Subscriber};
 
 /// The open connections, keyed by connection number.
 #[derive(Debug, Default)]
@@ -22,7 +24,7 @@ pub struct Clients {
 #[derive(Debug)]
 pub struct Client {
     /// The connection number. Numbers start at 1.
-    pub(crate) number: u64,
+    pub number: u64,
     /// The remote (client) and local (server) addresses.
     addresses: Option<(SocketAddr, SocketAddr)>,
     began: Instant,
@@ -30,6 +32,8 @@ pub struct Client {
     is_resp3: AtomicBool,
     /// A copy of the session's database, for `CLIENT LIST`.
     database: AtomicU8,
+    is_blocked: AtomicBool,
+    subscriber: OnceLock<Subscriber>,
     all: Weak<Clients>,
 }
 
@@ -51,6 +55,8 @@ impl Clients {
             names: Mutex::default(),
             is_resp3: AtomicBool::new(false),
             database: AtomicU8::new(0),
+            is_blocked: AtomicBool::new(false),
+            subscriber: OnceLock::new(),
             all: Arc::downgrade(self),
         });
         self.lock().insert(client.number, Arc::downgrade(&client));
@@ -78,6 +84,27 @@ impl Client {
         self.addresses.map(|(_, server)| server.port())
     }
 
+    /// The subscriptions; `None` until the client sends a command about them.
+    #[inline]
+    pub fn subscriber(&self) -> Option<&Subscriber> {
+        self.subscriber.get()
+    }
+
+    /// Records whether the client waits in a blocking command.
+    pub fn set_blocked(&self, is_blocked: bool) {
+        self.is_blocked.store(is_blocked, Ordering::Relaxed);
+    }
+
+    pub(crate) fn subscriber_of(&self, channels: &Arc<Channels>) -> &Subscriber {
+        self.subscriber.get_or_init(|| Subscriber::new(self.number, Arc::clone(channels)))
+    }
+
+    /// Whether the client may send only commands about subscriptions, because it has subscribed in RESP2.
+    #[inline]
+    pub(crate) fn only_listens(&self) -> bool {
+        self.subscriber().is_some_and(Subscriber::is_subscribed) && self.version() == Version::Two
+    }
+
     pub(crate) fn set_version(&self, version: Version) {
         self.is_resp3.store(version == Version::Three, Ordering::Relaxed);
     }
@@ -96,11 +123,19 @@ impl Client {
         let (id, age, db) = (self.number, self.began.elapsed().as_secs(), self.database.load(Ordering::Relaxed));
         let (addr, laddr) = self.addresses.map(|(client, server)| (client.to_string(), server.to_string())).unzip();
         let (addr, laddr) = (addr.unwrap_or_default(), laddr.unwrap_or_default());
+        let [sub, psub, ssub] = self.subscriber().map(Subscriber::counts).unwrap_or_default();
+        let flags = match (sub + psub + ssub > 0, self.is_blocked.load(Ordering::Relaxed)) {
+            (false, false) => "N",
+            (false, true) => "b",
+            (true, false) => "P",
+            (true, true) => "Pb",
+        };
         let Names { connection, library } = &*self.names();
         let (name, library, resp) = (connection.escape_ascii(), library.escape_ascii(), self.version().number());
         format!(
-            "id={id} addr={addr} laddr={laddr} name={name} age={age} idle=0 flags=N db={db} sub=0 psub=0 multi=-1 \
-             qbuf=0 qbuf-free=0 argv-mem=0 obl=0 oll=0 omem=0 tot-mem=0 cmd={command} resp={resp} lib-name={library}\n"
+            "id={id} addr={addr} laddr={laddr} name={name} age={age} idle=0 flags={flags} db={db} sub={sub} \
+             psub={psub} ssub={ssub} multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 obl=0 oll=0 omem=0 tot-mem=0 cmd={command} \
+             resp={resp} lib-name={library}\n"
         )
     }
 

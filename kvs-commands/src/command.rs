@@ -2,11 +2,12 @@
 
 use std::borrow::Cow;
 
-use kvs_engine::database::{split, stored_key};
-use kvs_protocol::{ErrorCode, WireError};
+use kvs_engine::Kind;
+use kvs_engine::database::stored_key;
 use zeroize::Zeroize as _;
 
-use crate::args::Args;
+use crate::args::{Args, check_name};
+use crate::channels::Channels;
 use crate::draft::{Caller, Draft};
 use crate::host::Host;
 use crate::label::Label;
@@ -15,7 +16,7 @@ use crate::table::{self, FAMILIES};
 use crate::value::{Failure, OK, Result, Value};
 
 /// A command whose number of words is valid.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Command {
     /// The row of the command.
     pub row: &'static Row,
@@ -85,6 +86,29 @@ impl Command {
         matches!(self.row.run, Run::Draft(_))
     }
 
+    /// The type of the keys for which a blocking command waits. The names of Redis show it by their first letters.
+    #[must_use]
+    pub fn awaited_kind(&self) -> Kind {
+        match self.row.name.as_bytes() {
+            [b'x', ..] => Kind::Stream,
+            [b'b', b'z', ..] => Kind::SortedSet,
+            _ => Kind::List,
+        }
+    }
+
+    /// The same command with the words of [`Wait::retry_with`](crate::Wait::retry_with).
+    #[must_use]
+    pub fn with_words(&self, words: &[Vec<u8>]) -> Self {
+        Self::new(self.row, self.database, &words.iter().map(Vec::as_slice).collect::<Vec<_>>())
+    }
+
+    /// For `PUBLISH` and `SPUBLISH`: the number of subscriptions that match the channel.
+    #[must_use]
+    pub fn receivers(&self, channels: &Channels) -> Option<usize> {
+        let publishes = matches!(self.row.name, "publish" | "spublish");
+        publishes.then(|| channels.receivers(&table::messages::topic_of(self.row.name).listed(self.word(1))))
+    }
+
     /// Runs a command that needs no draft.
     pub(crate) fn run(&self, host: &dyn Host) -> Result<Value> {
         let (row, words) = (self.row, self.words());
@@ -144,22 +168,11 @@ fn run_on(draft: &mut Draft, row: &'static Row, database: u8, words: &[&[u8]]) -
     for position in row.keys.positions(words.len()) {
         draft.check_key(&stored_key(database, words[position]))?;
     }
+    draft.may_use_reserve(!row.access.flags.contains(&"denyoom"));
     draft.atomically(|draft| run(draft, args))
 }
 
 fn args_of<'a>(row: &'static Row, database: u8, words: &'a [&'a [u8]]) -> Result<Args<'a>> {
     row.keys.positions(words.len()).try_for_each(|position| check_name(words[position]))?;
     Ok(Args::new(row.name, row.keys, database, words))
-}
-
-/// Refuses a key that would be a key of another database in the store.
-#[inline]
-pub(crate) fn check_name(key: &[u8]) -> std::result::Result<(), WireError> {
-    match split(key).0 {
-        0 => Ok(()),
-        database => {
-            let message = format!("keys that begin with \\0kvs/{database}/ are reserved for database {database}");
-            Err(WireError::new(ErrorCode::InvalidRequest, message))
-        }
-    }
 }

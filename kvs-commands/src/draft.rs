@@ -5,6 +5,7 @@ use kvs_engine::collection::{self, Hash, List, Set, SortedSet, Stream};
 use kvs_engine::{Action, Error, Expected, Held, Kind, Operation, Outcome, WRONG_TYPE};
 
 use crate::args::Key;
+use crate::channels::Channels;
 use crate::lua::Scripts;
 use crate::value::{Result, Value};
 
@@ -22,13 +23,15 @@ pub(crate) struct Caller {
 pub(crate) struct Draft<'a, 's> {
     keys: &'a mut kvs_engine::Draft<'s>,
     pub(crate) scripts: &'a Scripts,
+    /// The subscriptions that `PUBLISH` counts.
+    pub(crate) channels: Option<&'a Channels>,
     /// A pointer, because the table of commands depends on this module.
     pub(crate) call: Call,
 }
 
 impl<'a, 's> Draft<'a, 's> {
     pub(crate) fn new(keys: &'a mut kvs_engine::Draft<'s>, scripts: &'a Scripts, call: Call) -> Self {
-        Self { keys, scripts, call }
+        Self { keys, scripts, channels: None, call }
     }
 
     /// The time of the command, in milliseconds since 1970. It stays the same during a transaction or a script.
@@ -149,8 +152,8 @@ impl<'a, 's> Draft<'a, 's> {
 
     /// Runs `work`, and undoes its changes if it fails.
     pub(crate) fn atomically<T>(&mut self, work: impl FnOnce(&mut Draft) -> Result<T>) -> Result<T> {
-        let (scripts, call) = (self.scripts, self.call);
-        self.keys.atomically(|keys| work(&mut Draft { keys, scripts, call }))
+        let (scripts, channels, call) = (self.scripts, self.channels, self.call);
+        self.keys.atomically(|keys| work(&mut Draft { keys, scripts, channels, call }))
     }
 
     /// Refuses a key that is longer than the limit.

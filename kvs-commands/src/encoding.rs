@@ -8,18 +8,25 @@ use kvs_protocol::ErrorCode;
 use kvs_protocol::resp::Version;
 use kvs_protocol::resp::write::{write_array, write_bulk, write_integer, write_map, write_set};
 
-use crate::value::{Failure, Result, Value};
+use crate::value::{Blocked, Failure, Result, Value};
+use crate::wait::Wait;
 
 /// The outcome that carries the result of a command.
 #[must_use]
 pub fn to_outcome(result: Result<Value>, version: Version) -> Outcome {
+    let encode = |value: &Value| {
+        let mut reply = Vec::new();
+        write_value(&mut reply, value, version);
+        reply
+    };
     match result {
         Ok(Value::Error(failure)) | Err(failure) => wrap(Err(failure)),
-        Ok(value) => {
-            let mut reply = Vec::new();
-            write_value(&mut reply, &value, version);
-            wrap(Ok(reply))
+        Ok(Value::Blocked(blocked)) => {
+            let Blocked { keys, timeout, otherwise, retry_with, wakes_all } = *blocked;
+            let (otherwise, retry_with) = (encode(&otherwise), retry_with.unwrap_or_default());
+            Wait { keys, timeout, otherwise, retry_with, wakes_all }.into_outcome()
         }
+        Ok(value) => wrap(Ok(encode(&value))),
     }
 }
 
@@ -58,13 +65,21 @@ pub(crate) fn write_value(out: &mut Vec<u8>, value: &Value, version: Version) {
             write_header(out, items.len());
             items.iter().for_each(|item| write_value(out, item, version));
         }
-        Value::Map(pairs) => {
+        Value::Pairs(pairs) | Value::ByKey(pairs) if is_resp3 == matches!(value, Value::Pairs(_)) => {
+            write_array(out, pairs.len());
+            for (first, second) in pairs {
+                write_array(out, 2);
+                [first, second].into_iter().for_each(|item| write_value(out, item, version));
+            }
+        }
+        Value::Map(pairs) | Value::Pairs(pairs) | Value::ByKey(pairs) => {
             match is_resp3 {
                 true => write_map(out, pairs.len()),
                 false => write_array(out, 2 * pairs.len()),
             }
             pairs.iter().flat_map(|(name, value)| [name, value]).for_each(|item| write_value(out, item, version));
         }
+        Value::Blocked(blocked) => write_value(out, &blocked.otherwise, version),
         Value::Double(number) if is_resp3 => write_line(out, b',', &format_double(*number)),
         Value::Double(number) => write_bulk(out, format_double(*number).as_bytes()),
         Value::Bool(truth) if is_resp3 => write_line(out, b'#', if *truth { "t" } else { "f" }),

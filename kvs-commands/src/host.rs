@@ -1,14 +1,21 @@
 //! Defines `Host`, through which a command reaches its connection and its server. Commands that concern all keys use it
 //! too, because they are not atomic and need no draft.
 
+use std::sync::Arc;
+
+use kvs_engine::Kind;
 use kvs_engine::database::DatabaseStats;
 use kvs_protocol::resp::Pattern;
 use kvs_protocol::{Token, WireError};
 
+use crate::channels::Channels;
 use crate::clients::Client;
 
 /// A section of `INFO`: its name in lower case, and its fields.
 pub type Section = (&'static str, Vec<(String, String)>);
+
+/// Some keys with their types, and the cursor of the next page.
+pub type KeyPage = (Vec<(Vec<u8>, Kind)>, u64);
 
 /// A request in the slow log, which stores no keys and no values.
 #[derive(Debug, Clone)]
@@ -36,8 +43,12 @@ pub trait Host {
     fn watch(&self, key: &[u8]) -> Result<(), WireError>;
     /// Ends all watches of the connection.
     fn unwatch(&self);
-    /// One page of at most `count` keys with a prefix, and the next cursor. The first and the last cursor are 0.
-    fn scan(&self, database: u8, prefix: &[u8], cursor: u64, count: usize) -> Result<(Vec<Vec<u8>>, u64), WireError>;
+    /// The subscriptions of all connections.
+    fn channels(&self) -> &Arc<Channels>;
+    /// Ends the wait of the connection with this number; returns whether it was blocked.
+    fn unblock(&self, number: u64, with_error: bool) -> bool;
+    /// One page of at most `count` keys with a prefix. The first and the last cursor are 0.
+    fn scan(&self, database: u8, prefix: &[u8], cursor: u64, count: usize) -> Result<KeyPage, WireError>;
     /// Passes each key that matches to `visit`, until `visit` returns `false`.
     fn visit_keys(
         &self,

@@ -10,13 +10,15 @@ use kvs_protocol::{Action, Change, Expected, Verb, WireError};
 pub use answers::{Shape, answer_of};
 pub use operations::{batch, operation_of};
 
-use crate::command::check_name;
+use crate::args::check_name;
 use crate::label::Label;
-use crate::row::{MANAGE, Row, Run};
+use crate::row::{MANAGE, READ, Row, Run};
 use crate::table::named;
 
 /// A backup needs the role `write`, because it exposes overwritten and removed values and keeps the disk busy.
 pub const BACKUP: &Row = &Row::new("backup", 1, MANAGE, Run::Help, "Streams a backup.").label(Label::Backup);
+/// The row of a `watch`. The metrics count its start.
+pub const WATCH: &Row = &Row::new("watch", 1, READ, Run::Help, "Streams changes.").label(Label::Scan);
 /// The row of a `get`.
 pub const GET: &Row = named("get");
 

@@ -7,6 +7,7 @@
 //! * the function returns a `Value`, which is encoded at once. [`Replies`] writes it to the connection.
 //!
 //! The row also determines the checks of arguments and roles, the locks, the metric label and the reply of `COMMAND`.
+//! [`Channels`] delivers published messages, and a [`Wait`] makes the server try a blocking command again.
 //! [`json`] gives the requests of the JSON protocol their rows and their operations.
 //!
 //! Only `kvs-server` uses this crate, so its items may change in any release.
@@ -16,6 +17,7 @@
 
 mod args;
 mod batch;
+mod channels;
 mod clients;
 mod command;
 mod draft;
@@ -33,13 +35,15 @@ mod table;
 #[cfg(test)]
 mod tests;
 mod value;
+mod wait;
 
 pub use batch::Batch;
+pub use channels::{ChannelFigures, Channels, Inbox, Loss, Subscriber};
 pub use clients::{Client, Clients};
 pub use command::Command;
 pub use encoding::to_outcome;
 pub use errors::{VALUE_LIMIT_ADVICE, wire_error};
-pub use host::{Host, Section, SlowEntry};
+pub use host::{Host, KeyPage, Section, SlowEntry};
 pub use label::Label;
 pub use lua::Scripts;
 #[cfg(fuzzing)]
@@ -49,3 +53,4 @@ pub use row::Row;
 pub use session::{Accepted, Request, Session};
 pub use table::rows;
 pub use value::{Failure, Value};
+pub use wait::Wait;

@@ -13,3 +13,7 @@ pub const MAX_ATOMIC_KEYS: usize = 10_000;
 pub const MAX_ATOMIC_VALUE_BYTES: usize = 1024 * 1024;
 /// The longest name of a connection, in bytes.
 pub const MAX_NAME_BYTES: usize = 256;
+/// A subscriber is disconnected when its unread messages exceed this size, in bytes, because they are held in memory.
+pub const MAX_LAG_BYTES: usize = 8 * 1024 * 1024;
+/// Maximum memory of the subscriptions of one connection, in bytes. It is enough for 100,000 channels.
+pub const MAX_SUBSCRIBED_BYTES: usize = 48 * 1024 * 1024;

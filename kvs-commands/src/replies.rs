@@ -2,7 +2,7 @@
 //!
 //! Invariant: each command gets one reply, in the order of the commands.
 
-use kvs_engine::Outcome;
+use kvs_engine::{Outcome, WRONG_TYPE};
 use kvs_protocol::ErrorCode;
 use kvs_protocol::resp::Version;
 use kvs_protocol::resp::write::{write_array, write_bulk, write_integer};
@@ -26,6 +26,8 @@ pub(crate) enum Part {
     /// The first value of an array with this length.
     FirstElement(u32),
     LaterElement,
+    /// A command whose confirmations go through the inbox. Only an error is written.
+    Confirmed,
     /// 0 or 1. The sum is written after the last key.
     Summand {
         is_last: bool,
@@ -50,6 +52,15 @@ impl Format {
     #[inline]
     pub fn open(self, outcome: Outcome) -> Result<Outcome> {
         if self.is_plain { Ok(outcome) } else { unwrap(outcome).map(|reply| Outcome::Value(Some(reply))) }
+    }
+
+    /// Like [`open`](Self::open), for an error of the engine. In the reply to MGET, a collection counts as missing.
+    ///
+    /// # Errors
+    /// The error for the client.
+    pub fn open_error(self, error: kvs_engine::Error) -> Result<Outcome> {
+        let is_element = matches!(self.part, Part::FirstElement(_) | Part::LaterElement);
+        if is_element && error == WRONG_TYPE { Ok(Outcome::Value(None)) } else { Err(error.into()) }
     }
 
     /// How many values the [opened](Self::open) reply to a read lacks.
@@ -77,6 +88,8 @@ pub struct Replies {
     failed: Option<Failure>,
     /// Whether the client may not read. One error then replaces the current array, as clients expect.
     is_refused: bool,
+    /// The number of elements that the current array still lacks.
+    missing_elements: u32,
 }
 
 impl Replies {
@@ -84,17 +97,19 @@ impl Replies {
     #[inline]
     pub fn write(&mut self, format: Format, result: Result<Outcome>, out: &mut Vec<u8>) {
         match format.part {
-            Part::Whole => {}
+            Part::Confirmed if result.is_ok() => return,
+            Part::Whole | Part::Confirmed => {}
             Part::Summand { is_last } => return self.add(result, is_last, out),
             Part::FirstElement(length) => {
                 let code = result.as_ref().err().map(|failure| failure.code);
                 self.is_refused = matches!(code, Some(ErrorCode::Unauthenticated | ErrorCode::Forbidden));
                 if !self.is_refused {
                     write_array(out, length as usize);
+                    self.missing_elements = length - 1;
                 }
             }
             Part::LaterElement if self.is_refused => return,
-            Part::LaterElement => {}
+            Part::LaterElement => self.missing_elements -= 1,
         }
         match result {
             Ok(Outcome::Value(value)) if format.is_plain => Self::write_value(format, value.as_deref(), out),
@@ -102,6 +117,12 @@ impl Replies {
             Ok(_) => out.extend_from_slice(b"+OK\r\n"),
             Err(failure) => write_failure(out, &failure),
         }
+    }
+
+    /// Whether a reply is partly written, so that a message must wait.
+    #[must_use]
+    pub fn is_inside_reply(&self) -> bool {
+        self.missing_elements > 0
     }
 
     /// Appends the reply to a plain get, without owning the value.

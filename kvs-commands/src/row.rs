@@ -28,6 +28,8 @@ pub struct Row {
     pub(crate) returns_values: bool,
     /// Whether the command is the same as one command for each of its keys.
     pub(crate) is_per_key: bool,
+    /// Whether the function can return `Value::Blocked`.
+    pub(crate) is_blocking: bool,
     pub(crate) pace: Pace,
     pub(crate) control: Option<Control>,
 }
@@ -53,6 +55,8 @@ pub(crate) const READ: Access = access(Some(Role::Read), false, Label::Read, &["
 pub(crate) const WRITE: Access = access(Some(Role::Write), true, Label::Write, &["write", "denyoom"]);
 /// Removes keys, or changes them without adding data.
 pub(crate) const REMOVE: Access = access(Some(Role::Write), true, Label::Write, &["write"]);
+/// Sends a message, which a group writes to its log.
+pub(crate) const PUBLISH: Access = access(Some(Role::Write), true, Label::Write, &["pubsub", "fast"]);
 /// Runs a script.
 pub(crate) const SCRIPT: Access = access(Some(Role::Write), true, Label::Transaction, &["noscript", "movablekeys"]);
 /// Runs a script that changes no key.
@@ -102,6 +106,8 @@ pub(crate) enum Control {
     Select,
     Auth,
     Hello,
+    /// Begins or ends subscriptions.
+    Subscribe,
     Reset,
     Quit,
 }
@@ -147,6 +153,7 @@ impl Row {
             subcommands: &[],
             returns_values: false,
             is_per_key: false,
+            is_blocking: false,
             pace: Pace::Fast,
             control: None,
         }
@@ -163,6 +170,10 @@ impl Row {
 
     pub(crate) const fn per_key(self) -> Self {
         Self { is_per_key: true, ..self }
+    }
+
+    pub(crate) const fn blocks(self) -> Self {
+        Self { is_blocking: true, ..self }
     }
 
     pub(crate) const fn pace(self, pace: Pace) -> Self {
@@ -189,6 +200,7 @@ impl Row {
     pub(crate) fn accepts(&self, words: usize) -> bool {
         let Ok(least) = usize::try_from(self.arity.unsigned_abs()) else { return false };
         let is_unbounded = self.keys.last < 0 || self.keys.are_computed || matches!(self.run, Run::Draft(_));
+        let is_unbounded = is_unbounded || self.control == Some(Control::Subscribe);
         words == least || self.arity < 0 && words > least && (is_unbounded || words <= MAX_OPTIONS)
     }
 

@@ -13,18 +13,18 @@ mod request;
 
 use std::sync::Arc;
 
-use kvs_engine::database::{split, stored_key};
+use kvs_engine::database::stored_key;
 use kvs_protocol::Verb;
 use kvs_protocol::resp::Words;
 
 pub use request::{Accepted, Request};
 
-use crate::args::{Args, NO_KEY};
+use crate::args::{Args, NO_KEY, check_name};
 use crate::clients::Client;
 use crate::command::Command;
-use crate::replies::Format;
+use crate::replies::{Format, Part};
 use crate::row::{Control, Pace, Row};
-use crate::table::{self, Refusal, scripts};
+use crate::table::{self, Refusal, messages, scripts};
 use crate::value::Failure;
 use parts::Parts;
 use queue::Queue;
@@ -73,9 +73,12 @@ impl Session {
                 self.parts = Some(Parts::of(command));
                 return self.next_part();
             }
+            Ok(Request::Command(command)) if command.row.control == Some(Control::Subscribe) => {
+                Accepted::new(Request::Command(command), Format { part: Part::Confirmed, ..self.format() })
+            }
             Ok(request) => Accepted::new(request, self.format()),
             Err(refusal) => {
-                if name.eq_ignore_ascii_case(b"select") {
+                if name.eq_ignore_ascii_case(b"select") && !self.client.only_listens() {
                     self.database = None;
                 }
                 self.refuse_with(refusal)
@@ -124,13 +127,13 @@ impl Session {
     /// GET, and SET without options. They skip the table and the draft, which would cost a tenth of their time.
     #[inline]
     fn plain_verb(&self, mut words: Words) -> Option<Verb> {
-        let database = self.database.filter(|_| self.transaction.is_none())?;
+        let database = self.database.filter(|_| self.transaction.is_none() && !self.client.only_listens())?;
         let (count, name) = (words.left(), words.next()?);
         let is_get = count == 2 && name.eq_ignore_ascii_case(b"get");
         if !(is_get || count == 3 && name.eq_ignore_ascii_case(b"set")) {
             return None;
         }
-        let key = stored_key(database, words.next().filter(|key| split(key).0 == 0)?).into_owned();
+        let key = stored_key(database, words.next().filter(|key| check_name(key).is_ok())?).into_owned();
         Some(if is_get { Verb::Get { key } } else { Verb::Set { key, value: words.next()?.to_vec() } })
     }
 
@@ -141,6 +144,7 @@ impl Session {
         bytes: usize,
         limit_bytes: usize,
     ) -> Result<Request, Refusal> {
+        let row = if self.client.only_listens() { messages::row_for_subscriber(row)? } else { row };
         let row = scripts::replacement(row, words).unwrap_or(row);
         let selected = self.transaction.as_ref().and_then(Queue::selected).or(self.database);
         let command = Command::new(row, selected.unwrap_or(0), words);
@@ -167,8 +171,9 @@ impl Session {
             (Some(Control::Select), Some(_)) if self.is_watching => {
                 return Err(Failure::invalid("SELECT is not allowed inside a transaction with WATCH").into());
             }
-            (Some(Control::Hello), Some(_)) => {
-                return Err(Failure::invalid("HELLO is not allowed inside a transaction").into());
+            (Some(Control::Hello | Control::Subscribe), Some(_)) => {
+                let name = row.name.to_ascii_uppercase();
+                return Err(Failure::invalid(format_args!("{name} is not allowed inside a transaction")).into());
             }
             (Some(Control::Select), Some(queue)) => {
                 queue.select(database()?);
@@ -176,7 +181,7 @@ impl Session {
             }
             (None, Some(queue)) => return queue.push(command, bytes, limit_bytes),
             (None, None) => self.is_watching &= row.name != "unwatch",
-            (Some(Control::Auth | Control::Hello | Control::Quit), _) => {}
+            (Some(Control::Auth | Control::Hello | Control::Quit | Control::Subscribe), _) => {}
         }
         Ok(Request::Command(command))
     }

@@ -4,15 +4,26 @@
 mod all_keys;
 mod bit_fields;
 mod bits;
+mod collections;
 mod connection;
 mod expiry;
+mod hashes;
 mod info;
 mod introspection;
 mod keys;
+mod list_pops;
+mod lists;
+pub(crate) mod messages;
 mod numbers;
 mod range;
 pub(crate) mod scripts;
 mod server;
+mod sets;
+mod sort;
+mod sorted_set_algebra;
+mod sorted_set_ranges;
+mod sorted_sets;
+mod streams;
 mod strings;
 mod time;
 mod transactions;
@@ -32,9 +43,19 @@ pub(crate) const FAMILIES: &[(&str, &[Row])] = &[
     ("string", numbers::ROWS),
     ("bitmap", bits::ROWS),
     ("bitmap", bit_fields::ROWS),
+    ("hash", hashes::ROWS),
+    ("list", lists::ROWS),
+    ("list", list_pops::ROWS),
+    ("set", sets::ROWS),
+    ("sorted-set", sorted_sets::ROWS),
+    ("sorted-set", sorted_set_ranges::ROWS),
+    ("sorted-set", sorted_set_algebra::ROWS),
+    ("stream", streams::ROWS),
+    ("generic", sort::ROWS),
     ("generic", keys::ROWS),
     ("generic", expiry::ROWS),
     ("generic", all_keys::ROWS),
+    ("pubsub", messages::ROWS),
     ("transactions", transactions::ROWS),
     ("scripting", scripts::ROWS),
     ("connection", connection::ROWS),
@@ -92,6 +113,9 @@ pub(crate) fn find(words: &[&[u8]]) -> Result<&'static Row, Refusal> {
     let mut row = by_name(words[0]).ok_or_else(|| unknown(words))?;
     if let (false, Some(name)) = (row.subcommands.is_empty(), words.get(1)) {
         match row.subcommands.iter().find(|row| name.eq_ignore_ascii_case(row.own_name().as_bytes())) {
+            Some(subcommand) if server::sets_other_setting(subcommand, words) => {
+                return Err(unknown_subcommand(row, name));
+            }
             Some(subcommand) => row = subcommand,
             None if words.len() == 2 && name.eq_ignore_ascii_case(b"help") => {}
             None => return Err(unknown_subcommand(row, name)),

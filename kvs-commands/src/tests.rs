@@ -51,6 +51,7 @@ impl Connection {
             Request::Command(command) => return command.row.name.to_owned(),
             Request::Transaction(commands) => return format!("{} commands", commands.len()),
             Request::Queued => return "queued".to_owned(),
+            Request::Watch(_) => unreachable!("only JSON has this request"),
         };
         let mut reply = Vec::new();
         Replies::default().write(format, result, &mut reply);
@@ -98,6 +99,40 @@ fn rename_moves_the_value_and_the_expiry() {
         ("SET a 2", "+OK"),
         ("RENAMENX a b", ":0"),
     ]);
+}
+
+#[test]
+fn a_key_has_one_type_until_it_is_empty_or_replaced() {
+    let wrong = "-WRONGTYPE ...";
+    check(&[
+        ("HSET k f v", ":1"),
+        ("TYPE k", "+hash"),
+        ("GET k", wrong),
+        ("INCR k", wrong),
+        ("LPUSH k v", wrong),
+        ("MGET k", "*1 $-1"),
+        ("HDEL k f", ":1"),
+        ("ZADD k 1.5 m", ":1"),
+        ("SET k v", "+OK"),
+        ("ZCARD k", wrong),
+    ]);
+}
+
+#[test]
+fn a_move_to_a_key_of_another_type_keeps_the_element() {
+    check(&[
+        ("RPUSH jobs a b", ":2"),
+        ("SET text v", "+OK"),
+        ("LMOVE jobs text LEFT RIGHT", "-WRONGTYPE ..."),
+        ("LMOVE jobs jobs LEFT RIGHT", "$1 a"),
+        ("LRANGE jobs 0 -1", "*2 $1 b $1 a"),
+    ]);
+}
+
+#[test]
+fn a_blocking_command_in_a_script_returns_at_once() {
+    let pop = "EVAL \"return redis.call('blpop', 'jobs', 0)\" 0";
+    check(&[(pop, "$-1"), ("RPUSH jobs a", ":1"), (pop, "*2 $4 jobs $1 a")]);
 }
 
 #[test]

@@ -74,7 +74,7 @@ impl Value {
     }
 
     /// A number of things.
-    pub(crate) fn count(count: impl TryInto<i64>) -> Self {
+    pub fn count(count: impl TryInto<i64>) -> Self {
         Self::Integer(count.try_into().unwrap_or(i64::MAX))
     }
 

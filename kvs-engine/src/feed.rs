@@ -21,7 +21,6 @@ use self::history::History;
 use crate::completion::Completion;
 use crate::database::is_internal;
 use crate::draft::{Change, Held};
-use crate::error::Error;
 use crate::kind::Kind;
 use crate::sync::Lock as _;
 
@@ -112,7 +111,7 @@ impl Feed {
     }
 
     /// Reserves a place for the events of a request on a single server. Call it under the request's key locks. The
-    /// returned completion releases the events, unless it gets an error of the store.
+    /// returned completion releases the events, unless it gets an error.
     #[must_use]
     pub fn when_durable(self: &Arc<Self>, events: Vec<Event>, completion: Completion) -> Completion {
         if events.is_empty() {
@@ -124,9 +123,7 @@ impl Feed {
         drop(state);
         let feed = Arc::clone(self);
         Completion::call(move |result| {
-            // A request with one of these errors may still have changes, such as the removal of an expired key.
-            let is_stored = matches!(result, Ok(_) | Err(Error::KeyNotFound | Error::WrongValue { .. }));
-            feed.release(place, if is_stored { events } else { Vec::new() });
+            feed.release(place, if result.is_ok() { events } else { Vec::new() });
             completion.complete(result);
         })
     }
@@ -223,6 +220,7 @@ impl std::fmt::Debug for Feed {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::error::Error;
     use crate::operation::Outcome;
 
     fn set(key: &str, bytes: usize) -> Event {

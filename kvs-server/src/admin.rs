@@ -117,7 +117,7 @@ fn respond(state: &AdminState, request: &Request<Incoming>) -> Response<Full<Byt
             None => response(StatusCode::OK, TEXT, "ready\n"),
             Some(reason) => response(StatusCode::SERVICE_UNAVAILABLE, TEXT, reason + "\n"),
         },
-        "/metrics" => response(StatusCode::OK, TEXT_FORMAT, state.metrics.text(&state.figures(), &state.health)),
+        "/metrics" => response(StatusCode::OK, TEXT_FORMAT, state.metrics_text()),
         "/status" => response(StatusCode::OK, JSON, format!("{}\n", state.status())),
         "/version" => response(StatusCode::OK, JSON, version()),
         _ => response(StatusCode::NOT_FOUND, TEXT, "not found; use /livez, /readyz, /metrics, /status or /version\n"),

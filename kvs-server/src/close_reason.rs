@@ -16,6 +16,8 @@ pub(crate) enum CloseReason {
     Timeout,
     /// The client did not read its responses.
     Unread,
+    /// A subscriber or a watcher has missed messages or changes.
+    Lagged,
     /// There was no memory for the client's large request.
     Busy,
     /// The TLS handshake failed.

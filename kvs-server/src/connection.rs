@@ -1,6 +1,7 @@
 //! Runs the event loop of one client connection. Each pass of the loop decodes requests ([`Intake`]), runs them
 //! ([`Dispatcher`]), encodes the completed responses ([`writer`]), and waits for the stream, the engine or the timer
-//! ([`Deadlines`]). [`Buffers`] holds the data between these steps and limits its memory.
+//! ([`Deadlines`]). [`Buffers`] holds the data between these steps and limits its memory. [`waits`] serves
+//! blocked clients, subscribers and watchers.
 //!
 //! A *turn* is the time for which a connection runs without yielding its thread to other connections.
 //!
@@ -8,6 +9,7 @@
 //! * requests reach the engine in the order in which they were read, and responses reach the client in the same order;
 //! * a turn ends after `TURN_TIME`, or after `TURN_BYTES` of values.
 
+mod blocking;
 mod buffers;
 pub(crate) mod client;
 mod clock;
@@ -24,6 +26,7 @@ mod stalled_reader;
 #[cfg(test)]
 pub(crate) mod tests;
 pub(crate) mod transport;
+mod waits;
 mod writer;
 
 use std::io;
@@ -103,6 +106,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             if self.deadlines.check_authentication() {
                 return CloseReason::Unauthenticated;
             }
+            let socket = self.transport.socket();
+            if let Some(reason) = waits::resume(&self.client, &mut self.intake, &mut self.buffers, socket, now) {
+                return reason;
+            }
             has_more = self.process_requests(now);
             if has_more && self.buffers.writer.output.is_empty() && self.buffers.may_accept_request() {
                 // The pipeline has room again, so start the next pass at once. No event would wake the loop for
@@ -144,6 +151,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     /// Decodes requests, runs them, and encodes the completed responses. Returns `true` if decoding stopped at a limit
     /// while more input is waiting.
     fn process_requests(&mut self, now: Instant) -> bool {
+        waits::write_messages(&mut self.buffers);
         let has_input = self.buffers.reader.has_input();
         let has_more = self.intake.accept_requests(&mut self.buffers, self.transport.socket(), now);
         // Report the activity before running the requests, too. With the pool `inline`, the requests run on this
@@ -152,10 +160,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         let has_worked = self.dispatcher.run_requests(&mut self.buffers, now) || has_input;
         let room_bytes = self.buffers.output_room_bytes();
         let Buffers { pipeline, writer, .. } = &mut self.buffers;
-        writer.write_completed(pipeline, room_bytes, || if has_worked { clock::now() } else { now });
+        let blocked = writer.write_completed(pipeline, room_bytes, || if has_worked { clock::now() } else { now });
         if writer.has_unknown_outcome() {
             self.intake.stop(CloseReason::OutcomeUnknown);
         }
+        waits::update(&self.client, &mut self.intake, &mut self.buffers, blocked);
         self.buffers.record_memory();
         self.report_activity(now);
         has_more
@@ -168,6 +177,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         let activity = &pipeline.responses.activity;
         let is_waiting = !pipeline.is_empty() && writer.output.is_empty();
         activity.set_oldest_pending(if is_waiting { pipeline.oldest() } else { None });
+        activity.set_listening(self.buffers.is_listening());
         let is_active = self.buffers.owes_responses() || self.intake.request_began().is_some();
         if is_active && (activity.has_sent_requests() || !self.client.session.is_unauthenticated()) {
             activity.set_active(now);
@@ -176,7 +186,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
 
     /// Whether the connection has no work until more input arrives: all responses are sent and all input is decoded.
     fn is_idle(&self) -> bool {
-        let needs_pass = self.buffers.writer.is_turn_over() || self.buffers.is_memory_short();
+        // A pass tells a subscriber's inbox how much the client has read.
+        let needs_pass =
+            self.buffers.writer.is_turn_over() || self.buffers.is_memory_short() || self.buffers.subscriber().is_some();
         let is_closing = self.intake.close_reason().is_some() || self.client.session.is_locked_out();
         !(self.buffers.owes_responses() || self.buffers.reader.has_input() || needs_pass || is_closing)
     }
@@ -205,7 +217,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             writer.output.start_clock(clock::now());
         }
         pipeline.responses.register_waker(context.waker());
-        if self.has_work() {
+        if self.has_work() || waits::poll(context, &mut self.intake, &mut self.buffers).is_ready() {
             return Poll::Ready(Ok(Event::Woken));
         }
         ready!(self.deadlines.poll_timer(context, &self.intake, &self.buffers, self.dispatcher.retry_at()));

@@ -11,6 +11,7 @@ mod backup_stream;
 mod clear_lock;
 mod cursors;
 mod host;
+pub(crate) mod key_types;
 mod redis_info;
 pub(crate) mod server_info;
 pub(crate) mod write_coalescer;
@@ -19,8 +20,9 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use kvs_commands::json::{self, operation_of};
-use kvs_commands::{Batch, Request, Scripts, to_outcome};
-use kvs_engine::{Action, Operation};
+use kvs_commands::{Batch, Channels, Request, Scripts, Value, to_outcome};
+use kvs_engine::{Action, Completion, Operation, Outcome};
+use kvs_protocol::watch::Watch;
 use kvs_protocol::{Answer, ErrorCode, Verb, WireError};
 use tokio::sync::Semaphore;
 
@@ -32,8 +34,11 @@ use crate::pool::{Pool as _, PoolError, PoolOptions, SharedQueuePool};
 use crate::responses::ResponseQueue;
 use crate::responses::reply::{Reply, internal_error};
 use crate::store::Store;
+use crate::waiting::Waiting;
+use crate::waiting::watcher::Watcher;
 use all_keys::AllKeys;
 use host::ConnectionHost;
+use key_types::KeyTypes;
 use server_info::ServerInfo;
 
 /// Maximum number of requests whose keys are prefetched together.
@@ -45,6 +50,8 @@ pub(crate) struct Handler {
     server_info: ServerInfo,
     all_keys: AllKeys,
     scripts: Arc<Scripts>,
+    waiting: Arc<Waiting>,
+    key_types: KeyTypes,
     /// Limits the number of backups that are streamed at the same time.
     backups: Arc<Semaphore>,
     slow_log: SlowLog,
@@ -62,12 +69,15 @@ impl Handler {
         store: Arc<dyn Store>,
         server_info: ServerInfo,
         scripts: Arc<Scripts>,
+        channels: Arc<Channels>,
         is_replicated: bool,
     ) -> Result<Self, PoolError> {
         let options = PoolOptions { queue_jobs: SLOW_QUEUE_JOBS, ..PoolOptions::new(SLOW_THREADS) };
         let slow = SharedQueuePool::with_options(options)?;
         Ok(Self {
             all_keys: AllKeys::new(Arc::clone(&store)),
+            waiting: Waiting::new(store.feed(), channels),
+            key_types: KeyTypes::default(),
             store,
             server_info,
             scripts,
@@ -81,6 +91,20 @@ impl Handler {
     /// The latest slow requests.
     pub(crate) const fn slow_log(&self) -> &SlowLog {
         &self.slow_log
+    }
+
+    /// The blocked clients, the subscribers and the watchers.
+    pub(crate) fn waiting(&self) -> &Waiting {
+        &self.waiting
+    }
+
+    pub(crate) const fn server_info(&self) -> &ServerInfo {
+        &self.server_info
+    }
+
+    /// An estimate of the number of keys of each type. Blocks only briefly, even if the disk hangs.
+    pub(crate) fn keys_by_type(&self) -> key_types::Counts {
+        self.key_types.counts(&self.store, |job| self.spawn_slow(job))
     }
 
     /// Prefetches the keys of the next requests in one batch. Skips a single key, which gains nothing from prefetching.
@@ -134,6 +158,7 @@ impl Handler {
         }
         let reply = match request {
             Request::Verb(verb, database) => self.run_verb(verb, database, number, session, responses),
+            Request::Watch(watch) => self.begin_watch(*watch, number, responses),
             request => self.run_command(request, number, session, responses),
         };
         match reply {
@@ -197,6 +222,27 @@ impl Handler {
         None
     }
 
+    /// Begins a watch. Returns `None` if the engine completes the request.
+    fn begin_watch(&self, watch: Watch, number: u64, responses: &Arc<ResponseQueue>) -> Option<Reply> {
+        let Some(feed) = self.store.feed() else {
+            return Some(Reply::Refused(WireError::new(ErrorCode::NotSupported, "this engine reports no changes")));
+        };
+        feed.keep_strings();
+        if !self.is_replicated {
+            feed.start_history();
+        }
+        // The watch begins after a fence. A single server has then finished the writes that began without reporting
+        // strings, and a member gets an entry, which gives it a position.
+        let (watcher, responses) = (Watcher::new(watch, feed, self.waiting.add_watcher()), Arc::clone(responses));
+        let begin = move |fenced: kvs_engine::Result<Outcome>| match fenced {
+            Ok(_) => responses.finish(number, Reply::Watch(Box::new(watcher))),
+            Err(error) => responses.finish(number, Reply::Engine(Err(error))),
+        };
+        write_coalescer::begin_write();
+        self.store.run(Box::new(Batch::fence(Arc::clone(&self.scripts))), Completion::call(begin));
+        None
+    }
+
     /// Runs a Redis command or transaction. Returns `None` if the engine completes it.
     fn run_command(
         &self,
@@ -206,20 +252,24 @@ impl Handler {
         responses: &Arc<ResponseQueue>,
     ) -> Option<Reply> {
         let Some(client) = responses.resp_client.get() else { return Some(Reply::Refused(internal_error())) };
-        let Self { store, all_keys, server_info, scripts, slow_log, .. } = self;
+        let Self { store, all_keys, server_info, scripts, slow_log, waiting, .. } = self;
         let host = ConnectionHost {
             store: &**store,
             all_keys,
             server_info,
             scripts,
             slow_log,
+            waiting,
             session,
             client,
             watched: &responses.watched,
         };
         let scripts = || Arc::clone(scripts);
-        let mut batch = match request {
+        // The leader's count of this member's subscribers lags, so a member counts the receivers of `PUBLISH` itself.
+        let mut receivers = None;
+        let batch = match request {
             Request::Command(command) if command.needs_draft() => {
+                receivers = self.is_replicated.then(|| command.receivers(&waiting.channels)).flatten();
                 Batch::of_command(command, client.version(), scripts())
             }
             Request::Transaction(commands) => {
@@ -230,6 +280,7 @@ impl Handler {
                 return Some(request.run(&host).map_or_else(Reply::Failed, encode));
             }
         };
+        let mut batch = batch.with_channels(&waiting.channels);
         if !responses.reserve(number, batch.returned_keys().map(|key| self.value_bytes(&key)).sum()) {
             return Some(Reply::Refused(too_many_bytes()));
         }
@@ -238,7 +289,12 @@ impl Handler {
         }
         // Even a read may write, because it removes an expired key.
         write_coalescer::begin_write();
-        self.store.run(Box::new(batch), responses.completion(number));
+        let completion = responses.completion(number);
+        let completion = match receivers {
+            Some(count) => replace_reply(completion, to_outcome(Ok(Value::count(count)), client.version())),
+            None => completion,
+        };
+        self.store.run(Box::new(batch), completion);
         None
     }
 
@@ -251,6 +307,12 @@ impl Handler {
     pub(crate) fn commit_if_due(&self, now: impl FnOnce() -> Instant) {
         write_coalescer::commit_if_due(&*self.store, now);
     }
+}
+
+/// Returns a completion that passes on `reply` if the command succeeds.
+fn replace_reply(completion: Completion, reply: Outcome) -> Completion {
+    let replace = |outcome| if matches!(outcome, Outcome::Value(_)) { reply } else { outcome };
+    Completion::call(move |result| completion.complete(result.map(replace)))
 }
 
 /// Collects up to [`PREFETCHED_REQUESTS`] keys without an allocation. Returns the keys and their number.

@@ -6,6 +6,7 @@
 //! * `handler` passes the request to the engine, as an operation or as a batch of `kvs-commands`;
 //! * `responses` keeps the replies in order, and `connection` writes them.
 //!
+//! `waiting` wakes blocked clients, subscribers and watchers, and `housekeeping` frees the space of removed collections.
 //! `server` starts and stops everything, `settings` has its configuration, and `opening` opens its store. `shared`
 //! holds the state that all connections use. `data_dir` manages the server's own files in the data directory.
 //! `metrics`, `admin` and `diagnostics` provide the metrics, the health checks and the request logs. `commands` work on
@@ -30,6 +31,7 @@ mod digest;
 mod error;
 mod handler;
 mod health;
+mod housekeeping;
 pub mod limits;
 mod listener;
 mod logging;
@@ -50,6 +52,7 @@ mod testing {
     pub mod fuzzing;
 }
 mod tls;
+mod waiting;
 
 pub use command_line::{CommandLine, one_line};
 pub use commands::{Command, Command as Verb, Verdict};

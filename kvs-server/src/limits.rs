@@ -56,7 +56,7 @@ pub const TURN_BYTES: usize = 128 * 1024;
 /// and requests such as `exists` take time without producing values. A running request is never interrupted. A whole
 /// pipeline of `set` requests fits into this time, so those requests can share one fsync.
 pub const TURN_TIME: Duration = Duration::from_millis(10);
-/// The next part of a backup waits while the connection has more bytes of unread output than this.
+/// The next part of a backup or a watch waits while the connection has more bytes of unread output than this.
 pub const STREAM_OUTPUT_BYTES: usize = 128 * 1024;
 /// Maximum number of backup parts that are queued between the thread that reads the store and the connection. Each part
 /// has at most 48 KiB.
@@ -126,7 +126,7 @@ pub const SLOWEST_RATE_BYTES: usize = 256 * 1024;
 /// connection pools keep idle connections and fail when they use a closed one.
 pub const IDLE_DEADLINE: Duration = Duration::ZERO;
 /// The timer duration that is used if the idle limit is disabled. Tokio's timers have a maximum of two years.
-const NO_IDLE_DEADLINE: Duration = Duration::from_secs(365 * 24 * 3600);
+pub(crate) const NO_IDLE_DEADLINE: Duration = Duration::from_secs(365 * 24 * 3600);
 /// At the connection limit, the server may disconnect a client that has been idle this long, to admit a new client.
 pub const IDLE_WHEN_FULL: Duration = Duration::from_secs(300);
 /// TCP keepalive: the idle time before the first probe. It is shorter than the idle timeouts of common load balancers

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use kvs_commands::Scripts;
+use kvs_commands::{Channels, Scripts};
 use kvs_engine::{KvStore, Options};
 use kvs_protocol::names::EngineName;
 use serde_json::Value;
@@ -37,6 +37,8 @@ pub(crate) struct Opened {
     pub(crate) replication: Option<ReplicationSource>,
     /// The scripts of this server's clients, and those that other members have sent.
     pub(crate) scripts: Arc<Scripts>,
+    /// The subscriptions of this server's clients. A leader also counts them for the requests of other members.
+    pub(crate) channels: Arc<Channels>,
 }
 
 impl Opened {
@@ -72,11 +74,12 @@ pub(crate) fn open(
     options: Options,
 ) -> Result<(Arc<dyn Store>, Opened), ServerError> {
     let (path, began) = (&data_dir.path, Instant::now());
-    let scripts = Arc::<Scripts>::default();
+    let (scripts, channels) = (Arc::<Scripts>::default(), Arc::<Channels>::default());
     let (store, replication): (Arc<dyn Store>, _) = match (data_dir.engine, &settings.replication) {
         (EngineName::Sled, _) => (open_sled(path, options)?, None),
         (EngineName::Kvs, Some(group)) => {
-            open_member(path, options, group, Arc::clone(&scripts)).map(|(store, source)| (store, Some(source)))?
+            let (store, source) = open_member(path, options, group, Arc::clone(&scripts), Arc::clone(&channels))?;
+            (store, Some(source))
         }
         (EngineName::Kvs, None) => {
             let store = KvStore::open_with(path, options)?;
@@ -91,7 +94,7 @@ pub(crate) fn open(
     });
     // Writing the identity is safe here, because the open engine holds the lock on the directory.
     let identity = Some(Identity::establish(path, data_dir.engine, settings.store.as_deref())?);
-    Ok((store, Opened { identity, took, last_failure_s, replication, scripts }))
+    Ok((store, Opened { identity, took, last_failure_s, replication, scripts, channels }))
 }
 
 /// An open member of a replicated store.
@@ -103,6 +106,7 @@ fn open_member(
     options: Options,
     settings: &ReplicationSettings,
     scripts: Arc<Scripts>,
+    channels: Arc<Channels>,
 ) -> Result<Member, ServerError> {
     #[derive(serde::Serialize)]
     struct Report {
@@ -111,11 +115,22 @@ fn open_member(
         #[serde(flatten)]
         health: kvs_raft::Health,
     }
+    /// A step of the sweep, from a member that has just lost the leadership.
+    #[derive(serde::Deserialize)]
+    struct ForwardedSweep {
+        sweep: String,
+    }
     let ReplicationSettings { members, own, is_founded, domain, .. } = settings.clone();
     let group = kvs_raft::Group { members, own, secrets: settings.secrets()?, is_founded };
     let round_trip = Duration::from_millis(settings.round_trip_ms.unwrap_or(crate::settings::DEFAULT_ROUND_TRIP_MS));
     let read_batch: kvs_raft::ReadProgram =
-        Arc::new(move |json| Ok(Box::new(kvs_commands::Batch::from_json(json, Arc::clone(&scripts))?)));
+        Arc::new(move |json| match kvs_commands::Batch::from_json(json, Arc::clone(&scripts)) {
+            Ok(batch) => Ok(Box::new(batch.with_channels(&channels))),
+            Err(error) => {
+                let ForwardedSweep { sweep } = serde_json::from_str(json.get()).map_err(|_| error)?;
+                Ok(Box::new(kvs_engine::collection::Sweep(sweep.into_bytes())))
+            }
+        });
     let member = kvs_raft::ReplicatedStore::open_in_domain(path, options, group, round_trip, domain, read_batch)?;
     let store = Arc::new(member.clone());
     let source = move || {
@@ -133,6 +148,7 @@ fn open_member(
     _options: Options,
     _settings: &ReplicationSettings,
     _: Arc<Scripts>,
+    _: Arc<Channels>,
 ) -> Result<Member, ServerError> {
     Err(ServerError::Configuration("this server was built without replication; leave out its settings".into()))
 }

@@ -91,9 +91,14 @@ impl ResponseQueue {
 
     /// Adds a request and completes it with an error.
     pub(crate) fn refuse(&self, request: PendingRequest, error: WireError, now: Instant) {
+        self.answer(request, Reply::Refused(error), now);
+    }
+
+    /// Adds a request and completes it.
+    pub(crate) fn answer(&self, request: PendingRequest, reply: Reply, now: Instant) {
         let number = request.number;
         self.begin(request, now);
-        self.finish(number, Reply::Refused(error));
+        self.finish(number, reply);
     }
 
     /// Takes the first request, if it is completed.

@@ -40,6 +40,7 @@ use crate::handler::Handler;
 use crate::handler::server_info::ServerInfo;
 use crate::handler::write_coalescer::WriteCoalescer;
 use crate::health::{Health, State};
+use crate::housekeeping;
 use crate::limits::{FATAL_DRAIN_DEADLINE, RUNTIME_END_DEADLINE};
 use crate::listener::descriptors::connections_allowed;
 use crate::listener::{ClientChecks, accept_clients};
@@ -193,6 +194,7 @@ impl Server {
         let accepting = runtime.spawn(accept_clients(listener, checks, Arc::clone(&shared), stop.clone()));
         runtime.spawn(scheduler_delay::measure(shared.metrics.timer_delay.clone()));
         let reloading = runtime.spawn(reloader.run(Arc::clone(&shared)));
+        let housekeeping = runtime.spawn(housekeeping::run(Arc::clone(&shared.handler), Arc::downgrade(&store)));
         let failure = runtime.block_on(async {
             let failure = tokio::select! {
                 () = stop.requested(Urgency::Drain) => None,
@@ -201,6 +203,7 @@ impl Server {
             state.health.advance(if failure.is_none() { State::Draining } else { State::Failed });
             stop.at_least(Urgency::Drain);
             reloading.abort();
+            housekeeping.abort();
             // The accept task exits by itself once a stop is requested. It returns no result.
             let _ = accepting.await;
             drain(&shared, failure.is_some(), stop).await;
@@ -244,8 +247,8 @@ impl Server {
             store_id: Box::new(opened.store_id()),
             replication: Box::new(opened.replication_status()),
         };
-        let handler =
-            Handler::new(Arc::clone(store), info, Arc::clone(&opened.scripts), settings.replication.is_some())?;
+        let (scripts, channels) = (Arc::clone(&opened.scripts), Arc::clone(&opened.channels));
+        let handler = Handler::new(Arc::clone(store), info, scripts, channels, settings.replication.is_some())?;
         let pool = ChosenPool::open(settings.pool, options)?;
         Ok(Shared::new(handler, pool, settings.limits.clone(), Arc::clone(metrics), Arc::clone(&self.commit_groups)))
     }

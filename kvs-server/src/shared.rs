@@ -37,6 +37,8 @@ pub(crate) struct Shared {
     pub(crate) unsupported: UnsupportedCommands,
     /// Throttles the log message about disconnecting a client that did not read its responses in time.
     pub(crate) unread_closed: LogThrottle,
+    /// Throttles the log message about disconnecting a subscriber that has missed messages.
+    pub(crate) lagged_closed: LogThrottle,
     /// The connections that use RESP.
     pub(crate) resp_clients: Arc<Clients>,
 }
@@ -61,6 +63,7 @@ impl Shared {
             failed_requests: FailedRequests::default(),
             unsupported: UnsupportedCommands::default(),
             unread_closed: LogThrottle::default(),
+            lagged_closed: LogThrottle::default(),
             resp_clients: Arc::default(),
         })
     }

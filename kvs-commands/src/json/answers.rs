@@ -1,9 +1,13 @@
 //! Converts the results of the engine to the answers of the JSON protocol.
 
-use kvs_engine::{Clock, Error, Outcome, Result};
-use kvs_protocol::{Action, Answer, Change, Expected, TimeLeft, Verb, WireError};
+use kvs_engine::{Clock, Error, Outcome, Result, WRONG_TYPE};
+use kvs_protocol::{Action, Answer, Change, ErrorCode, Expected, TimeLeft, Verb, WireError};
 
 use crate::errors::wire_error;
+
+/// The message for a request about strings that finds another type.
+const HOLDS_COLLECTION: &str = "the key holds a collection, not a string; with a Redis client, TYPE names its type, \
+                                and HGETALL, LRANGE, SMEMBERS, ZRANGE or XRANGE reads it";
 
 /// The part of an operation's result that the client receives.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,6 +47,9 @@ impl Shape {
     /// Drops the rest of a result, so that an unused value takes no memory while the response waits.
     #[inline]
     pub fn apply(self, result: Result<Outcome>) -> Result<Outcome> {
+        if self == Self::Exists && result == Err(WRONG_TYPE) {
+            return Ok(Outcome::Stored(true));
+        }
         match (self, result?) {
             (Self::Exists, Outcome::Value(value)) => Ok(Outcome::Stored(value.is_some())),
             (Self::Length, Outcome::Value(Some(value))) => {
@@ -60,7 +67,11 @@ impl Shape {
 /// # Errors
 /// The error of the result.
 pub fn answer_of(result: Result<Outcome>) -> std::result::Result<Answer, WireError> {
-    Ok(match result.map_err(|error| wire_error(&error))? {
+    let for_client = |error: Error| match error == WRONG_TYPE {
+        true => WireError::new(ErrorCode::WrongValue, HOLDS_COLLECTION),
+        false => wire_error(&error),
+    };
+    Ok(match result.map_err(for_client)? {
         Outcome::Value(Some(value)) => Answer::Bytes(value),
         Outcome::Value(None) | Outcome::Done => Answer::Null,
         Outcome::Stored(stored) => Answer::Bool(stored),

@@ -5,7 +5,8 @@ use kvs_engine::database::stored_key;
 use kvs_protocol::Verb;
 
 use super::request::{Accepted, Request};
-use crate::command::{Command, check_name};
+use crate::args::check_name;
+use crate::command::Command;
 use crate::limits::{MAX_ATOMIC_KEYS, MAX_ATOMIC_VALUE_BYTES};
 use crate::replies::{Format, Part};
 

@@ -4,10 +4,11 @@ use std::borrow::Cow;
 
 use kvs_protocol::Verb;
 use kvs_protocol::names::Role;
+use kvs_protocol::watch::Watch;
 
 use crate::command::Command;
 use crate::host::Host;
-use crate::json::row_of;
+use crate::json::{WATCH, row_of};
 use crate::label::Label;
 use crate::replies::Format;
 use crate::row::{Control, Pace};
@@ -19,6 +20,8 @@ pub enum Request {
     /// A request in JSON, or a plain GET or SET. Its keys are stored keys. The number is the database of a request
     /// about all keys.
     Verb(Verb, u8),
+    /// The JSON request `watch`.
+    Watch(Box<Watch>),
     /// Any other command.
     Command(Command),
     /// `EXEC`, with the commands of its transaction.
@@ -60,6 +63,7 @@ impl Request {
     pub fn label(&self) -> (Label, u32) {
         match self {
             Self::Verb(verb, _) => (row_of(verb).label, 1),
+            Self::Watch(_) => (WATCH.label, 1),
             Self::Command(command) if command.row.is_per_key => {
                 (command.row.label, command.keys().len().try_into().unwrap_or(u32::MAX))
             }
@@ -76,6 +80,7 @@ impl Request {
     pub fn role(&self) -> Option<Role> {
         match self {
             Self::Verb(verb, _) => row_of(verb).role(),
+            Self::Watch(_) => WATCH.role(),
             Self::Command(command) => command.row.role(),
             Self::Transaction(commands) => {
                 commands.iter().filter_map(|command| command.row.role()).max_by_key(|role| *role == Role::Write)
@@ -92,7 +97,7 @@ impl Request {
             Self::Verb(verb, _) => row_of(verb).is_write(),
             Self::Command(command) => command.row.is_write(),
             Self::Transaction(commands) => commands.iter().any(|command| command.row.is_write()),
-            Self::Queued | Self::Refused(_) => false,
+            Self::Watch(_) | Self::Queued | Self::Refused(_) => false,
         }
     }
 
@@ -103,16 +108,25 @@ impl Request {
         match self {
             Self::Verb(verb, _) => row_of(verb).pace == Pace::AllKeys,
             Self::Command(command) => command.is_slow(is_replicated),
-            Self::Transaction(_) | Self::Queued | Self::Refused(_) => false,
+            Self::Watch(_) | Self::Transaction(_) | Self::Queued | Self::Refused(_) => false,
         }
     }
 
-    /// Whether the connection may read the next request only after this one has its response. A backup runs on a thread
-    /// of its own, and the commands `HELLO` and `RESET` change the format of later replies.
+    /// Whether the connection may read the next request only after this one has its response. A backup, a watch and a
+    /// blocking command may last long. `HELLO`, `RESET` and subscriptions change how later commands are answered.
     #[inline]
     #[must_use]
     pub fn is_barrier(&self) -> bool {
-        matches!(self, Self::Verb(Verb::Backup, _)) || matches!(self.control(), Some(Control::Hello | Control::Reset))
+        matches!(self, Self::Verb(Verb::Backup, _) | Self::Watch(_))
+            || matches!(self.control(), Some(Control::Hello | Control::Reset | Control::Subscribe))
+            || self.blocking().is_some()
+    }
+
+    /// The command, if its result may be a [`Wait`](crate::Wait).
+    #[inline]
+    #[must_use]
+    pub fn blocking(&self) -> Option<&Command> {
+        if let Self::Command(command) = self { command.row.is_blocking.then_some(command) } else { None }
     }
 
     /// Whether the connection must be closed after the response.
@@ -150,7 +164,7 @@ impl Request {
             Self::Command(command) => command.run(host),
             Self::Queued => Ok(Value::status("QUEUED")),
             Self::Refused(failure) => Err(failure),
-            Self::Verb(..) | Self::Transaction(_) => unreachable!("the engine runs this request"),
+            Self::Verb(..) | Self::Watch(_) | Self::Transaction(_) => unreachable!("the engine runs this request"),
         }
     }
 
@@ -160,6 +174,7 @@ impl Request {
         match self {
             Self::Command(command) => command.held_bytes(),
             Self::Transaction(commands) => commands.iter().map(|it| size_of::<Command>() + it.held_bytes()).sum(),
+            Self::Watch(watch) => watch.prefix.len(),
             Self::Refused(failure) => failure.text.len(),
             Self::Verb(..) | Self::Queued => 0,
         }

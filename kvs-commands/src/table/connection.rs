@@ -8,7 +8,7 @@ use crate::args::{Args, integer, lower, quoted};
 use crate::host::Host;
 use crate::label::Label;
 use crate::limits::MAX_NAME_BYTES;
-use crate::row::{Control, INSPECT, OPEN, Row, Run, host_row, parent_row};
+use crate::row::{Control, INSPECT, MANAGE, OPEN, Row, Run, host_row, parent_row};
 use crate::value::{Failure, OK, Result, Value};
 
 #[rustfmt::skip]
@@ -31,6 +31,7 @@ pub(super) const ROWS: &[Row] = &[
         host_row("client|no-touch", 3, OPEN, switch, "Has no effect, because keys have no access time."),
         host_row("client|setinfo", 4, OPEN, set_info, "Sets the name of the client's library."),
         host_row("client|setname", 3, OPEN, set_name, "Sets the name of the connection."),
+        host_row("client|unblock", -3, MANAGE, unblock, "Ends the wait of a blocked connection to this server."),
     ], "Names and describes connections."),
 ];
 
@@ -112,6 +113,7 @@ fn authenticate(host: &dyn Host, password: &[u8]) -> Result<()> {
 /// `RESET`. The client stays authenticated.
 fn reset(host: &dyn Host, _: Args) -> Result<Value> {
     host.unwatch();
+    host.client().subscriber().inspect(|subscriber| subscriber.clear());
     host.client().set_version(Version::Two);
     host.client().names().connection.clear();
     Ok(Value::status("RESET"))
@@ -166,6 +168,18 @@ fn describe(host: &dyn Host, args: Args) -> Result<Value> {
 /// `CLIENT LIST`.
 fn describe_all(host: &dyn Host, args: Args) -> Result<Value> {
     Ok(Value::bytes(host.client().describe_all(args.command)))
+}
+
+/// `CLIENT UNBLOCK id [TIMEOUT | ERROR]`.
+fn unblock(host: &dyn Host, mut args: Args) -> Result<Value> {
+    let number = args.integer()?;
+    let with_error = match args.option().as_deref() {
+        None | Some("timeout") => false,
+        Some("error") => true,
+        Some(_) => return Err(Failure::invalid("CLIENT UNBLOCK reason should be TIMEOUT or ERROR")),
+    };
+    args.end()?;
+    Ok(Value::flag(host.unblock(number.cast_unsigned(), with_error)))
 }
 
 /// `CLIENT NO-EVICT ON | OFF` and `CLIENT NO-TOUCH ON | OFF`.

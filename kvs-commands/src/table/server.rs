@@ -15,6 +15,7 @@ pub(super) const ROWS: &[Row] = &[
     host_row("wait", 3, INSPECT, wait, "Returns how many replicas have every acknowledged write."),
     parent_row("config", &[
         host_row("config|get", -3, OPEN, config, "Returns the settings that match a pattern."),
+        host_row("config|set", -2, INSPECT, set_notifications, "Accepts notify-keyspace-events, which has no effect."),
     ], "Returns settings, with CONFIG GET."),
     parent_row("slowlog", &[
         host_row("slowlog|get", -2, INSPECT, slow_requests, "Returns the latest slow requests."),
@@ -24,9 +25,16 @@ pub(super) const ROWS: &[Row] = &[
 ];
 
 /// The settings that `CONFIG GET` returns, because client libraries request them when they connect. The values reflect
-/// that this server never evicts keys.
-const SETTINGS: &[(&str, &str)] =
-    &[("appendonly", "yes"), ("databases", "16"), ("maxmemory", "0"), ("maxmemory-policy", "noeviction"), ("save", "")];
+/// that this server never evicts keys, and always sends the notifications `del` and `expired`.
+const SETTINGS: &[(&str, &str)] = &[
+    ("appendonly", "yes"),
+    ("databases", "16"),
+    ("maxmemory", "0"),
+    ("maxmemory-policy", "noeviction"),
+    (NOTIFICATIONS, "gxKE"),
+    ("save", ""),
+];
+const NOTIFICATIONS: &str = "notify-keyspace-events";
 
 /// `TIME`.
 fn time(_: Args) -> Result<Value> {
@@ -48,6 +56,19 @@ fn config(_: &dyn Host, args: Args) -> Result<Value> {
     let patterns: Vec<Pattern> = args.filter_map(|word| Pattern::new(&word.to_ascii_lowercase())).collect();
     let found = SETTINGS.iter().filter(|(name, _)| patterns.iter().any(|pattern| pattern.matches(name.as_bytes())));
     Ok(Value::fields(found.map(|(name, value)| (*name, Value::bytes(*value)))))
+}
+
+/// Whether a command is `CONFIG SET` for any setting but the notifications. The server does not support those.
+pub(super) fn sets_other_setting(row: &Row, words: &[&[u8]]) -> bool {
+    row.name == "config|set" && !matches!(words, [_, _, name, _] if name.eq_ignore_ascii_case(NOTIFICATIONS.as_bytes()))
+}
+
+/// `CONFIG SET notify-keyspace-events classes`. Libraries such as Spring Session send it before they subscribe.
+fn set_notifications(_: &dyn Host, mut args: Args) -> Result<Value> {
+    match args.nth(1).unwrap_or_default().iter().all(|class| b"Ag$lshzxeKEtmdn".contains(class)) {
+        true => Ok(OK),
+        false => Err(Failure::invalid("Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")),
+    }
 }
 
 /// `SLOWLOG GET [count]`. An entry has the label of its request in place of the words, and no client.

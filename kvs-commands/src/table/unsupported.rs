@@ -52,7 +52,7 @@ const SUBCOMMANDS: &[Advice] = &[
         "client caching,client getredir,client tracking,client trackinginfo",
         "The server does not report changed keys: let cached values expire soon.",
     ),
-    ("client kill,client unblock", "End the connection in its client."),
+    ("client kill", "End the connection in its client."),
     ("client pause,client unpause", "Stop the clients, or the server."),
     ("client reply", "Each command has a response."),
     ("command getkeys,command getkeysandflags", "The arguments are those of Redis."),

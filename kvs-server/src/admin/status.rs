@@ -36,8 +36,15 @@ pub(crate) struct OpenState {
 }
 
 impl AdminState {
-    /// The current values for the metrics; all zero while no store is open.
-    pub(super) fn figures(&self) -> Figures {
+    /// The metrics in the text format of Prometheus.
+    pub(super) fn metrics_text(&self) -> String {
+        let shared = self.open.get().and_then(|open| open.shared.upgrade());
+        let keys_by_type = shared.map(|shared| shared.handler.keys_by_type()).unwrap_or_default();
+        self.metrics.text(&Figures { keys_by_type, ..self.figures() }, &self.health)
+    }
+
+    /// The current values that need no disk; all zero while no store is open.
+    fn figures(&self) -> Figures {
         self.open.get().and_then(OpenState::figures).unwrap_or_default()
     }
 
@@ -100,6 +107,8 @@ impl OpenState {
             pool: shared.pool.figures(),
             in_flight_bytes: shared.memory.used_bytes(),
             in_flight_limit_bytes: shared.memory.limit_bytes(),
+            waiting: shared.handler.waiting().figures(),
+            keys_by_type: Default::default(),
             volume: self.volume.state(),
             longest_wait: shared.connections.longest_wait(),
             open_time: self.opened.took,

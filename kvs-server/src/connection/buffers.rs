@@ -9,6 +9,9 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use kvs_commands::Subscriber;
+
+use super::blocking::Blocking;
 use super::client::Client;
 use super::pipeline::Pipeline;
 use super::reader::RequestReader;
@@ -22,6 +25,8 @@ pub(super) struct Buffers {
     client: Arc<Client>,
     pub(super) reader: RequestReader,
     pub(super) pipeline: Pipeline,
+    /// The last request of the pipeline, if it is a blocking command.
+    pub(super) blocking: Option<Box<Blocking>>,
     pub(super) writer: ResponseWriter,
     pub(super) memory: MemoryReservation,
 }
@@ -31,6 +36,7 @@ impl Buffers {
         Self {
             reader: RequestReader::new(client.limits.frame_bytes),
             pipeline: Pipeline::new(responses),
+            blocking: None,
             writer: ResponseWriter::new(Arc::clone(&client), now),
             memory: MemoryReservation::new(Arc::clone(&client.shared.memory)),
             client,
@@ -39,12 +45,32 @@ impl Buffers {
 
     /// Whether any response is not yet completely sent.
     pub(super) fn owes_responses(&self) -> bool {
-        !self.pipeline.is_empty() || !self.writer.output.is_empty() || self.writer.is_sending_backup()
+        !self.pipeline.is_empty() || !self.writer.output.is_empty() || self.writer.is_streaming()
+    }
+
+    /// The subscriptions of a Redis client, if it has ever sent a command about them.
+    pub(super) fn subscriber(&self) -> Option<&Subscriber> {
+        self.pipeline.responses.resp_client.get()?.subscriber()
+    }
+
+    /// Whether the client waits in a blocking command.
+    pub(super) fn is_blocked(&self) -> bool {
+        self.blocking.as_ref().is_some_and(|blocking| blocking.is_parked())
+    }
+
+    /// Whether the client waits for other clients: it is blocked, has subscribed, or watches.
+    pub(super) fn is_listening(&self) -> bool {
+        self.is_blocked() || self.subscriber().is_some_and(Subscriber::is_subscribed) || self.writer.is_watching()
     }
 
     /// The memory that the connection uses, in bytes. The result excludes values in the response queue, which has its
     /// own reservation.
     pub(super) fn used_bytes(&self) -> usize {
+        self.request_bytes() + self.subscriber().map_or(0, Subscriber::bytes)
+    }
+
+    /// The memory for requests and responses, in bytes.
+    fn request_bytes(&self) -> usize {
         let transaction = self.reader.queued_bytes + self.pipeline.responses.watched.bytes();
         self.reader.capacity_bytes() + self.pipeline.bytes() + self.writer.output.capacity_bytes() + transaction
     }
@@ -81,7 +107,7 @@ impl Buffers {
         let max_requests = if is_unauthenticated { 1 } else { limits.pipeline_requests };
         let max_bytes = if is_full { limits.pipeline_bytes.min(FULL_POOL_BATCH_BYTES) } else { limits.pipeline_bytes };
         let must_read = (is_unauthenticated || is_full) && !self.writer.output.is_empty();
-        let follows_barrier = self.writer.is_sending_backup() || self.pipeline.ends_with_barrier();
+        let follows_barrier = self.writer.is_streaming() || self.pipeline.ends_with_barrier();
         !must_read && !follows_barrier && self.pipeline.len() < max_requests && self.pipeline.bytes() < max_bytes
     }
 
@@ -104,7 +130,7 @@ impl Buffers {
 
     /// Whether a burst of requests has left memory that [`trim`](Self::trim) may free.
     pub(super) fn has_spare_memory(&self) -> bool {
-        self.used_bytes() > CONNECTION_ALLOWANCE_BYTES || self.pipeline.has_spare_memory()
+        self.request_bytes() > CONNECTION_ALLOWANCE_BYTES || self.pipeline.has_spare_memory()
     }
 
     /// Frees the spare memory of an idle connection.

@@ -18,7 +18,7 @@ use super::clock;
 use super::intake::Intake;
 use super::stalled_reader;
 use crate::close_reason::CloseReason;
-use crate::limits::{IN_FLIGHT_DEADLINE, IN_FLIGHT_RETRY, UNTAKEN_RETRY, transfer_time};
+use crate::limits::{IN_FLIGHT_DEADLINE, IN_FLIGHT_RETRY, NO_IDLE_DEADLINE, UNTAKEN_RETRY, transfer_time};
 
 /// Idle time after which a connection frees the spare memory that a burst of requests has left.
 const TRIM_AFTER: Duration = Duration::from_secs(1);
@@ -60,7 +60,7 @@ impl Deadlines {
         self.client.session.is_unauthenticated() != self.authenticate_by.is_some()
     }
 
-    /// Waits until [`check`](Self::check) is due, or until `retry_job_at`.
+    /// Waits until [`check`](Self::check) is due, until `retry_job_at`, or until a blocking command times out.
     pub(super) fn poll_timer(
         &mut self,
         context: &mut Context<'_>,
@@ -77,9 +77,11 @@ impl Deadlines {
         let depends_on_pool = is_unread && (buffers.memory.is_beyond_allowance() || buffers.is_memory_short());
         let check_pool_at = depends_on_pool.then(|| clock::now() + UNTAKEN_RETRY);
         let retry_read_at = intake.starved_since().map(|_| clock::now() + IN_FLIGHT_RETRY);
+        let unblock_at = buffers.blocking.as_ref().and_then(|blocking| blocking.deadline());
         // Reset the timer only if the new deadline is earlier. A reset for each request would cost more than an
         // occasional early wake-up.
-        if let Some(earliest) = [deadline, check_pool_at, retry_read_at, retry_job_at].into_iter().flatten().min()
+        if let Some(earliest) =
+            [deadline, check_pool_at, retry_read_at, retry_job_at, unblock_at].into_iter().flatten().min()
             && earliest < self.timer.deadline().into_std()
         {
             self.timer.as_mut().reset(earliest.into());
@@ -98,13 +100,18 @@ impl Deadlines {
         } else if let Some(began) = intake.request_began() {
             (began + limits.frame_deadline + transfer_time(buffers.reader.pending_bytes()), CloseReason::Timeout)
         } else {
-            let idle_time = if buffers.has_spare_memory() { TRIM_AFTER } else { limits.idle_time() };
+            let idle_time = if buffers.has_spare_memory() { TRIM_AFTER } else { self.idle_time(buffers) };
             (self.last_progress + idle_time, CloseReason::Timeout)
         };
         match self.authenticate_by {
             Some(authenticate_by) if authenticate_by <= deadline => (authenticate_by, CloseReason::Unauthenticated),
             _ => (deadline, reason),
         }
+    }
+
+    /// How long the client may send nothing. A subscriber has no limit.
+    fn idle_time(&self, buffers: &Buffers) -> Duration {
+        if buffers.is_listening() { NO_IDLE_DEADLINE } else { self.client.limits.idle_time() }
     }
 
     /// Handles expired deadlines and restarts the timer. Returns the reason if the connection must be closed at once.
@@ -143,7 +150,7 @@ impl Deadlines {
                 let message = format!("a line must end within {limit}; the connection is closed");
                 intake.fail(buffers, reason, WireError::new(ErrorCode::Timeout, message), now);
             }
-            _ if self.last_progress + client.limits.idle_time() <= now => return Some(reason),
+            _ if self.last_progress + self.idle_time(buffers) <= now => return Some(reason),
             _ => buffers.trim(),
         }
         None

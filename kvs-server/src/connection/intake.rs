@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use kvs_protocol::{ErrorCode, WireError};
 use tokio::net::TcpStream;
 
+use super::blocking::Blocking;
 use super::buffers::Buffers;
 use super::client::Client;
 use super::clock;
@@ -99,7 +100,8 @@ impl Intake {
     ///
     /// While unsent responses block further requests, the connection *reads ahead*: it buffers input without decoding
     /// it. Many clients send a whole pipeline before they read a response. Without read-ahead, such a client and the
-    /// server would deadlock, each waiting for the other to read.
+    /// server would deadlock, each waiting for the other to read. A blocked connection reads ahead too, to detect a
+    /// disconnect.
     pub(super) fn plan_read(&mut self, buffers: &mut Buffers, is_backing_off: bool) -> Input {
         if self.close_reason == Some(CloseReason::Unread) && !buffers.reader.has_ended {
             // Keep reading, because the client may block on sending its remaining requests and never read the error
@@ -107,6 +109,9 @@ impl Intake {
             return Input::Discard;
         }
         let may_read = self.close_reason.is_none() && !is_backing_off;
+        if may_read && buffers.writer.is_watching() {
+            return Input::Discard;
+        }
         let accepts_requests =
             may_read && buffers.may_accept_request() && buffers.output_room_bytes() > 0 && buffers.pipeline.has_room();
         if !accepts_requests {
@@ -115,7 +120,7 @@ impl Intake {
             // cancelled.
             self.request_began = None;
             let reads_ahead = may_read
-                && !buffers.writer.output.is_empty()
+                && (!buffers.writer.output.is_empty() || buffers.is_blocked())
                 && !self.client.session.is_unauthenticated()
                 && !buffers.reader.is_full()
                 && !buffers.is_memory_short();
@@ -197,6 +202,9 @@ impl Intake {
                 Received::Request(request, format) => {
                     if request.is_last() {
                         self.close_reason = Some(CloseReason::Quit);
+                    }
+                    if let Some(command) = request.blocking() {
+                        buffers.blocking = Some(Blocking::new(command, &self.client.shared.handler.waiting().waiters));
                     }
                     buffers.pipeline.push(Ok(request), format, now);
                 }

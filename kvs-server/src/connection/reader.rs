@@ -8,7 +8,8 @@ use std::sync::Arc;
 use kvs_commands::json::{Shape, store_keys_in};
 use kvs_commands::{Accepted, Client, Request, Session, VALUE_LIMIT_ADVICE};
 use kvs_protocol::resp::{ProtocolError, Splitter};
-use kvs_protocol::{ErrorCode, FrameBuffer, Verb, WireError};
+use kvs_protocol::watch::Watch;
+use kvs_protocol::{ErrorCode, FrameBuffer, Response, Verb, WireError};
 
 use crate::limits::{CONNECTION_ALLOWANCE_BYTES, READ_AHEAD_BYTES, UNAUTHENTICATED_FRAME_BYTES};
 use crate::protocol::{NO_HTTP, Protocol, without_preamble};
@@ -61,6 +62,25 @@ impl Received {
             None => Self::Request(request, ResponseFormat::Resp(format)),
             Some(name) => Self::Unsupported(name, request, ResponseFormat::Resp(format)),
         }
+    }
+
+    /// Decodes a line that is not one of the verbs: it is a watch, or gets `refusal`.
+    fn of_other_line(line: &[u8], refusal: Response) -> Self {
+        let is_unknown = refusal.body.as_ref().is_err_and(|error| error.code == ErrorCode::UnknownVerb);
+        let refusal = match is_unknown.then(|| Watch::decode(line)).flatten().unwrap_or(Err(refusal)) {
+            Ok(watch) => {
+                let format = ResponseFormat::Json(watch.id.clone(), Shape::Whole);
+                return Self::Request(Request::Watch(Box::new(watch)), format);
+            }
+            Err(refusal) => refusal,
+        };
+        let mut error = refusal.body.expect_err("a refusal is an error");
+        let format = ResponseFormat::json_error(refusal.id);
+        if !error.code.closes_connection() {
+            return Self::Refused(error, format);
+        }
+        error.message.push_str("; the connection is closed");
+        Self::Unreadable(error, format)
     }
 }
 
@@ -124,16 +144,7 @@ impl RequestReader {
                             Err(error) => Received::Refused(error, format),
                         }
                     }
-                    Err(refusal) => {
-                        let mut error = refusal.body.expect_err("a refusal is an error");
-                        let format = ResponseFormat::json_error(refusal.id);
-                        if error.code.closes_connection() {
-                            error.message.push_str("; the connection is closed");
-                            Received::Unreadable(error, format)
-                        } else {
-                            Received::Refused(error, format)
-                        }
-                    }
+                    Err(refusal) => Received::of_other_line(line, refusal),
                 }
             }
             Err(too_large) => {

@@ -64,6 +64,7 @@ pub(super) fn abandon_responses(client: &Client, buffers: &Buffers, socket: Opti
     );
 }
 
-fn address(socket: Option<&TcpStream>) -> Option<String> {
+/// The address of the client, for the log.
+pub(super) fn address(socket: Option<&TcpStream>) -> Option<String> {
     socket?.peer_addr().ok().map(|addr| crate::socket::canonical(addr).to_string())
 }

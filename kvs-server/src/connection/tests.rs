@@ -143,7 +143,7 @@ fn server_of(engine: impl KvsEngine, limits: Limits, credentials: Option<Credent
         replication: Box::new(|| None),
     };
     let access = Access::new(credentials, Arc::clone(&metrics), tokio::runtime::Handle::current());
-    let handler = Handler::new(Arc::new(engine), server_info, Arc::default(), false).unwrap();
+    let handler = Handler::new(Arc::new(engine), server_info, Arc::default(), Arc::default(), false).unwrap();
     let pool = ChosenPool::open(PoolStrategy::Inline, PoolOptions::new(1)).unwrap();
     let shared = Shared::new(handler, pool, limits, metrics, Arc::default());
     (shared, access)

@@ -5,17 +5,21 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Instant;
 
+use futures::future::{BoxFuture, FutureExt as _};
 use kvs_commands::json::BACKUP;
-use kvs_commands::{Format, Replies};
-use kvs_protocol::{Answer, BackupPart, ErrorCode, Response, WireError};
+use kvs_commands::{Format, Replies, Wait};
+use kvs_protocol::watch::WatchLine;
+use kvs_protocol::{Answer, BackupPart, ErrorCode, RequestId, Response, WireError};
 
 use super::client::Client;
 use super::output::Output;
 use super::pipeline::Pipeline;
+use crate::close_reason::CloseReason;
 use crate::diagnostics::slowlog::Times;
 use crate::limits::{STREAM_OUTPUT_BYTES, TURN_BYTES};
 use crate::responses::pending::{PendingRequest, ResponseFormat};
-use crate::responses::reply::{BackupParts, Reply, internal_error};
+use crate::responses::reply::{BackupParts, Reply, Streamed, internal_error};
+use crate::waiting::watcher::{End, Watcher};
 
 /// The sending side of a connection.
 pub(super) struct ResponseWriter {
@@ -25,6 +29,8 @@ pub(super) struct ResponseWriter {
     resp: Replies,
     /// The backup that is being sent. No request is accepted meanwhile.
     backup: Option<BackupResponse>,
+    /// The watch that is being sent. No request is accepted after it.
+    watch: Option<WatchResponse>,
     has_unknown_outcome: bool,
     /// Bytes of values that were written in this turn.
     turn_bytes: usize,
@@ -38,6 +44,19 @@ struct BackupResponse {
     times: Times,
 }
 
+/// The response to a `watch` request.
+struct WatchResponse {
+    next: NextLines,
+    id: Option<RequestId>,
+}
+
+/// Waits for the next lines of a watch, and hands the watcher back with them.
+type NextLines = BoxFuture<'static, (Result<Vec<u8>, End>, Box<Watcher>)>;
+
+fn next_lines(mut watcher: Box<Watcher>) -> NextLines {
+    async move { (watcher.next().await, watcher) }.boxed()
+}
+
 impl ResponseWriter {
     pub(super) fn new(client: Arc<Client>, now: Instant) -> Self {
         Self {
@@ -45,6 +64,7 @@ impl ResponseWriter {
             output: Output::default(),
             resp: Replies::default(),
             backup: None,
+            watch: None,
             has_unknown_outcome: false,
             turn_bytes: 0,
             stalled_until: now,
@@ -52,8 +72,13 @@ impl ResponseWriter {
     }
 
     /// Writes the responses to the completed requests at the front of the pipeline, until their values exceed
-    /// `room_bytes`. Calls `now` only if a request is completed.
-    pub(super) fn write_completed(&mut self, pipeline: &mut Pipeline, room_bytes: usize, now: impl Fn() -> Instant) {
+    /// `room_bytes`. Calls `now` only if a request is completed. Returns a blocking command that has found nothing.
+    pub(super) fn write_completed(
+        &mut self,
+        pipeline: &mut Pipeline,
+        room_bytes: usize,
+        now: impl Fn() -> Instant,
+    ) -> Option<(PendingRequest, Wait)> {
         let (mut written_at, max_turn_bytes) = (None, self.turn_bytes + room_bytes);
         while self.turn_bytes < max_turn_bytes
             && let Some((request, reply, times)) = pipeline.take_done()
@@ -64,15 +89,26 @@ impl ResponseWriter {
             }
             self.turn_bytes += reply.value_bytes();
             if let ResponseFormat::Resp(format) = request.format {
+                if let Reply::Engine(Ok(outcome)) = &reply
+                    && let Some(wait) = Wait::of(outcome)
+                {
+                    return Some((request, wait));
+                }
                 pipeline.release(&request);
                 self.finish_resp(&request, format, times, reply, now);
                 continue;
             }
             match reply.into_body() {
                 Ok(body) => self.finish_json(pipeline, request, times, body, now),
-                Err(parts) => self.backup = Some(BackupResponse { parts, request, times }),
+                Err(Streamed::Backup(parts)) => self.backup = Some(BackupResponse { parts, request, times }),
+                Err(Streamed::Watch(watcher)) => {
+                    pipeline.release(&request);
+                    self.client.record_response(&request, times, None, self.stalled_until, now);
+                    self.watch = Some(WatchResponse { next: next_lines(watcher), id: request.format.id() });
+                }
             }
         }
+        None
     }
 
     /// Writes a response in JSON, and records it in the metrics. For a backup, writes the last part.
@@ -132,8 +168,53 @@ impl ResponseWriter {
         Poll::Ready(())
     }
 
-    pub(super) fn is_sending_backup(&self) -> bool {
-        self.backup.is_some()
+    /// Writes the next lines of a watch, when they are ready and the output has room. If the watch ends, returns the
+    /// reason for closing the connection.
+    pub(super) fn poll_watch(&mut self, context: &mut Context<'_>) -> Poll<Option<CloseReason>> {
+        let has_room = self.output.unread().len() < STREAM_OUTPUT_BYTES;
+        let Some(watch) = self.watch.as_mut().filter(|_| has_room) else { return Poll::Pending };
+        let (lines, watcher) = ready!(watch.next.poll_unpin(context));
+        watch.next = next_lines(watcher);
+        Poll::Ready(match lines {
+            Ok(lines) => {
+                // If the token was just revoked, the next pass of the connection ends the watch.
+                if !self.client.session.is_unauthenticated() {
+                    self.turn_bytes += lines.len();
+                    self.output.tail().extend_from_slice(&lines);
+                }
+                None
+            }
+            Err(End::Compacted) => {
+                WatchLine::Compacted.encode(watch.id.as_ref(), self.output.tail());
+                Some(self.end_watch(None, CloseReason::Lagged))
+            }
+            Err(End::Interrupted) => {
+                let message = "this member has no leader; resume the watch at its last position";
+                Some(self.end_watch(Some(WireError::new(ErrorCode::NoLeader, message)), CloseReason::Lagged))
+            }
+        })
+    }
+
+    /// Ends the watch, with an error as its last line if there is one. Returns `reason`.
+    pub(super) fn end_watch(&mut self, error: Option<WireError>, reason: CloseReason) -> CloseReason {
+        if let (Some(WatchResponse { id, .. }), Some(error)) = (self.watch.take(), error) {
+            Response { body: Err(error), id }.encode(self.output.tail());
+        }
+        reason
+    }
+
+    pub(super) fn is_watching(&self) -> bool {
+        self.watch.is_some()
+    }
+
+    /// Whether a backup or a watch is being sent.
+    pub(super) fn is_streaming(&self) -> bool {
+        self.backup.is_some() || self.is_watching()
+    }
+
+    /// Whether the output of a Redis client ends with a complete reply, so that a message may follow.
+    pub(super) fn is_between_replies(&self) -> bool {
+        !self.resp.is_inside_reply() && !self.has_unknown_outcome
     }
 
     /// Removes `count` bytes, which the stream has accepted, from the output.

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use kvs_commands::wire_error;
+use kvs_commands::{KeyPage, wire_error};
 use kvs_engine::database::{DATABASES, DatabaseStats, split, stored_key};
 use kvs_engine::limits::{CLEAR_BATCH_KEYS, DEFAULT_PAGE_KEYS, MAX_PAGE_KEYS};
 use kvs_engine::{Clock, Mutation, Scan};
@@ -54,18 +54,12 @@ impl AllKeys {
     }
 
     /// One page of keys, for a Redis client, which expects numbers as cursors.
-    pub(super) fn numbered_page(
-        &self,
-        database: u8,
-        prefix: &[u8],
-        cursor: u64,
-        max_keys: usize,
-    ) -> Result<(Vec<Vec<u8>>, u64)> {
+    pub(super) fn numbered_page(&self, database: u8, prefix: &[u8], cursor: u64, max_keys: usize) -> Result<KeyPage> {
         let after = (cursor != 0).then(|| self.cursors.cursor_of(cursor));
         let scan = Scan { prefix: prefix.to_vec(), after, max_keys, max_bytes: NUMBERED_PAGE_BYTES, values: false };
-        let page = for_client(self.store.scan_database(database, &scan))?;
+        let (page, kinds) = for_client(self.store.scan_kinds(database, &scan))?;
         let next = page.next.map_or(0, |next| self.cursors.number_of(next));
-        Ok((page.entries.into_iter().map(|entry| entry.key).collect(), next))
+        Ok((page.entries.into_iter().map(|entry| entry.key).zip(kinds).collect(), next))
     }
 
     /// Passes the keys with a prefix to `visit`, at most `max_keys` at once, until `visit` returns `false`.

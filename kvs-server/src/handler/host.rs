@@ -1,6 +1,8 @@
 //! Gives the Redis commands that need no draft access to their connection and to the server.
 
-use kvs_commands::{Client, Host, Scripts, Section, SlowEntry, wire_error};
+use std::sync::Arc;
+
+use kvs_commands::{Channels, Client, Host, KeyPage, Scripts, Section, SlowEntry, wire_error};
 use kvs_engine::database::DatabaseStats;
 use kvs_engine::limits::MAX_PAGE_KEYS;
 use kvs_protocol::resp::Pattern;
@@ -13,6 +15,7 @@ use crate::access::Session;
 use crate::diagnostics::slowlog::SlowLog;
 use crate::responses::watched::Watched;
 use crate::store::Store;
+use crate::waiting::Waiting;
 
 /// The server, as one connection sees it.
 pub(super) struct ConnectionHost<'a> {
@@ -21,6 +24,7 @@ pub(super) struct ConnectionHost<'a> {
     pub(super) server_info: &'a ServerInfo,
     pub(super) scripts: &'a Scripts,
     pub(super) slow_log: &'a SlowLog,
+    pub(super) waiting: &'a Waiting,
     pub(super) session: &'a Session,
     pub(super) client: &'a Client,
     pub(super) watched: &'a Watched,
@@ -43,7 +47,15 @@ impl Host for ConnectionHost<'_> {
         self.watched.take();
     }
 
-    fn scan(&self, database: u8, prefix: &[u8], cursor: u64, count: usize) -> Result<(Vec<Vec<u8>>, u64), WireError> {
+    fn channels(&self) -> &Arc<Channels> {
+        &self.waiting.channels
+    }
+
+    fn unblock(&self, number: u64, with_error: bool) -> bool {
+        self.waiting.waiters.unblock(number, with_error)
+    }
+
+    fn scan(&self, database: u8, prefix: &[u8], cursor: u64, count: usize) -> Result<KeyPage, WireError> {
         self.all_keys.numbered_page(database, prefix, cursor, count)
     }
 
@@ -72,7 +84,8 @@ impl Host for ConnectionHost<'_> {
     }
 
     fn info(&self) -> Vec<Section> {
-        redis_info::sections(self.server_info, &self.store.stats(), self.scripts, self.client.server_port())
+        let (stats, waiting) = (self.store.stats(), self.waiting.figures());
+        redis_info::sections(self.server_info, &stats, self.scripts, waiting, self.client.server_port())
     }
 
     fn databases(&self, may_block: bool) -> Result<Option<Vec<DatabaseStats>>, WireError> {

@@ -11,6 +11,7 @@ use serde_json::{Map, Value};
 
 use super::server_info::ServerInfo;
 use crate::metrics::redis_stats;
+use crate::waiting::WaitingFigures;
 
 type Fields = Vec<(String, String)>;
 
@@ -20,8 +21,22 @@ macro_rules! fields {
 }
 
 /// All sections except `keyspace`. `port` is the port that the client has connected to.
-pub(super) fn sections(info: &ServerInfo, stats: &Stats, scripts: &Scripts, port: Option<u16>) -> Vec<Section> {
-    let clients = &info.metrics.clients;
+pub(super) fn sections(
+    info: &ServerInfo,
+    stats: &Stats,
+    scripts: &Scripts,
+    waiting: WaitingFigures,
+    port: Option<u16>,
+) -> Vec<Section> {
+    let clients = fields![
+        "connected_clients": info.metrics.clients.open.get(),
+        "maxclients": info.metrics.clients.limit,
+        "blocked_clients": waiting.blocked_clients,
+        "pubsub_clients": waiting.channels.subscribers,
+    ];
+    let mut counters: Fields = redis_stats(&info.metrics).map(|(name, count)| (name.into(), count.to_string())).into();
+    counters
+        .extend(fields!["pubsub_channels": waiting.channels.channels, "pubsub_patterns": waiting.channels.patterns]);
     let persistence = fields![
         "loading": 0,
         "aof_enabled": 1,
@@ -31,15 +46,12 @@ pub(super) fn sections(info: &ServerInfo, stats: &Stats, scripts: &Scripts, port
         "rdb_bgsave_in_progress": 0,
     ];
     vec![
-        (
-            "clients",
-            fields!["connected_clients": clients.open.get(), "maxclients": clients.limit, "blocked_clients": 0],
-        ),
+        ("clients", clients),
         ("server", server(info, port)),
         ("store", own_fields(stats.figures())),
         ("memory", memory(scripts)),
         ("persistence", persistence),
-        ("stats", redis_stats(&info.metrics).map(|(name, value)| (name.to_owned(), value.to_string())).into()),
+        ("stats", counters),
         // Clients and load balancers check the role before they write.
         ("replication", fields!["role": "master", "connected_slaves": 0]),
         ("cpu", cpu().unwrap_or_default()),

@@ -58,6 +58,16 @@ impl ServerInfo {
         (self.replication)().and_then(|status| replication_section(&status)["members"].as_u64()).unwrap_or(0) / 2
     }
 
+    /// Whether this server is a single server or the leader of its group.
+    pub(crate) fn may_write(&self) -> bool {
+        (self.replication)().is_none_or(|status| status["role"] == "leader")
+    }
+
+    /// Whether this member has been without a leader for some seconds, or is no longer in its group.
+    pub(crate) fn has_lost_group(&self) -> bool {
+        (self.replication)().is_some_and(|status| !status["notReady"].is_null())
+    }
+
     pub(super) fn server_section(&self) -> Value {
         let Labels { engine, pool, sync } = self.metrics.labels;
         let mut server = json!({

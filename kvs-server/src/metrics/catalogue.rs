@@ -61,7 +61,7 @@ catalogue! {
         "Time from decoding a request to encoding its response, by operation. Time spent waiting for the client to read earlier responses is excluded. The operation other covers requests that access no key.",
         "How long does the server take for a request?");
     LONGEST_WAIT = gauge("kvs_request_longest_wait_seconds", Seconds, &[],
-        "Age of the oldest pending request. Requests whose duration grows with the size of the store are excluded.",
+        "Age of the oldest pending request. Blocked clients, and requests whose duration grows with the size of the store, are excluded.",
         "Does a request hang?");
     READS = counter("kvs_reads_total", Count, &["result"],
         "Completed get requests, by hit (the key has a value) or miss.",
@@ -113,6 +113,16 @@ catalogue! {
     IN_FLIGHT_LIMIT = gauge("kvs_in_flight_limit_bytes", Bytes, &[],
         "Maximum of kvs_in_flight_bytes. Beyond it, requests fail with the error busy.", "How much memory is left for large requests?");
 
+    BLOCKED_CLIENTS = gauge("kvs_blocked_clients", Count, &[],
+        "Clients that wait in a blocking command, such as BLPOP.", "How many workers wait for a job?");
+    SUBSCRIBERS = gauge("kvs_subscribers", Count, &[],
+        "Clients that have subscribed to a channel or a pattern.", "How many clients wait for messages?");
+    WATCHERS = gauge("kvs_watchers", Count, &[],
+        "Clients that receive changes through the request watch.", "How many clients follow the changes?");
+    MESSAGES = counter("kvs_messages_total", Count, &["event"],
+        "Messages, by event: published (through any member) or delivered (queued for a subscriber of this server, including keyspace notifications).",
+        "How many messages are published, and how many copies does the server send?");
+
     POOL_WORKERS = gauge("kvs_pool_workers", Count, &["pool"],
         "Threads of the pool; 0 for the pool inline, which has no threads of its own.", "How many jobs can run at once?");
     POOL_BUSY_WORKERS = gauge("kvs_pool_busy_workers", Count, &["pool"],
@@ -157,6 +167,9 @@ catalogue! {
 
     ENGINE_KEYS = gauge("kvs_engine_keys", Count, &[],
         "Keys in all databases. Not available with the engine sled.", "How many keys does the store have?");
+    ENGINE_KEYS_BY_TYPE = gauge("kvs_engine_keys_by_type", Count, &["type"],
+        "Keys in all databases, by type. In a large database, the numbers are estimates from a sample of 256 keys. Not available with the engine sled.",
+        "Which types of keys does the store have?");
     EXPIRED_KEYS = counter("kvs_expired_keys_total", Count, &[],
         "Keys that were removed because they had expired.", "How many keys expire?");
     ENGINE_LOG_BYTES = gauge("kvs_engine_log_bytes", Bytes, &["kind"],

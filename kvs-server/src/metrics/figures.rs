@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use kvs_engine::Stats;
+use kvs_engine::{Kind, Stats};
 use serde_json::Value;
 
 use super::registry::Builder;
@@ -11,12 +11,16 @@ use super::{catalogue, replication};
 use crate::data_dir::volume::VolumeState;
 use crate::health::State;
 use crate::pool::PoolFigures;
+use crate::waiting::WaitingFigures;
 
 /// A snapshot of the values that other modules count, taken for one scrape.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Figures {
     pub(crate) engine: Stats,
+    /// The number of keys of each type, in the order of [`Kind::ALL`].
+    pub(crate) keys_by_type: [u64; Kind::ALL.len()],
     pub(crate) pool: PoolFigures,
+    pub(crate) waiting: WaitingFigures,
     pub(crate) in_flight_bytes: usize,
     pub(crate) in_flight_limit_bytes: usize,
     pub(crate) volume: VolumeState,
@@ -41,6 +45,12 @@ impl Figures {
         to.seconds(&catalogue::LONGEST_WAIT, self.longest_wait);
         to.value(&catalogue::IN_FLIGHT_BYTES, self.in_flight_bytes as u64);
         to.value(&catalogue::IN_FLIGHT_LIMIT, self.in_flight_limit_bytes as u64);
+
+        let WaitingFigures { blocked_clients, watchers, channels } = self.waiting;
+        to.value(&catalogue::BLOCKED_CLIENTS, blocked_clients as u64);
+        to.value(&catalogue::SUBSCRIBERS, channels.subscribers as u64);
+        to.value(&catalogue::WATCHERS, watchers as u64);
+        to.values(&catalogue::MESSAGES, &[("published", channels.published), ("delivered", channels.delivered)]);
 
         to.values(&catalogue::POOL_WORKERS, &[(pool, self.pool.workers as u64)]);
         to.values(&catalogue::POOL_BUSY_WORKERS, &[(pool, self.pool.busy_workers as u64)]);
@@ -67,6 +77,10 @@ impl Figures {
     pub(super) fn export_kvs(&self, to: &Builder) {
         let stats = &self.engine;
         to.value(&catalogue::ENGINE_KEYS, stats.keys);
+        to.values(
+            &catalogue::ENGINE_KEYS_BY_TYPE,
+            &Kind::ALL.map(|kind| (kind.name(), self.keys_by_type[kind as usize])),
+        );
         to.values(&catalogue::ENGINE_LOG_BYTES, &[("live", stats.live_bytes), ("dead", stats.dead_bytes)]);
         to.value(&catalogue::ENGINE_SEGMENTS, stats.segments);
         to.value(&catalogue::ENGINE_DAMAGED_SEGMENTS, stats.damaged_segments);

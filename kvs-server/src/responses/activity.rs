@@ -4,6 +4,7 @@
 //! Invariant: an update is one atomic write without a lock, so a scrape can read these times even while the connection
 //! is blocked in the engine.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use super::atomic_instant::AtomicInstant;
@@ -15,6 +16,8 @@ pub(crate) struct ClientActivity {
     oldest_pending: AtomicInstant,
     /// When the client was last active. Activity counts only after the client has authenticated.
     last_active: AtomicInstant,
+    /// Whether the client is blocked, has subscribed or watches.
+    is_listening: AtomicBool,
 }
 
 impl ClientActivity {
@@ -33,6 +36,11 @@ impl ClientActivity {
         self.last_active.set(Some(now));
     }
 
+    /// Records whether the client waits for other clients. Such a client is not idle.
+    pub(crate) fn set_listening(&self, is_listening: bool) {
+        self.is_listening.store(is_listening, Ordering::Relaxed);
+    }
+
     /// Whether the client has ever sent a request. Requests of an unauthenticated client do not count.
     pub(crate) fn has_sent_requests(&self) -> bool {
         self.last_active.is_some()
@@ -40,6 +48,9 @@ impl ClientActivity {
 
     /// The time since the client was last active. If it was never active, the time since it connected.
     pub(crate) fn idle_time(&self, now: Instant) -> Duration {
+        if self.is_listening.load(Ordering::Relaxed) {
+            return Duration::ZERO;
+        }
         now.saturating_duration_since(self.last_active.get().unwrap_or(self.last_active.created()))
     }
 }

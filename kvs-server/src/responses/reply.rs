@@ -6,6 +6,8 @@ use kvs_engine::{Error, Outcome};
 use kvs_protocol::{Answer, BackupPart, ErrorCode, WireError};
 use tokio::sync::mpsc::Receiver;
 
+use crate::waiting::watcher::Watcher;
+
 /// Receives the parts of a backup from the backup thread. An error is always the last part.
 pub(crate) type BackupParts = Receiver<Result<BackupPart, WireError>>;
 
@@ -18,10 +20,18 @@ pub(crate) enum Reply {
     Direct(Answer),
     /// A streamed backup. Each part is sent as soon as the backup thread produces it.
     Backup(BackupParts),
+    /// A watch, which sends lines until the connection is closed.
+    Watch(Box<Watcher>),
     /// The request was refused.
     Refused(WireError),
     /// The error of a Redis command.
     Failed(Failure),
+}
+
+/// A reply that is sent in many lines.
+pub(crate) enum Streamed {
+    Backup(BackupParts),
+    Watch(Box<Watcher>),
 }
 
 impl Reply {
@@ -35,7 +45,8 @@ impl Reply {
             // as the keys.
             Self::Direct(Answer::Page(page)) => page.payload_bytes() + size_of_val(&page.entries[..]),
             Self::Direct(Answer::Info(info)) => info.payload_bytes(),
-            Self::Engine(Err(_)) | Self::Direct(_) | Self::Backup(_) | Self::Refused(_) | Self::Failed(_) => 0,
+            Self::Engine(Err(_)) | Self::Direct(_) | Self::Refused(_) | Self::Failed(_) => 0,
+            Self::Backup(_) | Self::Watch(_) => 0,
         }
     }
 
@@ -45,14 +56,15 @@ impl Reply {
         *code == ErrorCode::Unauthenticated
     }
 
-    /// Converts the reply for a JSON client. A backup has no single body, so the outer `Err` returns its part stream.
-    pub(crate) fn into_body(self) -> Result<Result<Answer, WireError>, BackupParts> {
+    /// Converts the reply for a JSON client. The outer `Err` returns a reply that has no single body.
+    pub(crate) fn into_body(self) -> Result<Result<Answer, WireError>, Streamed> {
         Ok(match self {
             Self::Engine(result) => answer_of(result),
             Self::Direct(body) => Ok(body),
             Self::Refused(error) => Err(error),
             Self::Failed(Failure { code, text }) => Err(WireError::new(code, text)),
-            Self::Backup(parts) => return Err(parts),
+            Self::Backup(parts) => return Err(Streamed::Backup(parts)),
+            Self::Watch(watcher) => return Err(Streamed::Watch(watcher)),
         })
     }
 
@@ -60,10 +72,11 @@ impl Reply {
     #[inline]
     pub(crate) fn into_resp(self, format: Format) -> Result<Outcome, Failure> {
         match self {
-            Self::Engine(result) => format.open(result?),
+            Self::Engine(Ok(outcome)) => format.open(outcome),
+            Self::Engine(Err(error)) => format.open_error(error),
             Self::Failed(failure) => Err(failure),
             Self::Refused(error) => Err(error.into()),
-            Self::Direct(_) | Self::Backup(_) => Err(internal_error().into()),
+            Self::Direct(_) | Self::Backup(_) | Self::Watch(_) => Err(internal_error().into()),
         }
     }
 }

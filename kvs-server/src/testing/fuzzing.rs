@@ -65,7 +65,7 @@ impl Bench {
             store_id: Box::new(|| None),
             replication: Box::new(|| None),
         };
-        let handler = Handler::new(Arc::new(engine.clone()), server_info, Arc::default(), false)
+        let handler = Handler::new(Arc::new(engine.clone()), server_info, Arc::default(), Arc::default(), false)
             .expect("the system can start threads");
         let pool = ChosenPool::open(pool, PoolOptions::new(1)).expect("one thread is within the limits");
         let shared = Shared::new(handler, pool, limits, metrics, Arc::default());

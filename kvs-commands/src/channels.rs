@@ -1,0 +1,257 @@
+//! `Channels` holds the subscriptions of a server's clients, and puts each message into the inboxes of its subscribers.
+//! Messages come from the engine's [`Feed`], so they arrive in the order of the writes, on every member of a group.
+//!
+//! Invariants: a subscriber receives a message at most once for each matching subscription. A subscriber that would miss
+//! a message is disconnected instead.
+
+mod inbox;
+mod subscriber;
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+
+use kvs_engine::database::split;
+use kvs_engine::feed::{Event, Feed, Subscriptions};
+use kvs_protocol::resp::Pattern;
+use kvs_protocol::resp::write::{write_array, write_bulk};
+
+pub use inbox::{Inbox, Loss};
+pub use subscriber::Subscriber;
+
+/// Shard channels are channels whose names get this prefix. Patterns never match them.
+const SHARD: &[u8] = b"\0kvs/shard/";
+/// The channels of keyspace notifications begin with these bytes. Only a pattern that begins with them too receives
+/// notifications, so that a subscriber of `*` gets only the messages of applications.
+const NOTIFICATIONS: &[u8] = b"__key";
+
+/// What a subscription names.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Topic {
+    Channel,
+    Pattern,
+    Shard,
+}
+
+impl Topic {
+    /// The name under which the server lists a subscription, and publishes a message.
+    pub(crate) fn listed(self, name: &[u8]) -> Vec<u8> {
+        [if self == Self::Shard { SHARD } else { b"" }, name].concat()
+    }
+}
+
+/// The subscriptions of one server.
+#[derive(Debug, Default)]
+pub struct Channels {
+    /// Taken under the key locks and under the feed's lock. Only the lock of an inbox is taken under it.
+    lists: Mutex<Lists>,
+    feed: OnceLock<Weak<Feed>>,
+    subscribers: AtomicUsize,
+    /// The number of subscriptions to keyspace notifications.
+    notified: AtomicUsize,
+    published: AtomicU64,
+    delivered: AtomicU64,
+}
+
+/// The counters of [`Channels`].
+#[derive(Debug, Clone, Copy, Default)]
+pub struct ChannelFigures {
+    /// The connections that have a subscription.
+    pub subscribers: usize,
+    /// The channels that have a subscriber on this server.
+    pub channels: usize,
+    /// The patterns that have a subscriber on this server.
+    pub patterns: usize,
+    /// The messages that were published on any member.
+    pub published: u64,
+    /// The messages and notifications that were queued for a subscriber.
+    pub delivered: u64,
+}
+
+#[derive(Debug, Default)]
+struct Lists {
+    channels: HashMap<Vec<u8>, Audience>,
+    patterns: HashMap<Vec<u8>, Audience>,
+}
+
+/// The subscribers of one channel or pattern.
+#[derive(Debug)]
+struct Audience {
+    /// `None` for a channel.
+    pattern: Option<Pattern>,
+    /// The inboxes, by connection number.
+    inboxes: BTreeMap<u64, Arc<Inbox>>,
+}
+
+impl Channels {
+    /// Connects the channels to the feed of the store. Only the first call has an effect.
+    pub fn connect(&self, feed: &Arc<Feed>) {
+        self.feed.get_or_init(|| Arc::downgrade(feed));
+    }
+
+    /// Delivers a message, or the notifications of a change.
+    #[inline]
+    pub fn deliver(&self, event: &Event) {
+        match event {
+            Event::Message { channel, payload } => {
+                self.published.fetch_add(1, Ordering::Relaxed);
+                self.send(channel, payload, b"");
+            }
+            Event::Change { .. } if self.notified.load(Ordering::Relaxed) == 0 => {}
+            Event::Change { key, has_expired: true, .. } => self.notify(key, "expired"),
+            Event::Change { key, held: None, .. } => self.notify(key, "del"),
+            Event::Change { .. } => {}
+        }
+    }
+
+    /// Disconnects all subscribers, because the server has skipped messages.
+    pub fn report_gap(&self) {
+        let lists = self.lock();
+        let audiences = lists.channels.values().chain(lists.patterns.values());
+        audiences.flat_map(|audience| audience.inboxes.values()).for_each(|inbox| inbox.lose(Loss::Gap));
+    }
+
+    /// The subscriptions, for the other members.
+    #[must_use]
+    pub fn subscriptions(&self) -> Subscriptions {
+        let lists = self.lock();
+        Subscriptions::new(counts(&lists.channels), counts(&lists.patterns))
+    }
+
+    /// The current counters.
+    #[must_use]
+    pub fn figures(&self) -> ChannelFigures {
+        let lists = self.lock();
+        ChannelFigures {
+            subscribers: self.subscribers.load(Ordering::Relaxed),
+            channels: lists.channels.len(),
+            patterns: lists.patterns.len(),
+            published: self.published.load(Ordering::Relaxed),
+            delivered: self.delivered.load(Ordering::Relaxed),
+        }
+    }
+
+    /// How many subscriptions on all members match a [listed](Topic::listed) channel.
+    pub(crate) fn receivers(&self, channel: &[u8]) -> usize {
+        let local: usize = self.lock().matching(channel, b"").map(|(_, audience)| audience.inboxes.len()).sum();
+        let matches = |pattern: &str| Pattern::new(pattern.as_bytes()).is_some_and(|pattern| pattern.matches(channel));
+        let remote = self.remote();
+        let patterns = remote.iter().flat_map(|member| &member.patterns).filter(|_| !channel.starts_with(SHARD));
+        let remote: usize = patterns.filter(|(pattern, _)| matches(pattern)).map(|(_, count)| count).sum();
+        self.subscribers_of(channel) + local + remote
+    }
+
+    /// How many clients on all members have subscribed to a [listed](Topic::listed) channel.
+    pub(crate) fn subscribers_of(&self, channel: &[u8]) -> usize {
+        let local = self.lock().channels.get(channel).map_or(0, |audience| audience.inboxes.len());
+        let Ok(name) = str::from_utf8(channel) else { return local };
+        local + self.remote().iter().filter_map(|member| member.channels.get(name)).sum::<usize>()
+    }
+
+    /// The names that have a subscriber on any member, in ascending order.
+    pub(crate) fn names(&self, topic: Topic) -> Vec<Vec<u8>> {
+        let mut names: Vec<Vec<u8>> = self.lock().of(topic).keys().cloned().collect();
+        for member in self.remote().iter() {
+            let remote = if topic == Topic::Pattern { &member.patterns } else { &member.channels };
+            names.extend(remote.keys().map(|name| name.clone().into_bytes()));
+        }
+        names.sort_unstable();
+        names.dedup();
+        let unlisted = |name: Vec<u8>| match (topic, name.strip_prefix(SHARD)) {
+            (Topic::Shard, rest) => rest.map(<[u8]>::to_vec),
+            (Topic::Channel, Some(_)) => None,
+            _ => Some(name),
+        };
+        names.into_iter().filter_map(unlisted).collect()
+    }
+
+    fn add(&self, topic: Topic, name: &[u8], number: u64, inbox: &Arc<Inbox>) {
+        let listed = topic.listed(name);
+        if listed.starts_with(NOTIFICATIONS) {
+            self.notified.fetch_add(1, Ordering::SeqCst);
+            self.feed().inspect(|feed| feed.keep_strings());
+        }
+        let pattern = if topic == Topic::Pattern { Pattern::new(name) } else { None };
+        let mut lists = self.lock();
+        let audience = lists.of(topic).entry(listed).or_insert(Audience { pattern, inboxes: BTreeMap::new() });
+        audience.inboxes.insert(number, Arc::clone(inbox));
+    }
+
+    fn remove(&self, topic: Topic, name: &[u8], number: u64) {
+        let listed = topic.listed(name);
+        if listed.starts_with(NOTIFICATIONS) {
+            self.notified.fetch_sub(1, Ordering::SeqCst);
+        }
+        let mut lists = self.lock();
+        let Some(audience) = lists.of(topic).get_mut(&listed) else { return };
+        audience.inboxes.remove(&number);
+        if audience.inboxes.is_empty() {
+            lists.of(topic).remove(&listed);
+        }
+    }
+
+    /// Counts a connection that has got its first subscription, or has lost its last one.
+    fn count_subscriber(&self, is_subscribed: bool) {
+        match is_subscribed {
+            true => self.subscribers.fetch_add(1, Ordering::Relaxed),
+            false => self.subscribers.fetch_sub(1, Ordering::Relaxed),
+        };
+    }
+
+    fn notify(&self, stored: &[u8], event: &str) {
+        let (database, key) = split(stored);
+        self.send(&[format!("__keyspace@{database}__:").as_bytes(), key].concat(), event.as_bytes(), NOTIFICATIONS);
+        self.send(format!("__keyevent@{database}__:{event}").as_bytes(), key, NOTIFICATIONS);
+    }
+
+    /// Sends a message to the subscribers of its channel, and of the matching patterns that begin with `prefix`.
+    fn send(&self, channel: &[u8], payload: &[u8], prefix: &[u8]) {
+        let send = |audience: &Audience, words: &[&[u8]]| {
+            let mut frame = Vec::new();
+            write_array(&mut frame, words.len());
+            words.iter().for_each(|word| write_bulk(&mut frame, word));
+            let frame = Arc::new(frame);
+            audience.inboxes.values().for_each(|inbox| inbox.push_message(&frame));
+            self.delivered.fetch_add(audience.inboxes.len() as u64, Ordering::Relaxed);
+        };
+        let lists = self.lock();
+        match (lists.channels.get(channel), channel.strip_prefix(SHARD)) {
+            (Some(audience), Some(name)) => send(audience, &[b"smessage", name, payload]),
+            (Some(audience), None) => send(audience, &[b"message", channel, payload]),
+            (None, _) => {}
+        }
+        for (pattern, audience) in lists.matching(channel, prefix) {
+            send(audience, &[b"pmessage", pattern, channel, payload]);
+        }
+    }
+
+    fn feed(&self) -> Option<Arc<Feed>> {
+        self.feed.get()?.upgrade()
+    }
+
+    fn remote(&self) -> Arc<Vec<Subscriptions>> {
+        self.feed().map(|feed| feed.remote_subscriptions()).unwrap_or_default()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Lists> {
+        self.lists.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Lists {
+    fn of(&mut self, topic: Topic) -> &mut HashMap<Vec<u8>, Audience> {
+        if topic == Topic::Pattern { &mut self.patterns } else { &mut self.channels }
+    }
+
+    /// The patterns that begin with `prefix` and match a channel.
+    fn matching<'a>(&'a self, channel: &[u8], prefix: &[u8]) -> impl Iterator<Item = (&'a Vec<u8>, &'a Audience)> {
+        self.patterns.iter().filter(move |(text, audience)| {
+            let matches = || audience.pattern.as_ref().is_some_and(|pattern| pattern.matches(channel));
+            text.starts_with(prefix) && !channel.starts_with(SHARD) && matches()
+        })
+    }
+}
+
+fn counts(list: &HashMap<Vec<u8>, Audience>) -> impl Iterator<Item = (&[u8], usize)> {
+    list.iter().map(|(name, audience)| (&name[..], audience.inboxes.len()))
+}

@@ -1,0 +1,137 @@
+//! `Subscriber` holds the subscriptions of one connection, and ends them when it is dropped.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use kvs_protocol::resp::Version;
+
+use super::inbox::Inbox;
+use super::{Channels, Topic};
+use crate::encoding::write_value;
+use crate::limits::MAX_SUBSCRIBED_BYTES;
+use crate::value::{Failure, Result, Value};
+
+const TOPICS: [Topic; 3] = [Topic::Channel, Topic::Pattern, Topic::Shard];
+/// The memory that a subscription takes besides the two copies of its name, in bytes.
+const OVERHEAD_BYTES: usize = 320;
+
+/// The names of each [`Topic`].
+type Names = [BTreeSet<Vec<u8>>; TOPICS.len()];
+
+/// A connection that has sent a command about subscriptions.
+#[derive(Debug)]
+pub struct Subscriber {
+    /// The number of the connection.
+    number: u64,
+    channels: Arc<Channels>,
+    inbox: Arc<Inbox>,
+    /// Taken before the lock of `channels`.
+    names: Mutex<Names>,
+    bytes: AtomicUsize,
+}
+
+impl Subscriber {
+    pub(crate) fn new(number: u64, channels: Arc<Channels>) -> Self {
+        Self { number, channels, inbox: Arc::default(), names: Mutex::default(), bytes: AtomicUsize::new(0) }
+    }
+
+    /// The messages and confirmations for the connection.
+    pub fn inbox(&self) -> &Inbox {
+        &self.inbox
+    }
+
+    /// The memory of the subscriptions, in bytes.
+    pub fn bytes(&self) -> usize {
+        self.bytes.load(Ordering::Relaxed)
+    }
+
+    /// Whether the connection has a subscription.
+    pub fn is_subscribed(&self) -> bool {
+        self.bytes() > 0
+    }
+
+    /// Ends all subscriptions without a confirmation, and drops the messages that were not written.
+    pub fn clear(&self) {
+        for (topic, names) in TOPICS.into_iter().zip(std::mem::take(&mut *self.names())) {
+            names.iter().for_each(|name| self.channels.remove(topic, name, self.number));
+        }
+        self.set_bytes(0);
+        self.inbox.clear();
+    }
+
+    /// The number of subscriptions to channels, patterns and shard channels.
+    pub(crate) fn counts(&self) -> [usize; 3] {
+        self.names().each_ref().map(BTreeSet::len)
+    }
+
+    /// Subscribes to each name. `command` is the first word of each confirmation.
+    pub(crate) fn subscribe(&self, command: &str, topic: Topic, wanted: &[&[u8]], version: Version) -> Result<()> {
+        if self.bytes() + wanted.iter().map(|name| bytes_of(name)).sum::<usize>() > MAX_SUBSCRIBED_BYTES {
+            return Err(Failure::too_large(format_args!(
+                "the subscriptions of a connection may take at most {MAX_SUBSCRIBED_BYTES} bytes"
+            )));
+        }
+        let mut names = self.names();
+        for name in wanted {
+            let is_new = names[topic as usize].insert(name.to_vec());
+            self.confirm(command, Some(name), count(&names, topic), version);
+            if is_new {
+                self.set_bytes(self.bytes() + bytes_of(name));
+                self.channels.add(topic, name, self.number, &self.inbox);
+            }
+        }
+        Ok(())
+    }
+
+    /// Ends the subscription to each name. Without names, ends all subscriptions of this topic.
+    pub(crate) fn unsubscribe(&self, command: &str, topic: Topic, unwanted: &[&[u8]], version: Version) {
+        let mut names = self.names();
+        let unwanted: Vec<Vec<u8>> = match unwanted {
+            [] => names[topic as usize].iter().cloned().collect(),
+            some => some.iter().map(|name| name.to_vec()).collect(),
+        };
+        if unwanted.is_empty() {
+            self.confirm(command, None, count(&names, topic), version);
+        }
+        for name in &unwanted {
+            if names[topic as usize].remove(name) {
+                self.channels.remove(topic, name, self.number);
+                self.set_bytes(self.bytes() - bytes_of(name));
+            }
+            self.confirm(command, Some(name), count(&names, topic), version);
+        }
+    }
+
+    fn confirm(&self, command: &str, name: Option<&[u8]>, count: usize, version: Version) {
+        let words = vec![Value::bytes(command), name.map_or(Value::Nil, Value::bytes), Value::count(count)];
+        let mut frame = Vec::new();
+        write_value(&mut frame, &Value::Array(words), version);
+        self.inbox.push_confirmation(frame);
+    }
+
+    fn set_bytes(&self, bytes: usize) {
+        if (self.bytes.swap(bytes, Ordering::Relaxed) > 0) != (bytes > 0) {
+            self.channels.count_subscriber(bytes > 0);
+        }
+    }
+
+    fn names(&self) -> MutexGuard<'_, Names> {
+        self.names.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for Subscriber {
+    fn drop(&mut self) {
+        self.clear();
+    }
+}
+
+/// The count in a confirmation. Redis counts shard channels apart from the other subscriptions.
+fn count([channels, patterns, shards]: &Names, topic: Topic) -> usize {
+    if topic == Topic::Shard { shards.len() } else { channels.len() + patterns.len() }
+}
+
+fn bytes_of(name: &[u8]) -> usize {
+    2 * name.len() + OVERHEAD_BYTES
+}

@@ -1,0 +1,120 @@
+//! Implements publish and subscribe. A message is an effect of its draft, so it is sent only if the draft is stored,
+//! and it reaches the subscribers on all members. The confirmations of a subscription go through the client's inbox,
+//! so the functions' own replies are not written.
+
+use crate::args::{Args, NO_KEY};
+use crate::channels::Topic::{self, Channel, Pattern, Shard};
+use crate::draft::Draft;
+use crate::host::Host;
+use crate::label::Label;
+use crate::row::Control::Subscribe;
+use crate::row::{INSPECT, OPEN, PUBLISH, Row, Run, host_row, parent_row, row};
+use crate::value::{Failure, OK, Result, Value};
+
+#[rustfmt::skip]
+pub(super) const ROWS: &[Row] = &[
+    row("publish", 3, PUBLISH, NO_KEY, publish, "Sends a message to the subscribers of a channel."),
+    row("spublish", 3, PUBLISH, NO_KEY, publish, "Sends a message to the subscribers of a shard channel."),
+    subscription("subscribe", -2, subscribe, "Subscribes to channels."),
+    subscription("psubscribe", -2, subscribe, "Subscribes to the channels that match patterns."),
+    subscription("ssubscribe", -2, subscribe, "Subscribes to shard channels."),
+    subscription("unsubscribe", -1, unsubscribe, "Ends subscriptions to channels."),
+    subscription("punsubscribe", -1, unsubscribe, "Ends subscriptions to patterns."),
+    subscription("sunsubscribe", -1, unsubscribe, "Ends subscriptions to shard channels."),
+    parent_row("pubsub", &[
+        host_row("pubsub|channels", -2, INSPECT, channels, "Returns the channels that have subscribers."),
+        host_row("pubsub|numpat", 2, INSPECT, count_patterns, "Counts the patterns that have subscribers."),
+        host_row("pubsub|numsub", -2, INSPECT, count_subscribers, "Counts the subscribers of each channel."),
+        host_row("pubsub|shardchannels", -2, INSPECT, channels, "Returns the shard channels that have subscribers."),
+        host_row("pubsub|shardnumsub", -2, INSPECT, count_subscribers, "Counts the subscribers of shard channels."),
+    ], "Describes the subscriptions on all members."),
+];
+
+/// `PING` of a subscriber in RESP2. Its reply has the shape of a message.
+const SUBSCRIBER_PING: &Row = &Row::new("ping", -1, OPEN, Run::Pure(ping), "Returns pong and the given message.");
+
+const fn subscription(
+    name: &'static str,
+    arity: i64,
+    run: fn(&dyn Host, Args) -> Result<Value>,
+    summary: &'static str,
+) -> Row {
+    host_row(name, arity, INSPECT, run, summary).control(Subscribe).label(Label::Ping)
+}
+
+/// The row that runs for a subscriber in RESP2. Such a client can't tell other replies from messages.
+pub(crate) fn row_for_subscriber(row: &'static Row) -> Result<&'static Row> {
+    match row.name {
+        "ping" => Ok(SUBSCRIBER_PING),
+        "quit" | "reset" => Ok(row),
+        _ if row.control == Some(Subscribe) => Ok(row),
+        name => Err(Failure::invalid(format_args!(
+            "Can't execute '{name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this \
+             context"
+        ))),
+    }
+}
+
+/// What the names in a command stand for.
+pub(crate) fn topic_of(command: &str) -> Topic {
+    match command {
+        "psubscribe" | "punsubscribe" => Pattern,
+        "spublish" | "ssubscribe" | "sunsubscribe" | "pubsub|shardchannels" | "pubsub|shardnumsub" => Shard,
+        _ => Channel,
+    }
+}
+
+/// `PUBLISH channel message` and `SPUBLISH`.
+fn publish(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let channel = topic_of(args.command).listed(args.word());
+    draft.check_key(&channel)?;
+    let receivers = draft.channels.map_or(0, |channels| channels.receivers(&channel));
+    draft.publish(channel, args.word().to_vec());
+    Ok(Value::count(receivers))
+}
+
+/// `SUBSCRIBE channel [channel ...]`, `PSUBSCRIBE` and `SSUBSCRIBE`.
+fn subscribe(host: &dyn Host, mut args: Args) -> Result<Value> {
+    let (client, topic, names) = (host.client(), topic_of(args.command), args.rest());
+    if topic == Pattern {
+        names.iter().try_for_each(|_| args.pattern().map(drop))?;
+    }
+    client.subscriber_of(host.channels()).subscribe(args.command, topic, names, client.version())?;
+    Ok(OK)
+}
+
+/// `UNSUBSCRIBE [channel ...]`, `PUNSUBSCRIBE` and `SUNSUBSCRIBE`.
+fn unsubscribe(host: &dyn Host, args: Args) -> Result<Value> {
+    let (client, topic) = (host.client(), topic_of(args.command));
+    client.subscriber_of(host.channels()).unsubscribe(args.command, topic, args.rest(), client.version());
+    Ok(OK)
+}
+
+/// `PUBSUB CHANNELS [pattern]` and `PUBSUB SHARDCHANNELS`.
+fn channels(host: &dyn Host, mut args: Args) -> Result<Value> {
+    let pattern = if args.rest().is_empty() { None } else { Some(args.pattern()?) };
+    args.end()?;
+    let mut names = host.channels().names(topic_of(args.command));
+    names.retain(|name| pattern.as_ref().is_none_or(|pattern| pattern.matches(name)));
+    Ok(Value::strings(names))
+}
+
+/// `PUBSUB NUMPAT`.
+fn count_patterns(host: &dyn Host, _: Args) -> Result<Value> {
+    Ok(Value::count(host.channels().names(Pattern).len()))
+}
+
+/// `PUBSUB NUMSUB [channel ...]` and `PUBSUB SHARDNUMSUB`.
+fn count_subscribers(host: &dyn Host, args: Args) -> Result<Value> {
+    let topic = topic_of(args.command);
+    let pair = |name: &[u8]| [Value::bytes(name), Value::count(host.channels().subscribers_of(&topic.listed(name)))];
+    Ok(Value::Array(args.flat_map(pair).collect()))
+}
+
+fn ping(args: Args) -> Result<Value> {
+    match args.rest() {
+        [] => Ok(Value::strings(["pong", ""])),
+        [message] => Ok(Value::strings([b"pong", *message])),
+        _ => Err(Failure::wrong_count("ping")),
+    }
+}

@@ -1,0 +1,116 @@
+//! `Blocking` holds the blocking command of a connection, such as `BLPOP`. If a try finds nothing, the request is
+//! *parked*: it stays pending, but is in no queue and on no thread. A wake-up puts it back into the pipeline.
+//!
+//! Invariants:
+//! * a blocking command is a barrier, so it is the connection's last pending request;
+//! * a timeout never interrupts a try, because the try may have taken an element;
+//! * each try counts as newly received, so the metrics and the slow log exclude the time of the wait.
+
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Instant;
+
+use kvs_commands::{Command, Failure, Request, Wait};
+use kvs_engine::Outcome;
+use kvs_protocol::ErrorCode;
+
+use super::pipeline::Pipeline;
+use crate::responses::pending::PendingRequest;
+use crate::responses::reply::Reply;
+use crate::waiting::waiters::{Ticket, Waiter, Waiters};
+
+/// A blocking command, from when it is read until it has its response.
+pub(super) struct Blocking {
+    command: Command,
+    ticket: Ticket,
+    /// `None` until the first try has found nothing.
+    registration: Option<Registration>,
+    /// `None` during a try.
+    parked: Option<PendingRequest>,
+}
+
+struct Registration {
+    waiter: Waiter,
+    client: Arc<kvs_commands::Client>,
+    deadline: Option<Instant>,
+    /// The encoded reply after the deadline.
+    otherwise: Vec<u8>,
+}
+
+impl Blocking {
+    pub(super) fn new(command: &Command, waiters: &Waiters) -> Box<Self> {
+        Box::new(Self { command: command.clone(), ticket: waiters.ticket(), registration: None, parked: None })
+    }
+
+    /// Parks the request after a try has found nothing.
+    pub(super) fn park(
+        &mut self,
+        request: PendingRequest,
+        Wait { keys, timeout, otherwise, retry_with, wakes_all }: Wait,
+        client: &Arc<kvs_commands::Client>,
+        waiters: &Arc<Waiters>,
+    ) {
+        if !retry_with.is_empty() {
+            self.command = self.command.with_words(&retry_with);
+        }
+        let registration = self.registration.get_or_insert_with(|| {
+            client.set_blocked(true);
+            let waiter = waiters.add(client.number, self.ticket, keys, self.command.awaited_kind(), wakes_all);
+            let deadline = timeout.and_then(|timeout| request.received.checked_add(timeout));
+            Registration { waiter, client: Arc::clone(client), deadline, otherwise }
+        });
+        registration.waiter.end_turn();
+        self.parked = Some(request);
+    }
+
+    pub(super) fn is_parked(&self) -> bool {
+        self.parked.is_some()
+    }
+
+    /// When the parked request times out.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        self.registration.as_ref().filter(|_| self.is_parked())?.deadline
+    }
+
+    /// Waits until the parked request is woken.
+    pub(super) fn poll(&self, context: &mut Context<'_>) -> Poll<()> {
+        let registration = self.registration.as_ref().filter(|_| self.is_parked());
+        registration.map_or(Poll::Pending, |registration| registration.waiter.poll(context))
+    }
+
+    /// Answers the parked request if its wait is over, or tries it again if it was woken. Returns `false` if the request
+    /// must be abandoned instead, because `is_connected` has found the client gone.
+    pub(super) fn resume(&mut self, pipeline: &mut Pipeline, now: Instant, is_connected: impl Fn() -> bool) -> bool {
+        let (Some(registration), true) = (&mut self.registration, self.parked.is_some()) else { return true };
+        let unblocked = registration.waiter.unblocked();
+        let is_over = unblocked.is_some() || registration.deadline.is_some_and(|deadline| deadline <= now);
+        if !is_over && !registration.waiter.take_turn() {
+            return true;
+        }
+        if !is_over && !is_connected() {
+            return false;
+        }
+        let request = PendingRequest { received: now, ..self.parked.take().expect("the request is parked") };
+        if !is_over {
+            pipeline.waiting.push_back((request, Ok(Request::Command(self.command.clone()))));
+        } else if unblocked == Some(true) {
+            let text = "UNBLOCKED client unblocked via CLIENT UNBLOCK".to_owned();
+            pipeline.responses.answer(request, Reply::Failed(Failure { code: ErrorCode::InvalidRequest, text }), now);
+        } else {
+            let otherwise = Outcome::Value(Some(std::mem::take(&mut registration.otherwise)));
+            pipeline.responses.answer(request, Reply::Engine(Ok(otherwise)), now);
+        }
+        true
+    }
+
+    /// Drops the parked request without a response.
+    pub(super) fn abandon(self, pipeline: &mut Pipeline) {
+        self.parked.inspect(|request| pipeline.release(request));
+    }
+}
+
+impl Drop for Registration {
+    fn drop(&mut self) {
+        self.client.set_blocked(false);
+    }
+}

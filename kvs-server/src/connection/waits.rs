@@ -1,0 +1,138 @@
+//! Serves a client that waits for other clients: in a blocking command, as a subscriber, or with a watch. Such a client
+//! is not idle, and the server keeps reading from it, to detect that it has disconnected.
+//!
+//! Invariants:
+//! * no wait outlasts the client's input, the client's token, or the start of a shutdown;
+//! * messages are written between replies, and never before the reply to an earlier command about subscriptions.
+
+use std::mem::MaybeUninit;
+use std::task::{Context, Poll};
+use std::time::Instant;
+
+use futures::FutureExt as _;
+use kvs_commands::json::WATCH;
+use kvs_commands::limits::MAX_LAG_BYTES;
+use kvs_commands::{Loss, Wait};
+use kvs_protocol::{ErrorCode, WireError};
+use tokio::io::Interest;
+use tokio::net::TcpStream;
+
+use super::buffers::Buffers;
+use super::client::Client;
+use super::intake::Intake;
+use super::stalled_reader::address;
+use crate::close_reason::CloseReason;
+use crate::responses::pending::PendingRequest;
+
+/// Continues the waits before the connection runs its requests. Returns the reason if it must be closed at once.
+pub(super) fn resume(
+    client: &Client,
+    intake: &mut Intake,
+    buffers: &mut Buffers,
+    socket: Option<&TcpStream>,
+    now: Instant,
+) -> Option<CloseReason> {
+    let is_connected = || !socket.is_some_and(has_closed);
+    if buffers.blocking.as_mut().is_some_and(|blocking| {
+        intake.close_reason().is_none() && !blocking.resume(&mut buffers.pipeline, now, is_connected)
+    }) {
+        intake.stop(CloseReason::Client);
+    }
+    let subscriber = buffers.subscriber().filter(|subscriber| subscriber.is_subscribed())?;
+    if client.session.is_unauthenticated() {
+        return Some(CloseReason::Unauthenticated);
+    }
+    report_loss(client, subscriber.inbox().loss()?, socket);
+    Some(CloseReason::Lagged)
+}
+
+/// Updates the waits after the connection has written its responses. `blocked` is a request that has found nothing.
+pub(super) fn update(
+    client: &Client,
+    intake: &mut Intake,
+    buffers: &mut Buffers,
+    blocked: Option<(PendingRequest, Wait)>,
+) {
+    if let Some((request, wait)) = blocked {
+        let resp_client = buffers.pipeline.responses.resp_client.get().expect("only Redis commands block");
+        let blocking = buffers.blocking.as_mut().expect("the row of a command that blocks says so");
+        blocking.park(request, wait, resp_client, &client.shared.handler.waiting().waiters);
+    }
+    let is_closing = intake.close_reason().is_some();
+    if let Some(ended) = buffers.blocking.take_if(|it| buffers.pipeline.is_empty() || is_closing && it.is_parked())
+        && ended.is_parked()
+    {
+        // Without a reply to this command, the client would mistake the replies to its later commands.
+        ended.abandon(&mut buffers.pipeline);
+        buffers.reader.discard();
+    }
+    write_messages(buffers);
+    if is_closing && buffers.pipeline.is_empty() && !buffers.reader.has_input() {
+        buffers.subscriber().inspect(|subscriber| subscriber.clear());
+    }
+    if buffers.writer.is_watching() {
+        buffers.reader.discard();
+        if let Err(error) = client.session.authorize(WATCH.role(), || WATCH.name) {
+            intake.stop(buffers.writer.end_watch(Some(error), CloseReason::Unauthenticated));
+        } else if let Some(reason) = intake.close_reason() {
+            let message = "the server is shutting down; resume the watch at its last position";
+            let error = (reason == CloseReason::Drain).then(|| WireError::new(ErrorCode::ShuttingDown, message));
+            buffers.writer.end_watch(error, reason);
+        }
+    }
+}
+
+/// Moves the messages of a subscriber to its output.
+pub(super) fn write_messages(buffers: &mut Buffers) {
+    if let Some(client) = buffers.pipeline.responses.resp_client.get()
+        && let Some(subscriber) = client.subscriber()
+        && may_write_messages(buffers)
+    {
+        let output = &mut buffers.writer.output;
+        subscriber.inbox().write(client.version(), output.unread().len(), output.tail());
+    }
+}
+
+/// Waits until a wait needs another pass of the connection's loop.
+pub(super) fn poll(context: &mut Context<'_>, intake: &mut Intake, buffers: &mut Buffers) -> Poll<()> {
+    if let Poll::Ready(ended) = buffers.writer.poll_watch(context) {
+        ended.into_iter().for_each(|reason| intake.stop(reason));
+        return Poll::Ready(());
+    }
+    let is_woken = buffers.blocking.as_ref().is_some_and(|blocking| blocking.poll(context).is_ready())
+        || buffers.subscriber().is_some_and(|it| it.inbox().poll(context, may_write_messages(buffers)).is_ready());
+    if is_woken { Poll::Ready(()) } else { Poll::Pending }
+}
+
+fn may_write_messages(buffers: &Buffers) -> bool {
+    (buffers.blocking.is_some() || !buffers.pipeline.ends_with_barrier()) && buffers.writer.is_between_replies()
+}
+
+/// Whether the client has closed its side, even if the connection has not read that far.
+fn has_closed(socket: &TcpStream) -> bool {
+    let is_reported = matches!(socket.ready(Interest::READABLE).now_or_never(), Some(Ok(it)) if it.is_read_closed());
+    let peeked = socket2::SockRef::from(socket).peek(&mut [MaybeUninit::uninit()]);
+    is_reported || peeked.map_or_else(|error| error.kind() != std::io::ErrorKind::WouldBlock, |bytes| bytes == 0)
+}
+
+fn report_loss(client: &Client, loss: Loss, socket: Option<&TcpStream>) {
+    // Without zero linger, the kernel would keep the unread messages for minutes. An error means that it has none.
+    let _ = socket.map(TcpStream::set_zero_linger);
+    let Some(times) = client.shared.lagged_closed.count() else { return };
+    let (connection, client) = (client.number, address(socket));
+    match loss {
+        Loss::Lag => tracing::warn!(
+            times,
+            client,
+            connection,
+            bytes = MAX_LAG_BYTES,
+            "closed subscribers that did not read their messages fast enough; this line shows the latest one"
+        ),
+        Loss::Gap => tracing::warn!(
+            times,
+            client,
+            connection,
+            "closed subscribers because this member misses messages of its group; this line shows the latest one"
+        ),
+    }
+}

@@ -1,0 +1,100 @@
+//! `Waiting` passes the events of the engine's feed to the clients that wait for them: blocked clients ([`waiters`]),
+//! subscribers ([`Channels`]) and watchers ([`watcher`]).
+//!
+//! Invariant: the threads that commit only mark and wake a connection. The connection's own task does the rest.
+
+pub(crate) mod waiters;
+pub(crate) mod watcher;
+
+use std::sync::Arc;
+
+use kvs_commands::{ChannelFigures, Channels};
+use kvs_engine::Kind;
+use kvs_engine::feed::{Event, Feed, Listener, Subscriptions};
+use tokio::sync::watch;
+
+use waiters::Waiters;
+
+/// The waiting clients of one server.
+pub(crate) struct Waiting {
+    pub(crate) waiters: Arc<Waiters>,
+    pub(crate) channels: Arc<Channels>,
+    /// Notifies the watchers of each change. The value counts the calls of [`interrupt`](Self::interrupt).
+    watchers: watch::Sender<u64>,
+}
+
+/// The numbers of waiting clients and of their messages.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct WaitingFigures {
+    pub(crate) blocked_clients: usize,
+    pub(crate) watchers: usize,
+    pub(crate) channels: ChannelFigures,
+}
+
+impl Waiting {
+    /// Begins to listen to the feed, if the engine has one.
+    pub(crate) fn new(feed: Option<Arc<Feed>>, channels: Arc<Channels>) -> Arc<Self> {
+        let waiting = Arc::new(Self { waiters: Arc::default(), channels, watchers: watch::Sender::new(0) });
+        if let Some(feed) = feed {
+            waiting.channels.connect(&feed);
+            feed.listen(Arc::clone(&waiting) as Arc<dyn Listener>);
+        }
+        waiting
+    }
+
+    /// The notifications for a new watcher.
+    pub(crate) fn add_watcher(&self) -> watch::Receiver<u64> {
+        self.watchers.subscribe()
+    }
+
+    /// Ends all waits, because this member has lost its group. Its clients can then connect to another member.
+    pub(crate) fn interrupt(&self) {
+        self.watchers.send_modify(|interruptions| *interruptions += 1);
+        self.gap();
+    }
+
+    pub(crate) fn figures(&self) -> WaitingFigures {
+        WaitingFigures {
+            blocked_clients: self.waiters.len(),
+            watchers: self.watchers.receiver_count(),
+            channels: self.channels.figures(),
+        }
+    }
+
+    fn wake_watchers(&self) {
+        if self.watchers.receiver_count() > 0 {
+            self.watchers.send_modify(|_| {});
+        }
+    }
+}
+
+impl WaitingFigures {
+    /// The number of waiting clients of all kinds.
+    pub(crate) fn clients(&self) -> usize {
+        self.blocked_clients + self.watchers + self.channels.subscribers
+    }
+}
+
+impl Listener for Waiting {
+    fn receive(&self, events: &[Event]) {
+        for event in events {
+            if let Event::Change { key, held: Some(held), .. } = event
+                && matches!(held.kind, Kind::List | Kind::SortedSet | Kind::Stream)
+            {
+                self.waiters.wake(key, held.kind);
+            }
+            self.channels.deliver(event);
+        }
+        self.wake_watchers();
+    }
+
+    fn gap(&self) {
+        self.waiters.wake_all();
+        self.channels.report_gap();
+        self.wake_watchers();
+    }
+
+    fn subscriptions(&self) -> Subscriptions {
+        self.channels.subscriptions()
+    }
+}

@@ -1,0 +1,230 @@
+//! `Waiters` queues the blocked clients of each key. A woken client runs its command again, and keeps its place until
+//! the command succeeds.
+//!
+//! Invariants:
+//! * a change wakes the key's oldest waiter, and all waiters that take nothing away;
+//! * a waiter that leaves with an unused wake-up, or after a try that it was woken for, wakes the next one;
+//! * a change between a command's first try and its registration wakes a waiter too.
+
+use std::collections::{BTreeMap, HashMap};
+use std::hash::{BuildHasher as _, RandomState};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::task::{Context, Poll};
+
+use futures::task::AtomicWaker;
+use kvs_engine::Kind;
+
+/// Keys share the time of their last change by their hash. A collision only costs one needless try.
+const SLOTS: usize = 4096;
+
+/// The blocked clients of one server.
+#[derive(Default)]
+pub(crate) struct Waiters {
+    /// The number of the latest ticket. It serves as the clock.
+    tickets: AtomicU64,
+    hasher: RandomState,
+    /// Taken under the feed's lock. No other lock is taken under it.
+    state: Mutex<State>,
+}
+
+/// The time at which a command began, before its first try. It also gives the order of waiters.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Ticket(u64);
+
+/// The place of a waiter in a queue: the awaited type, whether all such waiters wake together, and the ticket.
+type Place = (u8, bool, Ticket);
+
+struct State {
+    queues: HashMap<Vec<u8>, BTreeMap<Place, Arc<Signal>>>,
+    /// The waiters by the number of their client.
+    clients: HashMap<u64, Arc<Signal>>,
+    /// When a key of each slot last changed.
+    changed_at: Vec<Ticket>,
+}
+
+#[derive(Default)]
+struct Signal {
+    is_woken: AtomicBool,
+    /// Set by `CLIENT UNBLOCK`: whether the client gets an error.
+    unblocked: OnceLock<bool>,
+    connection: AtomicWaker,
+}
+
+/// A registered client. Dropping it ends the registration.
+pub(crate) struct Waiter {
+    waiters: Arc<Waiters>,
+    client: u64,
+    keys: Vec<Vec<u8>>,
+    kind: Kind,
+    place: Place,
+    signal: Arc<Signal>,
+    /// Whether the waiter has used a wake-up, and has not found its keys empty since.
+    has_turn: bool,
+}
+
+impl Waiters {
+    /// Call this before a command's first try.
+    pub(crate) fn ticket(&self) -> Ticket {
+        Ticket(self.tickets.fetch_add(1, Ordering::SeqCst) + 1)
+    }
+
+    /// Registers a client whose first try has found nothing in these keys.
+    pub(crate) fn add(
+        self: &Arc<Self>,
+        client: u64,
+        ticket: Ticket,
+        keys: Vec<Vec<u8>>,
+        kind: Kind,
+        wakes_all: bool,
+    ) -> Waiter {
+        let (signal, place) = (Arc::<Signal>::default(), (kind as u8, wakes_all, ticket));
+        let mut state = self.lock();
+        state.clients.insert(client, Arc::clone(&signal));
+        for key in &keys {
+            state.queues.entry(key.clone()).or_default().insert(place, Arc::clone(&signal));
+            match (state.changed_at[self.slot_of(key)] >= ticket, wakes_all) {
+                (true, true) => signal.wake(),
+                (true, false) => state.wake_oldest(key, kind),
+                (false, _) => {}
+            }
+        }
+        Waiter { waiters: Arc::clone(self), client, keys, kind, place, signal, has_turn: false }
+    }
+
+    /// Reports the change of a key that has this type.
+    pub(super) fn wake(&self, key: &[u8], kind: Kind) {
+        let slot = self.slot_of(key);
+        let mut state = self.lock();
+        state.changed_at[slot] = self.now();
+        state.wake_oldest(key, kind);
+        state.queue(key, kind, true).for_each(Signal::wake);
+    }
+
+    /// Reports that any key may have changed.
+    pub(super) fn wake_all(&self) {
+        let mut state = self.lock();
+        state.changed_at.fill(self.now());
+        state.clients.values().for_each(|signal| signal.wake());
+    }
+
+    /// Ends the wait of a client; returns whether it was blocked.
+    pub(crate) fn unblock(&self, client: u64, with_error: bool) -> bool {
+        let signal = self.lock().clients.get(&client).cloned();
+        signal.filter(|signal| signal.unblocked.set(with_error).is_ok()).map(|it| it.connection.wake()).is_some()
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.lock().clients.len()
+    }
+
+    fn now(&self) -> Ticket {
+        Ticket(self.tickets.load(Ordering::SeqCst))
+    }
+
+    fn slot_of(&self, key: &[u8]) -> usize {
+        self.hasher.hash_one(key) as usize % SLOTS
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Default for State {
+    fn default() -> Self {
+        Self { queues: HashMap::new(), clients: HashMap::new(), changed_at: vec![Ticket(0); SLOTS] }
+    }
+}
+
+impl State {
+    /// Some of a key's waiters, oldest first.
+    fn queue(&self, key: &[u8], kind: Kind, wakes_all: bool) -> impl Iterator<Item = &Signal> {
+        let places = (kind as u8, wakes_all, Ticket(0))..=(kind as u8, wakes_all, Ticket(u64::MAX));
+        self.queues.get(key).map(|queue| queue.range(places)).into_iter().flatten().map(|(_, signal)| &**signal)
+    }
+
+    fn wake_oldest(&self, key: &[u8], kind: Kind) {
+        self.queue(key, kind, false).take(1).for_each(Signal::wake);
+    }
+}
+
+impl Signal {
+    fn wake(&self) {
+        self.is_woken.store(true, Ordering::SeqCst);
+        self.connection.wake();
+    }
+}
+
+impl Waiter {
+    /// Waits until the client is woken or unblocked.
+    pub(crate) fn poll(&self, context: &mut Context<'_>) -> Poll<()> {
+        self.signal.connection.register(context.waker());
+        let is_ready = self.signal.is_woken.load(Ordering::SeqCst) || self.unblocked().is_some();
+        if is_ready { Poll::Ready(()) } else { Poll::Pending }
+    }
+
+    /// Uses the wake-up, if there is one. The caller must then try the command again.
+    pub(crate) fn take_turn(&mut self) -> bool {
+        self.has_turn = self.signal.is_woken.swap(false, Ordering::SeqCst);
+        self.has_turn
+    }
+
+    /// Records that a try has found nothing, so nothing is left for the next waiter either.
+    pub(crate) fn end_turn(&mut self) {
+        self.has_turn = false;
+    }
+
+    /// After `CLIENT UNBLOCK`: whether the client gets an error.
+    pub(crate) fn unblocked(&self) -> Option<bool> {
+        self.signal.unblocked.get().copied()
+    }
+}
+
+impl Drop for Waiter {
+    fn drop(&mut self) {
+        let mut state = self.waiters.lock();
+        state.clients.remove(&self.client);
+        let wakes_next = self.has_turn || self.signal.is_woken.load(Ordering::SeqCst);
+        for key in &self.keys {
+            let Some(queue) = state.queues.get_mut(key) else { continue };
+            queue.remove(&self.place);
+            if queue.is_empty() {
+                state.queues.remove(key);
+            } else if wakes_next {
+                state.wake_oldest(key, self.kind);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn wait_for(waiters: &Arc<Waiters>, ticket: Ticket, kind: Kind) -> Waiter {
+        waiters.add(ticket.0, ticket, vec![b"key".to_vec()], kind, kind == Kind::Stream)
+    }
+
+    #[test]
+    fn a_change_before_the_registration_is_not_lost() {
+        let waiters = Arc::<Waiters>::default();
+        let ticket = waiters.ticket();
+        waiters.wake(b"key", Kind::List);
+        assert!(wait_for(&waiters, ticket, Kind::List).take_turn());
+        assert!(!wait_for(&waiters, waiters.ticket(), Kind::List).take_turn());
+    }
+
+    #[test]
+    fn the_oldest_waiter_for_the_type_wakes_and_passes_its_turn_on() {
+        let waiters = Arc::<Waiters>::default();
+        let [mut other, first, mut second, mut third] = [Kind::SortedSet, Kind::List, Kind::List, Kind::List]
+            .map(|kind| wait_for(&waiters, waiters.ticket(), kind));
+        waiters.wake(b"key", Kind::List);
+        assert!(!other.take_turn() && !second.take_turn());
+        drop(first);
+        assert!(second.take_turn() && !third.take_turn());
+        drop(second);
+        assert!(third.take_turn());
+    }
+}

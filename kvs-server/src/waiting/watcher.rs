@@ -1,0 +1,112 @@
+//! `Watcher` produces the lines of the JSON request `watch`. It reads the feed's ring from its own position, so a slow
+//! watcher takes no memory. A watcher that falls out of the ring gets the line `compacted`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kvs_engine::Kind;
+use kvs_engine::database::split;
+use kvs_engine::feed::{Event, Feed, Position, Reading};
+use kvs_protocol::watch::{self, Watch, WatchLine};
+use tokio::sync::watch::Receiver;
+use tokio::time::{Instant, timeout_at};
+
+/// A watch without changes sends its position at this interval, which is a second less than the protocol allows.
+const HEARTBEAT: Duration = watch::HEARTBEAT.saturating_sub(Duration::from_secs(1));
+
+/// One watch.
+#[derive(Debug)]
+pub(crate) struct Watcher {
+    watch: Watch,
+    feed: Arc<Feed>,
+    changes: Receiver<u64>,
+    /// The value of `changes` when the watch began.
+    interruptions: u64,
+    /// The client has all changes before this position; `None` until the start is known.
+    position: Option<Position>,
+    /// When the next line is due; `None` before the first line.
+    due_at: Option<Instant>,
+}
+
+/// Why a watch has ended.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum End {
+    /// The ring lacks changes after the watcher's position.
+    Compacted,
+    /// This member has lost its group.
+    Interrupted,
+}
+
+impl Watcher {
+    pub(crate) fn new(watch: Watch, feed: Arc<Feed>, changes: Receiver<u64>) -> Self {
+        let interruptions = *changes.borrow();
+        Self { watch, feed, changes, interruptions, position: None, due_at: None }
+    }
+
+    /// Waits for the next lines. There may be none, if the changes that were read have other keys.
+    pub(crate) async fn next(&mut self) -> Result<Vec<u8>, End> {
+        let mut lines = Vec::new();
+        loop {
+            if *self.changes.borrow_and_update() != self.interruptions {
+                return Err(End::Interrupted);
+            }
+            let has_read = self.read(&mut lines)?;
+            let now = Instant::now();
+            if lines.is_empty() && self.due_at.is_none_or(|due_at| due_at <= now) {
+                self.write_position(&mut lines);
+            }
+            if !lines.is_empty() {
+                self.due_at = Some(now + HEARTBEAT);
+            }
+            if has_read || !lines.is_empty() {
+                return Ok(lines);
+            }
+            if let Ok(Err(_)) = timeout_at(self.due_at.unwrap_or(now + HEARTBEAT), self.changes.changed()).await {
+                return Err(End::Interrupted);
+            }
+        }
+    }
+
+    /// Writes the next changes that have the prefix. Returns whether the ring had further changes of any key.
+    fn read(&mut self, lines: &mut Vec<u8>) -> Result<bool, End> {
+        if self.position.is_none() {
+            self.position = match &self.watch.after {
+                Some(after) => Some(Position::parse(after).ok_or(End::Compacted)?),
+                None => self.feed.position(),
+            };
+        }
+        let Some(after) = &self.position else { return Ok(false) };
+        // A member has no history between a start or a snapshot and its next entry.
+        let Some(reading) = self.feed.read(after) else { return Ok(false) };
+        let Reading::Entries { entries, next } = reading else { return Err(End::Compacted) };
+        if self.due_at.is_none() {
+            self.write_position(lines);
+        }
+        let changes = entries.iter().flat_map(|entry| entry.changes_after(after));
+        for line in changes.filter_map(|(position, event)| self.line_of(&position, event)) {
+            line.encode(self.watch.id.as_ref(), lines);
+        }
+        self.position = Some(next);
+        Ok(!entries.is_empty())
+    }
+
+    fn write_position(&self, lines: &mut Vec<u8>) {
+        if let Some(position) = &self.position {
+            WatchLine::Position(position.to_string()).encode(self.watch.id.as_ref(), lines);
+        }
+    }
+
+    /// The line for an event; `None` if the watch does not cover its key.
+    fn line_of(&self, position: &Position, event: &Event) -> Option<WatchLine> {
+        let Event::Change { key, held, has_expired } = event else { return None };
+        let (database, key) = split(key);
+        (database == self.watch.database && key.starts_with(&self.watch.prefix)).then(|| WatchLine::Change {
+            position: position.to_string(),
+            key: key.to_vec(),
+            kind: held.as_ref().map(|held| held.kind.name().to_owned()),
+            value: held.as_ref().filter(|held| held.kind == Kind::String).map(|held| held.value.clone()),
+            expires_at_ms: held.as_ref().and_then(|held| held.expires_at),
+            has_expired: *has_expired && held.is_none(),
+        })
+    }
+}
