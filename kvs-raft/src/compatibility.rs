@@ -1,24 +1,25 @@
 //! Tests that the messages, log entries and `member.json` of each level keep their form. The files in `tests/fixtures`
 //! have the forms that the level in their names writes. Never change one; add files for a new level.
 
-use kvs_engine::database::stored_key;
-use kvs_engine::{Held, Operation};
+use kvs_engine::database::{PAGES, stored_key};
+use kvs_engine::{Effects, Held, Kind, Operation};
 use openraft::EntryPayload;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::collect::Collected;
 use crate::entry;
 use crate::level::LEVEL;
 use crate::local_state::{METADATA_FILE, Metadata};
 use crate::peers::{Request, Response};
-use crate::proposal::{Batch, Changes, Proposal};
 use crate::types::Vote;
 
 const MESSAGES: [&str; LEVEL as usize] = [
     include_str!("../tests/fixtures/messages-1.jsonl"),
     include_str!("../tests/fixtures/messages-2.jsonl"),
     include_str!("../tests/fixtures/messages-3.jsonl"),
+    include_str!("../tests/fixtures/messages-4.jsonl"),
 ];
 
 fn is_kept<T: Serialize + DeserializeOwned>(line: &str) -> bool {
@@ -44,26 +45,58 @@ fn entries_and_their_operations_are_read_and_written_unchanged() {
     }
 }
 
+/// Checks that the round is written as `line`, that a member reads it back, and that only a level stops an old member.
+fn check_entry(line: &str, round: Collected, reads_position: bool, level: Option<u32>) {
+    let (proposed, _) = round.finish(1_798_317_000_000, 1_048_576, reads_position);
+    let text = serde_json::to_string(&proposed).unwrap();
+    assert_eq!(format!(r#"{{"term":1,"write":{text}}}"#), line);
+    let EntryPayload::Normal(received) = entry::decode(7, line.as_bytes()).unwrap().payload else { panic!("{line}") };
+    let [proposed, received] = [proposed, received].map(|proposal| proposal.batch().unwrap());
+    assert_eq!((&received, received.level()), (&proposed, level));
+    assert_eq!(
+        serde_json::from_str::<FirstBatch>(&text).map(|batch| batch.operations.len()).ok(),
+        level.is_none().then_some(proposed.operations.len())
+    );
+}
+
+/// An entry as a member of level 1 reads it, which ignores unknown fields.
+#[derive(Deserialize)]
+struct FirstBatch {
+    operations: Vec<Operation>,
+}
+
 #[test]
 fn effects_keep_their_form_and_only_other_databases_stop_an_old_member() {
-    let changes = |database| {
+    let round = |database| {
+        let mut round = Collected::default();
         let held = [Some(Held::new(b"1".into(), None)), Some(Held::new(b"2".into(), Some(4_102_444_800_000))), None];
-        [b"a", b"b", b"c"].map(|key| stored_key(database, key).into_owned()).into_iter().zip(held).collect()
+        let keys = [b"a", b"b", b"c"].map(|key| stored_key(database, key).into_owned());
+        keys.into_iter().zip(held).for_each(|(key, held)| round.add_change(key, held));
+        round
     };
-    let rounds = [(false, Changes::new(), None), (true, changes(0), None), (false, changes(1), Some(3))];
     let lines: Vec<&str> = include_str!("../tests/fixtures/entries-3.jsonl").lines().collect();
-    assert_eq!(lines.len(), rounds.len());
-    for (line, (reads_position, changes, level)) in lines.into_iter().zip(rounds) {
-        let proposed = Proposal::new(1_798_317_000_000, 1_048_576, reads_position, &changes);
-        let text = serde_json::to_string(&proposed).unwrap();
-        assert_eq!(format!(r#"{{"term":1,"write":{text}}}"#), line);
-        let EntryPayload::Normal(received) = entry::decode(7, line.as_bytes()).unwrap().payload else {
-            panic!("{line}")
-        };
-        let [proposed, received] = [proposed, received].map(|proposal| proposal.batch().unwrap());
-        assert_eq!((proposed.operations, proposed.level, received.level), (received.operations, level, level));
-        assert_eq!(serde_json::from_str::<Batch<Operation>>(&text).is_ok(), level.is_none());
-    }
+    check_entry(lines[0], Collected::default(), false, None);
+    check_entry(lines[1], round(0), true, None);
+    check_entry(lines[2], round(1), false, Some(3));
+}
+
+#[test]
+fn collections_stop_an_old_member_but_messages_and_expiries_do_not() {
+    let lines: Vec<&str> = include_str!("../tests/fixtures/entries-4.jsonl").lines().collect();
+    let (mut round, mut effects) = (Collected::default(), Effects::default());
+    (effects.changes, effects.expired) = (vec![(b"b".into(), None)], vec![b"b".into()]);
+    effects.messages.push((b"news".into(), b"hello".into()));
+    round.add(effects);
+    round.add_change(b"a".into(), Some(Held::new(b"1".into(), None)));
+    check_entry(lines[0], round, true, None);
+
+    let mut round = Collected::default();
+    ["old page", "page"]
+        .map(|page| Held::new(page.into(), None))
+        .into_iter()
+        .for_each(|page| round.add_change([PAGES, b"7/0"].concat(), Some(page)));
+    round.add_change(b"a".into(), Some(Held::of_kind(Kind::SortedSet, b"head".into(), Some(4_102_444_800_000))));
+    check_entry(lines[1], round, false, Some(4));
 }
 
 #[test]

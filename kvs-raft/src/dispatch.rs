@@ -88,7 +88,7 @@ pub(crate) async fn confirm_reads(node: Arc<Node>) {
         for DirectRead { term, work, write_count, result, completion, unconfirmed } in reads {
             if confirmed_term == Some(term) {
                 completion.complete(result);
-            } else if queue.busy.write_count(&Counters::of(&work)) == write_count {
+            } else if write_count.is_none_or(|count| queue.busy.write_count(&Counters::of(&work)) == count) {
                 // No write of the keys was queued since the read began, so a retry is safe.
                 queue.push(work, Origin::Local, completion);
             } else {

@@ -11,6 +11,7 @@ use crate::busy::Counters;
 use crate::keys::POSITION_KEY;
 use crate::leadership::Leadership;
 use crate::queue::{DirectRead, Origin, Queue};
+use crate::state::Position;
 use crate::store::CurrentStore;
 use crate::work::Work;
 
@@ -48,7 +49,7 @@ impl Frontend {
             return self.store.get().submit(get, Completion::call(move |result| frontend.confirm_later(read(result))));
         }
         // A write that began during the program may have changed some of its keys, and not yet the others.
-        match self.run_directly(&work).filter(|_| self.queue.busy.write_count(&counters) == write_count) {
+        match self.run_directly(&work).filter(|_| Some(self.queue.busy.write_count(&counters)) == write_count) {
             Some(result) => self.confirm_later(DirectRead { term, work, write_count, result, completion, unconfirmed }),
             None => self.queue.push(work, origin, completion),
         }
@@ -56,18 +57,20 @@ impl Frontend {
 
     /// If `work` can be a direct read, returns the term, the counters of its keys, and their write count. A read of
     /// `POSITION_KEY` never can, because every write changes that key.
-    fn may_read_directly(&self, work: &Work) -> Option<(u64, Counters, u64)> {
+    fn may_read_directly(&self, work: &Work) -> Option<(u64, Counters, Option<u64>)> {
         if !work.is_read_only() || matches!(work, Work::Operation(Operation::Get { key }) if key == POSITION_KEY) {
             return None;
         }
         let term = self.leadership.leader_term().filter(|term| !self.leadership.has_handed_over(*term))?;
         let counters = Some(Counters::of(work)).filter(|counters| !counters.is_all())?;
         let write_count = self.queue.busy.write_count_if_idle(&counters)?;
-        Some((term, counters, write_count))
+        Some((term, counters, Some(write_count)))
     }
 
-    /// Runs a read-only program on the store. Returns `None` if one of its keys has expired by the end, because only a
-    /// round can remove that key.
+    /// Runs a read-only program on the store. Returns `None` if the program needs a round:
+    /// * one of its keys has expired by the end. Only a round can remove that key, and its pages may be gone already;
+    /// * it has an effect, such as a message;
+    /// * it has met damage, which may only be a page that a newer leader has changed.
     fn run_directly(&self, work: &Work) -> Option<Result<Outcome>> {
         let (store, options, mut first_expiry) = (self.store.get(), &self.store.options, u64::MAX);
         let read = |key: &[u8], wants_value| {
@@ -75,12 +78,33 @@ impl Frontend {
             first_expiry = first_expiry.min(held.as_ref().and_then(|held| held.expires_at).unwrap_or(u64::MAX));
             Ok(held)
         };
-        match work.run(read, options.limits, options.clock.now()) {
-            Ok((result, effects)) => {
-                (effects.changes.is_empty() && first_expiry > options.clock.now()).then_some(result)
-            }
-            Err(error) => Some(Err(error)),
-        }
+        let result = match work.run(read, true, options.limits, options.clock.now()) {
+            Ok((result, effects)) => (effects.changes.is_empty() && effects.messages.is_empty()).then_some(result)?,
+            Err(error) => Err(error),
+        };
+        (first_expiry > options.clock.now() && !matches!(result, Err(Error::Corruption { .. }))).then_some(result)
+    }
+
+    /// Checks, after this call, that this member is still the leader of `term`. This needs a log entry only if the
+    /// heartbeats fail.
+    pub(crate) fn confirm_term(&self, term: u64, report: impl FnOnce(Result<()>) + Send + 'static) {
+        let is_in_term =
+            move |position: &[u8]| serde_json::from_slice(position).is_ok_and(|it: Position| it.term == term);
+        let completion = Completion::call(move |result| match result {
+            Ok(Outcome::Done) => report(Ok(())),
+            Ok(Outcome::Value(Some(position))) if is_in_term(&position) => report(Ok(())),
+            result => report(result.and(Err(Error::NoLeader))),
+        });
+        let (work, unconfirmed) =
+            (Work::Operation(Operation::Get { key: POSITION_KEY.to_vec() }), Arc::clone(&self.unconfirmed));
+        self.queue.push_read(DirectRead {
+            term,
+            work,
+            write_count: None,
+            result: Ok(Outcome::Done),
+            completion,
+            unconfirmed,
+        });
     }
 
     /// Queues the result of a direct read until a majority has confirmed the leader.

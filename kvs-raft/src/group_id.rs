@@ -15,6 +15,11 @@ impl GroupId {
         Self(replaced.map_or_else(|| random().to_string(), |Self(replaced)| format!("{replaced} {}", random())))
     }
 
+    /// The number that distinguishes this group from the groups that it replaces.
+    pub(crate) fn own_number(&self) -> &str {
+        self.0.rsplit_once(' ').map_or(&self.0, |(_, last)| last)
+    }
+
     /// Whether this group was founded by `recover` on a member of `other`.
     pub(crate) fn replaces(&self, other: &Self) -> bool {
         self.0.strip_prefix(&other.0).is_some_and(|rest| rest.starts_with(' '))

@@ -5,28 +5,65 @@
 //! | 1 | entries with operations, and the messages of Raft |
 //! | 2 | the optional fields of `Hello`; the member refuses entries and operations that it does not know |
 //! | 3 | forwarded programs; the effect `put`, which stores a key outside of database 0 |
+//! | 4 | `put` with a type, and of the pages of collections; messages and expiries in entries; subscriptions in `Hello` |
 
-use kvs_engine::{Error, database};
+use kvs_engine::{Error, Kind, database};
 
 /// The level of this member.
-pub(crate) const LEVEL: u32 = 3;
+pub(crate) const LEVEL: u32 = 4;
 /// The level of a member that reports none.
 pub(crate) const FIRST_LEVEL: u32 = 1;
 /// The level from which a leader runs programs.
 pub(crate) const PROGRAM_LEVEL: u32 = 3;
-/// The level from which a member applies `put`.
-pub(crate) const PUT_LEVEL: u32 = 3;
 
-/// The reasons why a group refuses its first `put`.
-pub(crate) const OLD_MEMBER: Error = Error::WrongValue {
-    reason: "a member of the group runs an older version, which has only database 0; upgrade all members",
-};
-pub(crate) const SILENT_MEMBER: Error = Error::WrongValue {
-    reason: "the first write outside of database 0 needs every member of the group, and one does not respond; \
-             start that member, or remove it from replication.members",
-};
+/// A kind of data that only a `put` can store. Its first `put` needs its level from every member.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Feature {
+    Databases,
+    Collections,
+}
 
-/// Whether storing this key takes a `put`.
-pub(crate) fn needs_put(key: &[u8]) -> bool {
-    database::split(key).0 != 0
+impl Feature {
+    /// What storing a key of this type needs; `None` if every member can store it.
+    pub(crate) fn of(key: &[u8], kind: Kind) -> Option<Self> {
+        if kind != Kind::String || database::is_internal(key) {
+            return Some(Self::Collections);
+        }
+        (database::split(key).0 != 0).then_some(Self::Databases)
+    }
+
+    pub(crate) const fn level(self) -> u32 {
+        match self {
+            Self::Databases => 3,
+            Self::Collections => 4,
+        }
+    }
+
+    /// The refusal of the first `put` if a member has a lower level.
+    pub(crate) const fn old_member(self) -> Error {
+        let reason = match self {
+            Self::Databases => {
+                "a member of the group runs an older version, which has only database 0; upgrade all members"
+            }
+            Self::Collections => {
+                "a member of the group runs an older version, which has only strings; upgrade all members"
+            }
+        };
+        Error::WrongValue { reason }
+    }
+
+    /// The refusal of the first `put` if the level of a member is unknown.
+    pub(crate) const fn silent_member(self) -> Error {
+        let reason = match self {
+            Self::Databases => {
+                "the first write outside of database 0 needs every member of the group, and one does not respond; \
+                 start that member, or remove it from replication.members"
+            }
+            Self::Collections => {
+                "the first write of a hash, list, set, sorted set or stream needs every member of the group, and one \
+                 does not respond; start that member, or remove it from replication.members"
+            }
+        };
+        Error::WrongValue { reason }
+    }
 }

@@ -11,11 +11,14 @@
 //! The openraft crate implements the Raft protocol. No other crate of this project uses openraft's types.
 
 mod busy;
+mod collect;
 #[cfg(test)]
 mod compatibility;
 mod dispatch;
 mod election;
+mod element;
 mod entry;
+mod events;
 mod founding;
 mod frontend;
 mod group_id;
@@ -54,6 +57,7 @@ mod state;
 mod status;
 mod store;
 mod submit;
+mod subscribers;
 mod tasks;
 mod timing;
 mod types;

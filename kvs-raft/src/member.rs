@@ -15,6 +15,7 @@ use kvs_engine::limits::HIGHEST_MAX_PAYLOAD_BYTES;
 use kvs_engine::log::{FramedLog, LogOptions};
 use kvs_engine::storage::RealStorage;
 use kvs_engine::{Error, Observer, Options, Result, SyncPolicy};
+use tokio::sync::Notify;
 
 use crate::frontend::Frontend;
 use crate::liveness::Liveness;
@@ -22,7 +23,7 @@ use crate::local_state::{DIRECTORY, LOG_DIRECTORY, LocalState, Metadata};
 use crate::peers::local_member::LocalMember;
 use crate::peers::network::Network;
 use crate::peers::secure::Security;
-use crate::platform::Listener;
+use crate::platform::{Listener, may_queue};
 use crate::queue::{Origin, Queue};
 use crate::rebuild::{self, Inspection};
 use crate::recover::{self, leave_if_requested};
@@ -71,8 +72,18 @@ impl Member {
         let raft = directory.join(DIRECTORY);
         let security = Security::new(&secrets).map_err(failed("securing", &raft))?;
         let (clock, liveness, metrics) = (options.clock.clone(), Liveness::new(timing), OnceLock::new());
-        let own =
-            Arc::new(LocalMember { address, security, members, is_founded, domain, timing, clock, liveness, metrics });
+        let own = Arc::new(LocalMember {
+            address,
+            security,
+            members,
+            is_founded,
+            domain,
+            timing,
+            clock,
+            liveness,
+            metrics,
+            subscriptions_changed: Notify::new(),
+        });
         let network = Network::open(&own);
         // Ask before listening. Otherwise members that start together would wait for each other's responses.
         let lead = if raft.exists() { rebuild::ask_leader(&network).await } else { None };
@@ -142,6 +153,9 @@ fn store_options(options: &Options, queue: &Arc<Queue>) -> Options {
         // crash.
         sync: SyncPolicy::Os,
         remove_expired: Some(Arc::new(move |operation, completion| {
+            if !may_queue() {
+                return completion.complete(Err(Error::Closed));
+            }
             queue.push(Work::Operation(operation), Origin::Local, completion);
             queue.wake();
         })),

@@ -148,6 +148,7 @@ impl Node {
             last_entry: leadership.last_entry(),
             lead: self.own.lead(),
             rounds_ms: u64::try_from(self.rounds_time.locked().as_millis()).ok(),
+            subscriptions: Some(store.feed.subscriptions()).filter(|it| !it.is_empty()),
             time: Some(Time { machine: clock.machine_time(), store: clock.now(), lead_ms: clock.lead_ms() }),
         }
     }

@@ -1,11 +1,13 @@
 //! Adapts requests to a leader that can't run programs, and that would store a key of another database as an ordinary
 //! key.
 
-use kvs_engine::{Action, Conversion, Error, Limits, Mutation, Operation};
+use kvs_engine::{Action, Conversion, Error, Kind, Limits, Mutation, Operation};
 
 use crate::keys::check_operation;
-use crate::level::{OLD_MEMBER, needs_put};
+use crate::level::Feature;
 use crate::work::Work;
+
+const OLD_MEMBER: Error = Feature::Databases.old_member();
 
 /// The operation to send in place of `work`, and the conversion of its result; `None` if `work` can be sent unchanged.
 pub(crate) fn adapt(work: &Work, limits: Limits) -> Option<(Operation, Conversion)> {
@@ -33,6 +35,7 @@ fn refuse(error: Error, convert: Conversion) -> (Operation, Conversion) {
 
 /// Whether an operation may create a key outside of database 0.
 fn may_put(operation: &Operation) -> bool {
+    let needs_put = |key: &[u8]| Feature::of(key, Kind::String).is_some();
     match operation {
         Operation::Get { .. }
         | Operation::Remove { .. }

@@ -8,9 +8,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use kvs_engine::Held;
+use kvs_engine::{Held, Kind};
 
-use crate::proposal::Changes;
+use crate::collect::Changes;
 
 /// The leader begins no round while the overlay has this many bytes, which limits its memory, or this many rounds,
 /// which limits the time of a read.
@@ -23,6 +23,7 @@ pub(crate) struct Overlay {
     term: u64,
     layers: VecDeque<Layer>,
     bytes: usize,
+    has_collections: bool,
 }
 
 struct Layer {
@@ -47,6 +48,7 @@ impl Overlay {
     pub(crate) fn push(&mut self, changes: Changes, bytes: usize, is_applied: Arc<AtomicBool>) {
         if !changes.is_empty() {
             self.bytes += bytes;
+            self.has_collections |= changes.values().flatten().any(|held| held.kind != Kind::String);
             self.layers.push_back(Layer { changes, bytes, is_applied });
         }
     }
@@ -54,6 +56,15 @@ impl Overlay {
     /// The newest change of a key.
     pub(crate) fn get(&self, key: &[u8]) -> Option<&Option<Held>> {
         self.layers.iter().rev().find_map(|layer| layer.changes.get(key))
+    }
+
+    /// Whether a round of this term has stored a collection.
+    pub(crate) fn has_collections(&self) -> bool {
+        self.has_collections
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.layers.is_empty()
     }
 
     pub(crate) fn bytes(&self) -> usize {

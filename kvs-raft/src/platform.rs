@@ -72,6 +72,11 @@ pub(crate) fn write_store(store: &KvStore) {
     store.kick();
 }
 
+/// Whether the current thread may queue requests. Only the simulation excludes threads.
+pub(crate) fn may_queue() -> bool {
+    true
+}
+
 /// Blocks until everything in the store is on the disk.
 pub(crate) fn sync_store(store: &KvStore) -> Result<()> {
     store.flush()

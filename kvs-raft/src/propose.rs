@@ -54,7 +54,14 @@ impl Proposer {
         match round {
             Ok(round) => {
                 self.node.frontend.queue.requeue_after(&mut batch, round.results.len());
-                self.append(term, batch, round).await
+                if self.needs_entry(term, &batch, &round) {
+                    return self.append(term, batch, round).await;
+                }
+                self.node.frontend.confirm_term(term, |confirmed| match confirmed {
+                    Ok(()) => batch.complete(round.results.into_iter().flatten()),
+                    Err(error) => batch.fail(&error),
+                });
+                Ok(())
             }
             Err(damage) => {
                 // The store of a deposed leader may have changed, or may have been replaced, during the round.
@@ -85,9 +92,24 @@ impl Proposer {
         (batch, round)
     }
 
+    /// Whether the results of a round must wait for a log entry. Writes that change nothing, such as pops from an empty
+    /// list, need only a confirmation of the leader, unless they may have read unapplied effects. A queued read uses
+    /// the log, because its confirmation may have failed already.
+    fn needs_entry(&self, term: u64, batch: &PendingBatch, round: &Round) -> bool {
+        let is_like_direct_read = round.proposal.is_some() && round.is_empty() && self.overlay.is_empty();
+        !is_like_direct_read
+            || self.node.frontend.leadership.has_handed_over(term)
+            || batch.requests().any(Work::is_read_only)
+    }
+
     /// Proposes the entry of a round. Returns the batch as the error if openraft refuses the entry.
-    async fn append(&mut self, term: u64, batch: PendingBatch, round: Round) -> std::result::Result<(), PendingBatch> {
-        let (node, Round { results, changes, proposal }) = (&*self.node, round);
+    async fn append(
+        &mut self,
+        term: u64,
+        mut batch: PendingBatch,
+        round: Round,
+    ) -> std::result::Result<(), PendingBatch> {
+        let (node, Round { results, have_effects, changes, proposal }) = (&*self.node, round);
         let Some(proposal) = proposal else {
             // A deposed leader may have refused for a reason that its successor does not have.
             if node.frontend.leadership.leader_term() != Some(term) {
@@ -98,6 +120,7 @@ impl Proposer {
         };
         let (bytes, is_applied) = (proposal.bytes(), Arc::new(AtomicBool::new(false)));
         node.own.liveness.record_proposal(bytes);
+        batch.record_effects(&have_effects);
         let (queue, observer) = (Arc::clone(&node.frontend.queue), Arc::clone(&node.frontend.store.options.observer));
         let (sent, began, applied) = (queue.mark_sent(batch, bytes), Instant::now(), Arc::clone(&is_applied));
         let (refuse, mut refused) = tokio::sync::oneshot::channel();

@@ -46,6 +46,8 @@ struct Waiter {
     completion: Completion,
     busy: Option<BusyGuard>,
     origin: Origin,
+    /// Whether the request has run in the round that is in flight, and has had no effect.
+    is_harmless: bool,
 }
 
 /// Where an operation comes from.
@@ -73,7 +75,7 @@ impl Waiter {
         // immediately.
         drop(self.busy);
         self.completion.complete(match result {
-            Err(Error::OutcomeUnknown) if self.work.is_read_only() => Err(Error::NoLeader),
+            Err(Error::OutcomeUnknown) if self.is_harmless || self.work.is_read_only() => Err(Error::NoLeader),
             result => result,
         });
     }
@@ -97,13 +99,18 @@ impl PendingBatch {
         self.requests().all(Work::is_read_only)
     }
 
+    /// Records which requests have had an effect in their round. The others never fail with `OutcomeUnknown`.
+    pub(crate) fn record_effects(&mut self, have_effects: &[bool]) {
+        self.waiters.iter_mut().zip(have_effects).for_each(|(waiter, has_effect)| waiter.is_harmless = !has_effect);
+    }
+
     /// Completes each request with its result.
     pub(crate) fn complete(self, results: impl IntoIterator<Item = Result<Outcome>>) {
         self.waiters.into_iter().zip(results).for_each(|(waiter, result)| waiter.complete(result));
     }
 
     /// Completes all operations with the same error.
-    fn fail(self, error: &Error) {
+    pub(crate) fn fail(self, error: &Error) {
         self.waiters.into_iter().for_each(|waiter| waiter.complete(Err(error.clone())));
     }
 
@@ -171,8 +178,8 @@ impl SentBatch {
 pub(crate) struct DirectRead {
     pub(crate) term: u64,
     pub(crate) work: Work,
-    /// The write count of the keys before the read; see [`BusyKeys::write_count`].
-    pub(crate) write_count: u64,
+    /// The write count of the keys before the read; see [`BusyKeys::write_count`]. `None` if a retry is always safe.
+    pub(crate) write_count: Option<u64>,
     pub(crate) result: Result<Outcome>,
     pub(crate) completion: Completion,
     /// The read counts as unconfirmed until this `Arc` is dropped.
@@ -218,7 +225,7 @@ impl Queue {
         }
         let batch = state.batches.back_mut().expect("a batch was added above");
         batch.bytes += bytes;
-        batch.waiters.push(Waiter { work, completion, busy, origin });
+        batch.waiters.push(Waiter { work, completion, busy, origin, is_harmless: false });
     }
 
     /// Leaves the first `count` requests in a batch, and puts the others back.
@@ -232,6 +239,7 @@ impl Queue {
     /// Puts a batch back at its original position.
     pub(crate) fn requeue(&self, mut batch: PendingBatch) {
         batch.is_requeued = true;
+        batch.waiters.iter_mut().for_each(|waiter| waiter.is_harmless = false);
         let mut state = self.state.locked();
         if state.is_closed {
             drop(state);

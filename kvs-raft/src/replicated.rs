@@ -9,9 +9,10 @@ use std::time::{Duration, Instant};
 
 use kvs_engine::backup::Backup;
 use kvs_engine::database::DatabaseStats;
+use kvs_engine::feed::Feed;
 use kvs_engine::storage::Storage;
 use kvs_engine::{
-    Completion, Error, KvStore, KvsEngine, Operation, Options, Outcome, Page, Program, Result, Scan, Stats,
+    Completion, Error, Kind, KvStore, KvsEngine, Operation, Options, Outcome, Page, Program, Result, Scan, Stats,
 };
 
 use crate::frontend::Frontend;
@@ -236,6 +237,27 @@ impl KvsEngine for ReplicatedStore {
         Ok(page)
     }
 
+    fn scan_kinds(&self, database: u8, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
+        self.catch_up()?;
+        let (Page { entries, next }, kinds) = self.read(|store| store.scan_kinds(database, scan))?;
+        let all = entries.into_iter().zip(kinds);
+        let (entries, kinds) =
+            all.filter(|(entry, _)| database != 0 || !entry.key.starts_with(RESERVED_PREFIX)).unzip();
+        Ok((Page { entries, next }, kinds))
+    }
+
+    /// Only the leader reports its trash, so that the members don't all sweep the same pages.
+    fn trash(&self, max: usize) -> Result<Vec<Vec<u8>>> {
+        match self.shared.frontend.leadership.leader_term() {
+            Some(_) => self.read(|store| store.trash(max)),
+            None => Ok(Vec::new()),
+        }
+    }
+
+    fn feed(&self) -> Option<Arc<Feed>> {
+        Some(Arc::clone(&self.shared.frontend.store.feed))
+    }
+
     fn count_database(&self, database: u8) -> Result<u64> {
         self.catch_up()?;
         self.read(|store| Ok(store.count_database(database)?.saturating_sub(group_keys(store, database))))
@@ -246,6 +268,12 @@ impl KvsEngine for ReplicatedStore {
         let mut databases = store.database_stats()?;
         databases.retain_mut(|stats| {
             stats.keys = stats.keys.saturating_sub(group_keys(&store, stats.database));
+            // The group's keys are strings. A sample may have counted them with another type.
+            let mut excess = stats.keys_by_kind.iter().sum::<u64>().saturating_sub(stats.keys);
+            for keys in &mut stats.keys_by_kind {
+                let removed = excess.min(*keys);
+                (*keys, excess) = (*keys - removed, excess - removed);
+            }
             stats.expiring_keys = stats.expiring_keys.min(stats.keys);
             stats.keys > 0
         });

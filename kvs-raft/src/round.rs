@@ -8,15 +8,16 @@
 use std::cell::LazyCell;
 use std::time::Duration;
 
-use kvs_engine::{Error, Held, KvsEngine as _, Operation, Outcome, Result};
+use kvs_engine::{Effects, Error, Held, Kind, KvsEngine as _, Operation, Outcome, Result};
 use openraft::async_runtime::watch::WatchReceiver as _;
 
+use crate::collect::{Changes, Collected};
 use crate::keys::POSITION_KEY;
-use crate::level::{OLD_MEMBER, PUT_LEVEL, SILENT_MEMBER, needs_put};
+use crate::level::Feature;
 use crate::node::Node;
 use crate::overlay::Overlay;
 use crate::platform;
-use crate::proposal::{Changes, Proposal};
+use crate::proposal::Proposal;
 use crate::queue::MAX_BYTES;
 use crate::work::Work;
 
@@ -29,6 +30,8 @@ pub(crate) struct Round {
     /// The results of the requests that the round has taken. `None` stands for a read of [`POSITION_KEY`]: the rounds
     /// in flight change that key only when they are applied, so the entry answers the read.
     pub(crate) results: Vec<Option<Result<Outcome>>>,
+    /// For each of these requests, whether it has changed a key or has published a message.
+    pub(crate) have_effects: Vec<bool>,
     pub(crate) changes: Changes,
     /// `None` if every request was refused. Refused writes must not use up the reserved space of a full disk.
     pub(crate) proposal: Option<Proposal>,
@@ -42,52 +45,67 @@ impl Round {
     pub(crate) fn run<'a>(node: &Node, overlay: &Overlay, requests: impl Iterator<Item = &'a Work>) -> Result<Self> {
         let (store, options) = (node.frontend.store.get(), &node.frontend.store.options);
         let (now, elapsed, has_space) = (options.clock.now(), platform::stopwatch(), node.frontend.has_space());
-        let may_put = LazyCell::new(|| check_levels(node));
-        let admit = |(key, held): &(Vec<u8>, Option<Held>)| match held {
-            Some(_) if !has_space => Err(Error::NoSpace),
-            Some(_) if needs_put(key) => (*may_put).clone(),
-            _ => Ok(()),
+        let may_use =
+            [Feature::Databases, Feature::Collections].map(|it| LazyCell::new(move || check_levels(node, it)));
+        let admit_key =
+            |key: &[u8], kind| Feature::of(key, kind).map_or(Ok(()), |feature| (*may_use[feature as usize]).clone());
+        let admit = |effects: &Effects| match effects.needs_space && !has_space {
+            true => Err(Error::NoSpace),
+            false => effects
+                .changes
+                .iter()
+                .try_for_each(|(key, held)| held.iter().try_for_each(|it| admit_key(key, it.kind))),
         };
-        let (mut results, mut changes, mut bytes, mut refusals) = (Vec::new(), Changes::new(), 0, 0);
+        let had_collections = overlay.has_collections() || store.may_have_collections();
+        let (mut results, mut have_effects, mut collected) = (Vec::new(), Vec::new(), Collected::default());
+        let (mut result_bytes, mut refusals) = (0, 0);
         for work in requests {
-            let read = |key: &[u8], wants_value| match changes.get(key).or_else(|| overlay.get(key)) {
+            let may_have_collections = had_collections || collected.has_collections;
+            let read = |key: &[u8], wants_value| match collected.changes.get(key).or_else(|| overlay.get(key)) {
                 Some(changed) => Ok(changed.as_ref().map(|held| held.copy(wants_value))),
                 None => store.read(key, wants_value),
             };
             let ran = match work {
-                Work::Operation(Operation::Get { key }) if key == POSITION_KEY => {
-                    results.push(None);
-                    continue;
+                Work::Operation(Operation::Get { key }) if key == POSITION_KEY => Ok((None, false)),
+                // Unless it may replace a collection, a plain set reads nothing, and is faster without a draft.
+                Work::Operation(Operation::Set { key, value }) if has_space && !may_have_collections => {
+                    admit_key(key, Kind::String).map(|()| {
+                        collected.add_change(key.clone(), Some(Held::new(value.clone(), None)));
+                        (Some(Ok(Outcome::Done)), true)
+                    })
                 }
-                // A plain set reads nothing, and is faster without a draft.
-                Work::Operation(Operation::Set { key, value }) => {
-                    Ok((Ok(Outcome::Done), vec![(key.clone(), Some(Held::new(value.clone(), None)))]))
-                }
-                work => work.run(read, options.limits, now).map(|(result, effects)| (result, effects.changes)),
+                work => work.run(read, may_have_collections, options.limits, now).and_then(|(result, effects)| {
+                    admit(&effects)?;
+                    let has_effect = effects.is_changed || !effects.messages.is_empty();
+                    collected.add(effects);
+                    Ok((Some(result), has_effect))
+                }),
             };
-            match ran.and_then(|(result, effects)| effects.iter().try_for_each(admit).map(|()| (result, effects))) {
-                Ok((result, effects)) => {
-                    bytes += bytes_of(&result);
-                    for (key, held) in effects {
-                        bytes += key.len() + held.as_ref().map_or(0, |held| held.value.len());
-                        changes.insert(key, held);
-                    }
-                    results.push(Some(result));
-                }
+            let (result, has_effect) = match ran {
+                Ok(ran) => ran,
                 Err(damage @ Error::Corruption { .. }) => return Err(damage),
                 Err(refusal) => {
                     refusals += 1;
-                    results.push(Some(Err(refusal)));
+                    (Some(Err(refusal)), false)
                 }
-            }
-            if bytes >= MAX_BYTES || matches!(work, Work::Program(_)) && elapsed() >= MAX_TIME {
+            };
+            result_bytes += result.as_ref().map_or(0, bytes_of);
+            results.push(result);
+            have_effects.push(has_effect);
+            if result_bytes + collected.bytes >= MAX_BYTES || matches!(work, Work::Program(_)) && elapsed() >= MAX_TIME
+            {
                 break;
             }
         }
         let reads_position = results.iter().any(Option::is_none);
-        let proposal = (refusals < results.len())
-            .then(|| Proposal::new(now, options.limits.value_bytes, reads_position, &changes));
-        Ok(Self { results, changes, proposal })
+        let (proposal, changes) = collected.finish(now, options.limits.value_bytes, reads_position);
+        let proposal = (refusals < results.len()).then_some(proposal);
+        Ok(Self { results, have_effects, changes, proposal })
+    }
+
+    /// Whether the entry of the round would have no change and no message.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.changes.is_empty() && !self.have_effects.contains(&true)
     }
 }
 
@@ -100,18 +118,20 @@ fn bytes_of(result: &Result<Outcome>) -> usize {
     }
 }
 
-/// Checks that the group may use `put`. Once it has, no older member can take part, so a missing member blocks nothing.
-fn check_levels(node: &Node) -> Result<()> {
-    if node.frontend.leadership.used_level() >= PUT_LEVEL {
+/// Checks that the group may use a feature. Once it has, no older member can take part, so a missing member blocks
+/// nothing.
+fn check_levels(node: &Node, feature: Feature) -> Result<()> {
+    if node.frontend.leadership.used_level() >= feature.level() {
         return Ok(());
     }
     let metrics = node.raft.metrics().borrow_watched().clone();
     let refusal = match node.lowest_level(&metrics) {
-        Some(level) if level >= PUT_LEVEL => return Ok(()),
-        Some(_) => OLD_MEMBER,
-        None => SILENT_MEMBER,
+        Some(level) if level >= feature.level() => return Ok(()),
+        Some(_) => feature.old_member(),
+        None => feature.silent_member(),
     };
     // The group may have been founded over a store that had such keys.
-    let databases = node.frontend.store.get().database_stats().unwrap_or_default();
-    if databases.iter().any(|stats| stats.database != 0) { Ok(()) } else { Err(refusal) }
+    let store = node.frontend.store.get();
+    let has_databases = || store.database_stats().unwrap_or_default().iter().any(|stats| stats.database != 0);
+    if store.may_have_collections() || feature == Feature::Databases && has_databases() { Ok(()) } else { Err(refusal) }
 }

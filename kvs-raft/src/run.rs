@@ -7,7 +7,7 @@ use crate::node::Node;
 use crate::platform::Listener;
 use crate::tasks::Task;
 use crate::work::ReadProgram;
-use crate::{dispatch, election, hand_over, health, log_compaction, membership, peer_server};
+use crate::{dispatch, election, hand_over, health, log_compaction, membership, peer_server, subscribers};
 
 /// Serves clients and other members until the member is asked to stop.
 pub(crate) async fn run(node: Arc<Node>, listener: Listener, read_program: ReadProgram) {
@@ -21,6 +21,7 @@ pub(crate) async fn run(node: Arc<Node>, listener: Listener, read_program: ReadP
         Task::spawn(log_compaction::compact_log(Arc::clone(&node))),
         Task::spawn(health::log_warnings(Arc::clone(&node))),
         Task::spawn(hand_over::when_full(Arc::clone(&node))),
+        Task::spawn(subscribers::collect(Arc::clone(&node))),
         Task::spawn(stop_on_request(Arc::clone(&node))),
     ];
     dispatch::dispatch(&node).await;

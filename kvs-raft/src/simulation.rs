@@ -6,6 +6,7 @@
 
 pub(crate) mod bank;
 mod chance;
+mod collections;
 #[path = "../../kvs-engine/tests/contract/history.rs"]
 #[allow(dead_code, reason = "the engine's tests use the rest")]
 mod history;

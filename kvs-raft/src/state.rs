@@ -1,5 +1,5 @@
-//! Implements the Raft state machine, which applies committed entries to the store. Installing a snapshot replaces the
-//! store and deletes the old one.
+//! Implements the Raft state machine, which applies committed entries to the store, and reports them to the feed.
+//! Installing a snapshot replaces the store and deletes the old one.
 //!
 //! Invariants:
 //! * the changes of an entry and the new `Position` are written to the store atomically, so no entry is applied twice
@@ -12,17 +12,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{Stream, StreamExt as _};
-use kvs_engine::{Error, KvsEngine as _, Limits, Operation, Outcome};
+use kvs_engine::feed::Event;
+use kvs_engine::{Error, KvsEngine as _, Limits, Operation, Outcome, Step};
 use openraft::alias::{SnapshotMetaOf, SnapshotOf};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder as _};
 use serde::{Deserialize, Serialize};
 
+use crate::element::Element;
 use crate::entry::Members;
+use crate::events::Announced;
+use crate::group_id::GroupId;
 use crate::keys::{MEMBERS_KEY, POSITION_KEY};
 use crate::leadership::Leadership;
 use crate::platform;
-use crate::proposal::Batch;
 use crate::snapshot::{Builder, Snapshot};
 use crate::store::CurrentStore;
 use crate::tasks::sleep;
@@ -36,7 +39,7 @@ const DISK_FULL_RETRY: Duration = Duration::from_millis(200);
 /// The last entry that the store contains.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub(crate) struct Position {
-    term: u64,
+    pub(crate) term: u64,
     pub(crate) index: u64,
     /// The highest timestamp of all applied entries, in milliseconds since 1970. Expiry uses this time, so it must
     /// never decrease.
@@ -62,6 +65,15 @@ pub(crate) struct State {
     /// snapshot can be newer than its metadata, so `position` can be ahead of this entry after a snapshot is installed.
     meta: SnapshotMetaOf<Types>,
     leadership: Arc<Leadership>,
+    /// The group, as of the last change of the membership; `None` if it must be read again.
+    group: Option<GroupId>,
+}
+
+/// An entry that the store contains.
+struct Written {
+    position: Position,
+    results: Vec<kvs_engine::Result<Outcome>>,
+    events: Vec<Event>,
 }
 
 fn read<T: for<'a> Deserialize<'a>>(store: &CurrentStore, key: &[u8]) -> io::Result<Option<T>> {
@@ -69,36 +81,35 @@ fn read<T: for<'a> Deserialize<'a>>(store: &CurrentStore, key: &[u8]) -> io::Res
     Ok(value.map(|value| serde_json::from_slice(&value)).transpose()?)
 }
 
-fn set(key: &[u8], value: &impl Serialize) -> Operation {
+fn set(key: &[u8], value: &impl Serialize) -> Step {
     let value = serde_json::to_vec(value).expect("numbers and texts can be written as JSON");
-    Operation::Set { key: key.to_vec(), value }
+    Step::Operation(Operation::Set { key: key.to_vec(), value })
 }
 
 /// Writes the changes of an entry to the store, together with the new position. `position` has the id of the entry,
 /// and otherwise describes the entries before it. Returns `None` if the disk is full.
-fn write(
-    store: &CurrentStore,
-    entry: &Entry,
-    mut position: Position,
-) -> io::Result<Option<(Position, Vec<kvs_engine::Result<Outcome>>)>> {
-    let (Position { term, index, .. }, mut limits) = (position, Limits::default());
-    let mut operations = match &entry.payload {
+fn write(store: &CurrentStore, entry: &Entry, mut position: Position) -> io::Result<Option<Written>> {
+    let (Position { term, index, .. }, mut limits, mut announced) = (position, Limits::default(), Announced::default());
+    let mut steps = match &entry.payload {
         EntryPayload::Normal(proposal) => {
-            let Batch { at, max_value_bytes, operations, level } = proposal.batch()?;
-            (position.at, position.level) = (position.at.max(at), position.level.max(level));
-            limits.value_bytes = max_value_bytes;
-            operations
+            let mut batch = proposal.batch()?;
+            (position.at, position.level) = (position.at.max(batch.at), position.level.max(batch.level()));
+            limits.value_bytes = batch.max_value_bytes;
+            announced = Announced::of(&mut batch, position.at);
+            batch.operations.into_iter().map(Element::into_step).collect()
         }
         EntryPayload::Membership(members) => {
             vec![set(MEMBERS_KEY, &StoredMembers { term, index, members: members.into() })]
         }
         EntryPayload::Blank => Vec::new(),
     };
-    operations.push(set(POSITION_KEY, &position));
-    match store.get().apply(operations, position.at, limits) {
-        Err(Error::NoSpace | Error::TooManyFiles) => Ok(None),
-        applied => Ok(Some((position, store.local.fail_on_corruption(applied).map_err(io::Error::other)?))),
-    }
+    steps.push(set(POSITION_KEY, &position));
+    let (results, effects) = match store.get().apply_steps(steps, position.at, limits) {
+        Err(Error::NoSpace | Error::TooManyFiles) => return Ok(None),
+        applied => store.local.fail_on_corruption(applied).map_err(io::Error::other)?,
+    };
+    let events = announced.into_events(&store.feed, &results, effects);
+    Ok(Some(Written { position, results, events }))
 }
 
 impl State {
@@ -112,7 +123,7 @@ impl State {
             None => StoredMembership::default(),
         };
         let meta = SnapshotMetaOf::<Types> { last_log_id: None, last_membership };
-        let mut state = Self { store, position: None, meta, leadership };
+        let mut state = Self { store, position: None, meta, leadership, group: None };
         state.read_position()?;
         state.meta.last_log_id = state.applied();
         Ok(state)
@@ -150,6 +161,7 @@ impl State {
         self.meta.last_log_id = Some(entry.log_id);
         if let EntryPayload::Membership(members) = &entry.payload {
             self.meta.last_membership = StoredMembership::new(Some(entry.log_id), members.clone());
+            self.group = None;
         }
         if self.position.is_some_and(|position| index <= position.index) {
             // The store already contains this entry. The store came from a snapshot whose data was newer than its
@@ -158,7 +170,7 @@ impl State {
             return Ok(Results::default());
         }
         let position = Position { term, index, ..self.position.unwrap_or_default() };
-        let (position, mut results) = loop {
+        let Written { position, mut results, events } = loop {
             let written = if proposed_bytes(entry) > MAX_QUICK_BYTES {
                 let (store, entry) = (Arc::clone(&self.store), entry.clone());
                 platform::blocking(move || write(&store, &entry, position)).await?
@@ -171,6 +183,8 @@ impl State {
             }
         };
         self.position = Some(position);
+        self.group = self.group.take().or_else(|| self.store.group());
+        self.store.feed.append_entry(self.group.as_ref().map_or("", GroupId::own_number), index, events);
         self.record(position);
         // The last result belongs to the write of `POSITION_KEY`.
         results.pop();
@@ -209,7 +223,8 @@ impl RaftStateMachine<Types> for State {
         let received = snapshot.into_directory().await?;
         let store = Arc::clone(&self.store);
         platform::blocking(move || store.replace(received).map_err(io::Error::other)).await?;
-        self.meta = meta.clone();
+        (self.meta, self.group) = (meta.clone(), None);
+        self.store.feed.gap();
         self.read_position()
     }
 

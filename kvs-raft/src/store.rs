@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use kvs_engine::backup::GROUP_KEYS;
+use kvs_engine::feed::Feed;
 use kvs_engine::{Error, KvStore, KvsEngine as _, Options, Result};
 
 use crate::group_id::GroupId;
@@ -53,6 +54,8 @@ pub(crate) struct CurrentStore {
     raft: PathBuf,
     pub(crate) options: Options,
     pub(crate) local: Arc<LocalState>,
+    /// The events of the applied entries. It outlasts a store that is replaced.
+    pub(crate) feed: Arc<Feed>,
 }
 
 impl CurrentStore {
@@ -76,7 +79,9 @@ impl CurrentStore {
         let store = KvStore::open_with(received.as_deref().unwrap_or(data), options.clone())?;
         let (current, received_identity) =
             (ArcSwap::from_pointee(store), received.as_deref().and_then(identity_in).into());
-        Ok(Self { current, received_identity, data: data.to_owned(), raft: raft.to_owned(), options, local })
+        let feed = Arc::new(Feed::default());
+        feed.keep_strings();
+        Ok(Self { current, received_identity, data: data.to_owned(), raft: raft.to_owned(), options, local, feed })
     }
 
     pub(crate) fn get(&self) -> arc_swap::Guard<Arc<KvStore>> {

@@ -3,7 +3,7 @@
 use std::io;
 use std::sync::Arc;
 
-use kvs_engine::{Draft, Effects, Error, Held, Limits, Operation, Outcome, Program, Result};
+use kvs_engine::{Draft, Effects, Error, Held, KnownSource, Limits, Operation, Outcome, Program, Result};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
@@ -28,7 +28,7 @@ struct Tagged<'a> {
 }
 
 impl Work {
-    /// Whether the work changes no key, and so can be retried safely.
+    /// Whether the work changes no key and publishes no message, and so can be retried safely.
     pub(crate) fn is_read_only(&self) -> bool {
         match self {
             Self::Operation(operation) => matches!(operation, Operation::Get { .. }),
@@ -43,12 +43,13 @@ impl Work {
     pub(crate) fn run(
         &self,
         mut read: impl FnMut(&[u8], bool) -> Result<Option<Held>>,
+        may_have_collections: bool,
         limits: Limits,
         now: u64,
     ) -> Result<(Result<Outcome>, Effects)> {
         // A program may turn an error into an ordinary reply, so damage is recorded here.
         let mut damage = None;
-        let mut source = |key: &[u8], wants_value| {
+        let read = |key: &[u8], wants_value| {
             keys::check_key(key)?;
             read(key, wants_value).inspect_err(|error| {
                 if matches!(error, Error::Corruption { .. }) {
@@ -56,10 +57,14 @@ impl Work {
                 }
             })
         };
+        let mut source = KnownSource { read, may_have_collections };
         let mut draft = Draft::new(&mut source, limits, now);
         let result = match self {
             Self::Operation(operation) => draft.apply(operation.clone()),
-            Self::Program(program) => panics::catch(|| program.run(&mut draft))?,
+            Self::Program(program) => {
+                let result = panics::catch(|| program.run(&mut draft))?;
+                draft.check_size().and(result)
+            }
         };
         let effects = draft.finish();
         let effects = damage.map_or(effects, Err)?;

@@ -230,7 +230,7 @@ mod tests {
     use kvs_engine::{Completion, Operation, Outcome};
 
     use super::*;
-    use crate::level::{LEVEL, OLD_MEMBER};
+    use crate::level::{Feature, LEVEL};
     use crate::platform::simulate;
     use crate::queue::Origin;
     use crate::simulation::bank::Script;
@@ -264,7 +264,8 @@ mod tests {
             let (line, conversions) = encode(&batch, 1, Limits::default());
             assert!(!String::from_utf8(line).unwrap().contains("/k"));
             let results: Vec<_> = conversions.into_iter().map(|convert| convert.unwrap()(Ok(Outcome::Done))).collect();
-            assert_eq!(results[..3], [Ok(Outcome::Number(1)), Err(OLD_MEMBER), Err(OLD_MEMBER)]);
+            let refused = Err(Feature::Databases.old_member());
+            assert_eq!(results[..3], [Ok(Outcome::Number(1)), refused.clone(), refused]);
             assert!(results[3].is_err());
         });
     }

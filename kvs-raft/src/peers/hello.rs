@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use kvs_engine::feed::Subscriptions;
 use serde::{Deserialize, Serialize};
 
 use crate::group_id::GroupId;
@@ -43,6 +44,9 @@ pub(crate) struct Hello {
     /// How long the member has run rounds since it started, in milliseconds. Forwarded requests wait meanwhile.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) rounds_ms: Option<u64>,
+    /// The subscriptions of the member's clients; `None` if it has no subscriber.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) subscriptions: Option<Subscriptions>,
 }
 
 impl Hello {

@@ -5,6 +5,7 @@ use std::sync::OnceLock;
 
 use kvs_engine::Clock;
 use openraft::async_runtime::watch::WatchReceiver as _;
+use tokio::sync::Notify;
 
 use super::hello::Lead;
 use super::secure::Security;
@@ -27,6 +28,8 @@ pub(crate) struct LocalMember {
     pub(crate) liveness: Liveness,
     /// The state of openraft, once it has started.
     pub(crate) metrics: OnceLock<Metrics>,
+    /// Signals that another member has reported other subscriptions than before.
+    pub(crate) subscriptions_changed: Notify,
 }
 
 impl LocalMember {

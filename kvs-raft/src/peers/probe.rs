@@ -94,8 +94,14 @@ impl Probe {
             let sent_ms = own.clock.machine_time().saturating_sub(milliseconds(round_trip / 2));
             let clock_offset_ms = hello.time.map(|time| time.machine.wrapping_sub(sent_ms).cast_signed());
             let endpoint = endpoint.clone();
+            let before = self.reports.borrow_watched().clone().and_then(Result::ok);
+            let has_changed =
+                before.as_ref().and_then(|it| it.hello.subscriptions.as_ref()) != hello.subscriptions.as_ref();
             let contact = Contact { hello, asked_at, at, round_trip, clock_offset_ms, endpoint, generation };
             let _ = self.reports.send(Some(Ok(Arc::new(contact))));
+            if has_changed {
+                own.subscriptions_changed.notify_one();
+            }
             let _ = timeout(INTERVAL.saturating_sub(took), self.hurry.notified()).await;
         }
     }

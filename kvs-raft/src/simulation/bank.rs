@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use std::cell::Cell;
 use std::time::Duration;
 
+use kvs_engine::collection::{List, Sweep};
 use kvs_engine::{Conversion, Draft, Error, Held, Operation, Outcome, Program, Result};
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
@@ -13,6 +14,7 @@ use super::chance::{random_below, wait_up_to};
 use super::servers::Servers;
 use crate::platform::spend;
 
+pub(super) const ELEMENT_BYTES: u16 = 3_000;
 const ACCOUNTS: [&str; 3] = ["account a", "account b", "account c"];
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -30,6 +32,14 @@ pub(crate) enum Script {
     Write(String, Option<u64>),
     /// Increments the key `count`, and panics.
     Panic,
+    /// Appends an element that needs a page to a list, and publishes this number. Returns the length.
+    Push(String, i64),
+    /// Removes the first element of a list. Returns its length in bytes; 0 if the list is empty.
+    Pop(String),
+    /// Publishes a number, although it claims to be read-only.
+    Publish(i64),
+    /// Frees the pages of a key in the trash.
+    Sweep(String),
 }
 
 impl Script {
@@ -47,19 +57,40 @@ fn add(draft: &mut Draft<'_>, key: &str, by: i64) -> Result<i64> {
     draft.put(key.into(), Held::new(sum.to_string().into(), None)).map(|()| sum)
 }
 
+fn push(draft: &mut Draft<'_>, key: &str) -> Result<i64> {
+    let mut list = List::open(draft, key.as_bytes())?;
+    list.insert(list.len(), &[b'e'; ELEMENT_BYTES as usize])?;
+    Ok(list.len().cast_signed())
+}
+
+fn pop(draft: &mut Draft<'_>, key: &str) -> Result<i64> {
+    draft.may_use_reserve(true);
+    let mut list = List::open(draft, key.as_bytes())?;
+    let first = 0..list.len().min(1);
+    let bytes = list.range(first.clone())?.concat().len();
+    list.remove_range(first).map(|()| bytes.try_into().unwrap())
+}
+
+fn publish(draft: &mut Draft<'_>, number: i64) {
+    draft.publish(b"channel".into(), number.to_string().into());
+}
+
 impl Program for Script {
     fn keys(&self) -> Option<Vec<Cow<'_, [u8]>>> {
         let keys = match self {
             Self::Transfer(from, to) => vec![ACCOUNTS[*from], ACCOUNTS[*to]],
             Self::Sum => ACCOUNTS.to_vec(),
-            Self::Read(key) | Self::Write(key, _) => vec![key.as_str()],
+            Self::Read(key) | Self::Write(key, _) | Self::Push(key, _) | Self::Pop(key) | Self::Sweep(key) => {
+                vec![key.as_str()]
+            }
+            Self::Publish(_) => Vec::new(),
             Self::Slow(_) | Self::Panic => return None,
         };
         Some(keys.into_iter().map(|key| key.as_bytes().into()).collect())
     }
 
     fn is_read_only(&self) -> bool {
-        matches!(self, Self::Sum | Self::Read(_))
+        matches!(self, Self::Sum | Self::Read(_) | Self::Publish(_))
     }
 
     fn run(&self, draft: &mut Draft<'_>) -> Result<Outcome> {
@@ -73,6 +104,13 @@ impl Program for Script {
             Self::Read(key) => number(draft, key),
             Self::Write(key, expiry) => draft.put(key.clone().into(), Held::new(b"1".into(), *expiry)).map(|()| 1),
             Self::Panic => panic!("a planted bug after {:?}", add(draft, "count", 1)),
+            Self::Push(key, number) => push(draft, key).inspect(|_| publish(draft, *number)),
+            Self::Pop(key) => pop(draft, key),
+            Self::Publish(number) => {
+                publish(draft, *number);
+                Ok(0)
+            }
+            Self::Sweep(key) => Sweep(key.clone().into()).run(draft).map(|_| 0),
         };
         result.map(Outcome::Number)
     }

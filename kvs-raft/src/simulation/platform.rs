@@ -64,6 +64,7 @@ struct World {
     /// Pairs of addresses. Packets from the first address to the second address are dropped.
     cuts: BTreeSet<(String, String)>,
     has_panicked: bool,
+    is_running: bool,
 }
 
 thread_local! {
@@ -72,7 +73,7 @@ thread_local! {
 
 /// Runs a test in a new simulated environment (`World`). Fails if a task panics.
 pub(crate) fn simulate<T>(seed: u64, test: impl Future<Output = T>) -> T {
-    WORLD.set(World { random: seed, ..World::default() });
+    WORLD.set(World { random: seed, is_running: true, ..World::default() });
     let result = SimRuntime::with_seed(seed).block_on(test);
     assert!(!WORLD.take().has_panicked, "seed {seed}: a task panicked");
     result
@@ -288,6 +289,11 @@ pub(crate) fn sync_log(log: &FramedLog, durable: impl FnOnce(Result<u64>) + Send
 
 pub(crate) fn write_store(store: &KvStore) {
     store.flush().unwrap();
+}
+
+/// The background thread of a store runs in real time, so it must not take part in the simulation.
+pub(crate) fn may_queue() -> bool {
+    WORLD.with_borrow(|world| world.is_running)
 }
 
 pub(crate) fn sync_store(store: &KvStore) -> Result<()> {

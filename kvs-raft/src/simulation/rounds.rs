@@ -10,12 +10,12 @@ use kvs_engine::{Error, Operation, Outcome, Result};
 use super::bank::Script;
 use super::scenarios::{isolate, ms, term, with_group};
 use super::servers::Servers;
-use crate::level::SILENT_MEMBER;
+use crate::level::Feature;
 use crate::platform::{self, Conditions};
 use crate::tasks::sleep;
 
 #[allow(clippy::unnecessary_wraps, reason = "the type of a result in the simulation")]
-fn number(number: i64) -> Option<Result<Outcome>> {
+pub(super) fn number(number: i64) -> Option<Result<Outcome>> {
     Some(Ok(Outcome::Number(number)))
 }
 
@@ -27,7 +27,7 @@ fn write(key: &str) -> Script {
     Script::Write(key.to_owned(), None)
 }
 
-fn applied(servers: &Servers, machine: usize) -> u64 {
+pub(super) fn applied(servers: &Servers, machine: usize) -> u64 {
     servers.node(machine).unwrap().frontend.leadership.applied_index()
 }
 
@@ -130,7 +130,7 @@ fn only_the_first_write_outside_of_database_0_needs_every_member() {
         let set = Operation::Set { key: key.clone(), value: b"value".into() };
         servers.kill((leader + 2) % 3).await;
         sleep(ms(500)).await;
-        assert_eq!(servers.execute(other, set.clone()).await, Some(Err(SILENT_MEMBER)));
+        assert_eq!(servers.execute(other, set.clone()).await, Some(Err(Feature::Databases.silent_member())));
         assert_eq!(servers.run(other, write("key")).await, number(1));
 
         servers.wait_until_stable().await;
