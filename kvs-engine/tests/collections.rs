@@ -122,6 +122,31 @@ fn a_full_disk_refuses_a_push_and_allows_pops_removals_and_sweeps() {
     sweep(&store);
 }
 
+/// Each pop rewrites pages, so a long queue needs much more than the reserve. Compactions must reclaim that space.
+#[test]
+fn a_queue_that_has_filled_the_disk_drains() {
+    let disk = MemoryStorage::new();
+    let options = Options { segment_bytes: 64 * 1024, compaction_bytes_per_second: u64::MAX, ..Options::default() };
+    let store = open_with(&disk, &options).unwrap();
+    wait_until("the next segment is prepared", || store.stats().segments == 2);
+    disk.set_capacity(Some(used_bytes(&disk) + 256 * 1024));
+    let push = |draft: &mut Draft<'_>| {
+        let mut queue = List::open(draft, b"queue")?;
+        (0..20).try_for_each(|_| queue.insert(0, &[b'x'; 400])).map(|()| Outcome::Done)
+    };
+    let pushes = (0..).take_while(|_| run(&store, push).is_ok()).count();
+    assert!(pushes > 10, "{pushes} pushes");
+    let pop = |draft: &mut Draft<'_>| {
+        draft.may_use_reserve(true);
+        List::open(draft, b"queue")?.remove_range(0..1).map(|()| Outcome::Done)
+    };
+    for _ in 0..pushes * 20 {
+        wait_until("a compaction has made room for a pop", || run(&store, pop).is_ok());
+    }
+    assert_eq!(store.count(), Ok(0));
+    wait_until("pushes are accepted again", || run(&store, push).is_ok());
+}
+
 #[test]
 fn a_member_applies_the_effects_of_a_leader_and_adds_no_trash() {
     let store = open_with(&MemoryStorage::new(), &tiny()).unwrap();

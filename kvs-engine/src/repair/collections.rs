@@ -1,5 +1,5 @@
-//! Decides which collections a repair saves. A collection is saved whole or not at all, because a tree with a missing or
-//! outdated page gives wrong answers. The trash is never saved, and neither is a page that no saved collection owns.
+//! Decides which collections a repair saves. A collection is saved whole or not at all, because a tree with a missing
+//! page gives wrong answers. The trash is never saved, and neither is a page that no saved collection owns.
 
 use std::collections::HashMap;
 

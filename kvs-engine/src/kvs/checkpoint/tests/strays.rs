@@ -30,7 +30,8 @@ fn with_stray_entry() -> MemoryStorage {
 
 #[test]
 fn key_with_a_stray_entry_is_read_changed_and_compacted_like_any_other() {
-    let changes: [(fn(&KvStore), Option<&str>); 6] = [
+    type Change = fn(&KvStore);
+    let changes: [(Change, Option<&str>); 6] = [
         (|_| (), Some("old")),
         (|store| store.compact().unwrap(), Some("old")),
         (|store| store.set(KEY, "new").unwrap(), Some("new")),
