@@ -31,3 +31,4 @@ mod streamed_backup;
 mod support;
 mod tls;
 mod updates;
+mod waiting;
