@@ -239,11 +239,13 @@ impl KvsEngine for ReplicatedStore {
 
     fn scan_kinds(&self, database: u8, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
         self.catch_up()?;
-        let (Page { entries, next }, kinds) = self.read(|store| store.scan_kinds(database, scan))?;
-        let all = entries.into_iter().zip(kinds);
-        let (entries, kinds) =
-            all.filter(|(entry, _)| database != 0 || !entry.key.starts_with(RESERVED_PREFIX)).unzip();
-        Ok((Page { entries, next }, kinds))
+        let page = self.read(|store| store.scan_kinds(database, scan))?;
+        Ok(if database == 0 { without_group_keys(page) } else { page })
+    }
+
+    fn scan_all_kinds(&self, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
+        self.catch_up()?;
+        self.read(|store| store.scan_all_kinds(scan)).map(without_group_keys)
     }
 
     /// Only the leader reports its trash, so that the members don't all sweep the same pages.
@@ -324,4 +326,10 @@ impl KvsEngine for ReplicatedStore {
         let Frontend { store, log, .. } = &*self.shared.frontend;
         store.get().fatal().or_else(|| log.fatal()).or_else(|| store.local.failure().cloned())
     }
+}
+
+fn without_group_keys((Page { entries, next }, kinds): (Page, Vec<Kind>)) -> (Page, Vec<Kind>) {
+    let all = entries.into_iter().zip(kinds);
+    let (entries, kinds) = all.filter(|(entry, _)| !entry.key.starts_with(RESERVED_PREFIX)).unzip();
+    (Page { entries, next }, kinds)
 }
