@@ -263,7 +263,7 @@ mod tests {
             let batch = queue_of([write("k"), write("\0kvs/1/k"), set, write("\0raft/k")]).next_batch().await.unwrap();
             let (line, conversions) = encode(&batch, 1, Limits::default());
             assert!(!String::from_utf8(line).unwrap().contains("/k"));
-            let results: Vec<_> = conversions.into_iter().map(|convert| convert.unwrap()(Ok(Outcome::Done))).collect();
+            let results: Vec<_> = conversions.into_iter().flatten().map(|convert| convert(Ok(Outcome::Done))).collect();
             let refused = Err(Feature::Databases.old_member());
             assert_eq!(results[..3], [Ok(Outcome::Number(1)), refused.clone(), refused]);
             assert!(results[3].is_err());
