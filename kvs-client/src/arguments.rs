@@ -25,7 +25,7 @@ use crate::output::Output;
 
 pub(crate) use commands::{BackupFlags, BackupsFlags, BenchFlags, Command};
 pub(crate) use connection::ConnectionFlags;
-pub(crate) use data::{DataCommand, ScanFlags, SetOptions};
+pub(crate) use data::{DataCommand, ScanFlags, SetOptions, WatchFlags};
 pub(crate) use expiry::time_left;
 pub(crate) use kubectl::{
     ChangeFlags, DrillFlags, KubectlBackupFlags, KubectlBackupsFlags, KubectlCommand, LogsFlags, RepairFlags,

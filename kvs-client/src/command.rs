@@ -7,17 +7,20 @@ use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use kvs_protocol::limits::MAX_BATCH_CHANGES;
-use kvs_protocol::{Answer, BatchInput, Change, Verb};
+use kvs_protocol::{Answer, BatchInput, Change, ErrorCode, Verb, WireError};
 use serde_json::json;
 
 use crate::arguments::{DataCommand, ScanFlags};
+use crate::collection::StoreEndpoint;
+use crate::databases;
 use crate::error::Error;
 use crate::escape;
 use crate::input::{self, Input};
 use crate::output::{self, Output, about, print_info};
-use crate::scan::Scan;
+use crate::scan::{Scan, SeenStrings};
 use crate::session::Session;
 use crate::status;
+use crate::watch;
 
 /// Runs one of the commands that are also available at the prompt.
 pub(crate) async fn run(
@@ -46,6 +49,7 @@ pub(crate) async fn run(
             let count = Scan::new(session.database, prefix.into_vec(), false).count(session).await?;
             output.report(&count.to_string(), &json!({ "count": count }))
         }
+        DataCommand::Watch(flags) => watch::run(session, flags, output).await,
         DataCommand::Batch { changes, literal } => {
             let changes = match changes.is_empty() {
                 true => changes_of_input(input).await?,
@@ -66,11 +70,28 @@ pub(crate) async fn run(
 }
 
 async fn get(session: &mut Session, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
-    match session.call(Verb::Get { key: key.to_vec() }).await? {
-        Answer::Null => Ok(None),
-        Answer::Bytes(value) => Ok(Some(value)),
-        _ => Err(session.unexpected("get")),
+    match session.call(Verb::Get { key: key.to_vec() }).await {
+        Ok(Answer::Null) => Ok(None),
+        Ok(Answer::Bytes(value)) => Ok(Some(value)),
+        Ok(_) => Err(session.unexpected("get")),
+        Err(Error::Refused { place, error }) if error.code == ErrorCode::WrongValue => {
+            let message = describe_collection(session, key).await.unwrap_or(error.message);
+            Err(Error::Refused { place, error: WireError { message, ..error } })
+        }
+        Err(error) => Err(error),
     }
+}
+
+/// Says which type a collection has, and how to read it. The server's own message does not name the type.
+async fn describe_collection(session: &mut Session, key: &[u8]) -> Option<String> {
+    let database = session.database;
+    let kind = StoreEndpoint::new(session).kinds(session, database, &[key.to_vec()]).await.ok()?.pop()??;
+    Some(format!(
+        "'{}' is a {}, not a string; read it with `kvs-client export --prefix KEY`, or with `{}` in a Redis client",
+        escape::excerpt(key),
+        kind.name(),
+        kind.reading_command()
+    ))
 }
 
 async fn exists(session: &mut Session, key: Vec<u8>, output: Output) -> Result<(), Error> {
@@ -92,11 +113,15 @@ fn prefix_of(pattern: OsString) -> Result<OsString, Error> {
 }
 
 async fn scan(session: &mut Session, flags: ScanFlags, output: Output) -> Result<(), Error> {
-    let mut scan = Scan::new(session.database, flags.prefix.into_vec(), flags.values);
+    let (prefix, mut strings) = (flags.prefix.into_vec(), SeenStrings::default());
+    let mut scan = Scan::new(session.database, prefix.clone(), flags.values);
     let (mut left, mut escaped) = (flags.limit.unwrap_or(u64::MAX), None);
     while left > 0
         && let Some(page) = scan.next_page(session, left).await?
     {
+        if flags.values {
+            strings.add(&page);
+        }
         let mut text = Vec::new();
         for entry in page.iter().take(usize::try_from(left).unwrap_or(usize::MAX)) {
             output.entry(&mut text, entry);
@@ -113,6 +138,20 @@ async fn scan(session: &mut Session, flags: ScanFlags, output: Output) -> Result
         print_info(&format!(
             "backslashes and unprintable bytes are shown escaped, as in {first}; `-o json` prints exact keys and values"
         ));
+    }
+    if flags.values && left > 0 { mention_collections(session, prefix, strings).await } else { Ok(()) }
+}
+
+/// Prints a notice if a scan with values has left out a collection.
+async fn mention_collections(session: &mut Session, prefix: Vec<u8>, mut strings: SeenStrings) -> Result<(), Error> {
+    let database = session.database;
+    let mut scan = Scan::new(database, prefix, false);
+    while let Some(page) = scan.next_page(session, u64::MAX).await? {
+        if let Some(key) = databases::find_collection(session, database, &strings.others(page)).await? {
+            let key = escape::excerpt(key);
+            print_info(&format!("--values leaves out collections, such as '{key}'; `kvs-client export` prints them"));
+            break;
+        }
     }
     Ok(())
 }

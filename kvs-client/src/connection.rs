@@ -34,17 +34,32 @@ pub(crate) struct Connection {
     pub(crate) opened: Instant,
 }
 
-impl Connection {
+/// A connection that speaks one of the two protocols of a server. Its first byte chooses the protocol.
+pub(crate) trait Protocol: Sized {
     /// Opens a connection over an existing stream. If the options require it, performs the TLS handshake and
     /// authenticates.
-    pub(crate) async fn open(
+    async fn open(
+        stream: impl Stream + 'static,
+        host: &str,
+        options: &ConnectOptions,
+        place: String,
+    ) -> Result<Self, Error>;
+
+    /// Reads [`PROBED_KEY`], to test whether the server responds. A refusal is a response too.
+    async fn probe(&mut self) -> Result<(), Error>;
+}
+
+/// The key that a probe asks for.
+pub(crate) const PROBED_KEY: &[u8] = b"kvs-client";
+
+impl Protocol for Connection {
+    async fn open(
         stream: impl Stream + 'static,
         host: &str,
         options: &ConnectOptions,
         place: String,
     ) -> Result<Self, Error> {
-        let stream = options.secure(stream, host).await.map_err(|cause| handshake_error(&place, &cause))?;
-        let (reader, writer) = tokio::io::split(Box::new(stream) as Box<dyn Stream>);
+        let (reader, writer) = tokio::io::split(secure(stream, host, options, &place).await?);
         let (sender, receiver) = (RequestSender::new(writer), ResponseReceiver::new(reader));
         let mut connection = Self { sender, receiver, place, opened: Instant::now() };
         if let Some(token) = &options.token {
@@ -53,6 +68,12 @@ impl Connection {
         Ok(connection)
     }
 
+    async fn probe(&mut self) -> Result<(), Error> {
+        self.exchange(Verb::Exists { key: PROBED_KEY.to_vec() }).await.map(|_| ())
+    }
+}
+
+impl Connection {
     async fn authenticate(&mut self, token: Token) -> Result<(), Error> {
         let response = self.exchange(Verb::Auth { token }).await?;
         response.body.map(|_| ()).map_err(|error| match error.code {
@@ -84,6 +105,16 @@ pub(crate) async fn send_all(sender: &mut Sender, databases: &[u8], requests: &[
         sender.send(request).await?;
     }
     sender.flush().await
+}
+
+/// Performs the TLS handshake, if the options require it.
+pub(crate) async fn secure(
+    stream: impl Stream + 'static,
+    host: &str,
+    options: &ConnectOptions,
+    place: &str,
+) -> Result<Box<dyn Stream>, Error> {
+    Ok(Box::new(options.secure(stream, host).await.map_err(|cause| handshake_error(place, &cause))?))
 }
 
 /// The error for a failed TLS handshake. The error says whether the peer sent invalid data (including an invalid

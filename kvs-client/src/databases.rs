@@ -1,4 +1,5 @@
-//! Asks a store about its databases: which ones have keys, and which of several keys a database has.
+//! Asks a store about its databases: which ones have keys, which of several keys a database has, and
+//! whether one of them is a collection.
 
 use kvs_protocol::limits::DATABASES;
 use kvs_protocol::{Answer, ErrorCode, Request, Verb};
@@ -43,4 +44,21 @@ pub(crate) async fn has_keys(session: &mut Session, database: u8, keys: &[Vec<u8
     let exists =
         |result| if let Answer::Bool(exists) = result { Ok(exists) } else { Err(session.unexpected("exists")) };
     results.into_iter().map(exists).collect()
+}
+
+/// Returns the first of these keys that is a collection.
+pub(crate) async fn find_collection<'a>(
+    session: &mut Session,
+    database: u8,
+    keys: &'a [Vec<u8>],
+) -> Result<Option<&'a [u8]>, Error> {
+    if keys.is_empty() {
+        return Ok(None);
+    }
+    let requests: Vec<Request> = keys.iter().map(|key| Verb::Length { key: key.clone() }.into()).collect();
+    let mut results = Vec::new();
+    match session.pipeline(&vec![database; keys.len()], &requests, Idempotency::ReadOnly, &mut results).await {
+        Err(Error::Refused { error, .. }) if error.code == ErrorCode::WrongValue => Ok(Some(&keys[results.len()])),
+        result => result.map(|()| None),
+    }
 }

@@ -21,6 +21,7 @@ Exit codes:
   6  the server refused (busy, no space, closing)
   7  wrong data: bad input, over a limit, or damaged on the server's disk
   8  Kubernetes: no access, no such store, no ready pod; doctor: something is wrong
+  9  watch: changes were missed; scan again
   130  interrupted (Ctrl-C); 143 after SIGTERM";
 
 /// Why a command failed.
@@ -78,6 +79,13 @@ pub(crate) enum Error {
     /// A member of a replicated store responds, but can't serve requests.
     #[error("{place} is not ready: {causes}")]
     NotReady { place: String, causes: String },
+
+    /// The server no longer has all changes after the position of a watch.
+    #[error(
+        "{place} no longer has all changes after this position, because it was restarted or the position is too old; \
+         watch again without --after, and then scan the keys"
+    )]
+    Compacted { place: String },
 
     /// The input or the data is invalid. The message says where the problem is.
     #[error("{0}")]
@@ -152,6 +160,7 @@ impl Error {
             }
             Self::Refused { error, .. } if is_about_data(error.code) => (error.code.as_str(), 7),
             Self::Refused { error, .. } => (error.code.as_str(), 6),
+            Self::Compacted { .. } => ("compacted", 9),
             Self::Data(_) => ("data", 7),
             Self::Storage { error, .. } => match error.cause {
                 Some(Cause::Unreachable) => ("storage", 3),
@@ -215,6 +224,7 @@ mod tests {
         match error {
             Error::Data(_) | Error::Connect { .. } | Error::Broken { .. } | Error::NotAServer { .. } => true,
             Error::Timeout { .. } | Error::Refused { .. } | Error::Output(_) | Error::Runtime(_) => true,
+            Error::Compacted { .. } => true,
             // This variant repeats the message of its inner error and appends a warning.
             Error::AfterSending(error) => has_row(error),
             // These errors need no advice.
@@ -250,6 +260,7 @@ mod tests {
             (refused(ErrorCode::Unauthenticated), "a cause", "here", "--token-file"),
             (refused(ErrorCode::Forbidden), "a cause", "here", "role"),
             (refused(ErrorCode::ShuttingDown), "a cause", "here", "try again"),
+            (Error::Compacted { place: place() }, "too old", "here", "scan"),
             (Error::Output(cause()), "a cause", "standard output", "redirected"),
             (Error::Runtime(cause()), "a cause", "cannot start", "try again"),
         ] {

@@ -19,6 +19,7 @@ use std::path::Path;
 use tokio::io::AsyncWriteExt as _;
 
 use crate::arguments::ExportFlags;
+use crate::collection::ExpiryForm;
 use crate::error::Error;
 use crate::escape;
 use crate::output::{Output, print_info};
@@ -27,7 +28,7 @@ use crate::resume::{Checkpoint, database_flag};
 use crate::session::Session;
 
 use encode::Encoder;
-use pages::Pages;
+use pages::{Cursor, Pages};
 use partial::PartialFile;
 
 /// The maximum number of attempts of an export into a file. Each restart of the server causes another attempt.
@@ -51,7 +52,8 @@ pub(crate) async fn run(
         (None, true) => return Err(Error::Usage("--resume needs a file, not standard output".into())),
         _ => {}
     }
-    let (mut pages, mut keys) = (Pages::open(session, chosen, prefix.clone()).await?, 0);
+    let form = encoder.has_collections().then_some(ExpiryForm::Time);
+    let (mut pages, mut keys) = (Pages::open(session, chosen, prefix.clone(), form).await?, 0);
     encoder.has_databases = pages.databases() != [0];
     if let Some(file) = file.as_mut().filter(|_| flags.resume) {
         let what = format!("export {} of '{}'{}", encoder.description(), escape::bytes(&prefix), database_flag(chosen));
@@ -69,7 +71,7 @@ pub(crate) async fn run(
     };
     export.progress.finish();
     result?;
-    export.encoder.warnings().for_each(|warning| print_info(&warning));
+    export.encoder.warnings().chain(export.pages.warnings()).for_each(|warning| print_info(&warning));
     if file.is_some() { export.progress.report(output) } else { Ok(()) }
 }
 
@@ -87,7 +89,7 @@ impl Export {
         for _ in 0..MAX_ATTEMPTS {
             let error = loop {
                 match self.next_page(session).await {
-                    Ok(Some(page)) => file.append(&page, self.progress.done, self.pages.cursor())?,
+                    Ok(Some(page)) => file.append(&page, self.progress.done, self.cursor())?,
                     Ok(None) => return file.finish(),
                     Err(error) => break error,
                 }
@@ -118,6 +120,12 @@ impl Export {
         Ok(())
     }
 
+    /// The place for a checkpoint. There is none after a collection was left out, so that a resumed export finds that
+    /// collection again, and warns of it.
+    fn cursor(&self) -> Option<Cursor> {
+        self.pages.cursor().filter(|_| !self.encoder.has_left_out())
+    }
+
     /// Explains why an export into a pipe can't continue after a restart of the server.
     fn explain(&self, error: Error) -> Error {
         match self.pages.is_stale(&error) {
@@ -131,7 +139,7 @@ impl Export {
     /// Reads, counts and encodes the next page; `None` after the last one.
     async fn next_page(&mut self, session: &mut Session) -> Result<Option<Vec<u8>>, Error> {
         let Some((database, page)) = self.pages.next(session).await? else { return Ok(None) };
-        self.progress.count(page.len() as u64, self.progress.done + page.len() as u64);
+        self.progress.count(page.keys(), self.progress.done + page.keys());
         Ok(Some(self.encoder.page(database, &page, std::mem::take(&mut self.is_first))))
     }
 }

@@ -1,10 +1,12 @@
 //! `import`: stores the entries of a file or of a Redis server. A task reads the source into a queue, while the session
-//! stores the previous batch of entries as one pipeline. Existing keys are overwritten, except with `--if-missing`.
-//! With `--resume`, the import writes the checkpoint FILE.resume, and deletes it on success.
+//! stores the previous batch of entries as one pipeline. Collections take a second connection (see `collection`).
+//! Existing keys are replaced, except with `--if-missing`. With `--resume`, the import writes the checkpoint
+//! FILE.resume, and deletes it on success.
 //!
 //! Invariants:
 //! * Keys are set in the order of the source, so the last entry for a key wins.
 //! * An entry is counted when it and all earlier entries are stored. Everything before a checkpoint is stored.
+//!   A checkpoint never points into a collection.
 //! * If the server refuses an entry, the client reports the error without waiting for more input. Waiting for the
 //!   source does not count towards `--timeout`.
 
@@ -16,10 +18,11 @@ mod redis;
 
 use std::path::Path;
 
-use kvs_protocol::{Answer, Expected, Request, Verb, WireError};
+use kvs_protocol::{Answer, Expected, Verb, WireError};
 use tokio::task::JoinHandle;
 
 use crate::arguments::{FileFormat, FileName, ImportFlags};
+use crate::collection::{StoreEndpoint, Writer};
 use crate::error::{Error, is_about_data};
 use crate::escape;
 use crate::idempotency::Idempotency;
@@ -30,14 +33,14 @@ use crate::resume::{Checkpoint, database_flag};
 use crate::session::Session;
 
 use file::FileSource;
-use queue::{Batch, Batches, Origin, Queue};
+use queue::{Batch, BatchedPart, Batches, Origin, Queue, key_of};
 use redis::RedisSource;
 
 /// `--resume` rereads the imported part of the input to verify it. If that part is larger than this many bytes, a
 /// message tells the user about the delay. A slow disk needs one or two seconds to read this many bytes.
 const SILENT_CHECK_BYTES: u64 = 256 * 1024 * 1024;
 
-/// Imports a file, standard input, or the strings of a Redis server. `chosen` is the database of `--db`.
+/// Imports a file, standard input, or the keys of a Redis server. `chosen` is the database of `--db`.
 pub(crate) async fn run(
     session: &mut Session,
     chosen: Option<u8>,
@@ -52,8 +55,8 @@ pub(crate) async fn run(
     let result = import.store_all(session, batches).await;
     import.progress.finish();
     result.iter().flatten().for_each(|skipped| print_info(skipped));
-    if import.kept > 0 {
-        print_info(&format!("{} of these keys existed already and kept their values", import.kept));
+    if let kept @ 1.. = import.kept + import.writer.kept {
+        print_info(&format!("{kept} of these keys existed already and kept their values"));
     }
     match &mut import.checkpoint {
         Some(checkpoint) if result.is_ok() => checkpoint.remove()?,
@@ -76,8 +79,10 @@ struct Import {
     name: Option<String>,
     /// The checkpoint; `None` without `--resume`.
     checkpoint: Option<Checkpoint>,
-    /// The number of keys that `--if-missing` skipped because they already existed.
+    /// The number of strings that `--if-missing` skipped because they already existed.
     kept: u64,
+    store: StoreEndpoint,
+    writer: Writer,
     progress: Progress,
 }
 
@@ -91,9 +96,18 @@ impl Import {
         queue: Queue,
     ) -> Result<Self, Error> {
         session.call(Verb::Ping).await?;
-        let source = RedisSource::open(session, chosen, url, flags).await?;
+        let (mut store, writer) = (StoreEndpoint::new(session), Writer::for_store(flags.if_missing));
+        let source = RedisSource::open(session, chosen, url, flags, store.has_collections().await?).await?;
         let progress = Progress::new("imported", 0, source.total);
-        Ok(Self { reader: tokio::spawn(source.read(queue)), name: None, checkpoint: None, kept: 0, progress })
+        Ok(Self {
+            reader: tokio::spawn(source.read(queue)),
+            name: None,
+            checkpoint: None,
+            kept: 0,
+            store,
+            writer,
+            progress,
+        })
     }
 
     /// Starts reading a file, or standard input. With `--resume`, continues where an earlier run stopped.
@@ -124,24 +138,57 @@ impl Import {
             Some(checkpoint)
         };
         let progress = Progress::new("imported", source.progress(), total);
-        Ok(Self { reader: tokio::spawn(source.read(queue)), name: Some(name), checkpoint, kept: 0, progress })
+        let (store, writer) = (StoreEndpoint::new(session), Writer::for_store(flags.if_missing));
+        Ok(Self {
+            reader: tokio::spawn(source.read(queue)),
+            name: Some(name),
+            checkpoint,
+            kept: 0,
+            store,
+            writer,
+            progress,
+        })
     }
 
     /// Stores all entries, up to the first error. Returns the reader task's messages about skipped entries.
     async fn store_all(&mut self, session: &mut Session, mut batches: Batches) -> Result<Vec<String>, Error> {
-        while let Some(Batch { databases, requests, origins }) = batches.next().await {
-            let mut results = Vec::new();
-            // Storing an entry twice leaves the same data, even with `--if-missing`, so the pipeline is idempotent.
-            let result = session.pipeline(&databases, &requests, Idempotency::Idempotent, &mut results).await;
-            let stored = results.len();
-            self.kept += results.iter().filter(|result| **result == Answer::Bool(false)).count() as u64;
-            if let Some(last) = origins[..stored].last() {
-                self.progress.count(stored as u64, last.done);
-                self.update_checkpoint(last.end)?;
-            }
-            result.map_err(|error| self.about_entry(error, &requests[stored], origins[stored]))?;
+        while let Some(batch) = batches.next().await {
+            self.store_batch(session, batch).await?;
         }
         (&mut self.reader).await.map_err(|error| Error::Runtime(error.into()))?
+    }
+
+    /// Stores the collections of a batch, and then the strings that precede the first collection that failed.
+    async fn store_batch(&mut self, session: &mut Session, batch: Batch) -> Result<(), Error> {
+        let Batch { databases, requests, origins, parts } = batch;
+        let (mut written, mut results) = (0, Vec::new());
+        let of_parts = self.write_parts(&parts, &mut written).await;
+        let count = parts.get(written).map_or(requests.len(), |failed| failed.strings_before);
+        let of_strings = match count {
+            0 => Ok(()),
+            // Storing an entry twice leaves the same data, even with `--if-missing`, so the pipeline is idempotent.
+            _ => session.pipeline(&databases[..count], &requests[..count], Idempotency::Idempotent, &mut results).await,
+        };
+        let stored = results.len();
+        self.kept += results.iter().filter(|result| **result == Answer::Bool(false)).count() as u64;
+        let collections =
+            parts[..written].iter().filter(|batched| batched.part.is_last && batched.strings_before <= stored);
+        let complete = origins[..stored].iter().chain(collections.map(|batched| &batched.origin));
+        if let Some(last) = complete.clone().max_by_key(|origin| (origin.end.bytes, origin.done)) {
+            self.progress.count(complete.count() as u64, last.done);
+            self.update_checkpoint(last.end)?;
+        }
+        of_strings.map_err(|error| self.about_entry(error, key_of(&requests[stored]), origins[stored]))?;
+        of_parts.map_err(|error| self.about_entry(error, &parts[written].part.key, parts[written].origin))
+    }
+
+    /// Writes parts of collections, and counts them in `written`.
+    async fn write_parts(&mut self, parts: &[BatchedPart], written: &mut usize) -> Result<(), Error> {
+        let routed: Vec<_> = parts.iter().map(|batched| (batched.database.into(), &*batched.part)).collect();
+        if !parts.is_empty() && !self.store.has_collections().await? {
+            return Err(Error::Data("this server stores only strings; upgrade it to import collections".into()));
+        }
+        self.writer.write(&mut self.store, &routed, written).await
     }
 
     /// Records in the checkpoint that everything before a position is stored.
@@ -152,16 +199,16 @@ impl Import {
     }
 
     /// If the server refused an entry, adds the entry's line number or key to the error.
-    fn about_entry(&self, error: Error, request: &Request, origin: Origin) -> Error {
+    fn about_entry(&self, error: Error, key: &[u8], origin: Origin) -> Error {
         let error = match error {
             // Drop the warning that an earlier attempt may have stored the entry. Storing an entry twice is harmless in
             // an import.
             Error::AfterSending(refusal) if matches!(*refusal, Error::Refused { .. }) => *refusal,
             error => error,
         };
-        let entry = match (&self.name, &request.verb) {
-            (None, Verb::Update(update)) => format!("key '{}'", escape::bytes(&update.key)),
-            (name, _) => format!("{}:{}", name.as_deref().unwrap_or_default(), origin.line),
+        let entry = match &self.name {
+            None => format!("key '{}'", escape::bytes(key)),
+            Some(name) => format!("{name}:{}", origin.line),
         };
         match error {
             Error::Refused { error, .. } if is_about_data(error.code) => Error::Data(format!("{entry}: {error}")),

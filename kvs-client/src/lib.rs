@@ -28,6 +28,7 @@ mod backup;
 mod bench;
 #[cfg(feature = "kubernetes")]
 mod cluster;
+mod collection;
 mod command;
 mod connection;
 mod databases;
@@ -54,6 +55,7 @@ mod security;
 mod session;
 mod status;
 mod store;
+mod watch;
 
 use std::ffi::OsString;
 use std::io::{self, IsTerminal as _};

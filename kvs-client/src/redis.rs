@@ -56,7 +56,12 @@ impl Redis {
             if address.is_tls { tls::CLIENT_ADVICE } else { "if it uses TLS, begin the address with rediss://" };
         let mut connection = RedisConnection::new(stream, place, limit, advice);
         log_in(&mut connection, address, access.redis_password_file.as_deref()).await?;
-        Ok(Self { connection, database: 0 })
+        Ok(Self::over(connection))
+    }
+
+    /// Uses a new connection that is authenticated already.
+    pub(crate) const fn over(connection: RedisConnection) -> Self {
+        Self { connection, database: 0 }
     }
 
     /// Chooses the database of later commands.

@@ -45,6 +45,9 @@ pub(crate) struct State {
     /// Export: the database of the next page; `None` for database 0, so that older clients read the checkpoint.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) database: Option<u8>,
+    /// Export: whether the strings of that database are complete, so that the cursor is that of its collections.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) collections: bool,
 }
 
 /// A checkpoint and its file.
@@ -64,7 +67,17 @@ impl Checkpoint {
     /// with no progress.
     pub(crate) fn open(data: &Path, what: String, place: String, store_id: Option<String>) -> Result<Self, Error> {
         let path = Self::path_beside(data);
-        let first = State { what, place, store_id, bytes: 0, lines: 0, checksum: None, cursor: None, database: None };
+        let first = State {
+            what,
+            place,
+            store_id,
+            bytes: 0,
+            lines: 0,
+            checksum: None,
+            cursor: None,
+            database: None,
+            collections: false,
+        };
         let state = match read(&path)? {
             Some(found) => check_same_work(&path, found, first)?,
             None => first,

@@ -1,7 +1,10 @@
-//! `Scan`: reads all keys with a prefix, page by page.
+//! `Scan`: reads all keys with a prefix, page by page. A scan with values returns only strings, so the collections
+//! need a second scan without values. `SeenStrings` tells which of its keys may be collections.
 //!
 //! Invariants: a key that exists during the whole scan is returned exactly once. A cursor is valid only in the server
 //! process that issued it: if the server restarts, the scan fails instead of skipping keys.
+
+use std::hash::{BuildHasher as _, RandomState};
 
 use kvs_protocol::limits::MAX_PAGE_ENTRIES;
 use kvs_protocol::{Answer, Entry, Page, Verb};
@@ -9,6 +12,9 @@ use kvs_protocol::{Answer, Entry, Page, Verb};
 use crate::databases;
 use crate::error::Error;
 use crate::session::Session;
+
+/// The maximum number of keys in [`SeenStrings`]. They take 32 MiB.
+const MAX_SEEN_KEYS: usize = 4 * 1024 * 1024;
 
 /// A scan in progress.
 pub(crate) struct Scan {
@@ -54,5 +60,31 @@ impl Scan {
             count += page.len() as u64;
         }
         Ok(count)
+    }
+}
+
+/// The hashes of the keys that a scan with values has returned. They save asking the server for the type of each key.
+#[derive(Default)]
+pub(crate) struct SeenStrings {
+    hasher: RandomState,
+    hashes: Vec<u64>,
+    is_sorted: bool,
+}
+
+impl SeenStrings {
+    /// Records the keys of a page, as far as there is room.
+    pub(crate) fn add(&mut self, page: &[Entry]) {
+        let room = MAX_SEEN_KEYS - self.hashes.len();
+        self.hashes.extend(page.iter().take(room).map(|entry| self.hasher.hash_one(&entry.key)));
+        self.is_sorted = false;
+    }
+
+    /// The keys of a page that were not recorded.
+    pub(crate) fn others(&mut self, page: Vec<Entry>) -> Vec<Vec<u8>> {
+        if !std::mem::replace(&mut self.is_sorted, true) {
+            self.hashes.sort_unstable();
+        }
+        let keys = page.into_iter().map(|entry| entry.key);
+        keys.filter(|key| self.hashes.binary_search(&self.hasher.hash_one(key)).is_err()).collect()
     }
 }

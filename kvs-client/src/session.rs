@@ -28,7 +28,7 @@ use kvs_protocol::{Answer, ConnectOptions, ErrorCode, Info, Request, Verb, WireE
 use tokio::time::{sleep, timeout};
 
 use crate::address::Address;
-use crate::connection::{Connection, broken, send_all};
+use crate::connection::{Connection, Protocol, broken, send_all};
 use crate::error::Error;
 use crate::idempotency::Idempotency;
 use crate::retry::Retry;
@@ -320,16 +320,21 @@ impl Session {
 
     /// Takes the current connection out of the session, or opens a new one within `limit`.
     async fn take_or_connect(&mut self, idempotency: Idempotency, limit: Duration) -> Result<Connection, Error> {
-        if let Some(connection) = self.connection.take() {
-            return Ok(connection);
+        match self.connection.take() {
+            Some(connection) => Ok(connection),
+            None => self.connect(idempotency, limit).await,
         }
+    }
+
+    /// Opens a new connection within `limit`, in either protocol. `idempotency` describes the first request.
+    pub(crate) async fn connect<C: Protocol>(&mut self, idempotency: Idempotency, limit: Duration) -> Result<C, Error> {
         let (place, advice) = (self.target_name(), "check the address and the network");
         let connecting = async {
             match &mut self.target {
                 Target::Address { address, options } => {
                     let stream = address.connect().await;
                     let stream = stream.map_err(|cause| Error::Connect { place: place.clone(), cause })?;
-                    Connection::open(stream, &address.host, options, place.clone()).await
+                    C::open(stream, &address.host, options, place.clone()).await
                 }
                 Target::Store(store) => store.connect(self.timeout, idempotency).await,
             }

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 #[cfg(feature = "kubernetes")]
 use crate::cluster::Cluster;
-use crate::connection::Connection;
+use crate::connection::Protocol;
 use crate::error::Error;
 use crate::idempotency::Idempotency;
 use crate::kubernetes::{ClusterAccess, StoreName};
@@ -44,7 +44,7 @@ impl Store {
 
     /// Connects to a ready pod of the store. `idempotency` describes the request that the caller will send.
     #[cfg(feature = "kubernetes")]
-    pub(crate) async fn connect(&mut self, limit: Duration, idempotency: Idempotency) -> Result<Connection, Error> {
+    pub(crate) async fn connect<C: Protocol>(&mut self, limit: Duration, idempotency: Idempotency) -> Result<C, Error> {
         let cluster = match &self.cluster {
             Some(cluster) => cluster,
             None => {
@@ -56,7 +56,7 @@ impl Store {
     }
 
     #[cfg(not(feature = "kubernetes"))]
-    pub(crate) async fn connect(&mut self, _: Duration, _: Idempotency) -> Result<Connection, Error> {
+    pub(crate) async fn connect<C: Protocol>(&mut self, _: Duration, _: Idempotency) -> Result<C, Error> {
         Err(crate::kubernetes::ClusterError::NotBuilt.into())
     }
 }

@@ -58,7 +58,9 @@ fn every_exit_code_is_reached() {
     check(7, "/nonexistent", &mut client(["import", "/nonexistent", "--addr", &unused]));
     // A client that was built without Kubernetes support reports a different error, but also exits with 8.
     check(8, "kube", &mut client(["get", "k", "--store", "a/b", "--kubeconfig", "/nonexistent"]));
-    assert_eq!(listed, [0, 1, 2, 3, 4, 5, 6, 7, 8, 130], "--help lists an exit code that this test does not check");
+    let compacted = fake::respond_to_lines(|_| Some(r#"{"ok":{"compacted":true}}"#)).0.to_string();
+    check(9, "scan", &mut client(["watch", "--after", "1", "--addr", &compacted]));
+    assert_eq!(listed, [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 130], "--help lists an exit code that this test does not check");
 }
 
 /// Sends SIGINT to `child` as soon as `child` has installed a signal handler.

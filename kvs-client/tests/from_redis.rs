@@ -22,7 +22,7 @@ fn import(server: &Server, arguments: &[&str]) -> String {
 }
 
 #[test]
-fn strings_are_copied_with_expiry_and_other_types_are_counted() {
+fn keys_are_copied_with_their_expiry() {
     const KEYS: usize = 12_000;
     let (redis, server, directory) = servers(&[]);
     let mut commands = String::new();
@@ -37,9 +37,8 @@ fn strings_are_copied_with_expiry_and_other_types_are_counted() {
     redis.run(&commands);
     let addr = redis.addr.to_string();
     let messages = import(&server, &["--from-redis", &addr]);
-    assert!(messages.contains(&format!("imported {} keys in ", KEYS + 202)), "{messages}");
-    assert!(messages.contains("kvs-client: 3 keys") && messages.contains("1 hash, 2 list"), "{messages}");
-    server.run(["count"]).assert_prints(&format!("{}\n", KEYS + 202));
+    assert!(messages.contains(&format!("imported {} keys in ", KEYS + 205)), "{messages}");
+    server.run(["count"]).assert_prints(&format!("{}\n", KEYS + 205));
     server.run(["get", "key/4711"]).assert_prints("value-4711\n");
     server.run(["ttl", "key/4711"]).assert_prints("never\n");
     assert_eq!(server.run(["get", "long/199", "-o", "raw"]).text(), long);
@@ -51,7 +50,7 @@ fn strings_are_copied_with_expiry_and_other_types_are_counted() {
     redis.run("SET key/1 newer\nSET another one");
     server.run(["set", "key/2", "written here"]).assert_prints("");
     let messages = import(&server, &["--from-redis", &addr, "--if-missing"]);
-    assert!(messages.contains(&format!("kvs-client: {} ", KEYS + 202)), "{messages}");
+    assert!(messages.contains(&format!("kvs-client: {} ", KEYS + 205)), "{messages}");
     server.run(["get", "another"]).assert_prints("one\n");
     server.run(["get", "key/1"]).assert_prints("value-1\n");
     import(&server, &["--from-redis", &addr]);
@@ -94,7 +93,7 @@ fn keys_are_copied_from_a_redis_cluster_node() {
     let (redis, server, _data_dir) = servers(&["--cluster-enabled", "yes"]);
     redis.run("CLUSTER ADDSLOTSRANGE 0 16383");
     support::until("the cluster works", || redis.run("CLUSTER INFO").contains("cluster_state:ok").then_some(()));
-    redis.run("SET a 1\nSET b 2\nSET c 3");
+    redis.run("SET a 1\nSET b 2\nRPUSH c 3");
     assert!(import(&server, &["--from-redis", &redis.addr.to_string()]).starts_with("imported 3 keys"));
     // This Redis has no password, so it refuses the user's name as one.
     let url = format!("redis://default@{}", redis.addr);

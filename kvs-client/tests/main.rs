@@ -3,6 +3,7 @@
 
 mod bench;
 mod changes;
+mod collections;
 mod command_line;
 mod databases;
 mod document;
@@ -25,3 +26,4 @@ mod support;
 mod terminal;
 mod to_redis;
 mod typed;
+mod watch;

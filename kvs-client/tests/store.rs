@@ -58,6 +58,16 @@ impl Setup {
 }
 
 #[test]
+fn collections_reach_the_pod() {
+    let setup = Setup::new();
+    let (file, line) =
+        (setup.directory.path().join("all.jsonl"), "{\"key\":\"l\",\"type\":\"list\",\"elements\":[\"a\"]}\n");
+    std::fs::write(&file, line).unwrap();
+    assert_eq!(setup.run(["import", file.to_str().unwrap()]).code, Some(0));
+    assert_eq!(setup.run(["export"]).text(), line);
+}
+
+#[test]
 fn set_get_rm_and_check_reach_the_pod() {
     let setup = Setup::new();
     setup.run(["set", "key", "value"]).assert_prints("");

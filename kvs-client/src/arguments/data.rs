@@ -114,6 +114,11 @@ Examples:
         #[arg(value_name = "PREFIX", default_value = "", hide_default_value = true, allow_negative_numbers = true)]
         prefix: OsString,
     },
+    /// Print each change of the keys that begin with a prefix, with its position; end with Ctrl-C
+    #[command(
+        after_help = "Examples:\n  kvs-client watch user/\n  kvs-client watch user/ --after \"$position\" -o json"
+    )]
+    Watch(WatchFlags),
     /// Apply several changes atomically: after a crash, either all changes are stored or none
     #[command(
         after_help = "Examples:\n  kvs-client batch set user/1 Alice set user/2 Bob rm note\n  kvs-client batch < changes.jsonl"
@@ -154,9 +159,23 @@ pub(crate) struct ScanFlags {
     /// The maximum number of keys to print
     #[arg(long, value_name = "NUMBER", env = "KVS_SCAN_LIMIT")]
     pub(crate) limit: Option<u64>,
-    /// Print the values, too
+    /// Print the values, too; leaves out hashes, lists, sets, sorted sets and streams
     #[arg(long, env = "KVS_SCAN_VALUES", value_parser = BoolishValueParser::new())]
     pub(crate) values: bool,
+}
+
+/// The arguments of `watch`.
+#[derive(Debug, Args)]
+pub(crate) struct WatchFlags {
+    /// The prefix of the keys; by default all keys
+    #[arg(value_name = "PREFIX", default_value = "", hide_default_value = true, allow_negative_numbers = true)]
+    pub(crate) prefix: OsString,
+    /// Begin after this position of an earlier watch; by default with the next change
+    #[arg(long, value_name = "POSITION", env = "KVS_WATCH_AFTER")]
+    pub(crate) after: Option<String>,
+    /// Exit after this many changes
+    #[arg(long, value_name = "NUMBER", env = "KVS_WATCH_COUNT", value_parser = clap::value_parser!(u64).range(1..))]
+    pub(crate) count: Option<u64>,
 }
 
 /// The condition and the expiry of a `set`.

@@ -13,7 +13,7 @@ use super::redis::{RedisAccess, with_export_variable};
 pub(crate) enum FileFormat {
     /// One JSON object a line; `import` also reads arrays and indented objects
     Jsonl,
-    /// A line `key,value,encoding`, then one entry a line; the encoding is empty for text, `base64` for other bytes
+    /// A line `key,value,encoding`, then one entry a line; the encoding is empty for text, `base64` for other bytes; only strings
     Csv,
 }
 
@@ -75,7 +75,7 @@ pub(crate) struct ImportFlags {
 /// The arguments of `import` for a Redis server.
 #[derive(Debug, Default, Args)]
 pub(crate) struct RedisFlags {
-    /// Copy the strings of this running Redis or Valkey server: HOST:PORT or redis://USER:PASSWORD@HOST:PORT/DATABASE
+    /// Copy the keys of this running Redis or Valkey server: HOST:PORT or redis://USER:PASSWORD@HOST:PORT/DATABASE
     // The address can have a password, so neither help nor errors show it.
     #[arg(long, value_name = "ADDRESS", env = "KVS_IMPORT_FROM_REDIS", hide_env_values = true)]
     pub(crate) from_redis: Option<String>,
@@ -119,6 +119,10 @@ pub(crate) struct ExportFlags {
     #[arg(long, env = "KVS_EXPORT_DELETE_EXTRA", value_parser = BoolishValueParser::new(), requires = "to_redis")]
     #[arg(conflicts_with_all = ["file", "keep_extra"])]
     pub(crate) delete_extra: bool,
+    /// With --to-redis, delete the hashes, lists, sets, sorted sets and streams in Redis that the store does not have
+    #[arg(long, env = "KVS_EXPORT_DELETE_EXTRA_COLLECTIONS", value_parser = BoolishValueParser::new())]
+    #[arg(requires = "to_redis", conflicts_with = "file")]
+    pub(crate) delete_extra_collections: bool,
     /// With --to-redis, keep the strings in Redis that the store does not have
     #[arg(long, env = "KVS_EXPORT_KEEP_EXTRA", value_parser = BoolishValueParser::new(), requires = "to_redis")]
     #[arg(conflicts_with = "file")]

@@ -12,7 +12,9 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use kvs_protocol::Entry;
 
+use super::pages::Page;
 use crate::arguments::{ExportFlags, FileFormat, FileName};
+use crate::collection::line;
 use crate::error::Error;
 use crate::escape;
 
@@ -33,6 +35,8 @@ pub(super) struct Encoder {
     expiring: u64,
     /// The number of entries that a spreadsheet would run as a formula.
     formulas: u64,
+    /// The number of collections that CSV has left out, and the key of the first one.
+    left_out: Option<(usize, String)>,
 }
 
 impl Encoder {
@@ -50,6 +54,7 @@ impl Encoder {
             has_databases: false,
             expiring: 0,
             formulas: 0,
+            left_out: None,
         })
     }
 
@@ -61,18 +66,33 @@ impl Encoder {
         format!("{}{gzip}{escaped}{databases}", self.format.name())
     }
 
-    /// Encodes a page of a database. The first page begins the file.
-    pub(super) fn page(&mut self, database: u8, entries: &[Entry], is_first: bool) -> Vec<u8> {
+    /// Whether the format can hold collections.
+    pub(super) fn has_collections(&self) -> bool {
+        self.format == FileFormat::Jsonl
+    }
+
+    /// Whether a collection was left out.
+    pub(super) const fn has_left_out(&self) -> bool {
+        self.left_out.is_some()
+    }
+
+    /// Encodes a page of a database. The first page begins the file, and has strings.
+    pub(super) fn page(&mut self, database: u8, page: &Page, is_first: bool) -> Vec<u8> {
         if is_first {
-            (self.expiring, self.formulas) = (0, 0);
+            (self.expiring, self.formulas, self.left_out) = (0, 0, None);
         }
         let mut text = Vec::new();
-        match self.format {
-            FileFormat::Jsonl => entries.iter().for_each(|entry| {
+        match (page, self.format) {
+            (Page::Strings(entries), FileFormat::Jsonl) => entries.iter().for_each(|entry| {
                 entry.encode_in_database(database, &mut text);
                 text.push(b'\n');
             }),
-            FileFormat::Csv => self.write_rows(database, entries, is_first, &mut text),
+            (Page::Strings(entries), FileFormat::Csv) => self.write_rows(database, entries, is_first, &mut text),
+            (Page::Collections(parts), _) => parts.iter().for_each(|part| line::encode(database, part, &mut text)),
+            (Page::LeftOut(keys), _) => {
+                keys.iter().for_each(|key| self.left_out.get_or_insert_with(|| (0, escape::excerpt(key))).0 += 1);
+                return text;
+            }
         }
         if !self.is_gzip {
             return text;
@@ -94,7 +114,15 @@ impl Encoder {
         let expiring = "expire, but CSV does not store expiry times; use --format jsonl to keep them";
         let formulas = "have text that a spreadsheet would run as a formula; --escape-formulas writes it as text";
         let counts = [(self.expiring, expiring), (self.formulas, formulas)].into_iter();
-        counts.filter(|(count, _)| *count > 0).map(|(count, text)| format!("{count} of these keys {text}"))
+        let left_out = self.left_out.as_ref().map(|(count, key)| {
+            format!(
+                "{count} keys were not exported, because CSV can't hold collections such as '{key}'; use --format jsonl"
+            )
+        });
+        counts
+            .filter(|(count, _)| *count > 0)
+            .map(|(count, text)| format!("{count} of these keys {text}"))
+            .chain(left_out)
     }
 
     fn write_rows(&mut self, database: u8, entries: &[Entry], is_first: bool, text: &mut Vec<u8>) {

@@ -48,7 +48,11 @@ impl PartialFile {
             return self.restart().map(|()| (0, None));
         }
         print_info(&format!("continuing after {} keys in {}", state.lines, self.partial.display()));
-        let cursor = state.cursor.map(|page| Cursor { database: state.database.unwrap_or(0), page });
+        let cursor = state.cursor.map(|page| Cursor {
+            database: state.database.unwrap_or(0),
+            is_in_collections: state.collections,
+            page,
+        });
         self.truncate(state.bytes).map(|()| (state.lines, cursor))
     }
 
@@ -76,6 +80,7 @@ impl PartialFile {
         checkpoint.state.bytes = bytes.map_err(|error| cannot_write(&self.partial, &error))?;
         (checkpoint.state.lines, checkpoint.state.cursor) = (keys, Some(cursor.page));
         checkpoint.state.database = Some(cursor.database).filter(|database| *database != 0);
+        checkpoint.state.collections = cursor.is_in_collections;
         checkpoint.write()
     }
 

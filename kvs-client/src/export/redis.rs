@@ -3,16 +3,20 @@
 //! Usually Redis still has the data from before the move. A string there that the store lacks was probably deleted in
 //! the store, and would come back. So the export refuses such *extra* strings, unless the user decides about them.
 //!
-//! Invariants: a value and its expiry are written in one command. Only `--delete-extra` deletes a key or replaces one
-//! of another type. A refusal comes before the first write. Two databases are never merged.
+//! An extra collection only causes a warning, because it may never have been copied into the store.
+//!
+//! Invariants: a key and its expiry are written in one step. Only `--delete-extra` deletes a string or replaces a key of
+//! another type, and only `--delete-extra-collections` deletes a collection. A refusal comes before the first write. Two
+//! databases are never merged.
 
 use std::time::UNIX_EPOCH;
 
 use kvs_protocol::limits::DATABASES;
 use kvs_protocol::{Entry, ErrorCode};
 
-use super::pages::Pages;
+use super::pages::{Page, Pages};
 use crate::arguments::ExportFlags;
+use crate::collection::{ExpiryForm, Kind, Part, StoreEndpoint, Writer};
 use crate::databases;
 use crate::error::Error;
 use crate::escape::excerpt;
@@ -41,22 +45,33 @@ pub(super) async fn run(
     output: Output,
 ) -> Result<(), Error> {
     let (address, prefix) = (RedisAddress::parse(url)?, flags.prefix.as_encoded_bytes());
-    let mut pages = Pages::open(session, chosen, prefix.to_vec()).await?;
+    let mut pages = Pages::open(session, chosen, prefix.to_vec(), Some(ExpiryForm::TimeLeft)).await?;
     let route = single_route(chosen, address.database, pages.databases())?;
     let mut redis = Redis::open(&address, &flags.redis, session.timeout).await?;
     let routes = match route {
         Some(route) => vec![route],
         None => all_routes(&mut redis, pages.databases()).await?,
     };
-    let mut target = Target { redis, session, prefix, routes };
-    target.check(flags).await?;
+    let mut target = Target { redis, store: StoreEndpoint::new(session), session, prefix, routes };
+    let extra_collections = target.check(flags).await?;
     let mut progress = Progress::new("exported", 0, pages.total);
     let result = target.copy(&mut pages, &mut progress).await;
     progress.finish();
     result?;
+    pages.warnings().iter().for_each(|warning| print_info(warning));
     if flags.delete_extra {
-        let deleted = target.delete_extra().await?;
+        let deleted = target.delete(|found| found.strings).await?;
         print_info(&format!("{deleted} strings were deleted in Redis, because the store does not have them"));
+    }
+    if flags.delete_extra_collections {
+        let deleted = target.delete(|found| found.collections).await?;
+        print_info(&format!("{deleted} collections were deleted in Redis, because the store does not have them"));
+    } else if !extra_collections.is_empty() && !flags.keep_extra {
+        print_info(&format!(
+            "Redis keeps collections that the store does not have ({}); if the application emptied them, such as a \
+             queue whose jobs are done, export again with --delete-extra-collections",
+            extra_collections.join("; ")
+        ));
     }
     progress.report(output)
 }
@@ -88,6 +103,7 @@ async fn all_routes(redis: &mut Redis, in_store: &[u8]) -> Result<Vec<Route>, Er
 struct Target<'a> {
     redis: Redis,
     session: &'a mut Session,
+    store: StoreEndpoint,
     prefix: &'a [u8],
     routes: Vec<Route>,
 }
@@ -96,15 +112,33 @@ struct Target<'a> {
 #[derive(Default)]
 struct Differences {
     /// Strings that the store lacks.
-    extra: Vec<Vec<u8>>,
-    /// Keys of other types that the store has as strings.
-    retyped: Vec<Vec<u8>>,
+    strings: Vec<Vec<u8>>,
+    /// Collections that the store lacks.
+    collections: Vec<Vec<u8>>,
+    /// Keys that have another type in the store, with the name of that type.
+    retyped: Vec<(Vec<u8>, &'static str)>,
+}
+
+/// The number of extra keys in a database, and the first of them.
+#[derive(Default)]
+struct Extra(usize, Option<String>);
+
+impl Extra {
+    fn add(&mut self, keys: &[Vec<u8>]) {
+        self.0 += keys.len();
+        self.1 = self.1.take().or_else(|| keys.first().map(|key| excerpt(key)));
+    }
+
+    fn describe(self, database: u32) -> Option<String> {
+        self.1.map(|key| format!("{} in database {database}, such as '{key}'", self.0))
+    }
 }
 
 impl Target<'_> {
-    /// Checks that Redis and the store have all databases, and that the flags decide about each difference.
-    async fn check(&mut self, flags: &ExportFlags) -> Result<(), Error> {
-        let mut found = Vec::new();
+    /// Checks that Redis and the store have all databases, and that the flags decide about each difference. Returns a
+    /// description of the extra collections of each database.
+    async fn check(&mut self, flags: &ExportFlags) -> Result<Vec<String>, Error> {
+        let (mut found, mut found_collections) = (Vec::new(), Vec::new());
         for route in self.routes.clone() {
             self.redis.select(route.to).await?;
             // A server without databases must not pass for one whose database is empty.
@@ -116,25 +150,25 @@ impl Target<'_> {
                 )),
                 error => error,
             })?;
-            let (mut scan, mut count, mut example) = (KeyScan::new(route.to, self.prefix), 0, None);
-            while !flags.delete_extra
-                && let Some(Differences { extra, retyped }) = self.compare_page(&mut scan, route).await?
-            {
-                if let Some(key) = retyped.first() {
+            let (mut scan, mut strings, mut collections) =
+                (KeyScan::new(route.to, self.prefix), Extra::default(), Extra::default());
+            while let Some(differences) = self.compare_page(&mut scan, route).await? {
+                if let Some((key, kind)) = differences.retyped.first().filter(|_| !flags.delete_extra) {
                     return Err(Error::Data(format!(
-                        "nothing was copied: '{}' is a string in the store, but not in database {} of Redis; remove \
+                        "nothing was copied: '{}' is a {kind} in the store, but not in database {} of Redis; remove \
                          one of them, or let --delete-extra replace it",
                         excerpt(key),
                         route.to
                     )));
                 }
-                count += extra.len();
-                example = example.or_else(|| extra.first().map(|key| excerpt(key)));
+                strings.add(&differences.strings);
+                collections.add(&differences.collections);
             }
-            found.extend(example.map(|key| format!("{count} in database {}, such as '{key}'", route.to)));
+            found.extend(strings.describe(route.to));
+            found_collections.extend(collections.describe(route.to));
         }
-        if found.is_empty() || flags.keep_extra {
-            return Ok(());
+        if found.is_empty() || flags.keep_extra || flags.delete_extra {
+            return Ok(found_collections);
         }
         Err(Error::Data(format!(
             "nothing was copied: Redis has strings that the store does not have ({}); if the application deleted \
@@ -147,7 +181,7 @@ impl Target<'_> {
     /// Writes all pages into Redis.
     async fn copy(&mut self, pages: &mut Pages, progress: &mut Progress) -> Result<(), Error> {
         loop {
-            let (database, entries) = match pages.next(self.session).await {
+            let (database, page) = match pages.next(self.session).await {
                 Ok(Some(page)) => page,
                 Ok(None) => return Ok(()),
                 Err(error) if pages.is_stale(&error) => {
@@ -156,10 +190,24 @@ impl Target<'_> {
                 Err(error) => return Err(error),
             };
             let route = self.routes.iter().find(|route| route.from == database).expect("each database has a route");
-            self.redis.select(route.to).await?;
-            self.write(&entries).await?;
-            progress.count(entries.len() as u64, progress.done + entries.len() as u64);
+            match &page {
+                Page::Strings(entries) => {
+                    self.redis.select(route.to).await?;
+                    self.write(entries).await?;
+                }
+                Page::Collections(parts) => self.write_collections(route.to, parts).await?,
+                Page::LeftOut(_) => unreachable!("these pages read the elements of collections"),
+            }
+            progress.count(page.keys(), progress.done + page.keys());
         }
+    }
+
+    async fn write_collections(&mut self, database: u32, parts: &[Part]) -> Result<(), Error> {
+        let (routed, mut written): (Vec<_>, _) = (parts.iter().map(|part| (database, part)).collect(), 0);
+        Writer::for_redis().write(&mut self.redis, &routed, &mut written).await.map_err(|error| match error {
+            Error::Data(cause) => Error::Data(format!("key '{}': {cause}", excerpt(&parts[written].key))),
+            error => error,
+        })
     }
 
     /// Sets keys in the current database. The expiry is sent as a duration, because `PXAT` needs Redis 6.2.
@@ -181,13 +229,13 @@ impl Target<'_> {
         Ok(())
     }
 
-    /// Deletes the strings that the store lacks, and returns their number.
-    async fn delete_extra(&mut self) -> Result<usize, Error> {
+    /// Deletes the keys that `choose` selects from the differences, and returns their number.
+    async fn delete(&mut self, choose: fn(Differences) -> Vec<Vec<u8>>) -> Result<usize, Error> {
         let mut deleted = 0;
         for route in self.routes.clone() {
             let mut scan = KeyScan::new(route.to, self.prefix);
-            while let Some(Differences { extra, .. }) = self.compare_page(&mut scan, route).await? {
-                let replies = self.redis.connection.for_each(b"DEL", &extra).await?;
+            while let Some(differences) = self.compare_page(&mut scan, route).await? {
+                let replies = self.redis.connection.for_each(b"DEL", &choose(differences)).await?;
                 deleted += replies.iter().filter(|reply| **reply == Reply::Number(1)).count();
             }
         }
@@ -198,14 +246,18 @@ impl Target<'_> {
     async fn compare_page(&mut self, scan: &mut KeyScan, route: Route) -> Result<Option<Differences>, Error> {
         let Some(keys) = scan.next_page(&mut self.redis).await? else { return Ok(None) };
         let is_stored = databases::has_keys(self.session, route.from, &keys).await?;
+        let stored_kinds = self.store.kinds(self.session, route.from, &keys).await?;
         let types = self.redis.connection.for_each(b"TYPE", &keys).await?;
         let mut differences = Differences::default();
-        for ((key, is_stored), kind) in keys.into_iter().zip(is_stored).zip(types) {
+        for (((key, is_stored), stored_kind), kind) in keys.into_iter().zip(is_stored).zip(stored_kinds).zip(types) {
+            let stored_kind = stored_kind.map_or("string", Kind::name);
             // A key that was deleted after the scan has the type `none`.
-            match (kind.into_bytes().as_deref(), is_stored) {
-                (Some(b"string"), false) => differences.extra.push(key),
-                (Some(b"string" | b"none"), true) | (_, false) => {}
-                (_, true) => differences.retyped.push(key),
+            match (&kind.into_bytes().unwrap_or_default()[..], is_stored) {
+                (b"string", false) => differences.strings.push(key),
+                (kind, false) if Kind::named(kind).is_some() => differences.collections.push(key),
+                (b"none", true) | (_, false) => {}
+                (kind, true) if kind == stored_kind.as_bytes() => {}
+                (_, true) => differences.retyped.push((key, stored_kind)),
             }
         }
         Ok(Some(differences))

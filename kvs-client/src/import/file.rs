@@ -1,16 +1,18 @@
 //! `FileSource`: reads the entries of a file or of standard input, as JSON (see `json`) or as CSV (see `csv`).
 //!
 //! Invariants: the position that is queued with an entry is directly after that entry, so an import can resume there.
-//! Entries of different databases are never merged into one.
+//! Entries of different databases are never merged into one. A line of a collection is queued only once the next entry
+//! shows whether it is the last; so an invalid line never ends a collection early.
 
 use std::time::UNIX_EPOCH;
 
 use kvs_protocol::Expiry;
 
 use super::csv::Rows;
-use super::json::Objects;
+use super::json::{Objects, Record};
 use super::queue::{Entry, Origin, Queue};
 use crate::arguments::FileFormat;
+use crate::collection::line::Line;
 use crate::error::Error;
 use crate::input::{Lines, Position};
 
@@ -57,12 +59,31 @@ impl FileSource {
 
     /// Adds all entries to the queue. Returns messages about skipped entries and doubtful text.
     pub(super) async fn read(mut self, queue: Queue) -> Result<Vec<String>, Error> {
-        let mut expired = 0_u64;
-        while let Some((line, entry)) = self.next().await? {
-            if has_expired(entry.expiry) {
-                expired += 1;
-            } else {
-                queue.push(entry, Origin { line, end: self.lines.position(), done: self.progress() }).await;
+        let (mut expired, mut held): (u64, Option<(Line, Origin)>) = (0, None);
+        // Whether the held line belongs to a collection that had expired at its first line.
+        let mut is_skipped = false;
+        loop {
+            let mut next = self.next().await?;
+            if let Some((_, Record::Collection(line))) = &mut next
+                && line.is_continued
+            {
+                line.continue_from(held.as_mut().map(|(line, _)| line)).map_err(|cause| self.lines.error(&cause))?;
+            }
+            if let Some((Line { database, part, .. }, origin)) = held.take().filter(|_| !is_skipped) {
+                queue.push_part(database, part, origin).await;
+            }
+            let Some((line, record)) = next else { break };
+            let origin = Origin { line, end: self.lines.position(), done: self.progress() };
+            match record {
+                Record::String(entry) if has_expired(entry.expiry) => expired += 1,
+                Record::String(entry) => queue.push(entry, origin).await,
+                Record::Collection(line) => {
+                    if !line.is_continued {
+                        is_skipped = has_expired(line.part.expiry);
+                        expired += u64::from(is_skipped);
+                    }
+                    held = Some((line, origin));
+                }
             }
         }
         let mut notices = if let Some(Parser::Csv(rows)) = self.parser { rows.notices() } else { Vec::new() };
@@ -71,19 +92,25 @@ impl FileSource {
     }
 
     /// Returns the next entry and its line number; `None` at the end of the input.
-    async fn next(&mut self) -> Result<Option<(u64, Entry)>, Error> {
+    async fn next(&mut self) -> Result<Option<(u64, Record)>, Error> {
         if self.parser.is_none() {
             self.parser = match self.format().await? {
                 FileFormat::Jsonl => Some(Parser::Json(Objects::default())),
                 FileFormat::Csv => Rows::open(&mut self.lines).await?.map(Parser::Csv),
             };
         }
-        let next = match &mut self.parser {
+        let mut next = match &mut self.parser {
             Some(Parser::Json(objects)) => objects.next(&mut self.lines).await?,
-            Some(Parser::Csv(rows)) => rows.next(&mut self.lines).await?,
+            Some(Parser::Csv(rows)) => {
+                rows.next(&mut self.lines).await?.map(|(line, entry)| (line, Record::String(entry)))
+            }
             None => None,
         };
-        next.map(|(line, entry)| Ok((line, Entry { database: self.route(entry.database)?, ..entry }))).transpose()
+        if let Some((_, Record::String(Entry { database, .. }) | Record::Collection(Line { database, .. }))) = &mut next
+        {
+            *database = self.route(*database)?;
+        }
+        Ok(next)
     }
 
     /// The database that receives an entry of the database `own`.

@@ -4,7 +4,8 @@
 //! {"key":"k","value":"v"}    {"key64":"/w==","value64":"AAE="}    {"key":"k","value":"v","expiresAtMs":1767225600000}
 //! {"key":"k","value":"v","db":1}
 //! ```
-//! This module only finds the end of each object; the protocol's decoder parses it.
+//! This module only finds the end of each object; the protocol's decoder parses it, or `collection::line` if it has
+//! `elements`.
 //!
 //! Invariants: one object at a time is in memory. An array that is not closed is an error, because the file may be
 //! truncated. After each object, the state is the same as after the first one, so an import can resume there.
@@ -14,12 +15,19 @@ use kvs_protocol::limits::HIGHEST_MAX_FRAME_BYTES;
 use memchr::{memchr2, memchr3};
 
 use super::queue::Entry;
+use crate::collection::line::Line;
 use crate::error::Error;
 use crate::escape::excerpt;
 use crate::input::{Lines, MAX_LINE_BYTES};
 
 /// The end of most error messages.
 const EXPECTED: &str = r#"expected an object such as {"key":"..","value":".."}"#;
+
+/// The content of one object.
+pub(super) enum Record {
+    String(Entry),
+    Collection(Line),
+}
 
 /// The objects of an input.
 #[derive(Default)]
@@ -31,7 +39,7 @@ pub(super) struct Objects {
 
 impl Objects {
     /// Returns the next entry and its line number; `None` at the end of the input.
-    pub(super) async fn next(&mut self, lines: &mut Lines) -> Result<Option<(u64, Entry)>, Error> {
+    pub(super) async fn next(&mut self, lines: &mut Lines) -> Result<Option<(u64, Record)>, Error> {
         lines.set_limit(MAX_LINE_BYTES);
         // Files that were joined with `cat` can have a byte order mark between two objects.
         let is_between = |byte: u8| byte.is_ascii_whitespace() || matches!(byte, b',' | 0xef | 0xbb | 0xbf);
@@ -40,7 +48,9 @@ impl Objects {
             match (byte, *self.has_arrays.get_or_insert(byte == b'['), self.is_within_array) {
                 (b'{', false, _) | (b'{', true, true) => {
                     let object = read_object(lines).await?;
-                    return parse(&object).map(|entry| Some((number, entry))).map_err(|cause| lines.error(&cause));
+                    return parse_record(&object)
+                        .map(|record| Some((number, record)))
+                        .map_err(|cause| lines.error(&cause));
                 }
                 (b'[', true, false) | (b']', true, true) => self.is_within_array = byte == b'[',
                 _ => return Err(unexpected(lines).await),
@@ -63,18 +73,23 @@ async fn unexpected(lines: &mut Lines) -> Error {
     lines.error(&format!("found '{}'; {EXPECTED}, or --format csv", excerpt(&text)))
 }
 
-/// Reads from an opening brace to the next brace outside of strings. An entry has no nested objects, so a missing
-/// brace does not swallow the following lines.
+/// Reads from an opening brace to the next brace outside of strings and arrays. Only the elements of a collection are
+/// nested objects, so a missing brace does not swallow the following lines.
 async fn read_object(lines: &mut Lines) -> Result<Vec<u8>, Error> {
-    let mut object = Vec::from_iter(lines.byte().await?);
+    let (mut object, mut arrays) = (Vec::from_iter(lines.byte().await?), 0_usize);
     loop {
         let start = object.len();
-        let end = lines.read_until(|text| memchr3(b'"', b'{', b'}', text), &mut object).await?;
+        let find = |text: &[u8]| text.iter().position(|byte| matches!(byte, b'"' | b'{' | b'}' | b'[' | b']'));
+        let end = lines.read_until(find, &mut object).await?;
         // The decoder's errors count bytes within one line.
         object[start..].iter_mut().filter(|byte| byte.is_ascii_whitespace()).for_each(|byte| *byte = b' ');
         object.extend(end);
-        if end != Some(b'"') || !read_string(lines, &mut object).await? {
-            return Ok(object);
+        match end {
+            Some(b'"') if read_string(lines, &mut object).await? => {}
+            Some(b'[') => arrays += 1,
+            Some(b']') if arrays > 0 => arrays -= 1,
+            Some(b'{' | b'}') if arrays > 0 => {}
+            _ => return Ok(object),
         }
     }
 }
@@ -95,6 +110,13 @@ async fn read_string(lines: &mut Lines, object: &mut Vec<u8>) -> Result<bool, Er
             return Err(lines.error(&format!("longer than the limit of {HIGHEST_MAX_FRAME_BYTES} bytes with escapes")));
         }
     }
+}
+
+fn parse_record(object: &[u8]) -> Result<Record, String> {
+    parse(object).map(Record::String).or_else(|cause| match Line::decode(object) {
+        Some(line) => line.map(Record::Collection).map_err(|cause| format!("{cause}, in '{}'", excerpt(object))),
+        None => Err(cause),
+    })
 }
 
 fn parse(object: &[u8]) -> Result<Entry, String> {

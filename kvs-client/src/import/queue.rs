@@ -1,14 +1,17 @@
 //! Passes the entries of an import from the task that reads them to the task that stores them.
 //!
-//! Invariants: entries keep their order. The number and the size of waiting entries are limited. A batch never waits
+//! Invariants: entries keep their order, except that a batch stores its collections before its strings. So a
+//! collection never follows a string of the same key within a batch. The number and the size of waiting entries are limited. A batch never waits
 //! for more entries, so a line from a slow pipe is stored at once.
 
+use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 
 use kvs_protocol::limits::MAX_TIME_MS;
-use kvs_protocol::{Action, Expected, Expiry, Request, Update};
+use kvs_protocol::{Action, Expected, Expiry, Request, Update, Verb};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
+use crate::collection::Part;
 use crate::input::Position;
 
 /// The maximum number of entries in a batch. The server is idle between two batches, so larger batches import faster.
@@ -37,15 +40,45 @@ pub(super) struct Origin {
     pub(super) done: u64,
 }
 
-/// Entries that are stored as one pipeline. The lists have one element for each entry.
+/// Entries that are stored together. The first three lists have one element for each string.
 #[derive(Default)]
 pub(super) struct Batch {
     pub(super) databases: Vec<u8>,
     pub(super) requests: Vec<Request>,
     pub(super) origins: Vec<Origin>,
+    pub(super) parts: Vec<BatchedPart>,
 }
 
-type Queued = (u8, Request, Origin, OwnedSemaphorePermit);
+/// A part of a collection in a batch.
+pub(super) struct BatchedPart {
+    pub(super) database: u8,
+    pub(super) part: Box<Part>,
+    pub(super) origin: Origin,
+    /// The number of the batch's strings that precede the part in the source.
+    pub(super) strings_before: usize,
+}
+
+enum Item {
+    String(Request),
+    Part(Box<Part>),
+}
+
+impl Item {
+    fn key(&self) -> &[u8] {
+        match self {
+            Self::String(request) => key_of(request),
+            Self::Part(part) => &part.key,
+        }
+    }
+}
+
+/// The key of a request in a batch.
+pub(super) fn key_of(request: &Request) -> &[u8] {
+    let Verb::Update(update) = &request.verb else { unreachable!("a string is queued as an update") };
+    &update.key
+}
+
+type Queued = (u8, Item, Origin, OwnedSemaphorePermit);
 
 /// The sending half of the queue. A source adds its entries here.
 pub(super) struct Queue {
@@ -56,18 +89,24 @@ pub(super) struct Queue {
 }
 
 /// The receiving half of the queue, which returns the entries in batches.
-pub(super) struct Batches(mpsc::Receiver<Queued>);
+pub(super) struct Batches {
+    receiver: mpsc::Receiver<Queued>,
+    /// The entries that were received, but belong to a later batch.
+    received: VecDeque<Queued>,
+}
 
 pub(super) fn new(condition: Expected) -> (Queue, Batches) {
     let (sender, receiver) = mpsc::channel(MAX_ENTRIES);
-    (Queue { sender, free_bytes: Arc::new(Semaphore::new(MAX_BYTES as usize)), condition }, Batches(receiver))
+    (
+        Queue { sender, free_bytes: Arc::new(Semaphore::new(MAX_BYTES as usize)), condition },
+        Batches { receiver, received: VecDeque::new() },
+    )
 }
 
 impl Queue {
     /// Adds an entry. Waits while the queue is full.
     pub(super) async fn push(&self, Entry { database, key, value, expiry }: Entry, origin: Origin) {
-        let bytes = u32::try_from(key.len() + value.len()).unwrap_or(MAX_BYTES).min(MAX_BYTES);
-        let permit = Arc::clone(&self.free_bytes).acquire_many_owned(bytes).await.expect("it is never closed");
+        let bytes = key.len() + value.len();
         // Redis' commands take later times than a JSON request does.
         let expiry = match expiry {
             Expiry::At(time) => Expiry::At(time.min(MAX_TIME_MS)),
@@ -75,20 +114,61 @@ impl Queue {
             other => other,
         };
         let update = Update { key, condition: self.condition.clone(), action: Action::Set { value, expiry } };
+        self.send(database, Item::String(update.into()), origin, bytes).await;
+    }
+
+    /// Adds a part of a collection. Waits while the queue is full.
+    pub(super) async fn push_part(&self, database: u8, part: Part, origin: Origin) {
+        let bytes = part.bytes();
+        self.send(database, Item::Part(Box::new(part)), origin, bytes).await;
+    }
+
+    async fn send(&self, database: u8, item: Item, origin: Origin, bytes: usize) {
+        let bytes = u32::try_from(bytes).unwrap_or(MAX_BYTES).min(MAX_BYTES);
+        let permit = Arc::clone(&self.free_bytes).acquire_many_owned(bytes).await.expect("it is never closed");
         // If the receiver is gone, the import has failed and the program is about to exit.
-        let _ = self.sender.send((database, update.into(), origin, permit)).await;
+        let _ = self.sender.send((database, item, origin, permit)).await;
     }
 }
 
 impl Batches {
-    /// Waits for an entry, then takes all queued entries, up to `MAX_ENTRIES`. Returns `None` after the source has
+    /// Waits for an entry, then takes the queued entries, up to `MAX_ENTRIES`. Returns `None` after the source has
     /// dropped its [`Queue`].
     pub(super) async fn next(&mut self) -> Option<Batch> {
-        let mut batch = Vec::new();
-        let count = self.0.recv_many(&mut batch, MAX_ENTRIES).await;
-        let entries = batch.into_iter().map(|(database, request, origin, _permit)| (database, request, origin));
-        let (databases, requests, origins) = entries.collect();
-        (count > 0).then_some(Batch { databases, requests, origins })
+        if self.received.is_empty() {
+            let mut received = Vec::new();
+            self.receiver.recv_many(&mut received, MAX_ENTRIES).await;
+            self.received = received.into();
+        }
+        let (count, mut batch) = (self.batch_length(), Batch::default());
+        for (database, item, origin, _permit) in self.received.drain(..count) {
+            match item {
+                Item::String(request) => {
+                    batch.databases.push(database);
+                    batch.requests.push(request);
+                    batch.origins.push(origin);
+                }
+                Item::Part(part) => {
+                    batch.parts.push(BatchedPart { database, part, origin, strings_before: batch.requests.len() })
+                }
+            }
+        }
+        (count > 0).then_some(batch)
+    }
+
+    /// The number of received entries before the first collection that follows a string of the same key.
+    fn batch_length(&self) -> usize {
+        let last_part = self.received.iter().rposition(|(_, item, ..)| matches!(item, Item::Part(_)));
+        let mut strings = HashSet::new();
+        let conflict =
+            self.received.iter().take(last_part.map_or(0, |index| index + 1)).position(|(database, item, ..)| {
+                if matches!(item, Item::Part(_)) {
+                    return strings.contains(&(*database, item.key()));
+                }
+                strings.insert((*database, item.key()));
+                false
+            });
+        conflict.unwrap_or(self.received.len())
     }
 }
 

@@ -1,8 +1,8 @@
-//! `RedisSource`: reads the string keys of a running Redis or Valkey server over the network, with their values and
+//! `RedisSource`: reads the keys of a running Redis or Valkey server over the network, with their values and
 //! TTLs. It changes no data in Redis.
 //!
-//! Invariants: the value and the expiry of a key are read in one transaction. Each transaction has one key, as Redis
-//! Cluster requires. Redis has to buffer at most [`GROUP_BYTES`] of replies at a time, unless a single value is larger.
+//! Invariants: the value and the expiry of a string are read in one transaction. Each transaction has one key, as Redis
+//! Cluster requires. Redis has to buffer at most [`GROUP_BYTES`] of strings at a time, unless a single value is larger.
 //! A key that exists during the whole import is read at least once.
 
 mod routes;
@@ -14,6 +14,7 @@ use kvs_protocol::limits::HIGHEST_MAX_VALUE_BYTES;
 
 use super::queue::{Entry, Origin, Queue};
 use crate::arguments::ImportFlags;
+use crate::collection::{ExpiryForm, Kind, Reader};
 use crate::databases;
 use crate::error::Error;
 use crate::input::Position;
@@ -25,7 +26,7 @@ use routes::Routes;
 /// The maximum size of the values in one pipeline, in bytes.
 const GROUP_BYTES: i64 = 4 * 1024 * 1024;
 
-/// The strings of a Redis server.
+/// The keys of a Redis server.
 pub(super) struct RedisSource {
     redis: Redis,
     routes: Routes,
@@ -35,6 +36,11 @@ pub(super) struct RedisSource {
     pub(super) total: Option<u64>,
     /// The number of keys that can't be copied, for each Redis type.
     skipped: BTreeMap<String, u64>,
+    /// The number of keys that are completely in the queue.
+    copied: u64,
+    /// Whether the store can hold collections.
+    has_collections: bool,
+    reader: Reader,
 }
 
 impl RedisSource {
@@ -44,6 +50,7 @@ impl RedisSource {
         chosen: Option<u8>,
         url: &str,
         flags: &ImportFlags,
+        has_collections: bool,
     ) -> Result<Self, Error> {
         let (address, prefix) = (RedisAddress::parse(url)?, flags.redis.prefix.as_encoded_bytes().to_vec());
         if flags.redis.all_databases && chosen.is_some() {
@@ -68,21 +75,27 @@ impl RedisSource {
             };
             total += keys.unsigned_abs();
         }
-        Ok(Self { redis, routes, total: prefix.is_empty().then_some(total), prefix, skipped: BTreeMap::new() })
+        let (total, reader) = (prefix.is_empty().then_some(total), Reader::new(ExpiryForm::TimeLeft));
+        Ok(Self { redis, routes, total, prefix, skipped: BTreeMap::new(), copied: 0, has_collections, reader })
     }
 
-    /// Adds all strings to the queue. Returns messages about skipped keys.
+    /// Adds all keys to the queue. Returns messages about what was not copied.
     pub(super) async fn read(mut self, queue: Queue) -> Result<Vec<String>, Error> {
-        let mut copied = 0;
         for (from, to) in std::mem::take(&mut self.routes.pairs) {
             let mut scan = KeyScan::new(from, &self.prefix);
             while let Some(keys) = scan.next_page(&mut self.redis).await? {
-                for group in self.group_strings(&keys).await? {
+                let (groups, others) = self.group_strings(&keys).await?;
+                for group in groups {
                     for entry in read_strings(&mut self.redis.connection, &group, to).await? {
-                        copied += 1;
-                        // For a Redis source, progress is measured in keys.
-                        let done = copied + self.skipped.values().sum::<u64>();
-                        queue.push(entry, Origin { line: copied, end: Position::default(), done }).await;
+                        queue.push(entry, self.count(true)).await;
+                    }
+                }
+                let collections = self.collections(others).await?;
+                self.reader.begin(from, collections);
+                while !self.reader.is_idle() {
+                    for part in self.reader.next(&mut self.redis).await? {
+                        let origin = self.count(part.is_last);
+                        queue.push_part(to, part, origin).await;
                     }
                 }
             }
@@ -90,15 +103,22 @@ impl RedisSource {
         Ok(self.messages())
     }
 
-    /// Divides the string keys into groups with up to [`GROUP_BYTES`] of values. Counts keys of other types as skipped.
-    async fn group_strings<'a>(&mut self, keys: &'a [Vec<u8>]) -> Result<Vec<Vec<&'a [u8]>>, Error> {
+    /// Counts a key if it is complete, and returns its origin. For a Redis source, progress is measured in keys.
+    fn count(&mut self, is_complete: bool) -> Origin {
+        self.copied += u64::from(is_complete);
+        Origin { line: self.copied, end: Position::default(), done: self.copied + self.skipped.values().sum::<u64>() }
+    }
+
+    /// Divides the string keys into groups with up to [`GROUP_BYTES`] of values. Also returns the keys of other types.
+    async fn group_strings<'a>(&mut self, keys: &'a [Vec<u8>]) -> Result<(Vec<Vec<&'a [u8]>>, Vec<Vec<u8>>), Error> {
         let lengths = self.redis.connection.all(keys.iter().map(|key| vec![&b"STRLEN"[..], key])).await?;
         let (mut groups, mut bytes) = (vec![Vec::new()], 0);
-        let (mut others, mut kinds) = (Vec::new(), Vec::new());
+        let mut others = Vec::new();
         for (key, length) in keys.iter().zip(lengths) {
             match length {
                 Reply::Number(length) if length.unsigned_abs() > HIGHEST_MAX_VALUE_BYTES as u64 => {
-                    kinds.push(format!("string of more than {HIGHEST_MAX_VALUE_BYTES} bytes"));
+                    *self.skipped.entry(format!("string of more than {HIGHEST_MAX_VALUE_BYTES} bytes")).or_default() +=
+                        1;
                 }
                 Reply::Number(length) => {
                     if bytes + length > GROUP_BYTES {
@@ -108,25 +128,40 @@ impl RedisSource {
                     bytes += length;
                     groups.last_mut().expect("there is always a group").push(key.as_slice());
                 }
-                Reply::Error(text) if text.starts_with("WRONGTYPE") => others.push(vec![&b"TYPE"[..], key]),
+                Reply::Error(text) if text.starts_with("WRONGTYPE") => others.push(key.clone()),
                 Reply::Error(text) => return Err(self.redis.connection.refused(&text)),
                 _ => return Err(self.redis.connection.unexpected("STRLEN")),
             }
         }
-        let types = self.redis.connection.all(others).await?.into_iter().filter_map(Reply::into_bytes);
-        // A key that was deleted after the scan has the type `none`.
-        kinds.extend(types.filter(|kind| kind != b"none").map(|kind| String::from_utf8_lossy(&kind).into_owned()));
-        kinds.into_iter().for_each(|kind| *self.skipped.entry(kind).or_default() += 1);
-        Ok(groups)
+        Ok((groups, others))
     }
 
-    /// Messages about skipped keys, such as `3 keys were not copied, because only strings can be: 2 hash, 1 list`.
+    /// Selects the collections that the store can hold, and counts the other keys as skipped.
+    async fn collections(&mut self, keys: Vec<Vec<u8>>) -> Result<Vec<(Vec<u8>, Kind)>, Error> {
+        let (types, mut found) = (self.redis.connection.for_each(b"TYPE", &keys).await?, Vec::new());
+        for (key, name) in keys.into_iter().zip(types) {
+            let name = name.into_bytes().unwrap_or_default();
+            match Kind::named(&name) {
+                Some(kind) if self.has_collections => found.push((key, kind)),
+                // The key was deleted or replaced after the scan.
+                None if name == b"none" || name == b"string" => {}
+                _ => *self.skipped.entry(String::from_utf8_lossy(&name).into_owned()).or_default() += 1,
+            }
+        }
+        Ok(found)
+    }
+
+    /// Messages about what was not copied. Skipped keys are counted by type, as in `2 hash, 1 list`.
     fn messages(self) -> Vec<String> {
         let count: u64 = self.skipped.values().sum();
         let kinds: Vec<_> = self.skipped.iter().map(|(kind, count)| format!("{count} {kind}")).collect();
-        let kinds = kinds.join(", ");
-        let types = (count > 0).then(|| format!("{count} keys were not copied, because only strings can be: {kinds}"));
-        types.into_iter().chain(self.routes.notices).collect()
+        let cause = if self.has_collections {
+            "a store can't hold them"
+        } else {
+            "only strings can be, until the server is upgraded"
+        };
+        let types = (count > 0).then(|| format!("{count} keys were not copied, because {cause}: {}", kinds.join(", ")));
+        types.into_iter().chain(self.reader.warnings()).chain(self.routes.notices).collect()
     }
 }
 
@@ -135,7 +170,7 @@ impl RedisSource {
 async fn read_strings(connection: &mut RedisConnection, keys: &[&[u8]], database: u8) -> Result<Vec<Entry>, Error> {
     let read = |key| [vec![&b"MULTI"[..]], vec![b"GET", key], vec![b"PTTL", key], vec![b"EXEC"]];
     let replies = connection.all(keys.iter().flat_map(|key| read(*key))).await?;
-    if let Some(Reply::Error(text)) = replies.iter().find(|reply| matches!(reply, Reply::Error(_))) {
+    if let Some(text) = replies.iter().find_map(Reply::error) {
         return Err(connection.refused(text));
     }
     let mut found = Vec::with_capacity(keys.len());

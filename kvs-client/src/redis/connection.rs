@@ -1,4 +1,4 @@
-//! Sends commands to a Redis server and parses its replies, as a minimal RESP client. `kvs_protocol::resp` can't be
+//! Sends commands to a Redis server or a store and parses its replies, as a minimal RESP client. `kvs_protocol::resp` can't be
 //! used here, because it parses only commands (flat arrays of strings), not replies.
 //!
 //! Invariants: every exchange has a time limit. After an error of the stream, the connection is unusable.
@@ -6,16 +6,21 @@
 use std::io::{self, ErrorKind};
 use std::time::Duration;
 
-use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+use kvs_protocol::ConnectOptions;
+use tokio::io::{
+    AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWriteExt as _, BufReader, ReadHalf, WriteHalf,
+};
 
-use crate::connection::Stream;
+use crate::connection::{PROBED_KEY, Protocol, Stream, secure};
 use crate::error::Error;
 
 /// The maximum length of a line in a reply, in bytes. This limit does not apply to values, which have a length prefix.
 const MAX_LINE_BYTES: u64 = 64 * 1024;
 /// The maximum number of nested arrays in a reply, so that the recursive parser can't exhaust the stack. The reply to
-/// SCAN has two levels.
+/// XRANGE in a transaction has four levels.
 const MAX_DEPTH: u32 = 8;
+/// The advice if a connection fails after it has worked.
+const COPY_AGAIN: &str = "copying again is safe";
 
 /// A reply.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,15 +37,30 @@ impl Reply {
         if let Self::Bytes(bytes) = self { Some(bytes) } else { None }
     }
 
+    pub(crate) fn into_array(self) -> Option<Vec<Self>> {
+        if let Self::Array(replies) = self { Some(replies) } else { None }
+    }
+
     /// Returns both elements if the reply is an array of length two.
     pub(crate) fn into_pair(self) -> Option<[Self; 2]> {
-        if let Self::Array(replies) = self { replies.try_into().ok() } else { None }
+        self.into_array()?.try_into().ok()
+    }
+
+    /// The number, unless it is negative.
+    pub(crate) fn count(&self) -> Option<usize> {
+        if let Self::Number(number) = self { usize::try_from(*number).ok() } else { None }
+    }
+
+    /// The text of an error reply.
+    pub(crate) fn error(&self) -> Option<&str> {
+        if let Self::Error(text) = self { Some(text) } else { None }
     }
 }
 
-/// A connection to a Redis server.
+/// A connection that speaks Redis' protocol.
 pub(crate) struct RedisConnection {
-    stream: BufReader<Box<dyn Stream>>,
+    reader: BufReader<ReadHalf<Box<dyn Stream>>>,
+    writer: WriteHalf<Box<dyn Stream>>,
     /// The name of the server, for use in error messages.
     place: String,
     limit: Duration,
@@ -48,10 +68,36 @@ pub(crate) struct RedisConnection {
     advice: &'static str,
 }
 
+/// Connects to a store. The caller limits the time of both methods, and then calls [`RedisConnection::with_limit`].
+impl Protocol for RedisConnection {
+    async fn open(
+        stream: impl Stream + 'static,
+        host: &str,
+        options: &ConnectOptions,
+        place: String,
+    ) -> Result<Self, Error> {
+        let mut connection = Self::new(secure(stream, host, options, &place).await?, place, Duration::MAX, COPY_AGAIN);
+        if let Some(token) = &options.token {
+            connection.one(&[b"AUTH", token.as_bytes()]).await?;
+        }
+        Ok(connection)
+    }
+
+    async fn probe(&mut self) -> Result<(), Error> {
+        self.all([vec![b"EXISTS", PROBED_KEY]]).await.map(|_| ())
+    }
+}
+
 impl RedisConnection {
     /// `advice` explains a failure before the first reply.
     pub(super) fn new(stream: Box<dyn Stream>, place: String, limit: Duration, advice: &'static str) -> Self {
-        Self { stream: BufReader::new(stream), place, limit, advice }
+        let (reader, writer) = tokio::io::split(stream);
+        Self { reader: BufReader::new(reader), writer, place, limit, advice }
+    }
+
+    /// Changes the time limit of each exchange.
+    pub(crate) fn with_limit(self, limit: Duration) -> Self {
+        Self { limit, ..self }
     }
 
     /// Sends a command, and returns its reply. An error reply becomes an `Err`.
@@ -65,9 +111,9 @@ impl RedisConnection {
     /// Sends a command for each key in one pipeline, and returns the replies. An error reply becomes an `Err`.
     pub(crate) async fn for_each(&mut self, command: &[u8], keys: &[Vec<u8>]) -> Result<Vec<Reply>, Error> {
         let replies = self.all(keys.iter().map(|key| vec![command, key])).await?;
-        match replies.iter().find(|reply| matches!(reply, Reply::Error(_))) {
-            Some(Reply::Error(text)) => Err(self.refused(text)),
-            _ => Ok(replies),
+        match replies.iter().find_map(Reply::error) {
+            Some(text) => Err(self.refused(text)),
+            None => Ok(replies),
         }
     }
 
@@ -81,19 +127,36 @@ impl RedisConnection {
             write_command(&mut sent, &command);
             count += 1;
         }
-        let exchange = async {
-            self.stream.write_all(&sent).await?;
-            self.stream.flush().await?;
-            let mut replies = Vec::with_capacity(count);
-            while replies.len() < count {
-                replies.push(read_reply(&mut self.stream, 0).await?);
+        let (reader, writer, mut replies) = (&mut self.reader, &mut self.writer, Vec::with_capacity(count));
+        let sending = async {
+            // If sending fails, the server may have sent the reason before it closed the connection, so keep receiving.
+            if writer.write_all(&sent).await.is_ok() {
+                let _ = writer.flush().await;
             }
-            Ok(replies)
+            std::future::pending().await
         };
-        let replies = tokio::time::timeout(self.limit, exchange).await;
-        let (place, advice) = (self.place.clone(), std::mem::replace(&mut self.advice, "copying again is safe"));
-        let replies = replies.map_err(|_| Error::Timeout { place: place.clone(), limit: self.limit, advice })?;
-        replies.map_err(|cause: io::Error| Error::Broken { place, cause: cause.to_string(), advice })
+        let receiving = async {
+            while replies.len() < count {
+                replies.push(read_reply(reader, 0).await?);
+            }
+            Ok::<_, io::Error>(())
+        };
+        // Receive while sending, because a store stops reading from a client that does not read its replies.
+        let exchange = async {
+            tokio::select! {
+                biased;
+                never = sending => never,
+                received = receiving => received,
+            }
+        };
+        let received = tokio::time::timeout(self.limit, exchange).await;
+        let (place, advice) = (self.place.clone(), std::mem::replace(&mut self.advice, COPY_AGAIN));
+        match (received, replies.last().and_then(Reply::error)) {
+            (Ok(Ok(())), _) => Ok(replies),
+            (Ok(Err(_)), Some(text)) if text.starts_with("ERR Protocol error") => Err(self.refused(text)),
+            (Ok(Err(cause)), _) => Err(Error::Broken { place, cause: cause.to_string(), advice }),
+            (Err(_), _) => Err(Error::Timeout { place, limit: self.limit, advice }),
+        }
     }
 
     /// Converts an error reply from Redis to an `Error`.
@@ -125,7 +188,7 @@ fn write_command(out: &mut Vec<u8>, words: &[&[u8]]) {
 }
 
 /// Reads one reply. `depth` is the number of arrays that enclose the reply.
-async fn read_reply(stream: &mut BufReader<impl Stream>, depth: u32) -> io::Result<Reply> {
+async fn read_reply(stream: &mut BufReader<impl AsyncRead + Unpin>, depth: u32) -> io::Result<Reply> {
     let mut line = Vec::new();
     (&mut *stream).take(MAX_LINE_BYTES).read_until(b'\n', &mut line).await?;
     if line.is_empty() {

@@ -8,7 +8,7 @@ use tokio::net::TcpListener;
 
 use super::MAX_IDLE_TIME;
 use crate::arguments::ImportFlags;
-use crate::connection::Connection;
+use crate::connection::{Connection, Protocol as _};
 use crate::error::Error;
 use crate::kubernetes::{ClusterAccess, ClusterError};
 use crate::output::Output;

@@ -4,13 +4,12 @@
 use std::time::Duration;
 
 use futures::future::select_ok;
-use kvs_protocol::Verb;
 use kvs_protocol::config::CLIENT_PORT;
 use serde_json::Value;
 
 use super::secrets;
 use crate::cluster::{Cluster, Condition, STORE, name_of, selector};
-use crate::connection::Connection;
+use crate::connection::Protocol;
 use crate::error::Error;
 use crate::idempotency::Idempotency;
 use crate::kubernetes::{ClusterError, StoreName};
@@ -24,12 +23,12 @@ const NEXT_MEMBER_AFTER: Duration = Duration::from_secs(1);
 const PROBE_LIMIT: Duration = Duration::from_secs(5);
 
 /// Connects to the first ready pod that responds.
-pub(super) async fn connect(
+pub(super) async fn connect<C: Protocol>(
     cluster: &Cluster,
     name: &StoreName,
     security: &Security,
     idempotency: Idempotency,
-) -> Result<Connection, Error> {
+) -> Result<C, Error> {
     let store = cluster.get(STORE, &name.name).await?;
     let secrets = secrets::read(cluster, &store, security).await?;
     let pods = cluster.pods(&selector(&store, &name.name)).await?;
@@ -43,9 +42,9 @@ pub(super) async fn connect(
     let options = security.options_with(secrets, Some(&host))?;
     let open = async |pod: &str| {
         let (stream, place) = (cluster.forward(pod, CLIENT_PORT).await?, format!("store {name} (pod {pod})"));
-        let mut connection = Connection::open(stream, &host, &options, place).await?;
+        let mut connection = C::open(stream, &host, &options, place.clone()).await?;
         if ready.len() > 1 || !idempotency.is_repeatable() {
-            probe(&mut connection).await?;
+            probe(&mut connection, place).await?;
         }
         Ok(connection)
     };
@@ -65,11 +64,9 @@ pub(super) async fn connect(
 /// * A member is cut off from the other members. It takes seconds to respond, so `connect` chooses a faster member.
 /// * The pod has just died, but the API server still forwards its port. A request that can't be retried, such as `rm`,
 ///   would get no response, and its outcome would be unknown.
-async fn probe(connection: &mut Connection) -> Result<(), Error> {
-    let read = Verb::Exists { key: b"kvs-client".to_vec() };
-    let (place, advice) = (connection.place.clone(), "try again");
-    let response = tokio::time::timeout(PROBE_LIMIT, connection.exchange(read)).await;
-    response.map_err(|_| Error::Timeout { place, limit: PROBE_LIMIT, advice })?.map(|_| ())
+async fn probe(connection: &mut impl Protocol, place: String) -> Result<(), Error> {
+    let response = tokio::time::timeout(PROBE_LIMIT, connection.probe()).await;
+    response.map_err(|_| Error::Timeout { place, limit: PROBE_LIMIT, advice: "try again" })?
 }
 
 fn is_ready(pod: &Value) -> bool {

@@ -38,18 +38,23 @@ impl Redis {
 
     /// Runs commands, one per line. Returns the raw replies.
     pub fn run(&self, commands: &str) -> String {
-        let mut stream = TcpStream::connect(self.addr).unwrap();
-        let mut writer = stream.try_clone().unwrap();
-        // Write on another thread, because Redis stops reading while its replies are unread.
-        let commands = format!("{commands}\nQUIT\n");
-        let writing = std::thread::spawn(move || writer.write_all(commands.as_bytes()).unwrap());
-        let mut replies = Vec::new();
-        stream.read_to_end(&mut replies).unwrap();
-        writing.join().unwrap();
-        let replies = String::from_utf8_lossy(&replies).into_owned();
-        assert!(!replies.lines().any(|line| line.starts_with('-')), "{replies}");
-        replies
+        run_commands(self.addr, commands)
     }
+}
+
+/// Runs Redis' commands, one per line, in Redis or in a store. Returns the raw replies.
+pub fn run_commands(addr: SocketAddr, commands: &str) -> String {
+    let mut stream = TcpStream::connect(addr).unwrap();
+    let mut writer = stream.try_clone().unwrap();
+    // Write on another thread, because Redis stops reading while its replies are unread.
+    let commands = format!("{commands}\nQUIT\n");
+    let writing = std::thread::spawn(move || writer.write_all(commands.as_bytes()).unwrap());
+    let mut replies = Vec::new();
+    stream.read_to_end(&mut replies).unwrap();
+    writing.join().unwrap();
+    let replies = String::from_utf8_lossy(&replies).into_owned();
+    assert!(!replies.lines().any(|line| line.starts_with('-')), "{replies}");
+    replies
 }
 
 /// Starts Redis with these settings, and a server. Also returns the directory of both.

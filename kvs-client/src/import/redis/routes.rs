@@ -97,7 +97,7 @@ async fn find_shared_key(
         for &other in others {
             redis.select(other).await?;
             let types = redis.connection.for_each(b"TYPE", &stored).await?;
-            if let Some(index) = types.iter().position(|kind| *kind == Reply::Bytes(b"string".to_vec())) {
+            if let Some(index) = types.iter().position(|kind| *kind != Reply::Bytes(b"none".to_vec())) {
                 return Ok(Some((other, stored.swap_remove(index))));
             }
         }

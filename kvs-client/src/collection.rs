@@ -1,0 +1,18 @@
+//! Defines the parts in which hashes, lists, sets, sorted sets and streams are copied, so that a collection can be
+//! larger than memory. The JSON protocol has no requests for collections, so `reader` and `writer` use Redis' commands,
+//! with a store and with Redis alike (see `endpoint`). `line` converts parts to and from the lines of a file.
+//!
+//! Invariant: the parts of a collection follow each other directly, and end with one that is marked as the last.
+
+mod endpoint;
+mod kind;
+pub(crate) mod line;
+mod part;
+mod reader;
+mod writer;
+
+pub(crate) use endpoint::StoreEndpoint;
+pub(crate) use kind::Kind;
+pub(crate) use part::Part;
+pub(crate) use reader::{ExpiryForm, Reader};
+pub(crate) use writer::Writer;

@@ -1,0 +1,169 @@
+//! `Endpoint`: a server that runs Redis' commands, which is a Redis server or a store.
+//!
+//! Invariant: a store may receive a pipeline several times, after a broken connection or while it has no leader. So
+//! each pipeline must leave the same data when it is repeated.
+
+use kvs_protocol::{ErrorCode, WireError};
+
+use super::kind::Kind;
+use crate::databases;
+use crate::error::Error;
+use crate::idempotency::Idempotency;
+use crate::redis::{Redis, RedisConnection, Reply};
+use crate::retry::Retry;
+use crate::session::Session;
+
+/// The words of a command.
+pub(super) type Command = Vec<Vec<u8>>;
+
+/// Builds a command from its words.
+pub(super) fn command(words: &[&[u8]]) -> Command {
+    words.iter().map(|word| word.to_vec()).collect()
+}
+
+/// A server that runs Redis' commands.
+pub(crate) trait Endpoint {
+    /// Sends commands in one pipeline, and returns their replies.
+    async fn send(&mut self, database: u32, commands: &[Command]) -> Result<Vec<Reply>, Error>;
+
+    /// Converts an error reply to an `Error`.
+    fn refused(&self, text: &str) -> Error;
+}
+
+/// Sends transactions in one pipeline. Returns for each the replies to its commands, or the error that aborted it.
+pub(super) async fn transact(
+    endpoint: &mut impl Endpoint,
+    database: u32,
+    transactions: Vec<Vec<Command>>,
+) -> Result<Vec<Result<Vec<Reply>, String>>, Error> {
+    let (mut commands, mut lengths) = (Vec::new(), Vec::new());
+    for transaction in transactions {
+        lengths.push(transaction.len() + 2);
+        commands.extend([command(&[b"MULTI"])].into_iter().chain(transaction).chain([command(&[b"EXEC"])]));
+    }
+    let mut replies = endpoint.send(database, &commands).await?.into_iter();
+    Ok(lengths.into_iter().map(|length| outcome(replies.by_ref().take(length).collect())).collect())
+}
+
+/// The outcome of a transaction, from the replies to MULTI, its commands and EXEC.
+fn outcome(mut replies: Vec<Reply>) -> Result<Vec<Reply>, String> {
+    if let Some(text) = replies.iter().find_map(Reply::error) {
+        return Err(text.to_owned());
+    }
+    replies.pop().and_then(Reply::into_array).ok_or_else(|| "unexpected reply to EXEC".to_owned())
+}
+
+impl Endpoint for Redis {
+    async fn send(&mut self, database: u32, commands: &[Command]) -> Result<Vec<Reply>, Error> {
+        self.select(database).await?;
+        let borrowed: Vec<Vec<&[u8]>> =
+            commands.iter().map(|words| words.iter().map(Vec::as_slice).collect()).collect();
+        self.connection.all(borrowed).await
+    }
+
+    fn refused(&self, text: &str) -> Error {
+        self.connection.refused(text)
+    }
+}
+
+/// A store, reached with the options of a session over a second connection, which is opened on demand.
+pub(crate) struct StoreEndpoint {
+    session: Session,
+    redis: Option<Redis>,
+    /// Whether the server has reported that it stores collections.
+    has_collections: bool,
+}
+
+impl StoreEndpoint {
+    pub(crate) fn new(session: &Session) -> Self {
+        Self { session: session.another(), redis: None, has_collections: false }
+    }
+
+    /// Whether the server is recent enough to store collections.
+    pub(crate) async fn has_collections(&mut self) -> Result<bool, Error> {
+        if !self.has_collections {
+            // An older server would log HSET itself as unsupported, and so mislead its administrator.
+            let described = self.send(0, &[command(&[b"COMMAND", b"INFO", b"HSET"])]).await?.pop();
+            self.has_collections = matches!(described.and_then(Reply::into_array).as_deref(), Some([Reply::Array(_)]));
+        }
+        Ok(self.has_collections)
+    }
+
+    /// The type of each key that is a collection. As long as `session` finds only strings, no connection is opened.
+    pub(crate) async fn kinds(
+        &mut self,
+        session: &mut Session,
+        database: u8,
+        keys: &[Vec<u8>],
+    ) -> Result<Vec<Option<Kind>>, Error> {
+        if self.redis.is_none() && databases::find_collection(session, database, keys).await?.is_none() {
+            return Ok(vec![None; keys.len()]);
+        }
+        let commands: Vec<Command> = keys.iter().map(|key| command(&[b"TYPE", key])).collect();
+        let replies = self.send(database.into(), &commands).await?;
+        if let Some(text) = replies.iter().find_map(Reply::error) {
+            return Err(self.refused(text));
+        }
+        Ok(replies.into_iter().map(|reply| Kind::named(&reply.into_bytes()?)).collect())
+    }
+
+    async fn attempt(&mut self, database: u32, commands: &[Command]) -> Result<Vec<Reply>, Error> {
+        let mut redis = match self.redis.take() {
+            Some(redis) => redis,
+            None => {
+                let limit = self.session.timeout;
+                let connection: RedisConnection = self.session.connect(Idempotency::Idempotent, limit).await?;
+                Redis::over(connection.with_limit(limit))
+            }
+        };
+        let replies = redis.send(database, commands).await?;
+        self.redis = Some(redis);
+        let is_temporary = |text: &&str| matches!(code_of(text), Some(ErrorCode::Busy | ErrorCode::NoLeader));
+        let nested = replies.iter().flat_map(|reply| if let Reply::Array(inner) = reply { &inner[..] } else { &[] });
+        let refusal =
+            replies.iter().chain(nested).filter_map(Reply::error).find(is_temporary).map(|text| self.refused(text));
+        refusal.map_or(Ok(replies), Err)
+    }
+}
+
+impl Endpoint for StoreEndpoint {
+    async fn send(&mut self, database: u32, commands: &[Command]) -> Result<Vec<Reply>, Error> {
+        let mut retry = Retry::new(self.session.timeout);
+        loop {
+            let error = match self.attempt(database, commands).await {
+                Ok(replies) => return Ok(replies),
+                Err(error) => error,
+            };
+            // After a timeout, the server could still apply the pipeline later, so it is not repeated.
+            let may_pass = match &error {
+                Error::Broken { .. } => true,
+                Error::Refused { error, .. } => matches!(error.code, ErrorCode::Busy | ErrorCode::NoLeader),
+                Error::Cluster(error) => error.is_interruption() || error.may_be_temporary(),
+                _ => false,
+            };
+            if !may_pass || !retry.pause().await {
+                return Err(error);
+            }
+        }
+    }
+
+    fn refused(&self, text: &str) -> Error {
+        let (place, message) = (self.session.target_name(), text.split_once(' ').map_or(text, |(_, rest)| rest));
+        match code_of(text) {
+            Some(code) => Error::Refused { place, error: WireError::new(code, message) },
+            None => Error::Data(format!("{place} refused: {text}")),
+        }
+    }
+}
+
+/// The error code that the first word of a store's error reply stands for; `None` if the error is about the data.
+fn code_of(text: &str) -> Option<ErrorCode> {
+    Some(match text.split(' ').next()? {
+        "NOAUTH" => ErrorCode::Unauthenticated,
+        "NOPERM" => ErrorCode::Forbidden,
+        "BUSY" => ErrorCode::Busy,
+        "LOADING" => ErrorCode::NoLeader,
+        "MISCONF" => ErrorCode::NoSpace,
+        _ => return None,
+    })
+}

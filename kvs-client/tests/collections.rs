@@ -1,0 +1,230 @@
+//! Tests that `export` and `import` copy collections between stores, files and a real Redis, and what the other
+//! commands say about a collection.
+#![expect(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
+
+use std::fs;
+use std::io::{self, Read as _, Write as _};
+use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::thread;
+
+use crate::support::redis::{run_commands, servers};
+use crate::support::{Server, client, fake, run, server, with_input};
+
+/// One small collection of each type, as `export` writes them, in sorted order.
+const LINES: &str = r#"{"key":"e","type":"stream","elements":[],"lastId":"0-0"}
+{"key":"h","type":"hash","elements":[["f",{"base64":"/w=="}]],"expiresAtMs":4102444800000}
+{"key":"l","type":"list","elements":["b","]}","b",""]}
+{"key":"s","type":"set","elements":["m"],"db":3}
+{"key":"text","value":"v"}
+{"key":"x","type":"stream","elements":[["1-0",["f","v","f","w"]]],"lastId":"5-0"}
+{"key64":"/w==","type":"zset","elements":[["m","-inf"]]}
+"#;
+
+/// Imports lines, and returns the standard error.
+#[track_caller]
+fn import(server: &Server, flags: &[&str], lines: &str) -> String {
+    let outcome = with_input(server, &[&["import", "-"], flags].concat(), lines.as_bytes());
+    assert_eq!(outcome.code, Some(0), "{}", outcome.errors);
+    outcome.errors
+}
+
+/// The sorted lines of an export.
+fn exported(server: &Server) -> String {
+    let outcome = server.run(["export"]);
+    assert_eq!(outcome.code, Some(0), "{}", outcome.errors);
+    let mut lines: Vec<&str> = outcome.text().split_inclusive('\n').collect();
+    lines.sort_unstable();
+    lines.concat()
+}
+
+/// A line of the list `queue`, with the end of the object in `rest`.
+fn queue_line(element: &str, rest: &str) -> String {
+    format!("{{\"key\":\"queue\",\"type\":\"list\",\"elements\":[\"{element}\"]{rest}}}\n")
+}
+
+const CONTINUED: &str = r#","continued":true"#;
+
+#[test]
+fn an_import_replaces_keys_and_an_export_returns_the_same_lines() {
+    let (server, _directory) = server();
+    run_commands(server.addr, "SET h text\nRPUSH l old\nPEXPIRE l 900000\nXADD x 9-9 a b\nSADD text m");
+    for _ in 0..2 {
+        assert!(import(&server, &[], LINES).starts_with("imported 7 keys"));
+        assert_eq!(exported(&server), LINES);
+    }
+    run_commands(server.addr, "DEL h x\nRPUSH l more");
+    assert!(import(&server, &["--if-missing"], LINES).contains("5 of these keys existed"));
+    assert_eq!(exported(&server), LINES.replace(r#""b",""]"#, r#""b","","more"]"#));
+}
+
+#[test]
+fn the_last_entry_of_a_key_wins_whatever_its_type() {
+    let (server, _directory) = server();
+    let (text, list) = ("{\"key\":\"queue\",\"value\":\"v\"}\n", queue_line("a", ""));
+    let expired = queue_line("b", r#","expiresAtMs":5"#) + &queue_line("c", CONTINUED);
+    import(&server, &[], &[text, &list, text, &list, &expired].concat());
+    assert_eq!(exported(&server), list);
+    import(&server, &[], &[&list, text].concat());
+    assert_eq!(exported(&server), text);
+}
+
+#[test]
+fn large_collections_travel_from_redis_through_a_file_and_back() {
+    let (redis, first, directory) = servers(&[]);
+    let fill = "for i = 1, 300 do local v = string.rep('v', 4000) .. i; redis.call('HSET', 'h', i, v); \
+                redis.call('RPUSH', 'l', v); redis.call('SADD', 's', v); redis.call('ZADD', 'z', i / 7, v); \
+                redis.call('XADD', 'x', i .. '-1', 'f', v) end";
+    redis.run(&format!("EVAL \"{fill}\" 0\nXDEL x 300-1\nXGROUP CREATE x workers 0\nEXPIRE l 5000"));
+    let state = "local all = {} for _, read in ipairs({{'HVALS', 'h'}, {'SMEMBERS', 's'}, {'LRANGE', 'l', 0, -1}, \
+                 {'ZRANGE', 'z', 0, -1, 'WITHSCORES'}, {'XRANGE', 'x', '-', '+'}}) do local found = redis.call(unpack(read)) \
+                 if #read == 2 then table.sort(found) end table.insert(all, redis.sha1hex(cjson.encode(found))) end return all";
+    let state = || redis.run(&format!("EVAL \"{state}\" 0\nDBSIZE"));
+    let before = state();
+    let messages = first.succeed(&format!("import --from-redis {}", redis.addr));
+    assert!(
+        messages.starts_with("imported 5 keys") && messages.contains("1 streams were copied without"),
+        "{messages}"
+    );
+    let file = directory.path().join("all.jsonl");
+    assert!(first.succeed(&format!("export {} --resume", file.display())).starts_with("exported 5 keys"));
+    let text = fs::read_to_string(&file).unwrap();
+    assert!(text.matches(CONTINUED).count() >= 5 && text.lines().all(|line| line.len() < 1_200_000));
+    let second = Server::start(&directory.path().join("second"));
+    second.succeed(&format!("import {}", file.display()));
+    redis.run("RPUSH l stale\nHSET h stale 1");
+    second.succeed(&format!("export --to-redis {}", redis.addr));
+    assert_eq!(state(), before);
+    assert!(redis.run("TTL l\nTTL h").starts_with(":4") && redis.run("TTL h").starts_with(":-1"));
+    assert!(redis.run("XINFO STREAM x").contains("last-generated-id\r\n$5\r\n300-1"));
+}
+
+#[test]
+fn an_interrupted_import_keeps_the_old_list_and_resumes_at_its_first_line() {
+    let (server, directory) = server();
+    run_commands(server.addr, "RPUSH queue old");
+    let file = directory.path().join("all.jsonl");
+    let start = ["{\"key\":\"text\",\"value\":\"v\"}\n", &queue_line("a", ""), &queue_line("b", CONTINUED)].concat();
+    fs::write(&file, format!("{start}{{\"key\":\"que")).unwrap();
+    let command = format!("import {} --resume", file.display());
+    assert!(server.run(command.split(' ')).errors.contains("all.jsonl:4: "));
+    assert!(run_commands(server.addr, "LRANGE queue 0 -1").starts_with("*1\r\n$3\r\nold"));
+    fs::write(&file, start + &queue_line("c", CONTINUED)).unwrap();
+    assert!(server.succeed(&command).contains("continuing after line 1 "));
+    assert_eq!(exported(&server), queue_line(r#"a","b","c"#, "") + "{\"key\":\"text\",\"value\":\"v\"}\n");
+}
+
+#[test]
+fn a_refused_element_names_its_line_and_keeps_the_old_key() {
+    let (server, _directory) = server();
+    import(&server, &[], &queue_line("old", ""));
+    let outcome = with_input(&server, &["import", "-"], queue_line(&"v".repeat(1024 * 1024 + 1), "").as_bytes());
+    assert!(outcome.code == Some(7) && outcome.errors.contains("input:1: "), "{}", outcome.errors);
+    assert_eq!(exported(&server), queue_line("old", ""));
+}
+
+/// Starts a proxy for `server`. It passes each pipeline with `word` to the server, and closes the connection instead of
+/// passing the replies, except if the previous such pipeline had that fate.
+fn forgetful_proxy(server: SocketAddr, word: &'static str) -> SocketAddr {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let addr = listener.local_addr().unwrap();
+    thread::spawn(move || {
+        for (number, mut client) in listener.incoming().flatten().enumerate() {
+            let mut upstream = TcpStream::connect(server).unwrap();
+            let (mut from, mut to) = (upstream.try_clone().unwrap(), client.try_clone().unwrap());
+            thread::spawn(move || io::copy(&mut from, &mut to));
+            thread::spawn(move || {
+                // The connections 0 and 1 are the first of each protocol. A later one begins with a repetition.
+                let (mut buffer, mut is_repetition) = ([0; 4096], number > 1);
+                while let Ok(length @ 1..) = client.read(&mut buffer) {
+                    if String::from_utf8_lossy(&buffer[..length]).contains(word) && !std::mem::take(&mut is_repetition)
+                    {
+                        let mut direct = TcpStream::connect(server).unwrap();
+                        direct.write_all(&[&buffer[..length], b"QUIT\r\n"].concat()).unwrap();
+                        io::copy(&mut direct, &mut io::sink()).unwrap();
+                        return client.shutdown(Shutdown::Both).unwrap();
+                    }
+                    upstream.write_all(&buffer[..length]).unwrap();
+                }
+            });
+        }
+    });
+    addr
+}
+
+#[test]
+fn lost_replies_do_not_double_elements() {
+    let (server, _directory) = server();
+    let stream = |entries: &str, rest: &str| {
+        format!("{{\"key\":\"x\",\"type\":\"stream\",\"elements\":[{entries}],\"lastId\":\"2-0\"{rest}}}\n")
+    };
+    let (one, two) = (r#"["1-0",["f","v"]]"#, r#"["2-0",["f","w"]]"#);
+    let lines = [queue_line("a", ""), queue_line("b", CONTINUED), stream(one, ""), stream(two, CONTINUED)].concat();
+    import(&server, &["--addr", &forgetful_proxy(server.addr, "MULTI").to_string()], &lines);
+    assert_eq!(exported(&server), queue_line(r#"a","b"#, "") + &stream(&format!("{one},{two}"), ""));
+}
+
+#[test]
+fn collections_that_only_redis_has_are_deleted_only_on_request() {
+    let (redis, server, _directory) = servers(&[]);
+    redis.run("RPUSH done job\nSET queue text");
+    import(&server, &[], &queue_line("a", ""));
+    let export = format!("export --to-redis {}", redis.addr);
+    server.run(export.split(' ')).assert_fails_naming(7, &["'queue' is a list"]);
+    let messages = server.succeed(&format!("{export} --delete-extra"));
+    assert!(messages.contains("'done'") && messages.contains("--delete-extra-collections"), "{messages}");
+    assert!(redis.run("LLEN queue\nLLEN done").starts_with(":1\r\n:1\r\n"));
+    assert!(server.succeed(&format!("{export} --delete-extra-collections")).contains("1 collections were deleted"));
+    assert!(redis.run("LLEN queue\nLLEN done").starts_with(":1\r\n:0\r\n"));
+}
+
+#[test]
+fn commands_for_strings_name_the_collections_that_they_leave_out() {
+    let (server, _directory) = server();
+    run_commands(server.addr, "HSET user name ann\nSET text v");
+    server.run(["get", "user"]).assert_fails_naming(7, &["'user' is a hash", "HGETALL", "export"]);
+    assert_eq!(server.run(["get", "user", "-o", "json"]).error_code(7), "wrong_value");
+    server.run(["scan", "--values"]).assert_notes("text\tv\n", "such as 'user'");
+    server.run(["scan", "text", "--values"]).assert_prints("text\tv\n");
+    server.run(["ls", "u*"]).assert_prints("user\n");
+    server.run(["exists", "user"]).assert_prints("true\n");
+    let csv = server.run(["export", "--format", "csv"]);
+    assert_eq!(csv.text(), "key,value,encoding\ntext,v,\n");
+    assert!(csv.errors.contains("1 keys were not exported") && csv.errors.contains("'user'"), "{}", csv.errors);
+}
+
+#[test]
+fn collections_use_the_token_and_its_role() {
+    let directory = tempfile::tempdir().unwrap();
+    let write = |name: &str, text: &str| {
+        let path = directory.path().join(name);
+        fs::write(&path, text).unwrap();
+        path.display().to_string()
+    };
+    let tokens = "tokens: [{name: r, role: read, token: token-that-may-read}, {name: w, role: write, token: token-that-may-write}]";
+    let server = Server::start_with(&directory.path().join("data"), &["--auth-tokens", &write("tokens", tokens)]);
+    let (reader, writer) = (write("reader", "token-that-may-read"), write("writer", "token-that-may-write"));
+    let line = queue_line("a", "");
+    assert_eq!(with_input(&server, &["import", "-", "--token-file", &reader], line.as_bytes()).code, Some(4));
+    import(&server, &["--token-file", &writer], &line);
+    assert_eq!(server.run(["export", "--token-file", &reader]).text(), line);
+}
+
+#[test]
+fn a_server_without_collections_is_named_as_the_cause() {
+    let addr = fake::listen(|mut stream| {
+        thread::spawn(move || {
+            let mut buffer = [0; 1024];
+            while let Ok(1..) = stream.read(&mut buffer) {
+                stream.write_all(if buffer[0] == b'*' { b"*1\r\n$-1\r\n" } else { b"{\"ok\":null}\n" }).unwrap();
+            }
+        });
+    });
+    let (redis, _server, directory) = servers(&[]);
+    let file = directory.path().join("all.jsonl");
+    fs::write(&file, queue_line("a", "")).unwrap();
+    let outcome = run(client(["import", "--addr", &addr.to_string()]).arg(&file));
+    assert!(outcome.code == Some(7) && outcome.errors.contains("all.jsonl:1: this server stores only"), "{outcome:?}");
+    redis.run("SET text v\nRPUSH queue a");
+    let outcome = run(&mut client(["import", "--addr", &addr.to_string(), "--from-redis", &redis.addr.to_string()]));
+    assert!(outcome.code == Some(0) && outcome.errors.contains("upgraded: 1 list"), "{outcome:?}");
+}
