@@ -1,4 +1,5 @@
 //! Clients that wait: blocking commands, subscriptions and watches, on real sockets.
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -49,7 +50,7 @@ fn change(wire: &mut Wire) -> Value {
 
 #[test]
 fn blocked_clients_are_served_oldest_first_and_their_later_commands_wait() {
-    for arguments in [["--pool", "inline"], ["--pool", "shared-queue"], ["--engine", "sled"]] {
+    for arguments in [["--pool", "inline"], ["--pool", "sharedQueue"], ["--engine", "sled"]] {
         let (server, mut client, _directory) = start(&arguments);
         let mut waiters = [(); 3].map(|()| block(&server, "BLPOP other jobs 0\r\nINCR served"));
         assert_eq!(ask(&mut client, "GET served"), Reply::Nil);
@@ -220,7 +221,7 @@ fn a_revoked_token_ends_subscriptions_and_watches() {
     };
     let token = "the-first-token-of-this-test";
     allow(token);
-    let (server, mut subscriber, _directory) = start(&["--token-file", file.to_str().unwrap()]);
+    let (server, mut subscriber, _directory) = start(&["--auth-tokens", file.to_str().unwrap()]);
     assert!(is_error(&ask(&mut subscriber, "SUBSCRIBE a"), "NOAUTH"));
     subscriber.ask(&["AUTH", token]);
     assert!(is_error(&ask(&mut subscriber, "PUBLISH a b"), "NOPERM"));
@@ -231,7 +232,7 @@ fn a_revoked_token_ends_subscriptions_and_watches() {
     assert!(wire.ask(r#"{"watch":{}}"#).contains("position"));
 
     allow("the-second-token-of-this-test");
-    server.signal(nix::sys::signal::Signal::SIGHUP);
+    server.signal(rustix::process::Signal::HUP);
     assert_eq!(subscriber.reply(), None);
     assert!(change(&mut wire).to_string().contains("unauthenticated"));
     assert_eq!(wire.line(), None);

@@ -34,9 +34,9 @@ pub(super) fn sections(
         "blocked_clients": waiting.blocked_clients,
         "pubsub_clients": waiting.channels.subscribers,
     ];
-    let mut counters: Fields = redis_stats(&info.metrics).map(|(name, count)| (name.into(), count.to_string())).into();
-    counters
-        .extend(fields!["pubsub_channels": waiting.channels.channels, "pubsub_patterns": waiting.channels.patterns]);
+    let mut counters =
+        fields!["pubsub_channels": waiting.channels.channels, "pubsub_patterns": waiting.channels.patterns];
+    counters.extend(redis_stats(&info.metrics).map(|(name, count)| (name.to_owned(), count.to_string())));
     let persistence = fields![
         "loading": 0,
         "aof_enabled": 1,

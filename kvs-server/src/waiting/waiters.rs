@@ -123,7 +123,7 @@ impl Waiters {
     }
 
     fn slot_of(&self, key: &[u8]) -> usize {
-        self.hasher.hash_one(key) as usize % SLOTS
+        usize::try_from(self.hasher.hash_one(key) % SLOTS as u64).expect("the remainder is small")
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
