@@ -1,5 +1,4 @@
 //! Tests `--db`, `select` at the prompt, and files with entries of several databases.
-#![expect(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
 use std::fs;
 

@@ -1,5 +1,4 @@
 //! Tests `kvs-client import --from-redis` against a real Redis server, which runs as a child process.
-#![expect(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
 use crate::support;
 

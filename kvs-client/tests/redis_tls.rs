@@ -1,5 +1,4 @@
 //! Tests TLS with a real Redis server, with the kinds of certificates that the program `openssl` creates.
-#![expect(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
 use std::process::Command;
 

@@ -1,5 +1,4 @@
 //! Tests `kvs-client export --to-redis` against a real Redis server, which runs as a child process.
-#![expect(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
 use std::fmt::Write as _;
 

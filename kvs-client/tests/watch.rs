@@ -1,5 +1,4 @@
 //! Tests `kvs-client watch` against a real server, and its reconnections against a fake one.
-#![expect(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::process::Stdio;
