@@ -302,10 +302,11 @@ fn the_error_for_an_unknown_verb_lists_the_verbs() {
     let (code, message, id) = refusal("{\"increment\":{\"key\":[[[]]]},\"id\":7}");
     assert_eq!((code, id), (ErrorCode::UnknownVerb, Some(RequestId::Number(7))));
     let quoted: Vec<&str> = message.split('`').skip(1).step_by(2).collect();
-    let names = "increment ping auth get exists length set take rm add expire ttl batch scan count clear info backup";
+    let names =
+        "increment ping auth get exists length set take rm add expire ttl batch scan count clear info backup watch";
     assert_eq!(quoted.join(" "), names, "{message}");
     let (_, message, _) = refusal(&format!("{{\"{}\":1}}", "x".repeat(10_000)));
-    assert!(message.len() < 200, "the error quotes the whole word: {message}");
+    assert!(message.len() < 220, "the error quotes the whole word: {message}");
 }
 
 #[test]
