@@ -22,8 +22,8 @@ pub fn to_outcome(result: Result<Value>, version: Version) -> Outcome {
     match result {
         Ok(Value::Error(failure)) | Err(failure) => wrap(Err(failure)),
         Ok(Value::Blocked(blocked)) => {
-            let Blocked { keys, timeout, otherwise, retry_with, wakes_all } = *blocked;
-            let (otherwise, retry_with) = (encode(&otherwise), retry_with.unwrap_or_default());
+            let Blocked { keys, timeout, otherwise: _, retry_with, wakes_all } = *blocked;
+            let (otherwise, retry_with) = (encode(&Value::NilArray), retry_with.unwrap_or_default());
             Wait { keys, timeout, otherwise, retry_with, wakes_all }.into_outcome()
         }
         Ok(value) => wrap(Ok(encode(&value))),

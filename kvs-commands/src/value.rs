@@ -60,7 +60,7 @@ pub struct Blocked {
     pub keys: Vec<Vec<u8>>,
     /// How long to wait; `None` for ever.
     pub timeout: Option<Duration>,
-    /// The reply after the timeout. A transaction or a script gets it at once.
+    /// The reply in a transaction or a script, which never waits. After a timeout, the reply is a null array.
     pub otherwise: Value,
     /// The words for the next tries, if they differ from the command.
     pub retry_with: Option<Vec<Vec<u8>>>,

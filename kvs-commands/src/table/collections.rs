@@ -37,10 +37,10 @@ pub(super) fn reversed_if<T>(is_reversed: bool, mut items: Vec<T>) -> Vec<T> {
     items
 }
 
-/// Reads the cursor of a scan.
+/// Reads the cursor of a scan. As in Redis, an empty one is 0.
 pub(super) fn cursor(args: &mut Args) -> Result<u64> {
     let digits = str::from_utf8(args.word()).ok().filter(|text| text.bytes().all(|byte| byte.is_ascii_digit()));
-    digits.and_then(|digits| digits.parse().ok()).ok_or_else(|| Failure::invalid("invalid cursor"))
+    digits.and_then(|digits| format!("0{digits}").parse().ok()).ok_or_else(|| Failure::invalid("invalid cursor"))
 }
 
 /// `[MATCH pattern] [COUNT count]`, and `[TYPE type]` for SCAN.
@@ -110,13 +110,20 @@ pub(super) fn sample<T>(
     Ok(picked)
 }
 
+/// Reads the count for [`sample`].
+pub(super) fn sample_count(args: &mut Args) -> Result<i64> {
+    let (least, most) = (-i64::MAX, i64::MAX);
+    let too_low = || Failure::invalid(format_args!("value is out of range, value must between {least} and {most}"));
+    Some(args.integer()?).filter(|count| *count >= least).ok_or_else(too_low)
+}
+
 /// Reads the `[count [option]]` of a command that picks random elements. Returns the count, and whether the option is
 /// there.
 pub(super) fn sample_options(mut args: Args, option: &str) -> Result<Option<(i64, bool)>> {
     if args.rest().is_empty() {
         return Ok(None);
     }
-    let count = args.integer()?;
+    let count = sample_count(&mut args)?;
     match args.rest() {
         [] => Ok(Some((count, false))),
         [word] if lower(word) != option => Err(Failure::syntax()),
@@ -168,7 +175,7 @@ pub(super) fn timeout(word: &[u8]) -> Result<Option<Duration>> {
     Ok(Some(time.ok_or_else(|| Failure::invalid("timeout is out of range"))?).filter(|time| !time.is_zero()))
 }
 
-/// Waits for a change of one of the keys. `otherwise` is the reply after the timeout.
+/// Waits for a change of one of the keys. `otherwise` is the reply in a transaction or script.
 pub(super) fn blocked(keys: &[Key], timeout: Option<Duration>, otherwise: Value) -> Blocked {
     let keys = keys.iter().map(|key| key.stored().to_vec()).collect();
     Blocked { keys, timeout, otherwise, retry_with: None, wakes_all: false }

@@ -55,7 +55,7 @@ fn lmove(draft: &mut Draft, mut args: Args) -> Result<Value> {
     let timeout = args.next().map(timeout).transpose()?;
     let mut source = draft.list(&from)?;
     let Some(element) = source.range(end_ranks(1, source.len(), ends.0))?.pop() else {
-        return Ok(timeout.map_or(Value::Nil, |timeout| blocked(&[from], timeout, Value::NilArray).into()));
+        return Ok(timeout.map_or(Value::Nil, |timeout| blocked(&[from], timeout, Value::Nil).into()));
     };
     // A list of one element that rotates must not disappear in between, because it would lose its expiry.
     if from != to || ends.0 != ends.1 {

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use super::collections::{ELEMENT_BYTES, NOT_POSITIVE, ScanOptions, cardinality_limit, cursor, page, sample};
+use super::collections::{
+    ELEMENT_BYTES, NOT_POSITIVE, ScanOptions, cardinality_limit, cursor, page, sample, sample_count,
+};
 use crate::args::{ALL_KEYS, Args, Key, NO_KEY, ONE_KEY, TWO_KEYS};
 use crate::draft::Draft;
 use crate::limits::MAX_REPLY_BYTES;
@@ -100,7 +102,7 @@ fn srandmember(draft: &mut Draft, mut args: Args) -> Result<Value> {
     let key = args.key();
     let count = match args.rest() {
         [] => None,
-        [_] => Some(args.integer()?),
+        [_] => Some(sample_count(&mut args)?),
         _ => return Err(Failure::syntax()),
     };
     let mut set = draft.set(&key)?;

@@ -153,10 +153,11 @@ impl<'a> Bounds<'a> {
 }
 
 impl<'a> Bound<'a> {
-    /// `1.5`, or `(1.5` to exclude the score.
+    /// `1.5`, or `(1.5` to exclude the score. As in Redis, an empty number is 0.
     fn score(word: &[u8]) -> Result<Self> {
         let number = word.strip_prefix(b"(");
-        let score = float(number.unwrap_or(word)).map_err(|_| Failure::invalid("min or max is not a float"))?;
+        let digits = Some(number.unwrap_or(word)).filter(|digits| !digits.is_empty());
+        let score = digits.map_or(Ok(0.0), float).map_err(|_| Failure::invalid("min or max is not a float"))?;
         Ok(Self::Score(score, number.is_none()))
     }
 

@@ -18,7 +18,7 @@ pub(super) const ROWS: &[Row] = &[
     row("xadd", -5, WRITE, ONE_KEY, xadd, "Appends an entry; returns its id."),
     row("xtrim", -4, REMOVE, ONE_KEY, xtrim, "Removes the oldest entries."),
     row("xdel", -3, REMOVE, ONE_KEY, xdel, "Removes entries; returns how many existed."),
-    row("xsetid", 3, WRITE, ONE_KEY, xsetid, "Sets the id above which the next entry must be."),
+    row("xsetid", -3, WRITE, ONE_KEY, xsetid, "Sets the id above which the next entry must be."),
     row("xlen", 2, READ, ONE_KEY, xlen, "Returns the number of entries."),
     row("xrange", -4, READ, ONE_KEY, |draft, args| xrange(draft, args, false), "Returns the entries between ids."),
     row("xrevrange", -4, READ, ONE_KEY, |draft, args| xrange(draft, args, true), "XRANGE from the newest entry."),
@@ -150,6 +150,7 @@ fn xdel(draft: &mut Draft, mut args: Args) -> Result<Value> {
 /// `XSETID key id`.
 fn xsetid(draft: &mut Draft, mut args: Args) -> Result<Value> {
     let (key, id) = (args.key(), parse_id(args.word(), 0)?);
+    args.end()?;
     let mut stream = draft.stream(&key)?;
     if !stream.exists() {
         return Err(Failure::no_such_key());
