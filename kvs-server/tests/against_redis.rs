@@ -5,12 +5,15 @@
 //! `KVS_SEED=N` runs the random commands with another seed.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
+mod chance;
+mod collections;
 mod connection;
 mod generator;
+mod leaks;
 mod pair;
 
 use connection::Command;
-use generator::{DATABASES, Generator};
+use generator::{DATABASES, Generator, Subject};
 use pair::Pair;
 
 /// One command per line.
@@ -51,20 +54,32 @@ fn compare_databases(pair: &mut Pair) {
     for database in 0..DATABASES {
         pair.compare(&Command::of(&format!("SELECT {database}")));
         for key in pair.compare(&Command::of("KEYS *")).items {
-            pair.compare(&Command::of("GET").and(&key.payload));
+            let (name, rest) = match &pair.compare(&Command::of("TYPE").and(&key.payload)).head[..] {
+                b"+hash" => ("HGETALL", ""),
+                b"+list" => ("LRANGE", "0 -1"),
+                b"+set" => ("SMEMBERS", ""),
+                b"+zset" => ("ZRANGE", "0 -1 WITHSCORES"),
+                b"+stream" => ("XRANGE", "- +"),
+                _ => ("GET", ""),
+            };
+            pair.compare(&Command::of(name).and(&key.payload).and_all(rest));
             pair.compare(&Command::of("PEXPIRETIME").and(&key.payload));
         }
     }
 }
 
-fn compare_random_commands(engine: &'static str, seed: u64) {
+fn compare_random_commands(subject: Subject, engine: &'static str, seed: u64) {
     let Some(mut pair) = Pair::start(engine) else { return };
     eprintln!("KVS_SEED={seed} repeats these commands");
-    let mut generator = Generator::new(seed);
+    let mut generator = Generator::new(subject, seed);
+    let mut compactions = 0.0;
     for life in 0..=KILLS {
         pair.prepare(["HELLO 2", "HELLO 3"][life % 2]);
         for _ in 0..STEPS {
             pair.compare_step(&generator.step());
+        }
+        if engine == "kvs" {
+            compactions += pair.server().metric("kvs_compaction_runs_total{result=\"ok\"}");
         }
         if life < KILLS {
             pair.kill_and_reopen();
@@ -72,7 +87,11 @@ fn compare_random_commands(engine: &'static str, seed: u64) {
         compare_databases(&mut pair);
         pair.prepare("SELECT 0");
     }
-    pair.finish();
+    let directory = pair.finish();
+    if subject == Subject::Collections {
+        assert!(engine != "kvs" || compactions > 0.0, "the log was never compacted");
+        leaks::assert_none(directory.path(), engine);
+    }
 }
 
 fn seed_or(default: u64) -> u64 {
@@ -81,19 +100,31 @@ fn seed_or(default: u64) -> u64 {
 
 #[test]
 fn random_commands_get_the_replies_of_redis_with_kvs() {
-    compare_random_commands("kvs", seed_or(0));
+    compare_random_commands(Subject::Strings, "kvs", seed_or(0));
 }
 
 #[test]
 fn random_commands_get_the_replies_of_redis_with_sled() {
-    compare_random_commands("sled", seed_or(1));
+    compare_random_commands(Subject::Strings, "sled", seed_or(1));
+}
+
+#[test]
+fn random_commands_on_collections_get_the_replies_of_redis_with_kvs() {
+    compare_random_commands(Subject::Collections, "kvs", seed_or(0));
+}
+
+#[test]
+fn random_commands_on_collections_get_the_replies_of_redis_with_sled() {
+    compare_random_commands(Subject::Collections, "sled", seed_or(1));
 }
 
 #[test]
 #[ignore = "slow; make test-long runs it"]
 fn random_commands_of_many_seeds_get_the_replies_of_redis() {
     for seed in 2..32 {
-        compare_random_commands("kvs", seed);
-        compare_random_commands("sled", seed);
+        for subject in [Subject::Strings, Subject::Collections] {
+            compare_random_commands(subject, "kvs", seed);
+            compare_random_commands(subject, "sled", seed);
+        }
     }
 }

@@ -45,18 +45,19 @@ fn every_released_command_keeps_its_arity() {
 fn the_server_supports_exactly_the_documented_commands() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &[]);
-    let mut client = Client::connect(server.addr);
-    for command in rows().filter(|command| command.name != "quit" && command.name != "multi") {
+    // Commands such as MULTI and SUBSCRIBE change their connection.
+    let ask = |words: &[&str]| Client::connect(server.addr).ask(words);
+    for command in rows() {
         // Send the minimum number of arguments. They may be invalid, but the server must recognize the command.
         let words = usize::try_from(command.arity.abs()).unwrap();
         let mut sent = vec![command.name];
-        sent.resize(words, "0");
-        let reply = client.ask(&sent);
+        sent.resize(words, "x");
+        let reply = ask(&sent);
         assert!(!error(&reply).is_some_and(|text| text.contains("unknown command")), "{sent:?}: {reply:?}");
         let too_many = if command.arity > 0 { words + 1 } else { words - 1 };
-        sent.resize(too_many, "0");
+        sent.resize(too_many, "x");
         if too_many > 0 && command.name != "exec" && command.name != "discard" {
-            let reply = client.ask(&sent);
+            let reply = ask(&sent);
             assert!(
                 error(&reply).is_some_and(|text| text.contains("wrong number of arguments")),
                 "{sent:?}: {reply:?}"
@@ -68,7 +69,7 @@ fn the_server_supports_exactly_the_documented_commands() {
     let names: Vec<&str> = listed.split('`').skip(1).step_by(2).collect();
     assert!(names.len() >= 10);
     for name in names {
-        let reply = client.ask(&[name, "key", "value"]);
+        let reply = ask(&[name, "key", "value"]);
         assert!(is_error(&reply, &format!("ERR unknown command '{name}'")), "{reply:?}");
     }
 }

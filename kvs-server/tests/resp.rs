@@ -315,7 +315,7 @@ fn error_messages_match_those_of_redis() {
     let server = Embedded::start(MemoryEngine::new(), PoolStrategy::Inline);
     let mut client = Client::connect(server.addr);
     for (sent, beginning) in [
-        (&["LPUSH", "n"][..], "ERR unknown command 'LPUSH', with args beginning with: 'n'; there are no lists"),
+        (&["PFADD", "n"][..], "ERR unknown command 'PFADD', with args beginning with: 'n'; count with a set"),
         (&["GET"], "ERR wrong number of arguments for 'get' command"),
         (&["get", "a", "b"], "ERR wrong number of arguments for 'get' command"),
         (&["MSET", "a", "1", "b"], "ERR wrong number of arguments for 'mset' command"),

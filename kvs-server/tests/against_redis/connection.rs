@@ -32,6 +32,12 @@ impl Command {
     pub(super) fn name(&self) -> String {
         String::from_utf8_lossy(&self.0[0]).to_uppercase()
     }
+
+    /// Like `name`, but for a random script it is the command that the script runs, which follows its one key.
+    pub(super) fn called(&self) -> String {
+        let word = self.0.get(4).filter(|_| self.name().starts_with("EVAL"));
+        String::from_utf8_lossy(word.unwrap_or(&self.0[0])).to_uppercase()
+    }
 }
 
 impl fmt::Display for Command {
@@ -44,7 +50,7 @@ impl fmt::Display for Command {
 }
 
 /// A reply.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Frame {
     /// The first line, with the byte that gives the type.
     pub(super) head: Vec<u8>,
@@ -61,6 +67,12 @@ impl Frame {
 
     pub(super) fn number(&self) -> Option<i64> {
         str::from_utf8(self.head.strip_prefix(b":")?).ok()?.parse().ok()
+    }
+
+    /// The type's byte and the value of a double, or of a string that holds one.
+    pub(super) fn double(&self) -> Option<(u8, f64)> {
+        let text = self.head.strip_prefix(b",").unwrap_or(&self.payload);
+        Some((self.head[0], str::from_utf8(text).ok()?.parse().ok()?))
     }
 }
 

@@ -8,6 +8,7 @@ use std::ops::Range;
 
 use kvs_torture::Random;
 
+use super::collections::{self, ELEMENTS, element};
 use super::connection::Command;
 
 pub(super) const DATABASES: u64 = 16;
@@ -75,19 +76,54 @@ const SCRIPTS: [&str; 5] = [
 /// The SHA-1 of the first script.
 const DIGEST: &str = "3c44b7a40779a5c68a6e3920550ff76660a813aa";
 
+/// The number of steps for which collections grow, and then shrink.
+const PHASE_STEPS: u64 = 350;
+
+/// What the commands are about.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Subject {
+    Strings,
+    Collections,
+}
+
 pub(super) struct Generator {
+    subject: Subject,
     random: Random,
+    steps: u64,
     /// How many unique numbers have been used.
     count: u64,
 }
 
 impl Generator {
-    pub(super) fn new(seed: u64) -> Self {
-        Self { random: Random::new(seed), count: 0 }
+    pub(super) fn new(subject: Subject, seed: u64) -> Self {
+        Self { subject, random: Random::new(seed), steps: 0, count: 0 }
     }
 
     /// The next commands.
     pub(super) fn step(&mut self) -> Vec<Command> {
+        self.steps += 1;
+        match self.subject {
+            Subject::Strings => self.step_of_strings(),
+            Subject::Collections => self.step_of_collections(),
+        }
+    }
+
+    fn step_of_collections(&mut self) -> Vec<Command> {
+        let forms = match self.random.below(100) {
+            0..3 => &[collections::REPAIR],
+            3..4 => &["SCAN 0 COUNT 1000 TYPE kind"][..],
+            4..8 => collections::CHECKS,
+            8..22 if (self.steps / PHASE_STEPS).is_multiple_of(2) => collections::GROWING,
+            8..22 => collections::SHRINKING,
+            22..30 => return self.transaction(),
+            _ => return vec![self.command()],
+        };
+        let form = self.pick(forms);
+        // Most commands run in one database, so that its collections become large.
+        vec![Command::of("SELECT 0"), self.fill(form)]
+    }
+
+    fn step_of_strings(&mut self) -> Vec<Command> {
         match self.random.below(1_000) {
             0..1 => vec![self.fill("FLUSHALL [SYNC|ASYNC]")],
             1..5 => vec![self.fill("FLUSHDB [SYNC|ASYNC|key]")],
@@ -110,7 +146,10 @@ impl Generator {
     fn transaction(&mut self) -> Vec<Command> {
         let mut commands = Vec::new();
         let is_watching = self.one_in(3);
-        if is_watching {
+        if is_watching && self.subject == Subject::Collections {
+            commands.push(self.fill("WATCH list set"));
+            commands.push(self.fill("RPUSH_list_unique|SADD_set_unique|LLEN_list"));
+        } else if is_watching {
             commands.push(self.fill("WATCH key*"));
             // WATCH compares values, so a write must store a new one.
             commands.push(self.fill("SET_key_unique|SET_key_unique|GET_key|SELECT_valid|UNWATCH"));
@@ -129,12 +168,18 @@ impl Generator {
 
     /// A command that a transaction can run.
     fn command(&mut self) -> Command {
-        if self.one_in(10) {
-            return self.perhaps_wrong(TIME_FORM);
+        let (forms, time_form, rarity) = match self.subject {
+            Subject::Strings => (FORMS, TIME_FORM, 10),
+            Subject::Collections => (collections::FORMS, "TTL any", 30),
+        };
+        if self.one_in(rarity) {
+            return self.perhaps_wrong(time_form);
         }
-        let form = self.pick(FORMS);
+        let form = self.pick(forms);
         let command = self.perhaps_wrong(form);
         let call = match self.random.below(40) {
+            // Redis 7.0 refuses blocking commands in scripts. The server runs them without waiting.
+            _ if command.0.iter().any(|word| word == b"BLOCK") || form.contains("timeout") => return command,
             0..4 => Command::of("EVAL").and(self.pick(&SCRIPTS)),
             4 => Command::of("EVAL_RO").and(self.pick(&SCRIPTS)),
             5 => self.fill("EVALSHA|EVALSHA_RO").and(DIGEST),
@@ -146,9 +191,12 @@ impl Generator {
     /// Fills a form, and sometimes damages the result. No word changes its place, so no number becomes a time to live.
     fn perhaps_wrong(&mut self, form: &str) -> Command {
         let Command(mut words) = self.fill(form);
-        let (place, wrong) = (self.index_below(words.len()), self.pick(&KEYS).to_vec());
+        let (place, mut wrong) = (self.index_below(words.len()), self.pick(&KEYS).to_vec());
+        // Our errors escape other bytes, and those of Redis don't.
+        wrong.retain(|byte| byte.is_ascii_alphanumeric() || b" *".contains(byte));
         match self.random.below(30) {
-            0 => words.truncate(place + 1),
+            // Without its count, SPOP would remove another member on each server.
+            0 if words[0] != b"SPOP" => words.truncate(place + 1),
             1 => words.push(wrong),
             2 if place > 1 => words[place] = wrong,
             3..6 => words[0].make_ascii_lowercase(),
@@ -185,6 +233,7 @@ impl Generator {
             "value" if self.one_in(3) => return word(self.pick(&BINARY_VALUES)),
             "value" => "integer|integer|hello|1.5",
             "unique" => &format!("new{}", self.unique()),
+            "later" => &self.unique().to_string(),
             "pattern" => {
                 return word(self.pick(&["*", "a*", "?", "*b", "[a-b]*", "[^a]*", "*\\*", "user:?"]).as_bytes());
             }
@@ -216,9 +265,46 @@ impl Generator {
             "second" => "4102444800|4102444801|4102444802",
             "millisecond" if is_edge => "0|1|-1|9223372036854775000|9223372036854775808",
             "millisecond" => "4102444800000|4102444800499|4102444800500|4102444801000",
-            text => return word(text.as_bytes()),
+            _ => return self.expand_for_collections(name, is_edge),
         };
         self.fill(form)
+    }
+
+    fn expand_for_collections(&mut self, name: &str, is_edge: bool) -> Command {
+        if let Some(form) = collections::form(name, is_edge, is_edge && self.one_in(4)) {
+            return self.fill(form);
+        }
+        let word = match name {
+            // A few elements are frequent, so that small collections have them.
+            "element" if self.one_in(2) => element(self.random.below(8)),
+            "element" => element(self.random.below(ELEMENTS)),
+            "bound" => [self.pick(&[b"[", b"("]), &self.fill("element").0[0][..]].concat(),
+            "run" => return Command(self.run().map(element).collect()),
+            "scored" => return self.run_with_scores(|number| number * 7 % 11),
+            "unscored" => return self.run_with_scores(|_| 0),
+            "next" => format!("{}{}", self.count + 1, self.pick(&["-*", "-*", "-1", ""])).into(),
+            "id" => {
+                format!("{}{}", self.count - self.random.below(self.count.min(9) + 1), self.pick(&["", "-3", "-40"]))
+                    .into()
+            }
+            "after" => [b"(", &self.fill("id").0[0][..]].concat(),
+            "match" => self.pick(&["*", "e1*", "e?", "*.", "[^e]*"]).into(),
+            "weights" => self.pick(&["w*", "h*->f", "missing*"]).into(),
+            "kind" => self.pick(&["string", "hash", "list", "set", "zset", "stream"]).into(),
+            text => collections::script(text).unwrap_or(text).into(),
+        };
+        Command(vec![word])
+    }
+
+    /// The numbers of an even count of consecutive elements.
+    fn run(&mut self) -> Range<u64> {
+        let length = 2 + 2 * self.random.below(60);
+        let first = self.random.below(ELEMENTS - length).saturating_sub(50);
+        first..first + length
+    }
+
+    fn run_with_scores(&mut self, score: fn(u64) -> u64) -> Command {
+        Command(self.run().flat_map(|number| [score(number).to_string().into(), element(number)]).collect())
     }
 
     /// A number of seconds that is far from all earlier ones.

@@ -1,6 +1,6 @@
 //! `Pair`: the server and a Redis, which get the same commands. It collects the differences between their replies.
 //!
-//! Replies must be equal byte for byte, except for the cases in `agree`.
+//! Replies must be equal byte for byte, except for the cases in `agree` and `chance.rs`.
 
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::os::unix::fs::symlink;
@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use tempfile::{TempDir, tempdir};
 
+use super::chance::normalize;
 use super::connection::{Command, Connection, Frame};
 use super::generator::FIXED_SECONDS;
 use crate::support::{Process, say, until};
@@ -36,6 +37,8 @@ impl Redis {
         let addr = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
         let mut command = std::process::Command::new(program);
         command.args(["--bind", "127.0.0.1", "--save", "", "--port", &addr.port().to_string()]);
+        // Redis checks timeouts `hz` times a second, and SORT uses the locale.
+        command.args(["--hz", "500"]).env("LC_ALL", "C");
         let child = command.current_dir(&directory).stdout(Stdio::null()).spawn().unwrap();
         let redis = Self { child, addr, _directory: directory };
         until("Redis listens", || TcpStream::connect(addr).ok());
@@ -48,6 +51,14 @@ impl Drop for Redis {
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
+}
+
+/// Starts a server that compacts its log early.
+fn start_server(directory: &TempDir, engine: &str) -> Process {
+    Process::start(
+        directory.path(),
+        &["--data-dir", "data", "--engine", engine, "--compaction-threshold-bytes", "200000"],
+    )
 }
 
 pub(super) struct Pair {
@@ -74,7 +85,7 @@ impl Pair {
             return None;
         }
         let directory = tempdir().unwrap();
-        let (server, redis) = (Process::start(directory.path(), &["--engine", engine]), Redis::start());
+        let (server, redis) = (start_server(&directory, engine), Redis::start());
         Some(Self {
             engine,
             to_server: Connection::open(server.addr),
@@ -104,9 +115,11 @@ impl Pair {
         match (command.name().as_str(), expected.head.as_slice()) {
             ("MULTI", b"+OK") => self.queued.clear(),
             (_, b"+QUEUED") => self.queued.push(command.clone()),
-            ("KEYS", _) => [&mut expected, &mut found].into_iter().for_each(|keys| keys.items.sort()),
-            ("SCAN", _) => expected.items.iter_mut().chain(&mut found.items).for_each(|page| page.items.sort()),
-            _ => {}
+            ("EXEC", _) => {
+                let replies = [&mut expected, &mut found].map(|reply| self.queued.iter().zip(&mut reply.items));
+                replies.into_iter().flatten().for_each(|(command, reply)| normalize(command, reply));
+            }
+            _ => [&mut expected, &mut found].into_iter().for_each(|reply| normalize(command, reply)),
         }
         if !self.agree(command, &expected, &found) {
             let queued = self.queued.iter().filter(|_| command.name() == "EXEC");
@@ -132,17 +145,22 @@ impl Pair {
     /// connection and its scripts.
     pub(super) fn kill_and_reopen(&mut self) {
         self.server.take().unwrap().kill();
-        let server = self.server.insert(Process::start(self.directory.path(), &["--engine", self.engine]));
+        let server = self.server.insert(start_server(&self.directory, self.engine));
         self.to_server = Connection::open(server.addr);
         self.to_redis = Connection::open(self.redis.addr);
         self.to_redis.ask(&Command::of("SCRIPT FLUSH"));
     }
 
-    /// Fails the test if any replies differed.
-    pub(super) fn finish(mut self) {
+    pub(super) fn server(&self) -> &Process {
+        self.server.as_ref().unwrap()
+    }
+
+    /// Fails the test if any replies differed. Otherwise stops the server, and returns its directory.
+    pub(super) fn finish(mut self) -> TempDir {
         let (count, engine) = (self.differences.len(), self.engine);
         assert!(count == 0, "{count} differences with the engine {engine}:\n{}", self.differences.join("\n"));
         self.server.take().unwrap().stop();
+        self.directory
     }
 
     /// Whether two replies match. Our error may have advice at its end, and a time may differ by its tolerance.
@@ -163,7 +181,13 @@ impl Pair {
             let replies = redis.items.iter().zip(&ours.items);
             return replies.zip(&self.queued).all(|((redis, ours), command)| self.agree(command, redis, ours));
         }
-        redis == ours
+        // Redis 7.0 prints scores with 17 digits. Later versions print the shortest form, as the server does.
+        if command.called().trim_start_matches('B').starts_with('Z') && redis.double().is_some() {
+            return redis.double() == ours.double();
+        }
+        let mut items = redis.items.iter().zip(&ours.items);
+        (&redis.head, &redis.payload) == (&ours.head, &ours.payload)
+            && items.all(|(redis, ours)| self.agree(command, redis, ours))
     }
 
     /// By how much a number in a reply may differ. The servers set a time to live at different moments, and read it at
