@@ -18,6 +18,7 @@ mod native;
 mod network;
 mod partitions;
 mod pipelines;
+mod queues;
 mod random_faults;
 mod sizes;
 #[path = "../support/mod.rs"]

@@ -1,0 +1,97 @@
+//! A queue, messages and a watch on three members, through the loss of the leader.
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
+
+use std::ops::Range;
+
+use serde_json::{Value, json};
+
+use crate::clients::command;
+use crate::group::{MEMBERS, Members, poll};
+use crate::support::Wire;
+use crate::support::resp::{self, Client, Reply, bulk};
+
+/// Waits for a job, and keeps it in another list while it runs.
+const TAKE: [&str; 6] = ["BLMOVE", "waiting", "running", "LEFT", "RIGHT", "0"];
+/// So many jobs fill several pages.
+const JOBS: usize = 40;
+
+fn job(number: usize) -> String {
+    format!("{number:0200}")
+}
+
+/// Adds jobs, and sets a key for each. A second try changes nothing.
+fn add_jobs(members: &Members, member: usize, numbers: Range<usize>) {
+    let script = "if redis.call('SET', KEYS[1], ARGV[1], 'NX') then redis.call('RPUSH', KEYS[2], ARGV[1]) end";
+    for number in numbers {
+        command(members, member, &["EVAL", script, "2", &format!("job:{number}"), "waiting", &job(number)]);
+    }
+}
+
+/// Connects a worker to a member, and waits until it is blocked.
+fn blocked_worker(members: &Members, member: usize) -> Client {
+    let mut worker = Client::connect(members.addrs[member]);
+    worker.send(resp::command(&TAKE));
+    let is_blocked = || members.with(member, |process| process.metric("kvs_blocked_clients")) > 0.0;
+    poll("the worker is blocked", || is_blocked().then_some(()));
+    worker
+}
+
+/// Starts a watch of the jobs' keys.
+fn watch(members: &Members, member: usize, after: Option<&Value>) -> Wire {
+    let mut wire = Wire::connect(members.addrs[member]);
+    let mut request = json!({"watch": {"prefix": "job:"}});
+    if let Some(position) = after {
+        request["watch"]["after"] = position.clone();
+    }
+    let first: Value = serde_json::from_str(&wire.ask(&request.to_string())).unwrap();
+    assert!(first["ok"]["position"].is_string(), "{first}");
+    wire
+}
+
+/// Checks that the next changes are those of these jobs. Returns the position of the last one.
+fn expect_changes(wire: &mut Wire, numbers: Range<usize>) -> Value {
+    let lines = std::iter::from_fn(|| wire.line()).map(|line| serde_json::from_str::<Value>(&line).unwrap());
+    let mut changes = lines.filter(|line| line["ok"] != json!({"position": line["ok"]["position"]}));
+    let positions = numbers.map(|number| {
+        let line = changes.next().unwrap();
+        let change = &line["ok"];
+        assert!(change["key"] == format!("job:{number}") && change["value"] == job(number), "job {number}: {line}");
+        change["position"].clone()
+    });
+    positions.fold(Value::Null, |_, position| position)
+}
+
+#[test]
+fn a_queue_messages_and_a_watch_continue_after_the_leader_is_killed() {
+    let members = Members::start();
+    let leader = members.leader();
+    let [follower, other] = [1, 2].map(|distance| (leader + distance) % MEMBERS);
+    let mut subscriber = Client::connect(members.addrs[follower]);
+    subscriber.ask(&["SUBSCRIBE", "news"]);
+    let mut expect_message = |member, text| {
+        command(&members, member, &["PUBLISH", "news", text]);
+        assert_eq!(subscriber.reply(), Some(Reply::Array(vec![bulk("message"), bulk("news"), bulk(text)])));
+    };
+    expect_message(leader, "from the leader");
+
+    // The watcher reads only half of the changes from the leader.
+    let mut watcher = watch(&members, leader, None);
+    add_jobs(&members, other, 0..JOBS);
+    let position = expect_changes(&mut watcher, 0..JOBS / 2);
+    for number in 0..JOBS {
+        assert_eq!(command(&members, follower, &TAKE), bulk(job(number)));
+    }
+    let mut worker = blocked_worker(&members, follower);
+
+    members.take(leader).kill();
+    add_jobs(&members, other, JOBS..2 * JOBS);
+    assert_eq!(worker.reply(), Some(bulk(job(JOBS))));
+    expect_message(other, "from another member");
+    expect_changes(&mut watch(&members, other, Some(&position)), JOBS / 2..2 * JOBS);
+
+    members.start_one(leader);
+    for (list, numbers) in [("running", 0..JOBS + 1), ("waiting", JOBS + 1..2 * JOBS)] {
+        let jobs = Reply::Array(numbers.map(job).map(bulk).collect());
+        assert_eq!(command(&members, leader, &["LRANGE", list, "0", "-1"]), jobs);
+    }
+}
