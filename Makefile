@@ -1,5 +1,5 @@
 # Each target runs a script in scripts or tests/bin. The comment at the top of the script describes it.
-.PHONY: help run dist up down test test-long torture torture-engine torture-operator torture-server torture-fuzz torture-zoo torture-alerts scale verify fix bench-engine bench-server bench-replication bench-metrics dashboards
+.PHONY: help run dist up down test test-long torture torture-engine torture-operator torture-server torture-fuzz torture-zoo torture-alerts scale verify fix bench-engine bench-server bench-replication bench-queue bench-metrics dashboards
 help: ## lists the targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*##/ --/'
 run: ## builds and starts a store on this machine, without Kubernetes and without root
@@ -39,6 +39,8 @@ bench-server: ## compares the server with Redis and Valkey; pass flags as FLAGS=
 	@scripts/bench-server $(FLAGS)
 bench-replication: ## compares a store of three members with three etcd servers
 	@scripts/bench-replication
+bench-queue: ## counts the jobs that BullMQ loses while leaders are killed, on three members and on Valkey; optional: JOBS
+	@scripts/bench-queue $(JOBS)
 bench-metrics: ## measures the throughput with and without scrapes, and the duration of a scrape
 	@scripts/bench-metrics $(FLAGS)
 dashboards: ## regenerates the pictures of the dashboards
