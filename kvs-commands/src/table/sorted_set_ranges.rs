@@ -7,7 +7,7 @@ use kvs_engine::collection::SortedSet;
 
 use super::collections::{ranks, reversed_if};
 use super::sorted_sets::{Scored, listed, store};
-use crate::args::{Args, Key, ONE_KEY, TWO_KEYS, float, integer};
+use crate::args::{Args, Key, ONE_KEY, TWO_KEYS, integer};
 use crate::draft::Draft;
 use crate::row::{READ, REMOVE, Row, WRITE, row};
 use crate::value::{Failure, Result, Value};
@@ -153,11 +153,14 @@ impl<'a> Bounds<'a> {
 }
 
 impl<'a> Bound<'a> {
-    /// `1.5`, or `(1.5` to exclude the score. As in Redis, an empty number is 0.
+    /// `1.5`, or `(1.5` to exclude the score. As in Redis, an empty number is 0, and a huge one is infinite.
     fn score(word: &[u8]) -> Result<Self> {
         let number = word.strip_prefix(b"(");
-        let digits = Some(number.unwrap_or(word)).filter(|digits| !digits.is_empty());
-        let score = digits.map_or(Ok(0.0), float).map_err(|_| Failure::invalid("min or max is not a float"))?;
+        let score = match number.unwrap_or(word) {
+            b"" => Some(0.0),
+            digits => str::from_utf8(digits).ok().and_then(|text| text.parse::<f64>().ok()),
+        };
+        let score = score.filter(|it| !it.is_nan()).ok_or_else(|| Failure::invalid("min or max is not a float"))?;
         Ok(Self::Score(score, number.is_none()))
     }
 
