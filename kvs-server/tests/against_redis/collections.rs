@@ -111,7 +111,7 @@ pub(super) const SHRINKING: &[&str] = &[
 
 /// Scripts for the commands whose replies differ by chance or by the order of elements.
 pub(super) const CHECKS: &[&str] = &[
-    "EVAL scan 1 hash_HSCAN_2|set_SSCAN_1|zset_ZSCAN_2 1|10|70",
+    "EVAL scan 1 hash_HSCAN_2|set_SSCAN_1|zset_ZSCAN_2 30|70|200",
     "EVAL pick 1 hash_HRANDFIELD_HEXISTS|set_SRANDMEMBER_SISMEMBER|zset_ZRANDMEMBER_ZSCORE picks",
     "EVAL pop 1 set count",
 ];

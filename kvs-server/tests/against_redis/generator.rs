@@ -195,8 +195,8 @@ impl Generator {
         // Our errors escape other bytes, and those of Redis don't.
         wrong.retain(|byte| byte.is_ascii_alphanumeric() || b" *".contains(byte));
         match self.random.below(30) {
-            // Without its count, SPOP would remove another member on each server.
-            0 if words[0] != b"SPOP" => words.truncate(place + 1),
+            // Without their counts, SPOP and the scans would choose other elements on each server.
+            0 if !form.contains("10000") => words.truncate(place + 1),
             1 => words.push(wrong),
             2 if place > 1 => words[place] = wrong,
             3..6 => words[0].make_ascii_lowercase(),

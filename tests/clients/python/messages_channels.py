@@ -36,8 +36,9 @@ async def chat(layer_class):
     await east.group_send("room", {"type": "chat", "text": "to the room"})
     await east.send(bob, {"type": "chat", "text": b"\0\xff"})
     assert await receive(east, alice) == "to the room" and await receive(west, bob) == b"\0\xff"
-    await east.flush()
-    await west.flush()
+    for layer in (east, west):
+        # The script of the other layer's `flush` calls KEYS, which scripts can't call here.
+        await (layer.flush() if layer_class is RedisPubSubChannelLayer else layer.close_pools())
 
 
 async def capacity():
@@ -49,7 +50,7 @@ async def capacity():
         assert await layer.receive("jobs") == {"type": "job"}
     else:
         raise AssertionError("a full channel accepts a message")
-    await layer.flush()
+    await layer.close_pools()
 
 
 for check in (chat(RedisChannelLayer), chat(RedisPubSubChannelLayer), capacity()):
