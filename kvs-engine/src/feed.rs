@@ -6,6 +6,7 @@
 //! * the events of one key are released in the order of its writes;
 //! * the listener receives every event, so only a watcher can fall behind.
 
+mod event;
 mod history;
 mod subscriptions;
 
@@ -14,6 +15,7 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
+pub use event::Event;
 pub use history::{Entry, HISTORY_BYTES, Position, Reading};
 pub use subscriptions::Subscriptions;
 
@@ -23,27 +25,6 @@ use crate::database::is_internal;
 use crate::draft::{Change, Held};
 use crate::kind::Kind;
 use crate::sync::Lock as _;
-
-/// A change or a message.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Event {
-    /// A key was written or removed.
-    Change {
-        /// The stored key.
-        key: Vec<u8>,
-        /// `None` if the key was removed. A collection has no value here.
-        held: Option<Held>,
-        /// Whether the request found the key expired.
-        has_expired: bool,
-    },
-    /// A message was published.
-    Message {
-        /// The name of the channel.
-        channel: Vec<u8>,
-        /// The message.
-        payload: Vec<u8>,
-    },
-}
 
 /// Receives the events of a feed. The methods run on the threads that commit, so they must not block, and must not call
 /// the feed or the engine.

@@ -115,21 +115,14 @@ fn open_member(
         #[serde(flatten)]
         health: kvs_raft::Health,
     }
-    /// A step of the sweep, from a member that has just lost the leadership.
-    #[derive(serde::Deserialize)]
-    struct ForwardedSweep {
-        sweep: String,
-    }
     let ReplicationSettings { members, own, is_founded, domain, .. } = settings.clone();
     let group = kvs_raft::Group { members, own, secrets: settings.secrets()?, is_founded };
     let round_trip = Duration::from_millis(settings.round_trip_ms.unwrap_or(crate::settings::DEFAULT_ROUND_TRIP_MS));
     let read_batch: kvs_raft::ReadProgram =
         Arc::new(move |json| match kvs_commands::Batch::from_json(json, Arc::clone(&scripts)) {
             Ok(batch) => Ok(Box::new(batch.with_channels(&channels))),
-            Err(error) => {
-                let ForwardedSweep { sweep } = serde_json::from_str(json.get()).map_err(|_| error)?;
-                Ok(Box::new(kvs_engine::collection::Sweep(sweep.into_bytes())))
-            }
+            // A member that has just lost the leadership may forward a step of the sweep.
+            Err(error) => Ok(Box::new(kvs_engine::collection::Sweep::from_json(json).ok_or(error)?)),
         });
     let member = kvs_raft::ReplicatedStore::open_in_domain(path, options, group, round_trip, domain, read_batch)?;
     let store = Arc::new(member.clone());

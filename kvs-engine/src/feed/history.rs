@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::fmt;
 use std::sync::Arc;
 
-use super::Event;
+use super::event::Event;
 
 /// The size of the ring. A watcher that lags by more must scan again. The latest entry stays even if it is larger.
 pub const HISTORY_BYTES: usize = 16 * 1024 * 1024;
