@@ -65,7 +65,8 @@ impl Health {
                 Some(index) => metrics.last_log_index.unwrap_or(0).saturating_sub(index),
                 None => node.frontend.leadership.lag(),
             },
-            level: node.lowest_level(&metrics).unwrap_or(FIRST_LEVEL),
+            level: Node::lowest_level(&metrics, |at| Some(node.network.contact(at)?.hello.level()))
+                .unwrap_or(FIRST_LEVEL),
             problem: node.problem.locked().clone(),
             unreachable: node.network.unreachable(),
             peers: peers.collect(),

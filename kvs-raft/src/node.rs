@@ -112,10 +112,10 @@ impl Node {
         }
     }
 
-    /// The lowest level of all voters and learners; `None` if one of them does not respond.
-    pub(crate) fn lowest_level(&self, metrics: &RaftMetrics<Types>) -> Option<u32> {
+    /// The lowest level of all voters and learners; `None` if `level_at` does not know the address of one.
+    pub(crate) fn lowest_level(metrics: &RaftMetrics<Types>, level_at: impl Fn(&str) -> Option<u32>) -> Option<u32> {
         let mut others = metrics.membership_config.membership().nodes().filter(|(member, _)| **member != metrics.id);
-        others.try_fold(LEVEL, |level, (_, at)| Some(level.min(self.network.contact(&at.addr)?.hello.level())))
+        others.try_fold(LEVEL, |level, (_, at)| Some(level.min(level_at(&at.addr)?)))
     }
 
     /// Records the duration of a round, for [`Hello::rounds_ms`].

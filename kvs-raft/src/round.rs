@@ -118,14 +118,14 @@ fn bytes_of(result: &Result<Outcome>) -> usize {
     }
 }
 
-/// Checks that the group may use a feature. Once it has, no older member can take part, so a missing member blocks
-/// nothing.
+/// Checks that the group may use a feature. A missing member counts with the level that it has reported last. Once the
+/// group has used the feature, no older member can take part.
 fn check_levels(node: &Node, feature: Feature) -> Result<()> {
     if node.frontend.leadership.used_level() >= feature.level() {
         return Ok(());
     }
     let metrics = node.raft.metrics().borrow_watched().clone();
-    let refusal = match node.lowest_level(&metrics) {
+    let refusal = match Node::lowest_level(&metrics, |address| node.network.last_level(address)) {
         Some(level) if level >= feature.level() => return Ok(()),
         Some(_) => feature.old_member(),
         None => feature.silent_member(),

@@ -66,6 +66,11 @@ impl Network {
         self.routes.locked().get(address)?.report()?.ok()
     }
 
+    /// The level that the member at `address` has reported last, even if it does not respond now.
+    pub(crate) fn last_level(&self, address: &str) -> Option<u32> {
+        self.routes.locked().get(address)?.last_level()
+    }
+
     /// The last probe of each address at which it succeeded.
     pub(crate) fn contacts(&self) -> BTreeMap<String, Arc<Contact>> {
         let routes = self.routes.locked();

@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use openraft::Instant as _;
@@ -54,6 +55,8 @@ pub(super) struct Probe {
     pub(super) reports: WatchSenderOf<Types, Report>,
     /// Ends the wait for the next probe, or for the next attempt to connect.
     pub(super) hurry: Arc<Notify>,
+    /// The level that the member has reported last; 0 before its first response.
+    pub(super) last_level: Arc<AtomicU32>,
 }
 
 impl Probe {
@@ -90,6 +93,7 @@ impl Probe {
             round_trips.truncate(ROUND_TRIP_SAMPLES);
             let round_trip = round_trips.iter().copied().min().unwrap_or(took);
             self.follow_clock(&hello, took);
+            self.last_level.store(hello.level(), Ordering::Relaxed);
             // A late response has usually waited before the member read the request, and not on its way back.
             let sent_ms = own.clock.machine_time().saturating_sub(milliseconds(round_trip / 2));
             let clock_offset_ms = hello.time.map(|time| time.machine.wrapping_sub(sent_ms).cast_signed());

@@ -6,6 +6,7 @@
 
 use std::io;
 use std::ops::{Deref, DerefMut};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 
 use openraft::Instant as _;
@@ -32,6 +33,7 @@ pub(crate) struct Route {
     address: String,
     pool: Arc<Pool>,
     hurry: Arc<Notify>,
+    last_level: Arc<AtomicU32>,
     _tasks: [Task; 2],
 }
 
@@ -54,15 +56,26 @@ struct Pooled {
 impl Route {
     pub(super) fn open(own: &Arc<LocalMember>, address: &str) -> Self {
         let ((sender, reports), hurry) = (Types::watch_channel(None), Arc::new(Notify::new()));
-        let probe = Probe { own: Arc::clone(own), reports: sender, hurry: Arc::clone(&hurry) };
+        let last_level = Arc::default();
+        let probe = Probe {
+            own: Arc::clone(own),
+            reports: sender,
+            hurry: Arc::clone(&hurry),
+            last_level: Arc::clone(&last_level),
+        };
         let (taken, added) = (Notify::new(), Notify::new());
         let pool = Arc::new(Pool { own: Arc::clone(own), reports, idle: Mutex::default(), taken, added });
         let tasks = [Task::spawn_apart(probe.run(address.to_owned())), Task::spawn(Arc::clone(&pool).fill())];
-        Self { address: address.to_owned(), pool, hurry, _tasks: tasks }
+        Self { address: address.to_owned(), pool, hurry, last_level, _tasks: tasks }
     }
 
     pub(super) fn report(&self) -> Report {
         self.pool.reports.borrow_watched().clone()
+    }
+
+    /// The level in the last response, however old it is.
+    pub(super) fn last_level(&self) -> Option<u32> {
+        Some(self.last_level.load(Ordering::Relaxed)).filter(|level| *level != 0)
     }
 
     /// Starts the next probe, or the next attempt to connect, at once.

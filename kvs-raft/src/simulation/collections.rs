@@ -16,7 +16,6 @@ use super::bank::{ELEMENT_BYTES, Script};
 use super::rounds::{applied, number};
 use super::scenarios::{isolate, ms, with_group};
 use super::servers::Servers;
-use crate::level::Feature;
 use crate::lock::Lock as _;
 use crate::platform::{self, Conditions};
 use crate::tasks::sleep;
@@ -130,16 +129,15 @@ fn a_replaced_or_expired_collection_leaves_no_page_on_any_member() {
 }
 
 #[test]
-fn only_the_first_collection_needs_every_member_and_a_snapshot_carries_its_pages() {
+fn the_first_collection_needs_only_a_majority_and_a_snapshot_carries_its_pages() {
     with_group(3, 1, async |servers, leader| {
         let behind = (leader + 1) % 3;
+        sleep(ms(500)).await;
         servers.kill(behind).await;
         sleep(ms(500)).await;
-        assert_eq!(servers.run(leader, push(0)).await, Some(Err(Feature::Collections.silent_member())));
-        assert_eq!(servers.run(leader, Script::Publish(0)).await, number(0));
+        assert_eq!(servers.run(leader, push(0)).await, number(1));
         servers.start(behind).await;
         sleep(ms(1_500)).await;
-        assert_eq!(servers.run(leader, push(0)).await, number(1));
 
         servers.lose_disk(behind).await;
         assert_eq!(servers.run(leader, push(0)).await, number(2));

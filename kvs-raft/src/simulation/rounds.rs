@@ -124,12 +124,18 @@ fn a_read_only_program_needs_an_entry_only_for_a_busy_or_expired_key() {
 }
 
 #[test]
-fn only_the_first_write_outside_of_database_0_needs_every_member() {
+fn only_the_first_write_outside_of_database_0_needs_the_level_of_every_member() {
     with_group(3, 1, async |servers, leader| {
         let (key, other) = (stored_key(7, b"key").into_owned(), (leader + 1) % 3);
         let set = Operation::Set { key: key.clone(), value: b"value".into() };
-        servers.kill((leader + 2) % 3).await;
-        sleep(ms(500)).await;
+        // After their restart, the two running members have never heard from the third.
+        for machine in 0..3 {
+            servers.kill(machine).await;
+        }
+        servers.start(leader).await;
+        servers.start(other).await;
+        servers.wait_until("a member leads", || servers.leader().is_some()).await;
+        sleep(ms(1_500)).await;
         assert_eq!(servers.execute(other, set.clone()).await, Some(Err(Feature::Databases.silent_member())));
         assert_eq!(servers.run(other, write("key")).await, number(1));
 
