@@ -146,6 +146,8 @@ pub(crate) fn call(draft: &mut Draft, caller: &mut Caller, words: &[&[u8]]) -> R
     }
     let row = table::find(words).map_err(|refusal| match refusal.failure.text.starts_with("ERR wrong number") {
         true => Failure::invalid("Wrong number of args calling Redis command from script"),
+        // The text names the command and its alternative.
+        false if refusal.unsupported.is_some() => refusal.failure,
         false => Failure::invalid("Unknown Redis command called from script"),
     })?;
     if row.control == Some(Control::Select) {

@@ -9,8 +9,8 @@ use kvs_engine::database::DatabaseStats;
 use kvs_engine::feed::Feed;
 use kvs_engine::storage::Storage;
 use kvs_engine::{
-    Completion, Entries, Entry, Error, Kind, KvsEngine, Mutation, Operation, Options, Outcome, Page, Program, Result, Scan,
-    Stats,
+    Completion, Entries, Entry, Error, Kind, KvsEngine, Mutation, Operation, Options, Outcome, Page, Program, Result,
+    Scan, Stats,
 };
 
 use crate::error::ServerError;

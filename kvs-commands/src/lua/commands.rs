@@ -5,7 +5,7 @@ use mlua::{BorrowedBytes, IntoLua, Lua, MultiValue, Result, Table, Value as LuaV
 
 use super::errors::Failures;
 use super::limits::Guard;
-use super::numbers::{self, EXACT_DIGITS};
+use super::numbers;
 use super::redis::{self, tagged};
 use crate::encoding::format_double;
 use crate::value::{Failure, Value};
@@ -25,7 +25,7 @@ impl Word {
     fn of(value: &LuaValue) -> Option<Self> {
         match value {
             LuaValue::String(text) => Some(Self::Text(text.as_bytes())),
-            other => Some(Self::Number(numbers::format(numbers::number_of(other)?, EXACT_DIGITS))),
+            other => Some(Self::Number(format_double(numbers::number_of(other)?))),
         }
     }
 

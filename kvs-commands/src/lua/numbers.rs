@@ -4,8 +4,6 @@ use mlua::Value as LuaValue;
 
 /// The digits with which Lua 5.1 and cjson print a number.
 pub(super) const LUA_DIGITS: usize = 14;
-/// The digits with which Redis passes a number to a command. They identify every double.
-pub(super) const EXACT_DIGITS: usize = 17;
 
 /// The number in `value`. Lua 5.1 has only doubles, but mlua reports whole ones as integers.
 pub(super) fn number_of(value: &LuaValue) -> Option<f64> {

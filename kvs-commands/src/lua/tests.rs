@@ -98,7 +98,7 @@ fn replies_of_commands_have_the_shapes_of_the_chosen_protocol() {
 #[test]
 fn numbers_are_printed_as_in_redis() {
     expect(&[
-        ("return redis.call('echo', 3, 2^53, 0.1, 1e17, -1/0)", "3 9007199254740992 0.10000000000000001 1e+17 -inf"),
+        ("return redis.call('echo', 3, 2^53, 0.1, 1e17, -1/0)", "3 9007199254740992 0.1 1e+17 -inf"),
         ("return {tostring(0.1 + 0.2), tostring(1700000000123), tostring(1e15)}", "[0.3 1700000000123 1e+15]"),
         ("return cjson.encode({1/3, 1e-5, 0.0001, 0, 99999999999999.9})", "[0.33333333333333,1e-05,0.0001,0,1e+14]"),
         ("return string.format('%d', 3.0) .. ':' .. 1700000000123", "3:1700000000123"),
