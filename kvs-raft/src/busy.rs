@@ -1,6 +1,7 @@
 //! Tracks which keys have writes in progress. A read of such a key goes through the Raft log, behind those writes. A
 //! client that pipelines requests therefore reads its own writes.
 
+use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hasher as _};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -53,6 +54,23 @@ impl BusyKeys {
 
     fn counts(&self, counters: &Counters) -> impl Iterator<Item = u64> {
         counters.indexes().iter().chain(&[MULTI_KEY]).map(|counter| self.0[*counter].load(Ordering::Acquire))
+    }
+}
+
+/// The keys of some writes, as their counters.
+#[derive(Default)]
+pub(crate) struct WrittenKeys(BTreeSet<usize>);
+
+impl WrittenKeys {
+    pub(crate) fn add(&mut self, write: &Work) {
+        self.0.extend(Counters::of(write).indexes());
+    }
+
+    /// Whether a read may see one of the writes.
+    pub(crate) fn may_affect(&self, read: &Work) -> bool {
+        let counters = Counters::of(read);
+        counters.is_all() && !self.0.is_empty()
+            || counters.indexes().iter().chain(&[MULTI_KEY]).any(|counter| self.0.contains(counter))
     }
 }
 

@@ -17,7 +17,7 @@ use kvs_engine::{Completion, Error, Outcome, Result};
 use openraft::Instant as _;
 use tokio::sync::Notify;
 
-use crate::busy::{BusyGuard, BusyKeys};
+use crate::busy::{BusyGuard, BusyKeys, WrittenKeys};
 use crate::lock::Lock as _;
 use crate::tasks::Instant;
 use crate::timing::allowance;
@@ -94,9 +94,20 @@ impl PendingBatch {
         self.waiters.is_empty()
     }
 
-    /// Whether the batch is read-only, and so can be retried safely.
-    pub(crate) fn is_read_only(&self) -> bool {
-        self.requests().all(Work::is_read_only)
+    /// Moves the reads that can be sent again into a new batch: those that can't see a later write of this batch, or
+    /// one of `later`. Adds the writes of this batch to `later`.
+    pub(crate) fn split_off_repeatable(&mut self, later: &mut WrittenKeys) -> Self {
+        let is_repeatable = |Waiter { work, .. }: &Waiter| {
+            if !work.is_read_only() {
+                later.add(work);
+            }
+            work.is_read_only() && !later.may_affect(work)
+        };
+        let (mut reads, others): (Vec<_>, _) = take(&mut self.waiters).into_iter().rev().partition(is_repeatable);
+        self.waiters = others;
+        self.waiters.reverse();
+        reads.reverse();
+        Self { waiters: reads, ..*self }
     }
 
     /// Records which requests have had an effect in their round. The others never fail with `OutcomeUnknown`.

@@ -1,8 +1,8 @@
 //! Forwards the requests of this member's clients to the leader, and completes them with the leader's responses.
 //!
 //! Invariants:
-//! * if the response to a batch is lost, the forwarder resends the batch only if it is read-only, and no later batch has
-//!   a write that the reads could see;
+//! * if the response to a batch is lost, the forwarder resends only its reads, and only those that can't see a later
+//!   write;
 //! * no batch goes to a new leader while the former leader may still respond to an earlier one.
 
 use std::collections::VecDeque;
@@ -19,6 +19,7 @@ use super::Response;
 use super::connection::{Connection, Reader, Writer, receive};
 use super::local_member::LocalMember;
 use super::network::Network;
+use crate::busy::WrittenKeys;
 use crate::level::PROGRAM_LEVEL;
 use crate::lock::Lock as _;
 use crate::old_leader;
@@ -65,15 +66,20 @@ struct InFlight {
 }
 
 impl InFlight {
-    /// Marks the connection as broken, and requeues the batches in flight that are safe to send again. Fails the others.
+    /// Marks the connection as broken, and requeues the requests in flight that are safe to send again. Fails the others.
     fn abort(&mut self, were_refused: bool) {
         self.is_broken = true;
-        let mut may_resend = true;
-        for batch in self.batches.drain(..).rev().filter_map(|(sent, _)| sent.take()) {
-            may_resend &= were_refused || batch.is_read_only();
-            if may_resend {
+        let mut later_writes = WrittenKeys::default();
+        for mut batch in self.batches.drain(..).rev().filter_map(|(sent, _)| sent.take()) {
+            if were_refused {
                 self.queue.requeue(batch);
-            } else {
+                continue;
+            }
+            let reads = batch.split_off_repeatable(&mut later_writes);
+            if !reads.is_empty() {
+                self.queue.requeue(reads);
+            }
+            if !batch.is_empty() {
                 self.queue.give_up(batch);
             }
         }
