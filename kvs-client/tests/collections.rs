@@ -122,6 +122,13 @@ fn a_refused_element_names_its_line_and_keeps_the_old_key() {
     assert_eq!(exported(&server), queue_line("old", ""));
 }
 
+#[test]
+fn a_cut_line_of_a_collection_gets_no_advice_that_drops_its_elements() {
+    let (server, _directory) = server();
+    let outcome = with_input(&server, &["import", "-"], br#"{"key":"a","type":"list","elements":["b","#);
+    assert!(outcome.errors.contains("cut off or malformed") && !outcome.errors.contains("jq"), "{}", outcome.errors);
+}
+
 /// Starts a proxy for `server`. It passes each pipeline with `word` to the server, and closes the connection instead of
 /// passing the replies, except if the previous such pipeline had that fate.
 fn forgetful_proxy(server: SocketAddr, word: &'static str) -> SocketAddr {

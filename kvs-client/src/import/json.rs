@@ -122,7 +122,10 @@ fn parse_record(object: &[u8]) -> Result<Record, String> {
 fn parse(object: &[u8]) -> Result<Entry, String> {
     let (entry, database) = kvs_protocol::Entry::decode_in_database(object).map_err(|cause| {
         // `arrays[] // .` takes arrays as well as lines. `values` drops a missing field instead of converting its null.
-        let advice = if cause.starts_with("unknown field") {
+        let advice = if cause.starts_with("unknown field `type`") && object.windows(10).any(|it| it == b"\"elements\"")
+        {
+            "if this is a collection, its line is cut off or malformed; docs/client.md has its form"
+        } else if cause.starts_with("unknown field") {
             "keep only key and value with `jq -c 'arrays[] // . | {key: (.key // .Key), value: (.value // .Value)}'`, \
              or convert a map of keys with `jq -c 'to_entries[]'`"
         } else if cause.starts_with("invalid type") && !cause.contains("`db`") {
