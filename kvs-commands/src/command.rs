@@ -160,6 +160,10 @@ pub(crate) fn call(draft: &mut Draft, caller: &mut Caller, words: &[&[u8]]) -> R
     match row.run {
         Run::Draft(_) if !row.access.flags.contains(&"noscript") => run_on(draft, row, caller.database, words),
         Run::Pure(run) if row.control.is_none() => run(args_of(row, caller.database, words)?),
+        _ if row.pace == Pace::AllKeys => Err(Failure::invalid(format_args!(
+            "This Redis command is not allowed from script: {} visits all keys, so send it from the client",
+            row.name.to_ascii_uppercase()
+        ))),
         _ => Err(Failure::invalid("This Redis command is not allowed from script")),
     }
 }

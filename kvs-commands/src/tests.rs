@@ -203,6 +203,10 @@ fn a_failed_command_changes_nothing_and_a_failed_script_keeps_its_writes() {
         ),
         ("EVAL \"redis.call('set', 'c', 1) redis.call('incr', 'c', 2)\" 0", "-ERR Wrong number of args..."),
         ("EVAL \"return redis.call('pfadd', 'c', 2)\" 0", "-ERR unknown command 'pfadd'..."),
+        (
+            "EVAL \"return redis.call('keys', '*')\" 0",
+            "-ERR This Redis command is not allowed from script: KEYS visits...",
+        ),
         ("EVAL_RO \"return redis.call('del', 'c')\" 0", "-ERR Write commands are not allowed..."),
         ("EVAL \"return redis.call('eval', 'return 1', 0)\" 0", "-ERR This Redis command is not allowed..."),
         ("MGET a c", "*2 $-1 $1 1"),
