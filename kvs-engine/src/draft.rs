@@ -283,13 +283,19 @@ impl<'a> Draft<'a> {
         let empty = Draft::new(&mut source, limits, now);
         let mut inner = Draft { outer_bytes, may_use_reserve, adds_trash, may_have_collections, ..empty };
         let result = work(&mut inner);
-        let Draft { changes, is_changed, messages, needs_space, failure, .. } = inner;
+        let Draft { changes, changed_bytes, may_have_collections, is_changed, messages, needs_space, failure, .. } =
+            inner;
         self.failure = self.failure.take().or(failure);
         if result.is_ok() {
             self.is_changed |= is_changed;
             self.needs_space |= needs_space;
-            changes.into_iter().for_each(|(key, held)| self.change(key, held));
-            messages.into_iter().for_each(|(channel, payload)| self.publish(channel, payload));
+            if self.changes.is_empty() && self.messages.is_empty() {
+                self.may_have_collections |= may_have_collections;
+                (self.changes, self.messages, self.changed_bytes) = (changes, messages, changed_bytes);
+            } else {
+                changes.into_iter().for_each(|(key, held)| self.change(key, held));
+                messages.into_iter().for_each(|(channel, payload)| self.publish(channel, payload));
+            }
         }
         result
     }

@@ -8,6 +8,7 @@
 //! * `submit` never waits for its own fsync. It may wait for a read from the disk. If writes arrive faster than the
 //!   disk stores them, it also waits for room in a bounded queue.
 
+use std::borrow::Cow;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -23,6 +24,14 @@ use crate::program::Program;
 use crate::scan::{Entry, Page, Scan};
 use crate::stats::Stats;
 use crate::storage::Storage;
+
+/// Reads some records from the disk into memory, side by side, and waits for them. It takes no lock.
+#[doc(hidden)]
+pub type DiskRead = Box<dyn FnOnce() + Send>;
+
+/// Stored keys.
+#[doc(hidden)]
+pub type KeyIterator<'a> = dyn Iterator<Item = Cow<'a, [u8]>> + 'a;
 
 /// A key-value engine: a handle that is cheap to clone and can be used from any thread.
 pub trait KvsEngine: Clone + Send + Sync + 'static {
@@ -69,6 +78,14 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     /// engine may ignore the call.
     fn prefetch(&self, keys: &[&[u8]]) {
         let _ = keys;
+    }
+
+    /// The read that requests for these keys would wait for; `None` if their records are probably in memory. Run it on
+    /// a thread that may wait, before the requests. This never changes a result.
+    #[doc(hidden)]
+    fn disk_read_for(&self, keys: &mut KeyIterator<'_>) -> Option<DiskRead> {
+        let _ = keys;
+        None
     }
 
     /// Passes the value of each key to `show`, in order, until `show` returns `false`. A missing key is passed as

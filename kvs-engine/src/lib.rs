@@ -52,6 +52,7 @@ mod memory;
 mod operation;
 mod options;
 mod ownership;
+mod page_cache;
 mod parallel;
 mod prefetch;
 mod program;
@@ -74,7 +75,7 @@ pub use clock::Clock;
 pub use completion::{Complete, Completion};
 #[doc(hidden)]
 pub use draft::{Change, Draft, Effects, Held, KnownSource, Source, decimal_sum, version_of};
-pub use engine::{Entries, KvsEngine};
+pub use engine::{DiskRead, Entries, KeyIterator, KvsEngine};
 pub use error::{Error, Result};
 #[doc(hidden)]
 pub use kind::{Kind, WRONG_TYPE};

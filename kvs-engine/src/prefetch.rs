@@ -1,6 +1,6 @@
 //! Prefetches memory into the CPU cache before it is needed, so that the memory latencies overlap.
 //!
-//! Besides `storage/real/map.rs`, this is the only unsafe code of the engine. Without prefetching, a get spends a third
+//! Besides `storage/real/map.rs` and `page_cache.rs`, this is the only unsafe code of the engine. Without prefetching, a get spends a third
 //! of its time on cache misses for the index slot and the record. (This was measured with a million records in the page
 //! cache.) Prefetching for a few dozen keys at a time removes most of that wait.
 //!

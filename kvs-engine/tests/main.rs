@@ -3,6 +3,7 @@
 mod backup;
 mod bit_flips;
 mod clearing;
+mod cold_records;
 mod collections;
 mod contract;
 mod crash_states;

@@ -12,7 +12,8 @@ use kvs_engine::database::DatabaseStats;
 use kvs_engine::feed::Feed;
 use kvs_engine::storage::Storage;
 use kvs_engine::{
-    Completion, Error, Kind, KvStore, KvsEngine, Operation, Options, Outcome, Page, Program, Result, Scan, Stats,
+    Completion, DiskRead, Error, KeyIterator, Kind, KvStore, KvsEngine, Operation, Options, Outcome, Page, Program,
+    Result, Scan, Stats,
 };
 
 use crate::frontend::Frontend;
@@ -206,6 +207,12 @@ impl KvsEngine for ReplicatedStore {
 
     fn prefetch(&self, keys: &[&[u8]]) {
         self.shared.frontend.store.get().prefetch(keys);
+    }
+
+    /// Only the leader runs requests on its own store.
+    fn disk_read_for(&self, keys: &mut KeyIterator<'_>) -> Option<DiskRead> {
+        self.shared.frontend.leadership.leader_term()?;
+        self.shared.frontend.store.get().disk_read_for(keys)
     }
 
     fn value_bytes_at_most(&self, key: &[u8]) -> usize {

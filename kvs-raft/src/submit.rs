@@ -30,6 +30,11 @@ pub(crate) async fn submit(
     // The request counts as in progress while it is decoded, so that a leader that stops still responds to it.
     let forwarded = Arc::clone(&node.forwarded);
     let requests = decode(texts, Arc::clone(read_program)).await.map_err(|error| error.to_string())?;
+    // The Raft thread must not wait for the disk.
+    let read = node.frontend.store.get().disk_read_for(&mut requests.iter().flatten().flat_map(Work::keys));
+    if let Some(read) = read {
+        platform::compute(read).await;
+    }
     let forwarding = match node.leader() {
         Leader::Local { term } if *forwarded_in.get_or_insert(term) == term && node.frontend.is_open() => {
             Arc::new(Forwarding { term, is_too_late: AtomicBool::new(false) })

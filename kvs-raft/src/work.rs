@@ -1,5 +1,6 @@
 //! Defines `Work`, an operation or a program on its way to the leader, and runs it on a draft.
 
+use std::borrow::Cow;
 use std::io;
 use std::sync::Arc;
 
@@ -33,6 +34,14 @@ impl Work {
         match self {
             Self::Operation(operation) => matches!(operation, Operation::Get { .. }),
             Self::Program(program) => program.is_read_only(),
+        }
+    }
+
+    /// The keys that the work declares. A script declares none.
+    pub(crate) fn keys(&self) -> Vec<Cow<'_, [u8]>> {
+        match self {
+            Self::Operation(operation) => operation.keys().into_iter().map(Cow::Borrowed).collect(),
+            Self::Program(program) => program.keys().unwrap_or_default(),
         }
     }
 

@@ -16,19 +16,19 @@ mod redis_info;
 pub(crate) mod server_info;
 pub(crate) mod write_coalescer;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use kvs_commands::json::{self, operation_of};
 use kvs_commands::{Batch, Channels, Request, Scripts, Value, to_outcome};
-use kvs_engine::{Action, Completion, Operation, Outcome};
+use kvs_engine::{Action, Completion, DiskRead, Operation, Outcome};
 use kvs_protocol::watch::Watch;
 use kvs_protocol::{Answer, ErrorCode, Verb, WireError};
 use tokio::sync::Semaphore;
 
 use crate::access::Session;
 use crate::diagnostics::slowlog::SlowLog;
-use crate::limits::{MAX_BACKUPS, SLOW_QUEUE_JOBS, SLOW_THREADS};
+use crate::limits::{DISK_THREADS, MAX_BACKUPS, SLOW_QUEUE_JOBS, SLOW_THREADS};
 use crate::memory::too_many_bytes;
 use crate::pool::{Pool as _, PoolError, PoolOptions, SharedQueuePool};
 use crate::responses::ResponseQueue;
@@ -57,6 +57,8 @@ pub(crate) struct Handler {
     slow_log: SlowLog,
     /// The threads for slow requests; see `is_slow`.
     slow: SharedQueuePool,
+    /// The threads that wait for records on the disk. They start with the first such record; `None` if they could not.
+    disk: OnceLock<Option<SharedQueuePool>>,
     is_replicated: bool,
 }
 
@@ -84,6 +86,7 @@ impl Handler {
             backups: Arc::new(Semaphore::new(MAX_BACKUPS)),
             slow_log: SlowLog::default(),
             slow,
+            disk: OnceLock::new(),
             is_replicated,
         })
     }
@@ -115,10 +118,23 @@ impl Handler {
         }
     }
 
-    /// Reads values that are already durable, for authorized sessions; see
+    /// The read from the disk that these requests would wait for; `None` if their records are probably in memory.
+    pub(crate) fn disk_read_for<'a>(&self, requests: impl Iterator<Item = &'a Request> + 'a) -> Option<DiskRead> {
+        self.store.disk_read_for(&mut requests.flat_map(Request::keys))
+    }
+
+    /// The threads that may wait for a [disk read](Self::disk_read_for). Each connection has at most one job, so their
+    /// queue needs no limit.
+    pub(crate) fn disk_pool(&self) -> Option<&SharedQueuePool> {
+        let options = || PoolOptions { queue_jobs: usize::MAX, ..PoolOptions::new(DISK_THREADS) };
+        self.disk.get_or_init(|| SharedQueuePool::with_options(options()).ok()).as_ref()
+    }
+
+    /// Reads values that are already durable and in memory, for authorized sessions; see
     /// [`KvsEngine::show_values`](kvs_engine::KvsEngine::show_values).
     pub(crate) fn show_values(&self, keys: &[&[u8]], session: &Session, show: &mut dyn FnMut(Option<&[u8]>) -> bool) {
-        if !session.permits(json::GET.role()) {
+        let is_on_disk = || self.store.disk_read_for(&mut keys.iter().map(|key| (*key).into())).is_some();
+        if !session.permits(json::GET.role()) || is_on_disk() {
             return;
         }
         self.commit_if_due(Instant::now);

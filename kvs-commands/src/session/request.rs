@@ -142,15 +142,33 @@ impl Request {
         matches!(self, Self::Queued | Self::Refused(_)) || self.control().is_some_and(|it| controls.contains(&it))
     }
 
-    /// A stored key that the request will access, for prefetching.
+    /// The stored keys that the request names, for prefetching. A JSON batch has none.
+    #[inline]
+    pub fn keys(&self) -> impl Iterator<Item = Cow<'_, [u8]>> {
+        let commands = match self {
+            Self::Command(command) => std::slice::from_ref(command),
+            Self::Transaction(commands) => commands,
+            _ => &[],
+        };
+        self.key_of_verb().map(Cow::Borrowed).into_iter().chain(commands.iter().flat_map(Command::keys))
+    }
+
+    /// The first of these keys, if it needs no allocation.
     #[inline]
     #[must_use]
     pub fn first_key(&self) -> Option<&[u8]> {
         match self {
+            Self::Command(command) if let Some(Cow::Borrowed(key)) = command.keys().next() => Some(key),
+            _ => self.key_of_verb(),
+        }
+    }
+
+    #[inline]
+    fn key_of_verb(&self) -> Option<&[u8]> {
+        match self {
             Self::Verb(Verb::Get { key } | Verb::Exists { key } | Verb::Length { key } | Verb::Take { key }, _)
             | Self::Verb(Verb::Remove { key } | Verb::Set { key, .. } | Verb::SetIf { key, .. }, _) => Some(key),
             Self::Verb(Verb::Update(update), _) => Some(&update.key),
-            Self::Command(command) if let Some(Cow::Borrowed(key)) = command.keys().next() => Some(key),
             _ => None,
         }
     }

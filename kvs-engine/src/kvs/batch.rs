@@ -37,25 +37,28 @@ pub(super) struct EncodedBatch<'a> {
 }
 
 impl<'a> EncodedBatch<'a> {
-    /// Encodes the writes. If `uses_ballast` is true, sets may also use the space that is reserved for removals.
-    pub(super) fn of(writes: &'a [Write<'a>], hashes: &[KeyHash], uses_ballast: bool) -> Self {
+    pub(super) fn of(writes: &'a [Write<'a>], hashes: &[KeyHash], purpose: Purpose) -> Self {
         let elements: Vec<Vec<u8>> = writes.iter().map(|write| record::encode(*write)).collect();
         let lines = lines_of(&elements, hashes);
         let payloads = lines.iter().map(|line| record::join(&elements[line.clone()])).collect();
-        let only_removes = writes.iter().all(|write| write.value.is_none());
-        let purpose = if uses_ballast || only_removes { Purpose::Shrink } else { Purpose::Grow };
         Self { writes, elements, lines, payloads, purpose }
     }
 }
 
+/// Which space the writes may use. If `uses_ballast` is true, sets may also use the space that is reserved for removals.
+pub(super) fn purpose_of<'a>(mut writes: impl Iterator<Item = Write<'a>>, uses_ballast: bool) -> Purpose {
+    if uses_ballast || writes.all(|write| write.value.is_none()) { Purpose::Shrink } else { Purpose::Grow }
+}
+
 /// Looks up the keys, which must be distinct, and locks their shards in ascending order. The lookup results stay valid
-/// while the locks are held.
+/// while the locks are held. `earlier` may return an earlier lookup of a key.
 pub(super) fn find_and_lock_all<'a>(
     reader: &'a Reader,
     keys: &[&[u8]],
     hashes: &[KeyHash],
+    earlier: impl FnMut(&[u8]) -> Option<Found>,
 ) -> Result<(Vec<Found>, Shards<'a>)> {
-    let mut found: Vec<Option<Found>> = hashes.iter().map(|_| None).collect();
+    let mut found: Vec<Option<Found>> = keys.iter().copied().map(earlier).collect();
     loop {
         for ((found, key), hash) in found.iter_mut().zip(keys).zip(hashes) {
             if found.is_none() {

@@ -10,6 +10,7 @@ use super::background::Background;
 use super::checkpoint::Start;
 use super::checkpoint::checkpointer::Checkpointer;
 use super::checkpoint::scheduler::CheckpointScheduler;
+use super::cold::ColdRecords;
 use super::compaction::Compactor;
 use super::compaction_trigger::backlog_bytes;
 use super::expiry::ExpiryRemover;
@@ -43,6 +44,7 @@ pub(super) type DirectoryLock = StdArc<dyn Send + Sync>;
 /// The components of a store, shared by its handles and threads.
 pub(super) struct Core {
     pub(super) reader: Reader,
+    pub(super) cold: ColdRecords,
     pub(super) writer: Arc<Writer>,
     pub(super) updater: Updater,
     pub(super) remover: ExpiryRemover,
@@ -105,7 +107,16 @@ impl Core {
         let counters = Mutex::new(recovery);
         let compactor =
             Compactor { index, log, usage, background: Arc::clone(&background), checkpointer, options, counters };
-        Self { reader, writer, updater, remover, compactor, background, lock: Mutex::new(Some(lock)) }
+        Self {
+            reader,
+            cold: ColdRecords::new(),
+            writer,
+            updater,
+            remover,
+            compactor,
+            background,
+            lock: Mutex::new(Some(lock)),
+        }
     }
 
     /// Refuses writes to a store that is closed, or that was opened for reading.

@@ -6,8 +6,8 @@
 use super::index::KeyHash;
 use crate::sync::{Lock as _, Mutex, MutexGuard};
 
-/// The number of locks. Keys share a lock by their hash.
-const LOCKS: usize = if cfg!(shuttle) { 4 } else { 256 };
+/// The number of locks. Keys share a lock by their hash. A script takes all of them, so more locks make it slower.
+const LOCKS: usize = if cfg!(shuttle) { 4 } else { 64 };
 
 /// A lock that is held until it is dropped.
 pub(super) type KeyGuard<'a> = MutexGuard<'a, ()>;

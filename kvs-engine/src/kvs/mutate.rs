@@ -13,19 +13,18 @@
 //! operations remove the same key, only one succeeds.
 
 use super::background::Background;
-use super::batch::{EncodedBatch, Shards, find_and_lock_all, last_of_each_key};
+use super::batch::{EncodedBatch, Shards, find_and_lock_all, last_of_each_key, purpose_of};
 use super::checkpoint::scheduler::CheckpointScheduler;
 use super::index::{KeyHash, PAGE_SPACE, SHARDS, Shard, space_of};
-use super::key_locks::{KeyGuard, KeyLocks};
+use super::key_locks::KeyLocks;
 use super::location::Location;
 use super::read::{Found, Reader};
 use super::record::{self, Write};
 use super::response::{PendingResponse, respond_when_visible};
 use super::usage::Usage;
-use crate::announce::announce;
 use crate::completion::Completion;
 use crate::error::{Error, Result};
-use crate::feed::{Event, Feed};
+use crate::feed::Feed;
 use crate::kind::Kind;
 use crate::log::format::{COLLECTIONS_VERSION, DATABASES_VERSION, EXPIRY_VERSION};
 use crate::log::space::Purpose;
@@ -40,8 +39,8 @@ const APPEND_AND_INDEX: &str = "appending a record and updating the index";
 /// completion is never missing.
 pub(super) const PENDING: &str = "the response is still pending";
 
-/// The result of looking up a key, with the locks that keep the result valid.
-type Locked<'a> = (Found, MutexGuard<'a, Shard>, KeyGuard<'a>);
+/// The result of looking up a key, with the lock that keeps the result valid.
+type Locked<'a> = (Found, MutexGuard<'a, Shard>);
 
 /// Which path a write takes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -82,11 +81,14 @@ impl Writer {
         let write = Write::plain(key, Some(value));
         self.raise_version_for(write)?;
         let payload = record::encode(write);
-        let locked = self.find_and_lock(key)?;
+        let hash = self.reader.index.hash(key);
+        let _key_lock = self.key_locks.lock(hash);
+        let locked = self.find_and_lock(hash, key, None)?;
         if self.needs_draft(&locked.0) {
             return Ok(Path::Draft);
         }
-        self.write(locked, &payload, Purpose::Grow, Ok(Outcome::Done), completion)
+        let response = || PendingResponse { completion: completion.take().expect(PENDING), result: Ok(Outcome::Done) };
+        self.write_one(locked, write, &payload, Purpose::Grow, response).map(|()| Path::Direct)
     }
 
     /// Whether the write of a key must run on a draft. Call it under the shard's lock. A scan that begins after the
@@ -110,7 +112,9 @@ impl Writer {
     }
 
     pub(super) fn remove(&self, key: &[u8], completion: &mut Option<Completion>) -> Result<Path> {
-        let (found, shard, key_lock) = self.find_and_lock(key)?;
+        let hash = self.reader.index.hash(key);
+        let key_lock = self.key_locks.lock(hash);
+        let (found, shard) = self.find_and_lock(hash, key, None)?;
         if self.needs_draft(&found) {
             return Ok(Path::Draft);
         }
@@ -125,30 +129,31 @@ impl Writer {
             return Ok(Path::Direct);
         }
         let result = if found.is_expired(&self.reader.clock) { Err(Error::KeyNotFound) } else { Ok(Outcome::Done) };
-        let payload = record::encode(Write::plain(key, None));
-        self.write((found, shard, key_lock), &payload, Purpose::Shrink, result, completion)
+        let write = Write::plain(key, None);
+        let response = || PendingResponse { completion: completion.take().expect(PENDING), result };
+        self.write_one((found, shard), write, &record::encode(write), Purpose::Shrink, response).map(|()| Path::Direct)
     }
 
-    /// Appends a record of a key, updates the index and releases the lock. With [`Purpose::Grow`], the record is the
-    /// key's new value; with [`Purpose::Shrink`], it removes the key.
+    /// Appends `payload`, which is the record of `write`, updates the index and releases the shard's lock.
     #[inline]
-    fn write(
+    pub(super) fn write_one(
         &self,
-        (found, mut shard, key_lock): Locked<'_>,
+        (found, mut shard): Locked<'_>,
+        write: Write<'_>,
         payload: &[u8],
         purpose: Purpose,
-        result: Result<Outcome>,
-        completion: &mut Option<Completion>,
-    ) -> Result<Path> {
+        response: impl FnOnce() -> PendingResponse,
+    ) -> Result<()> {
         let _poison_on_panic = self.reader.log.commit.or_poison(APPEND_AND_INDEX);
-        let response = |_: &_| PendingResponse { completion: completion.take().expect(PENDING), result };
-        let placed = self.reader.log.commit.append(payload, purpose, response)?;
-        let is_set = matches!(purpose, Purpose::Grow);
-        let new = is_set.then(|| Location::new(placed.segment.slot(), placed.offset, false, placed.bytes));
+        let placed = self.reader.log.commit.append(payload, purpose, |_| response())?;
+        let new = write.value.map(|_| Location::new(placed.segment.slot(), placed.offset, false, placed.bytes));
+        if let Some(at) = write.expires_at {
+            placed.segment.first_expiry.fetch_min(at, Ordering::Release);
+        }
         self.update_index(&mut shard, found.hash, found.place, new, placed.sequence);
-        drop((shard, key_lock));
+        drop(shard);
         self.count_appended(placed.bytes);
-        Ok(Path::Direct)
+        Ok(())
     }
 
     /// Applies mutations together under the locks of all their keys; the response waits until they are durable.
@@ -161,33 +166,25 @@ impl Writer {
         let keys: Vec<&[u8]> = writes.iter().map(|write| write.key).collect();
         let hashes: Vec<KeyHash> = keys.iter().map(|key| self.reader.index.hash(key)).collect();
         writes.iter().try_for_each(|write| self.raise_version_for(*write))?;
-        let batch = EncodedBatch::of(&writes, &hashes, false);
+        let batch = EncodedBatch::of(&writes, &hashes, purpose_of(writes.iter().copied(), false));
         let _key_locks = self.key_locks.lock_some(&hashes);
-        let (found, shards) = find_and_lock_all(&self.reader, &keys, &hashes)?;
+        let (found, shards) = find_and_lock_all(&self.reader, &keys, &hashes, |_| None)?;
         if found.iter().any(|found| self.needs_draft(found)) {
             return Ok(Path::Draft);
         }
-        self.write_all(&batch, &found, shards, Vec::new(), &mut Some(Ok(Outcome::Done)), completion)?;
-        Ok(Path::Direct)
+        let response = || PendingResponse { completion: completion.take().expect(PENDING), result: Ok(Outcome::Done) };
+        self.write_all(&batch, &found, shards, response).map(|()| Path::Direct)
     }
 
-    /// Appends the lines of a batch, and makes the index refer to them. `found` has the lookup of each key. The feed
-    /// gets `events` once the batch is durable.
+    /// Appends the lines of a batch, and makes the index refer to them. `found` has the lookup of each key.
     pub(super) fn write_all(
         &self,
         batch: &EncodedBatch<'_>,
         found: &[Found],
         mut shards: Shards<'_>,
-        events: Vec<Event>,
-        result: &mut Option<Result<Outcome>>,
-        completion: &mut Option<Completion>,
+        response: impl FnOnce() -> PendingResponse,
     ) -> Result<()> {
         let _poison_on_panic = self.reader.log.commit.or_poison(APPEND_AND_INDEX);
-        let response = || {
-            let (completion, result) = (completion.take().expect(PENDING), result.take().expect(PENDING));
-            let (completion, result) = announce(&self.feed, events, completion, result);
-            PendingResponse { completion, result }
-        };
         let placed = self.reader.log.commit.append_atomic(&batch.payloads, batch.purpose, response)?;
         for (line, placed) in batch.lines.iter().zip(&placed) {
             let alone = line.len() == 1;
@@ -220,16 +217,16 @@ impl Writer {
         }
     }
 
-    /// Locks a key, looks it up and locks its shard. Retries if a compaction moved the record after the lookup.
-    fn find_and_lock(&self, key: &[u8]) -> Result<Locked<'_>> {
-        let hash = self.reader.index.hash(key);
-        let key_lock = self.key_locks.lock(hash);
+    /// Looks up a locked key, unless there is an `earlier` lookup, and locks its shard. Retries if a compaction moved
+    /// the record after the lookup.
+    #[inline]
+    pub(super) fn find_and_lock(&self, hash: KeyHash, key: &[u8], mut earlier: Option<Found>) -> Result<Locked<'_>> {
         loop {
             // Do not hold the shard's lock during the lookup, because the lookup may read from the disk.
-            let found = self.reader.find(hash, key, false)?;
+            let found = earlier.take().map_or_else(|| self.reader.find(hash, key, false), Ok)?;
             let shard = self.reader.index.lock(found.hash);
             if found.candidates.are_unchanged_in(&shard, found.hash) {
-                return Ok((found, shard, key_lock));
+                return Ok((found, shard));
             }
         }
     }

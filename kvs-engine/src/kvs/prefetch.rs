@@ -18,7 +18,7 @@ pub(super) const KEYS: usize = 32;
 const RECORD_BYTES: usize = 512;
 /// How much of a batch's line is prefetched, in bytes. The index does not store the line's length. This size nearly
 /// always covers the whole line. A reader needs the whole line to verify its checksum, even for one mutation.
-const BATCH_BYTES: usize = batch::LINE_BYTES + 256;
+pub(super) const BATCH_BYTES: usize = batch::LINE_BYTES + 256;
 
 /// Prefetches everything that looking up these keys needs.
 pub(super) fn prefetch(reader: &Reader, keys: &[&[u8]]) {

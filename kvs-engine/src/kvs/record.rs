@@ -25,8 +25,8 @@ use parser::{AFTER_BATCH, EXPIRY, TYPE};
 pub(crate) use parser::{BEFORE_BATCH, Element, Elements, RecordError, Text};
 
 /// The buffer space that is allocated for a record in addition to its key and value, in bytes. It covers the JSON
-/// syntax and a few escapes.
-const ROOM_BYTES: usize = 48;
+/// syntax, the type, the expiry time and a few escapes.
+const ROOM_BYTES: usize = 96;
 /// If a record has at most this many keys, `parts` finds duplicates by comparing all pairs. For so few keys, that is
 /// faster than a hash set.
 const FEW_PARTS: usize = 16;
@@ -75,10 +75,14 @@ pub(crate) fn encode<'a>(write: impl Into<Write<'a>>) -> Vec<u8> {
         Some(value) => {
             payload.extend_from_slice(br#"{"set":{"#);
             if kind != Kind::String {
-                payload.extend_from_slice(format!("{TYPE}{}\",", kind.name()).as_bytes());
+                for part in [TYPE, kind.name(), "\","] {
+                    payload.extend_from_slice(part.as_bytes());
+                }
             }
             if let Some(at) = expires_at {
-                payload.extend_from_slice(format!("{EXPIRY}{at},").as_bytes());
+                payload.extend_from_slice(EXPIRY.as_bytes());
+                serde_json::to_writer(&mut payload, &at).expect("a number can be serialized as JSON");
+                payload.push(b',');
             }
             append_field(&mut payload, "key", key);
             payload.push(b',');
@@ -98,37 +102,51 @@ pub(crate) fn encode<'a>(write: impl Into<Write<'a>>) -> Vec<u8> {
 pub(crate) fn append_field(payload: &mut Vec<u8>, name: &str, bytes: &[u8]) {
     payload.push(b'"');
     payload.extend_from_slice(name.as_bytes());
-    match std::str::from_utf8(bytes) {
-        Ok(text) => {
-            payload.extend_from_slice(b"\":");
-            append_string(payload, text);
-        }
-        Err(_) => {
-            payload.extend_from_slice(b"64\":\"");
-            let start = payload.len();
-            payload.resize(start + bytes.len().div_ceil(3) * 4, 0);
-            BASE64.encode_slice(bytes, &mut payload[start..]).expect("the buffer has four bytes for each three");
-            payload.push(b'"');
-        }
+    let start = payload.len();
+    payload.extend_from_slice(b"\":");
+    if append_string(payload, bytes) {
+        return;
     }
+    payload.truncate(start);
+    if let Ok(text) = std::str::from_utf8(bytes) {
+        payload.extend_from_slice(b"\":");
+        return serde_json::to_writer(payload, text).expect("a string can be serialized as JSON");
+    }
+    payload.extend_from_slice(b"64\":\"");
+    let start = payload.len();
+    payload.resize(start + bytes.len().div_ceil(3) * 4, 0);
+    BASE64.encode_slice(bytes, &mut payload[start..]).expect("the buffer has four bytes for each three");
+    payload.push(b'"');
 }
 
-/// Appends a JSON string exactly as serde_json writes it. Only text with control characters goes through serde_json,
-/// which examines one byte at a time. Using serde_json for all text would cost 12 % of the instructions of a set.
-fn append_string(payload: &mut Vec<u8>, text: &str) {
-    let bytes = text.as_bytes();
-    if bytes.iter().fold(false, |has_control, byte| has_control | (*byte < b' ')) {
-        return serde_json::to_writer(payload, text).expect("a string can be serialized as JSON");
+/// Appends a JSON string exactly as serde_json writes it, but examines 16 bytes at a time. Using serde_json for all text
+/// would cost 12 % of the instructions of a set. Returns `false`, and leaves a part of the string, if the bytes have a
+/// control character or are not UTF-8.
+fn append_string(payload: &mut Vec<u8>, bytes: &[u8]) -> bool {
+    let is_special = |byte: u8| (byte < b' ') | (byte == b'"') | (byte == b'\\');
+    if !bytes.is_ascii() && std::str::from_utf8(bytes).is_err() {
+        return false;
     }
     payload.push(b'"');
     let mut copied = 0;
-    for place in memchr::memchr2_iter(b'"', b'\\', bytes) {
-        payload.extend_from_slice(&bytes[copied..place]);
-        payload.push(b'\\');
-        copied = place;
+    for (start, chunk) in (0..).step_by(16).zip(bytes.chunks(16)) {
+        // The last 16 bytes include a shorter last chunk.
+        let examined = chunk.first_chunk::<16>().or(bytes.last_chunk());
+        if examined.is_some_and(|examined| !examined.iter().fold(false, |found, byte| found | is_special(*byte))) {
+            continue;
+        }
+        for (place, byte) in (start..).zip(chunk).filter(|(_, byte)| is_special(**byte)) {
+            if *byte < b' ' {
+                return false;
+            }
+            payload.extend_from_slice(&bytes[copied..place]);
+            payload.push(b'\\');
+            copied = place;
+        }
     }
     payload.extend_from_slice(&bytes[copied..]);
     payload.push(b'"');
+    true
 }
 
 /// Combines several records into one batch record. A single record is returned unchanged.

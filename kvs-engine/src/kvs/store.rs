@@ -17,7 +17,7 @@ use crate::completion::Completion;
 use crate::database::DatabaseStats;
 use crate::directory::{existing, existing_or_new};
 use crate::draft::{Effects, Held};
-use crate::engine::KvsEngine;
+use crate::engine::{DiskRead, KeyIterator, KvsEngine};
 use crate::error::{Error, Result};
 use crate::feed::Feed;
 use crate::kind::Kind;
@@ -215,6 +215,9 @@ impl KvStore {
     #[doc(hidden)]
     pub fn apply_steps(&self, steps: Vec<Step>, now: u64, limits: Limits) -> Result<(Vec<Result<Outcome>>, Effects)> {
         self.core().check_writable()?;
+        if let Some(read) = self.disk_read_for(&mut steps.iter().flat_map(Step::keys).map(Into::into)) {
+            read();
+        }
         self.core().updater.apply(steps, now, limits)
     }
 
@@ -362,6 +365,10 @@ impl KvsEngine for KvStore {
 
     fn prefetch(&self, keys: &[&[u8]]) {
         prefetch::prefetch(&self.core().reader, keys);
+    }
+
+    fn disk_read_for(&self, keys: &mut KeyIterator<'_>) -> Option<DiskRead> {
+        self.core().cold.find(&self.core().reader, keys)
     }
 
     fn show_values(&self, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) {

@@ -5,12 +5,13 @@
 //! Invariant: a response that reports an expired key as missing waits until the key's removal is durable. Otherwise,
 //! the key could reappear after a crash, if the system clock went backwards.
 
-use super::batch::{EncodedBatch, find_and_lock_all};
+use super::batch::{EncodedBatch, find_and_lock_all, purpose_of};
 use super::index::KeyHash;
 use super::key_locks::KeyGuard;
+use super::lookups::Lookups;
 use super::mutate::{PENDING, Writer};
-use super::record::Write;
-use super::response::respond_when_visible;
+use super::record::{self, Write};
+use super::response::{PendingResponse, respond_when_visible};
 use crate::announce::announce;
 use crate::completion::Completion;
 use crate::draft::{Draft, Effects, KnownSource};
@@ -94,20 +95,15 @@ impl Updater {
         completion: &mut Option<Completion>,
     ) -> Result<Effects> {
         let Writer { reader, feed, .. } = &*self.writer;
-        // The result may be sent once the log is durable up to this sequence.
-        let mut sequence = 0;
-        let read = |key: &[u8], wants_value| {
-            let found = reader.find(reader.index.hash(key), key, wants_value)?;
-            sequence = sequence.max(found.sequence);
-            Ok(found.held)
-        };
+        let mut lookups = Lookups::new(reader);
+        let read = |key: &[u8], wants_value| lookups.read(key, wants_value);
         let mut source = KnownSource { read, may_have_collections: reader.log.segments.may_have_collections() };
         let mut draft = Draft::new(&mut source, round.limits, round.now);
         let result = act(&mut draft);
         let effects = draft.finish()?;
         let mut result = Some(result);
         if !effects.changes.is_empty() && !self.is_read_only {
-            match self.write(&effects, round.is_announced, &mut result, completion) {
+            match self.write(&effects, &mut lookups, round.is_announced, &mut result, completion) {
                 Ok(()) if effects.expired.is_empty() => return Ok(effects),
                 Ok(()) => {
                     observe(&*self.observer, |observer| observer.expired(effects.expired.len() as u64));
@@ -119,6 +115,7 @@ impl Updater {
                 Err(error) => return Err(error),
             }
         }
+        let sequence = lookups.sequence;
         let messages = feed.events_of(&[], &[], &effects.messages);
         let (completion, result) = announce(feed, messages, completion.take().expect(PENDING), result.expect(PENDING));
         drop(round.locks);
@@ -130,19 +127,34 @@ impl Updater {
     fn write(
         &self,
         Effects { changes, expired, messages, needs_space, .. }: &Effects,
+        lookups: &mut Lookups<'_>,
         is_announced: bool,
         result: &mut Option<Result<Outcome>>,
         completion: &mut Option<Completion>,
     ) -> Result<()> {
         let Writer { reader, feed, .. } = &*self.writer;
+        changes.iter().try_for_each(|change| self.writer.raise_version_for(change.into()))?;
+        let purpose = purpose_of(changes.iter().map(Write::from), !needs_space);
+        // As on the direct path, the feed is asked under the locks of the shards whether it wants strings.
+        let events = || if is_announced { feed.events_of(changes, expired, messages) } else { Vec::new() };
+        let mut response = |events| {
+            let (completion, result) = (completion.take().expect(PENDING), result.take().expect(PENDING));
+            let (completion, result) = announce(feed, events, completion, result);
+            PendingResponse { completion, result }
+        };
+        // Most requests change one key, and need none of the lists of a batch.
+        if let [change] = &changes[..] {
+            let (write, payload) = (Write::from(change), record::encode(change));
+            let locked = self.writer.find_and_lock(reader.index.hash(write.key), write.key, lookups.take(write.key))?;
+            let events = events();
+            return self.writer.write_one(locked, write, &payload, purpose, || response(events));
+        }
         let writes: Vec<Write<'_>> = changes.iter().map(Write::from).collect();
         let keys: Vec<&[u8]> = writes.iter().map(|write| write.key).collect();
         let hashes: Vec<KeyHash> = keys.iter().map(|key| reader.index.hash(key)).collect();
-        writes.iter().try_for_each(|write| self.writer.raise_version_for(*write))?;
-        let batch = EncodedBatch::of(&writes, &hashes, !needs_space);
-        let (found, shards) = find_and_lock_all(reader, &keys, &hashes)?;
-        // As on the direct path, the feed is asked under the locks of the shards whether it wants strings.
-        let events = if is_announced { feed.events_of(changes, expired, messages) } else { Vec::new() };
-        self.writer.write_all(&batch, &found, shards, events, result, completion)
+        let batch = EncodedBatch::of(&writes, &hashes, purpose);
+        let (found, shards) = find_and_lock_all(reader, &keys, &hashes, |key| lookups.take(key))?;
+        let events = events();
+        self.writer.write_all(&batch, &found, shards, || response(events))
     }
 }

@@ -146,8 +146,8 @@ pub struct Words<'a> {
 impl<'a> Words<'a> {
     /// The words of a complete command in RESP.
     pub(super) fn of(command: &'a [u8]) -> Self {
-        let (count, at) = checked(number(command, 0, '*', ProtocolError::Count));
-        Self { bytes: command, at, left: usize::try_from(count).unwrap_or(0) }
+        let (count, at) = checked_number(command, 0);
+        Self { bytes: command, at, left: count }
     }
 
     /// Resumes reading `command` at offset `at`, with `left` words remaining.
@@ -188,15 +188,22 @@ impl<'a> Iterator for Words<'a> {
 
     fn next(&mut self) -> Option<&'a [u8]> {
         self.left = self.left.checked_sub(1)?;
-        let (length, start) = checked(number(self.bytes, self.at, '$', ProtocolError::Length));
-        let end = start + usize::try_from(length).expect("the length was checked to be positive or zero");
+        let (length, start) = checked_number(self.bytes, self.at);
+        let end = start + length;
         self.at = end + 2;
         Some(&self.bytes[start..end])
     }
 }
 
-fn checked(number: Result<Option<(i64, usize)>, ProtocolError>) -> (i64, usize) {
-    number.ok().flatten().expect("the command is complete, so its numbers are valid")
+/// Like [`number`], for a line that has been checked already. A negative number counts as 0.
+#[inline]
+fn checked_number(bytes: &[u8], at: usize) -> (usize, usize) {
+    let (mut position, mut number) = (at + 1, 0_usize);
+    while bytes[position] != b'\r' {
+        number = number.wrapping_mul(10).wrapping_add(usize::from(bytes[position] & 15));
+        position += 1;
+    }
+    (if bytes[at + 1] == b'-' { 0 } else { number }, position + 2)
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! Runs the waiting requests of one connection as a `Job`, on a thread that the pool chooses. The job passes each
-//! request to the handler, which reads or writes the store. A slow request, such as a scan, moves to a separate thread.
+//! request to the handler, which reads or writes the store. A slow request, such as a scan, moves to a separate thread,
+//! and so does a job whose records are not in memory.
 //!
 //! Invariant: each request that a job has begun gets a reply. When the job ends, the remaining requests return to the
 //! connection. Both rules also hold if the pool refuses the job or the job panics.
@@ -8,24 +9,36 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use kvs_commands::Request;
+use kvs_engine::DiskRead;
 use kvs_protocol::{ErrorCode, Verb, WireError};
 
 use super::client::Client;
 use crate::access::Session;
 use crate::handler::{Handler, PREFETCHED_REQUESTS};
 use crate::limits::TURN_TIME;
+use crate::pool::Pool as _;
 use crate::responses::ResponseQueue;
 use crate::responses::pending::WaitingRequests;
 use crate::responses::reply::{Reply, internal_error};
+
+/// The kind of thread that runs a job.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Thread {
+    /// A thread that serves sockets. It commits the job's writes when it becomes idle. On any other thread, the job
+    /// commits its writes when it ends.
+    Inline,
+    /// A thread of the configured pool.
+    Pool,
+    /// A thread that may wait for the disk.
+    Disk,
+}
 
 /// A job that runs the waiting requests of one connection.
 pub(super) struct Job {
     handler: Arc<Handler>,
     session: Arc<Session>,
     responses: Arc<ResponseQueue>,
-    /// Whether the job runs on a thread that serves sockets. That thread commits the job's writes when it becomes
-    /// idle. On any other thread, the job commits its writes when it ends.
-    is_inline: bool,
+    thread: Thread,
     waiting: WaitingRequests,
     /// The sequence number of the request that is running.
     current: Option<u64>,
@@ -34,8 +47,8 @@ pub(super) struct Job {
 impl Job {
     pub(super) fn new(client: &Client, responses: Arc<ResponseQueue>, waiting: WaitingRequests) -> Self {
         let (handler, session) = (Arc::clone(&client.shared.handler), Arc::clone(&client.session));
-        let is_inline = client.shared.pool.is_inline();
-        Self { handler, session, responses, is_inline, waiting, current: None }
+        let thread = if client.shared.pool.is_inline() { Thread::Inline } else { Thread::Pool };
+        Self { handler, session, responses, thread, waiting, current: None }
     }
 
     /// Runs requests until the response queue has no room for more values, or for at most [`TURN_TIME`].
@@ -44,7 +57,13 @@ impl Job {
         let mut now = began;
         for count in 0.. {
             if count % PREFETCHED_REQUESTS == 0 {
-                self.handler.prefetch(self.waiting.iter().take(PREFETCHED_REQUESTS).flat_map(|(_, work)| work));
+                let next = || self.waiting.iter().take(PREFETCHED_REQUESTS).flat_map(|(_, work)| work);
+                if self.thread != Thread::Disk
+                    && let Some(read) = self.handler.disk_read_for(next())
+                {
+                    return self.run_after(read);
+                }
+                self.handler.prefetch(next());
             }
             let (request, work) = match self.waiting.pop_front() {
                 Some((request, Ok(work))) => (request, work),
@@ -63,7 +82,8 @@ impl Job {
             // Skip `has_room` after a `set`. The check takes a lock, and the response to a `set` contains no value.
             let has_value = !matches!(work, Request::Verb(Verb::Set { .. }, _));
             self.do_request(number, work);
-            if self.waiting.is_empty() || has_value && !self.responses.has_room() {
+            let is_read_used_up = self.thread == Thread::Disk && count + 1 >= PREFETCHED_REQUESTS;
+            if self.waiting.is_empty() || is_read_used_up || has_value && !self.responses.has_room() {
                 return;
             }
             // The request may have taken long, for example for a disk read. Check whether earlier writes are due for a
@@ -81,6 +101,24 @@ impl Job {
         self.current = None;
     }
 
+    /// Moves to a thread that waits for `read`, and then runs the requests whose records it has read.
+    fn run_after(mut self, read: DiskRead) {
+        if self.thread == Thread::Pool {
+            self.handler.commit();
+        }
+        self.thread = Thread::Disk;
+        let handler = Arc::clone(&self.handler);
+        let job = move || {
+            read();
+            self.run();
+        };
+        match handler.disk_pool() {
+            // The pool refuses a job only after its shutdown.
+            Some(pool) => drop(pool.spawn(job)),
+            None => job(),
+        }
+    }
+
     /// Runs a request that may wait for the disk, on a thread that may block. Later requests wait for the next job.
     fn run_slowly(mut self, number: u64, work: Request) {
         self.handler.commit();
@@ -95,7 +133,7 @@ impl Drop for Job {
             let error = if std::thread::panicking() { internal_error() } else { queue_is_full() };
             self.responses.finish(number, Reply::Refused(error));
         }
-        if !self.is_inline {
+        if self.thread != Thread::Inline {
             self.handler.commit();
         }
         self.responses.end_job(std::mem::take(&mut self.waiting));

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use kvs_engine::backup::Backup;
 use kvs_engine::storage::Storage;
-use kvs_engine::{Completion, Error, KvsEngine, MemoryEngine, Operation, Page, Scan, Stats};
+use kvs_engine::{Completion, DiskRead, Error, KeyIterator, KvsEngine, MemoryEngine, Operation, Page, Scan, Stats};
 use kvs_protocol::limits::BACKUP_PART_BYTES;
 use kvs_protocol::names::{EngineName, PoolStrategy, SyncMode};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -49,6 +49,8 @@ struct CountingEngine {
     commit_delay: Duration,
     /// Writes that are enqueued and not committed.
     enqueued: Arc<Mutex<Vec<(Operation, Completion)>>>,
+    /// The key `cold` is on a disk whose reads wait for this lock.
+    disk: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl KvsEngine for CountingEngine {
@@ -89,6 +91,11 @@ impl KvsEngine for CountingEngine {
     fn show_values(&self, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) {
         std::thread::sleep(self.show_delay);
         self.memory.show_values(keys, show);
+    }
+
+    fn disk_read_for(&self, mut keys: &mut KeyIterator<'_>) -> Option<DiskRead> {
+        let disk = Arc::clone(&self.disk);
+        (&mut keys).any(|key| *key == *b"cold").then(|| Box::new(move || drop(disk.blocking_lock())) as DiskRead)
     }
 
     fn value_bytes_at_most(&self, key: &[u8]) -> usize {

@@ -89,6 +89,7 @@ impl<'a> Text<'a> {
         match self {
             Self::Plain(raw) => Ok(Cow::Borrowed(raw)),
             Self::Base64(raw) => Ok(Cow::Owned(BASE64.decode(raw)?)),
+            Self::Escaped(raw) if let Some(bytes) = unescape(raw) => Ok(Cow::Owned(bytes)),
             Self::Escaped(raw) => {
                 let quoted = [b"\"", raw, b"\""].concat();
                 Ok(Cow::Owned(serde_json::from_slice::<String>(&quoted)?.into_bytes()))
@@ -104,6 +105,20 @@ impl<'a> Text<'a> {
             other => Ok(*other.to_bytes()? == *bytes),
         }
     }
+}
+
+/// Decodes a string in which only quotation marks and backslashes are escaped, as in a value that is JSON itself. This
+/// needs no copy with quotes for serde_json. Returns `None` for any other string.
+fn unescape(raw: &[u8]) -> Option<Vec<u8>> {
+    let (mut bytes, mut rest) = (Vec::with_capacity(raw.len()), raw);
+    while let Some(place) = memchr::memchr2(b'"', b'\\', rest) {
+        let (plain, [b'\\', escaped @ (b'"' | b'\\'), behind @ ..]) = rest.split_at(place) else { return None };
+        bytes.extend_from_slice(plain);
+        bytes.push(*escaped);
+        rest = behind;
+    }
+    bytes.extend_from_slice(rest);
+    Some(bytes)
 }
 
 /// One mutation of a record.
@@ -177,7 +192,7 @@ fn optional_fields(mut body: &[u8]) -> Option<(Kind, Option<u64>, &[u8])> {
 fn number(rest: &[u8]) -> Option<(u64, &[u8])> {
     let (digits, behind) = rest.split_at(memchr::memchr(b',', rest)?);
     let number = std::str::from_utf8(digits).ok()?.parse::<u64>().ok()?;
-    (number.to_string().as_bytes() == digits).then_some((number, &behind[1..]))
+    matches!(digits, [b'0'] | [b'1'..=b'9', ..]).then_some((number, &behind[1..]))
 }
 
 /// Parses a field's name, including the opening quotation mark of its value. Returns whether the value is base64, and

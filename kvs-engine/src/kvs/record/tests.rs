@@ -163,10 +163,11 @@ proptest! {
 #[test]
 fn strings_are_written_as_serde_json_writes_them() {
     for character in ('\0'..='\u{ff}').chain(['\u{2028}', '\u{1f600}']) {
-        for text in [String::new(), character.to_string(), format!("\"a\\\\{character}b\"")] {
+        let at_each_place = (0..40).map(|place| format!("{}{character}{}", "a".repeat(place), "b".repeat(39 - place)));
+        for text in at_each_place.chain([String::new(), character.to_string(), format!("\"a\\\\{character}b\"")]) {
             let mut written = Vec::new();
-            append_string(&mut written, &text);
-            assert_eq!(written, serde_json::to_vec(&text).unwrap(), "{text:?}");
+            append_field(&mut written, "key", text.as_bytes());
+            assert_eq!(written, format!("\"key\":{}", serde_json::json!(text)).into_bytes(), "{text:?}");
         }
     }
 }

@@ -27,6 +27,8 @@ pub(crate) const PREFIX_BYTES: usize = 40;
 pub(crate) const OVERHEAD_BYTES: usize = PREFIX_BYTES + 1;
 /// The largest value of the lag field. It means that the line gives no information about which sequence was durable.
 pub(crate) const LAG_UNKNOWN: u16 = u16::MAX;
+/// The constant 0x0101_0101_0101_0101: every byte is 1.
+const ONES: u64 = u64::MAX / 255;
 
 /// A complete line with a correct checksum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -88,14 +90,15 @@ pub(crate) fn append_line(buffer: &mut Vec<u8>, sequence: u64, durable_sequence:
     let lag = u16::try_from(sequence.saturating_sub(durable_sequence)).unwrap_or(LAG_UNKNOWN);
     let start = buffer.len();
     let mut prefix = [b' '; PREFIX_BYTES];
-    put_hex(&mut prefix[9..17], payload.len() as u64);
-    put_hex(&mut prefix[18..34], sequence);
-    put_hex(&mut prefix[35..39], u64::from(lag));
+    prefix[9..17].copy_from_slice(&hex(payload.len() as u64));
+    prefix[18..26].copy_from_slice(&hex(sequence >> 32));
+    prefix[26..34].copy_from_slice(&hex(sequence));
+    prefix[35..39].copy_from_slice(&hex(lag.into())[4..]);
     buffer.reserve(payload.len() + OVERHEAD_BYTES);
     buffer.extend_from_slice(&prefix);
     buffer.extend_from_slice(payload);
     let checksum = crc32c::crc32c(&buffer[start + 8..]);
-    put_hex(&mut buffer[start..start + 8], u64::from(checksum));
+    buffer[start..start + 8].copy_from_slice(&hex(checksum.into()));
     buffer.push(b'\n');
 }
 
@@ -160,18 +163,20 @@ fn read_prefix(prefix: &[u8]) -> Option<(usize, u64, u16, u32)> {
     Some((length, sequence, lag, checksum))
 }
 
-fn put_hex(field: &mut [u8], mut number: u64) {
-    for digit in field.iter_mut().rev() {
-        *digit = b"0123456789abcdef"[(number & 15) as usize];
-        number >>= 4;
-    }
+/// The lowest 32 bits of a number as eight lower-case hexadecimal digits. All digits are converted at once.
+fn hex(number: u64) -> [u8; 8] {
+    // Give each group of four bits a byte of its own.
+    let mut digits = number & 0xffff_ffff;
+    digits = (digits | digits << 16) & 0x0000_ffff_0000_ffff;
+    digits = (digits | digits << 8) & 0x00ff_00ff_00ff_00ff;
+    digits = (digits | digits << 4) & (15 * ONES);
+    let letters = ((digits + 6 * ONES) >> 4) & ONES;
+    (digits + u64::from(b'0') * ONES + letters * u64::from(b'a' - b'0' - 10)).to_be_bytes()
 }
 
 /// Parses eight lower-case hexadecimal digits. All digits are converted at once, because a loop over them takes 7 % of
 /// the instructions of a get or a set.
 fn get_hex(digits: [u8; 8]) -> Option<u32> {
-    /// The constant 0x0101_0101_0101_0101: every byte is 1.
-    const ONES: u64 = u64::MAX / 255;
     let text = u64::from_be_bytes(digits);
     // A letter has bit 6 set, and its value is 9 more than its low four bits.
     let values = ((text & (15 * ONES)) + 9 * (text >> 6 & ONES)) & (15 * ONES);

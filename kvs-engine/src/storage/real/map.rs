@@ -1,6 +1,6 @@
 //! Maps a file into memory, so that reading cached bytes is a copy instead of a system call.
 //!
-//! Besides `prefetch.rs`, this is the only unsafe code of the engine. With two million records in the page cache, a
+//! Besides `prefetch.rs` and `page_cache.rs`, this is the only unsafe code of the engine. With two million records in the page cache, a
 //! `pread` of 250 bytes takes about 1 us, mostly in the kernel. A whole get takes 0.9 us with the memory map and 1.5 us
 //! with `pread`.
 //!

@@ -1,0 +1,54 @@
+//! Asks the kernel whether the bytes of a memory-mapped file are in memory, and has it read them ahead.
+//!
+//! Invariant: these functions affect only speed. If the kernel refuses a call, the bytes count as being in memory.
+
+use std::ffi::c_void;
+
+/// The number of pages about which one system call asks.
+const PAGES_OF_CALL: usize = 256;
+
+/// Whether reading these bytes needs no disk. Takes about a microsecond.
+pub(crate) fn contains(bytes: &[u8]) -> bool {
+    bytes.chunks(page_bytes() * (PAGES_OF_CALL - 1)).all(|bytes| {
+        let ((start, length), mut flags) = (whole_pages(bytes), [1_u8; PAGES_OF_CALL]);
+        #[expect(unsafe_code, reason = "no dependency wraps this call")]
+        // SAFETY: the call writes one flag for each page, and the chunk touches at most `PAGES_OF_CALL` pages.
+        let status = unsafe { libc::mincore(start, length, flags.as_mut_ptr().cast()) };
+        status != 0 || flags[..length.div_ceil(page_bytes())].iter().all(|flag| flag & 1 == 1)
+    })
+}
+
+/// Starts to read these bytes from the disk, and does not wait for them.
+pub(crate) fn request(bytes: &[u8]) {
+    let (start, length) = whole_pages(bytes);
+    #[expect(unsafe_code, reason = "the caller has only a slice of the map")]
+    // SAFETY: this advice changes neither the contents of the memory nor its mapping.
+    unsafe {
+        libc::madvise(start, length, libc::MADV_WILLNEED);
+    }
+}
+
+/// Waits until these bytes are in memory.
+pub(crate) fn wait_for(bytes: &[u8]) {
+    for byte in bytes.iter().step_by(page_bytes()).chain(bytes.last()) {
+        std::hint::black_box(*byte);
+    }
+}
+
+/// Whether these bytes lie within one page.
+pub(crate) fn is_one_page(bytes: &[u8]) -> bool {
+    whole_pages(bytes).1 <= page_bytes()
+}
+
+/// The start of the first page of `bytes`, and the length from there to their end.
+fn whole_pages(bytes: &[u8]) -> (*mut c_void, usize) {
+    let before = bytes.as_ptr().addr() % page_bytes();
+    (bytes.as_ptr().wrapping_sub(before).cast_mut().cast(), before + bytes.len())
+}
+
+fn page_bytes() -> usize {
+    #[expect(unsafe_code, reason = "a function of the C library")]
+    // SAFETY: the call only returns a number.
+    let bytes = unsafe { libc::sysconf(libc::_SC_PAGESIZE) };
+    usize::try_from(bytes).expect("every system has a page size")
+}
