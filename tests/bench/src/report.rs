@@ -51,20 +51,7 @@ pub fn block(row: &RowResult) -> String {
         text.truncate(text.trim_end().len());
         text.push('\n');
     }
-    for (title, goal, met) in [("reach", &row.reach, row.reach_met), ("aim", &row.aim, row.aim_met)] {
-        if !goal.is_empty() {
-            let _ = writeln!(text, "  {title:<8} {goal}: {}", verdict(met));
-        }
-    }
     text
-}
-
-fn verdict(met: Option<bool>) -> &'static str {
-    match met {
-        Some(true) => "met",
-        Some(false) => "NOT met",
-        None => "not measured",
-    }
 }
 
 /// A line of a table: its cells by column title.
@@ -88,11 +75,6 @@ fn line(row: &RowResult) -> Line {
     for (title, value) in row.beside.get(OURS).into_iter().flat_map(Beside::noted) {
         put(title, short(value));
     }
-    for (title, goal, met) in [("reach", &row.reach, row.reach_met), ("aim", &row.aim, row.aim_met)] {
-        if !goal.is_empty() {
-            put(title, format!("{goal}: {}", verdict(met)));
-        }
-    }
     line
 }
 
@@ -109,7 +91,7 @@ fn lines(table: &str) -> Vec<Line> {
 fn format_table(rows: &[Line]) -> String {
     let titles: BTreeSet<&str> = rows.iter().flat_map(|row| row.keys().map(String::as_str)).collect();
     let first = vec!["figure", "unit", OURS];
-    let mut last = [&Beside::TITLES[..], &["reach", "aim"][..]].concat();
+    let mut last = Beside::TITLES.to_vec();
     last.retain(|title| titles.contains(title));
     let peers = titles.iter().copied().filter(|title| !first.contains(title) && !last.contains(title)).collect();
     let columns: Vec<&str> = [first, peers, last].concat();

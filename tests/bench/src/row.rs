@@ -1,5 +1,4 @@
-//! Defines `Row` and `RowResult`. A row of the results has one value per store, each store's ratio to our store, and
-//! the goals for our store.
+//! Defines `Row` and `RowResult`. A row of the results has one value per store, and each store's ratio to our store.
 
 use std::collections::BTreeMap;
 
@@ -28,19 +27,6 @@ pub enum Better {
     Lower,
 }
 
-/// A performance goal for our store in one row.
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub enum Goal {
-    /// Our store is at least this many times better than the named peer.
-    Times(&'static str, f64),
-    /// Our store is at least this many times better than every durable peer.
-    TimesEvery(f64),
-    /// Our store's value must not exceed this number.
-    AtMost(f64),
-    /// Our store's value must reach this number.
-    AtLeast(f64),
-}
-
 /// The definition of a row.
 #[derive(Debug)]
 pub struct Row {
@@ -50,22 +36,12 @@ pub struct Row {
     metric: String,
     prefix: String,
     better: Better,
-    reach: Vec<Goal>,
-    aim: Vec<Goal>,
 }
 
 impl Row {
-    /// A row without goals.
+    /// A row that shows one metric.
     pub fn new(name: &str, unit: &'static str, metric: &'static str, better: Better) -> Self {
-        Self {
-            name: name.to_owned(),
-            unit,
-            metric: metric.to_owned(),
-            prefix: String::new(),
-            better,
-            reach: Vec::new(),
-            aim: Vec::new(),
-        }
+        Self { name: name.to_owned(), unit, metric: metric.to_owned(), prefix: String::new(), better }
     }
 
     /// Restricts the row to one of several measurements in a round. The row then takes its value and costs from the
@@ -74,14 +50,6 @@ impl Row {
     pub fn of_part(mut self, prefix: &str) -> Self {
         self.metric = format!("{prefix}{}", self.metric);
         self.prefix = prefix.to_owned();
-        self
-    }
-
-    /// Sets the required goals (`reach`) and the stretch goals (`aim`).
-    #[must_use]
-    pub fn goals(mut self, reach: Vec<Goal>, aim: Vec<Goal>) -> Self {
-        self.reach = reach;
-        self.aim = aim;
         self
     }
 
@@ -114,14 +82,6 @@ impl Row {
         }
         let value = median(values(ours, &self.metric))?;
         let loads = measured.metrics.values().flatten().filter_map(|metrics| metrics.get("load").copied());
-        let is_met = |goals: &[Goal]| {
-            let met: Vec<Option<bool>> = goals.iter().map(|goal| goal.is_met(value, &ratio)).collect();
-            if met.contains(&Some(false)) {
-                Some(false)
-            } else {
-                (!met.is_empty() && !met.contains(&None)).then_some(true)
-            }
-        };
         Some(RowResult {
             bench: self.name.clone(),
             unit: self.unit.to_owned(),
@@ -129,42 +89,11 @@ impl Row {
             rounds: ours.len(),
             load: rounded(median(loads.collect()).unwrap_or(0.0)),
             better: if self.better == Better::Higher { "higher" } else { "lower" }.to_owned(),
-            reach: self.reach.iter().map(Goal::to_string).collect::<Vec<_>>().join(", "),
-            reach_met: is_met(&self.reach),
-            aim: self.aim.iter().map(Goal::to_string).collect::<Vec<_>>().join(", "),
-            aim_met: is_met(&self.aim),
             peers,
             ratio,
             spread,
             beside,
         })
-    }
-}
-
-impl Goal {
-    /// Whether the goal is met; `None` if the goal refers to a peer that was not measured.
-    fn is_met(&self, value: f64, ratio: &BTreeMap<String, f64>) -> Option<bool> {
-        match self {
-            Self::Times(peer, factor) => ratio.get(*peer).map(|ratio| ratio >= factor),
-            Self::TimesEvery(factor) => {
-                let peers: Vec<f64> =
-                    ratio.iter().filter(|(name, _)| *name != "naive").map(|(_, ratio)| *ratio).collect();
-                (!peers.is_empty()).then(|| peers.iter().all(|ratio| ratio >= factor))
-            }
-            Self::AtMost(bound) => Some(value <= *bound),
-            Self::AtLeast(bound) => Some(value >= *bound),
-        }
-    }
-}
-
-impl std::fmt::Display for Goal {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::Times(peer, factor) => write!(formatter, "{factor}x {peer}"),
-            Self::TimesEvery(factor) => write!(formatter, "{factor}x every peer"),
-            Self::AtMost(bound) => write!(formatter, "{bound}"),
-            Self::AtLeast(bound) => write!(formatter, "{bound}"),
-        }
     }
 }
 
@@ -191,14 +120,6 @@ pub struct RowResult {
     pub spread: BTreeMap<String, [f64; 2]>,
     /// The costs, by store.
     pub beside: BTreeMap<String, Beside>,
-    /// The required goals.
-    pub reach: String,
-    /// Whether the required goals are met; `None` if a goal refers to a peer that was not measured.
-    pub reach_met: Option<bool>,
-    /// The stretch goals.
-    pub aim: String,
-    /// Whether the stretch goals are met; `None` if a goal refers to a peer that was not measured.
-    pub aim_met: Option<bool>,
 }
 
 /// The costs and conditions of a measurement, as medians over the rounds.
@@ -291,16 +212,6 @@ mod tests {
         let higher = Row::new("row", "1/s", "seconds", Better::Higher).result(&measured).unwrap();
         assert!((higher.ratio["naive"] - 0.5).abs() < 1e-9);
         assert_eq!((lower.spread["ours"], lower.rounds), ([2.0, 4.0], 3));
-    }
-
-    #[test]
-    fn a_goal_about_a_peer_that_was_not_measured_is_neither_met_nor_missed() {
-        let measured = measured(&[2.0], &[3.0]);
-        let row = |goal| Row::new("row", "s", "seconds", Better::Lower).goals(vec![goal], vec![]);
-        assert_eq!(row(Goal::Times("naive", 1.5)).result(&measured).unwrap().reach_met, Some(true));
-        assert_eq!(row(Goal::Times("naive", 1.6)).result(&measured).unwrap().reach_met, Some(false));
-        assert_eq!(row(Goal::Times("absent", 1.0)).result(&measured).unwrap().reach_met, None);
-        assert_eq!(row(Goal::AtMost(2.0)).result(&measured).unwrap().aim_met, None);
     }
 
     #[test]

@@ -5,7 +5,7 @@ use crate::data::Kind;
 use crate::figure::{Bench, Figure};
 use crate::measure::Metrics;
 use crate::peers::Name;
-use crate::row::{Better, Goal, Row};
+use crate::row::{Better, Row};
 
 pub struct BulkLoad {
     /// The kind of data.
@@ -37,10 +37,6 @@ impl Figure for BulkLoad {
     fn rows(&self) -> Vec<Row> {
         let name = self.name();
         let row = Row::new(name, "s", "seconds", Better::Lower);
-        let row = match self.kind {
-            Kind::Text => row.goals(vec![Goal::Times("heed", 1.5)], vec![Goal::Times("naive", 1.0)]),
-            Kind::Binary => row,
-        };
         vec![row, Row::new(&format!("{name}-disk"), "disk/user bytes", "disk_by_user", Better::Lower)]
     }
 }

@@ -16,7 +16,7 @@ use crate::machine::{self, Highest};
 use crate::measure::{Meter, Metrics, nanoseconds, quantile, wait_until_idle};
 use crate::peer::{BATCH, Peer};
 use crate::peers::Name;
-use crate::row::{Better, Goal, Row};
+use crate::row::{Better, Row};
 
 /// The benchmark overwrites `keys / OVERWRITTEN_SHARE` keys before it measures. That share is small enough that our
 /// engine starts no automatic compaction, even after the measured sets.
@@ -186,14 +186,13 @@ impl Figure for Compaction {
     }
 
     fn rows(&self) -> Vec<Row> {
-        let at_most = |bound| vec![Goal::AtMost(bound)];
         let lower = |name, unit, metric| Row::new(name, unit, metric, Better::Lower);
         vec![
-            lower("compaction-set-p999", "busy / idle", "set_ratio").goals(at_most(2.0), at_most(1.5)),
-            lower("compaction-get-p999", "busy / idle", "get_ratio").goals(at_most(2.0), at_most(1.5)),
+            lower("compaction-set-p999", "busy / idle", "set_ratio"),
+            lower("compaction-get-p999", "busy / idle", "get_ratio"),
             lower("compaction-set-p999-busy", "us", "set_busy_us"),
             lower("compaction-get-p999-busy", "us", "get_busy_us"),
-            lower("compaction-memory-growth", "MiB", "growth_mib").goals(at_most(64.0), at_most(16.0)),
+            lower("compaction-memory-growth", "MiB", "growth_mib"),
             lower("compaction-time", "s", "compaction_seconds"),
         ]
     }

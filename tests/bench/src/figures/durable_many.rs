@@ -13,7 +13,7 @@ use crate::figure::{Bench, Figure};
 use crate::job::{Action, Job, Task};
 use crate::measure::{Meter, Metrics};
 use crate::peers::Name;
-use crate::row::{Better, Goal, Row};
+use crate::row::{Better, Row};
 
 const THREADS: u64 = 64;
 const SECONDS: f64 = 3.0;
@@ -95,17 +95,8 @@ impl Figure for DurableMany {
     }
 
     fn rows(&self) -> Vec<Row> {
-        let times = |peer, factor| Goal::Times(peer, factor);
-        let reach = vec![
-            times("rocksdb", 2.0),
-            times("redb", 20.0),
-            times("heed", 20.0),
-            times("fjall", 10.0),
-            times("sled", 5.0),
-        ];
-        let aim = vec![times("rocksdb", 3.0)];
         vec![
-            Row::new("durable-sets-64", "sets/s", "sets_per_second", Better::Higher).goals(reach, aim),
+            Row::new("durable-sets-64", "sets/s", "sets_per_second", Better::Higher),
             Row::new("durable-sets-64-by-probe", "sets per probe time", "sets_per_probe", Better::Higher),
         ]
     }

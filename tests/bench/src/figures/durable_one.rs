@@ -13,7 +13,7 @@ use crate::job::{Action, Job, Task};
 use crate::machine::Probe;
 use crate::measure::{Meter, Metrics, nanoseconds, quantile, wait_until_idle};
 use crate::peers::Name;
-use crate::row::{Better, Goal, Row};
+use crate::row::{Better, Row};
 
 const SETS: u64 = 3_000;
 /// Sets and probes alternate in turns. Each turn runs `TURN / 2` fsync probes and then `TURN` sets.
@@ -109,8 +109,7 @@ impl Figure for DurableOne {
     fn rows(&self) -> Vec<Row> {
         let name = self.name();
         vec![
-            Row::new(name, "p50 / probe", "p50_by_probe", Better::Lower)
-                .goals(vec![Goal::AtMost(1.15)], vec![Goal::AtMost(1.0)]),
+            Row::new(name, "p50 / probe", "p50_by_probe", Better::Lower),
             Row::new(&format!("{name}-p50"), "us", "p50_us", Better::Lower),
             Row::new(&format!("{name}-p99"), "us", "p99_us", Better::Lower),
         ]

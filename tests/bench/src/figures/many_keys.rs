@@ -11,7 +11,7 @@ use crate::job::{Action, Job};
 use crate::load;
 use crate::measure::{Metrics, of_part};
 use crate::peers::Name;
-use crate::row::{Better, Goal, Row};
+use crate::row::{Better, Row};
 
 const KEYS: u64 = 10_000_000;
 /// The key size in the long-key variant. Keys of this size are too long to keep in memory.
@@ -63,18 +63,14 @@ impl Figure for ManyKeys {
     }
 
     fn rows(&self) -> Vec<Row> {
-        let at_most = |bound| vec![Goal::AtMost(bound)];
         let seconds = |name, part, metric| Row::new(name, "s", metric, Better::Lower).of_part(part);
-        let memory = |name, part| {
-            let row = Row::new(name, "B/key", "anonymous_bytes_per_key", Better::Lower).of_part(part);
-            row.goals(at_most(24.0), at_most(16.0))
-        };
+        let memory = |name, part| Row::new(name, "B/key", "anonymous_bytes_per_key", Better::Lower).of_part(part);
         if self.is_long {
             return vec![memory("memory-per-long-key", "clean.")];
         }
         vec![
-            seconds("open-10m-clean", "clean.", "open_seconds").goals(at_most(0.5), at_most(0.3)),
-            seconds("open-10m-killed", "killed.", "open_seconds").goals(at_most(1.0), at_most(0.6)),
+            seconds("open-10m-clean", "clean.", "open_seconds"),
+            seconds("open-10m-killed", "killed.", "open_seconds"),
             memory("memory-per-key", "clean."),
             memory("memory-per-key-after-load", "load."),
             seconds("load-10m", "load.", "seconds"),

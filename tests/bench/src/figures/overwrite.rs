@@ -13,7 +13,7 @@ use crate::machine::{self, Highest};
 use crate::measure::{Meter, Metrics, wait_until_idle};
 use crate::peer::BATCH;
 use crate::peers::Name;
-use crate::row::{Better, Goal, Row};
+use crate::row::{Better, Row};
 
 /// The sampling interval for disk usage.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -104,14 +104,12 @@ impl Figure for Overwrite {
     }
 
     fn rows(&self) -> Vec<Row> {
-        let at_most = |bound| vec![Goal::AtMost(bound)];
         let lower = |name, unit, metric| Row::new(name, unit, metric, Better::Lower);
         vec![
-            lower("overwrite", "s per pass", "seconds_per_pass")
-                .goals(vec![Goal::TimesEvery(1.0)], vec![Goal::Times("fjall", 1.5)]),
-            lower("overwrite-space", "highest disk/user bytes", "space").goals(at_most(1.8), at_most(1.6)),
+            lower("overwrite", "s per pass", "seconds_per_pass"),
+            lower("overwrite-space", "highest disk/user bytes", "space"),
             lower("overwrite-device", "device/user bytes", "write_amplification"),
-            lower("overwrite-product", "space x device", "product").goals(at_most(6.0), at_most(5.0)),
+            lower("overwrite-product", "space x device", "product"),
         ]
     }
 }

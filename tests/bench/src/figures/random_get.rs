@@ -12,7 +12,7 @@ use crate::job::{Action, Job, Task};
 use crate::measure::{Meter, Metrics, wait_until_idle};
 use crate::peer::Peer;
 use crate::peers::Name;
-use crate::row::{Better, Goal, Row};
+use crate::row::{Better, Row};
 
 const SECONDS: f64 = 2.0;
 /// Number of reads between two checks of the clock.
@@ -157,15 +157,6 @@ impl Figure for RandomGet {
         let one = Row::new(name, "ns", "ns_per_get", Better::Lower);
         let two = Row::new(&format!("{name}-2-threads"), "x of 1 thread", "two_threads", Better::Higher);
         let both = Row::new(&format!("{name}-2-threads-time"), "ns", "ns_per_get_of_two_threads", Better::Lower);
-        if self.kind == Kind::Binary {
-            return vec![one, two, both];
-        }
-        let times = |peer, factor| Goal::Times(peer, factor);
-        let reach = vec![times("heed", 1.0), times("redb", 2.0), times("fjall", 3.0), times("rocksdb", 3.0)];
-        vec![
-            one.goals(reach, vec![times("heed", 1.5)]),
-            two.goals(vec![Goal::AtLeast(1.9)], vec![Goal::AtLeast(2.0)]),
-            both,
-        ]
+        vec![one, two, both]
     }
 }

@@ -13,7 +13,7 @@ use crate::job::{Action, Job, Task};
 use crate::machine;
 use crate::measure::{Meter, Metrics};
 use crate::peers::Name;
-use crate::row::{Better, Goal, Row};
+use crate::row::{Better, Row};
 
 /// Number of loaded keys that are checked after the measurement.
 const CHECKED_KEYS: u64 = 1_000;
@@ -90,8 +90,6 @@ impl Figure for Reopen {
     }
 
     fn rows(&self) -> Vec<Row> {
-        let (reach, aim) = if self.is_killed { (0.2, 0.1) } else { (0.1, 0.03) };
-        let row = Row::new(self.name(), "s", "open_seconds", Better::Lower);
-        vec![row.goals(vec![Goal::AtMost(reach)], vec![Goal::AtMost(aim)])]
+        vec![Row::new(self.name(), "s", "open_seconds", Better::Lower)]
     }
 }

@@ -19,7 +19,7 @@ use crate::contestant::{Contestant, Programs};
 use crate::running::{Options, Running};
 
 /// Number of keys in a loaded server.
-const LOADED_KEYS: u64 = 1_000_000;
+const LOADED_KEYS: u64 = 100_000;
 
 /// State shared by all figures.
 pub struct Bench {

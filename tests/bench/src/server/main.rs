@@ -13,6 +13,7 @@ mod figures;
 mod redis_benchmark;
 mod running;
 mod shim;
+mod slow_disk;
 mod strategies_report;
 
 use std::fs;

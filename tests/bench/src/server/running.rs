@@ -20,7 +20,7 @@ use crate::ask;
 use crate::contestant::{Contestant, Programs};
 
 /// The core that the server runs on. The benchmark itself is started on a different core.
-const SERVER_CORE: &str = "0";
+pub const SERVER_CORE: usize = 0;
 /// The timeout for a server to start or to exit.
 const TIMEOUT: Duration = Duration::from_secs(120);
 /// The polling interval while waiting for a server to start or to exit.
@@ -37,6 +37,8 @@ pub struct Options {
     pub on_every_core: bool,
     /// Whether the server runs in a cgroup, so that the measured memory includes its child processes.
     pub in_a_group: bool,
+    /// The memory limit of that cgroup, which includes the page cache.
+    pub memory_bytes: Option<u64>,
 }
 
 /// A running server.
@@ -55,7 +57,7 @@ impl Running {
     pub fn start(programs: &Programs, contestant: Contestant, directory: &Path, options: Options) -> Result<Self> {
         fs::create_dir_all(directory)?;
         let (addr, admin) = (free_address()?, free_address()?);
-        let group = options.in_a_group.then(|| ControlGroup::new("kvs-bench", None)).transpose()?;
+        let group = options.in_a_group.then(|| ControlGroup::new("kvs-bench", options.memory_bytes)).transpose()?;
         let child = launch(programs, contestant, directory, &options, [addr, admin], group.as_ref())?;
         let mut running = Self { contestant, addr, admin, directory: directory.to_owned(), options, group, child };
         running.wait_until(|running| {
@@ -167,7 +169,7 @@ fn launch(
     }
     // The server must die with the benchmark.
     script.push_str("exec setpriv --pdeathsig KILL ");
-    let cores = if options.on_every_core { format!("0-{}", cores() - 1) } else { SERVER_CORE.to_owned() };
+    let cores = if options.on_every_core { format!("0-{}", cores() - 1) } else { SERVER_CORE.to_string() };
     script.push_str(&format!("taskset --cpu-list {cores} "));
     if let Some(library) = &options.preload {
         script.push_str(&format!("env LD_PRELOAD={} ", library.display()));

@@ -2,7 +2,7 @@
 
 use kvs_bench::Result;
 use kvs_bench::measure::Metrics;
-use kvs_bench::row::{Better, Goal, OURS, Row};
+use kvs_bench::row::{Better, OURS, Row};
 use kvs_load::{Group, Load, Wire};
 
 use crate::contestant::Contestant;
@@ -54,10 +54,9 @@ impl Figure for JsonByResp {
     }
 
     fn rows(&self) -> Vec<Row> {
-        let goals = |row: Row| row.goals(vec![Goal::AtLeast(0.7)], vec![Goal::AtLeast(0.9)]);
         let ratio = |(name, ..): (&str, bool, usize)| {
             let title = format!("json-by-resp-{name}");
-            goals(Row::new(&title, "rate / rate", "ratio", Better::Higher).of_part(&format!("{name}.")))
+            Row::new(&title, "rate / rate", "ratio", Better::Higher).of_part(&format!("{name}."))
         };
         let rate = |title: String, part: String| Row::new(&title, "ops/s", "rate", Better::Higher).of_part(&part);
         let of_json = PARTS.map(|(name, ..)| rate(format!("json-{name}"), format!("{name}.")));

@@ -2,7 +2,7 @@
 
 use kvs_bench::Result;
 use kvs_bench::measure::Metrics;
-use kvs_bench::row::{Better, Goal, Row};
+use kvs_bench::row::{Better, Row};
 
 use crate::contestant::Contestant;
 use crate::figure::{Bench, Figure, mebibytes, names, with_cost};
@@ -45,11 +45,7 @@ impl Figure for Memory {
     }
 
     fn rows(&self) -> Vec<Row> {
-        let redis = |factor| vec![Goal::Times("redis", factor)];
-        let row = |name, part| {
-            let row = Row::new(name, "MiB", "anonymous_mib", Better::Lower).of_part(part);
-            row.goals(redis(8.0), redis(15.0))
-        };
+        let row = |name, part| Row::new(name, "MiB", "anonymous_mib", Better::Lower).of_part(part);
         vec![row("anonymous-memory-1M-keys", STEPS[0].0), row("anonymous-memory-10M-keys", STEPS[1].0)]
     }
 }

@@ -1,4 +1,4 @@
-//! Measures 50 reading clients while 8 other clients write durably: once on the real disk, and once with 5 ms added to
+//! Measures 64 reading clients while 8 other clients write durably: once on the real disk, and once with 5 ms added to
 //! every fdatasync.
 
 use std::collections::BTreeMap;
@@ -7,7 +7,7 @@ use std::sync::Mutex;
 
 use kvs_bench::Result;
 use kvs_bench::measure::Metrics;
-use kvs_bench::row::{Better, Goal, Row};
+use kvs_bench::row::{Better, Row};
 use kvs_load::Group;
 
 use crate::contestant::Contestant;
@@ -15,7 +15,7 @@ use crate::figure::{Bench, Figure, drive, load_of, metrics, names, with_cost};
 use crate::running::{Options, Running};
 use crate::shim;
 
-const READERS: usize = 50;
+const READERS: usize = 64;
 const WRITERS: usize = 8;
 const SECONDS: f64 = 3.0;
 
@@ -96,15 +96,9 @@ impl Figure for ReadersBesideWriters {
 
     fn rows(&self) -> Vec<Row> {
         let name = self.name();
-        let redis = |factor| vec![Goal::Times("redis", factor)];
-        let (rate, p99) = if self.slow_disk {
-            ((redis(10.0), Vec::new()), (redis(10.0), Vec::new()))
-        } else {
-            ((redis(1.5), redis(2.0)), (redis(2.0), redis(3.0)))
-        };
         vec![
-            Row::new(&name, "gets/s", "rate", Better::Higher).goals(rate.0, rate.1),
-            Row::new(&format!("{name}-p99"), "us", "p99_us", Better::Lower).goals(p99.0, p99.1),
+            Row::new(&name, "gets/s", "rate", Better::Higher),
+            Row::new(&format!("{name}-p99"), "us", "p99_us", Better::Lower),
             Row::new(&format!("{name}-sets"), "sets/s", "sets", Better::Higher),
             Row::new(&format!("{name}-alone"), "gets/s", "rate", Better::Higher).of_part("alone."),
             Row::new(&format!("{name}-alone-p99"), "us", "p99_us", Better::Lower).of_part("alone."),

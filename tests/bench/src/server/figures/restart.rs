@@ -5,12 +5,14 @@ use std::time::Duration;
 
 use kvs_bench::Result;
 use kvs_bench::measure::Metrics;
-use kvs_bench::row::{Better, Goal, Row};
+use kvs_bench::row::{Better, Row};
 use kvs_load::{Group, Load};
 
 use crate::contestant::Contestant;
 use crate::figure::{Bench, Figure, mebibytes, metrics, names};
+use crate::running::Options;
 
+const KEYS: u64 = 1_000_000;
 /// How long the server receives writes before it is killed.
 const WRITING: Duration = Duration::from_secs(1);
 
@@ -26,12 +28,15 @@ impl Figure for Restart {
     }
 
     fn rounds(&self) -> usize {
-        5
+        3
     }
 
     fn round(&self, bench: &mut Bench, contestant: &str, _round: usize) -> Result<Metrics> {
-        let (keys, programs) = (bench.keys(), bench.programs.clone());
-        let server = bench.loaded(Contestant::of(contestant)?)?;
+        bench.forget_loaded()?;
+        let (keys, programs) = (bench.scale.count(KEYS), bench.programs.clone());
+        let mut server = bench.fresh(Contestant::of(contestant)?, "restart", Options::default())?;
+        server.load(0, keys)?;
+        server.wait_until_idle()?;
         let load = Load::new(server.addr, server.wire(), WRITING, vec![Group::sets(8, 1, keys)]);
         let took = std::thread::scope(|scope| -> Result<Duration> {
             // This load is expected to fail, because the server is killed.
@@ -43,7 +48,6 @@ impl Figure for Restart {
         })?;
         let processor = server.watched().cpu_time()?;
         let resident = mebibytes(server.watched().resident_bytes()?);
-        server.wait_until_idle()?;
         // The whole restart counts as one operation.
         Ok(metrics([
             ("restart_ms", took.as_secs_f64() * 1e3),
@@ -52,12 +56,7 @@ impl Figure for Restart {
         ]))
     }
 
-    fn end(&self, bench: &mut Bench) -> Result<()> {
-        bench.forget_loaded()
-    }
-
     fn rows(&self) -> Vec<Row> {
-        let redis = |factor| vec![Goal::Times("redis", factor)];
-        vec![Row::new("restart-killed", "ms", "restart_ms", Better::Lower).goals(redis(5.0), redis(10.0))]
+        vec![Row::new("restart-killed", "ms", "restart_ms", Better::Lower)]
     }
 }

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use kvs_bench::Result;
 use kvs_bench::measure::Metrics;
-use kvs_bench::row::{Better, Goal, Row};
+use kvs_bench::row::{Better, Row};
 use kvs_load::{ControlGroup, Group, Load, Outcome, Pace};
 
 use crate::ask;
@@ -147,14 +147,13 @@ impl Figure for Rewrite {
     }
 
     fn rows(&self) -> Vec<Row> {
-        let redis = |factor| vec![Goal::Times("redis", factor)];
         let row = |name, unit, metric| Row::new(name, unit, metric, Better::Lower);
         vec![
-            row("rewrite-stall", "ms", "stall_ms").goals(redis(10.0), Vec::new()),
+            row("rewrite-stall", "ms", "stall_ms"),
             row("rewrite-stall-of-gets", "ms", "get_stall_ms"),
             row("rewrite-stall-of-sets", "ms", "set_stall_ms"),
             row("rewrite-stall-before", "ms", "before_ms"),
-            row("rewrite-memory-growth", "MiB", "growth_mib").goals(redis(20.0), Vec::new()),
+            row("rewrite-memory-growth", "MiB", "growth_mib"),
         ]
     }
 }

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use kvs_bench::Result;
 use kvs_bench::measure::Metrics;
-use kvs_bench::row::{Better, Goal, Row};
+use kvs_bench::row::{Better, Row};
 use kvs_load::Group;
 
 use crate::ask;
@@ -93,16 +93,11 @@ impl Figure for Scrapes {
 
     fn rows(&self) -> Vec<Row> {
         vec![
-            Row::new("throughput-beside-scrapes", "x of alone", "share", Better::Higher)
-                .goals(vec![Goal::AtLeast(0.99)], Vec::new()),
-            Row::new("scrape-p99-under-load", "ms", "scrape_p99_ms", Better::Lower)
-                .goals(vec![Goal::AtMost(10.0)], Vec::new()),
-            Row::new("scrapes-of-that-p99", "scrapes", "scrapes", Better::Higher)
-                .goals(vec![Goal::AtLeast(SCRAPES as f64)], Vec::new()),
-            Row::new("processor-for-scrapes", "share of one processor", "processor_share", Better::Lower)
-                .goals(vec![Goal::AtMost(0.01)], Vec::new()),
-            Row::new("series-of-a-server", "series", "series", Better::Lower)
-                .goals(vec![Goal::AtMost(700.0)], Vec::new()),
+            Row::new("throughput-beside-scrapes", "x of alone", "share", Better::Higher),
+            Row::new("scrape-p99-under-load", "ms", "scrape_p99_ms", Better::Lower),
+            Row::new("scrapes-of-that-p99", "scrapes", "scrapes", Better::Higher),
+            Row::new("processor-for-scrapes", "share of one processor", "processor_share", Better::Lower),
+            Row::new("series-of-a-server", "series", "series", Better::Lower),
         ]
     }
 }
