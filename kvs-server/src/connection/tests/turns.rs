@@ -114,22 +114,22 @@ async fn a_client_that_waits_for_the_disk_delays_no_other_and_keeps_its_order() 
     let engine = CountingEngine::default();
     engine.set("cold", "1").unwrap();
     let server = server_of(engine.clone(), Limits::for_values(1024), None);
-    let ask = async |requests: String| {
+    let ask = |requests: String| {
         let (mut client, stream) = tokio::io::duplex(1024 * 1024);
-        client.write_all(requests.as_bytes()).await.unwrap();
-        client.shutdown().await.unwrap();
         tokio::spawn(connection_of(&server, stream).serve());
-        async move {
+        tokio::spawn(async move {
+            client.write_all(requests.as_bytes()).await.unwrap();
+            client.shutdown().await.unwrap();
             let mut responses = String::new();
             client.read_to_string(&mut responses).await.unwrap();
             responses
-        }
+        })
     };
     let disk = engine.disk.lock().await;
-    // The pipeline is longer than one read from the disk.
-    let reader = tokio::spawn(ask("GET cold\r\n".to_owned()).await);
-    let writer = tokio::spawn(ask("INCR counter\r\nEXISTS cold\r\n".repeat(2 * PREFETCHED_REQUESTS)).await);
-    assert_eq!(ask("SET warm 2\r\nGET warm\r\n".to_owned()).await.await, "+OK\r\n$1\r\n2\r\n");
+    let reader = ask("GET cold\r\n".to_owned());
+    // This pipeline is longer than one read from the disk.
+    let writer = ask("INCR counter\r\nEXISTS cold\r\n".repeat(2 * PREFETCHED_REQUESTS));
+    assert_eq!(ask("SET warm 2\r\nGET warm\r\n".to_owned()).await.unwrap(), "+OK\r\n$1\r\n2\r\n");
     assert!(!reader.is_finished() && !writer.is_finished());
 
     drop(disk);
