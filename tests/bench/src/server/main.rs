@@ -3,10 +3,9 @@
 //!
 //! In `--folder`, a run replaces server.jsonl and server-rounds.jsonl. It keeps the servers' data in the subdirectory
 //! `server-data`, which it deletes before and after measuring. With `--document`, it also rewrites the tables in that
-//! document, and the chart strategies.svg next to the document.
+//! document.
 
 mod ask;
-mod chart;
 mod contestant;
 mod figure;
 mod figures;
@@ -49,7 +48,7 @@ struct Arguments {
     /// Directory for results and temporary data. A run deletes the subdirectory `server-data`
     #[arg(long, default_value = "target/bench")]
     folder: PathBuf,
-    /// Update the chart and the measured rows in the tables of this document, and keep its other rows
+    /// Update the measured rows in the tables of this document, and keep its other rows
     #[arg(long, value_name = "FILE")]
     document: Option<PathBuf>,
     /// Measure nothing; show the results of the last run
@@ -94,15 +93,8 @@ fn run(arguments: &Arguments) -> Result<()> {
 }
 
 fn write_document(document: &Path, others: &[RowResult], strategies: &[RowResult]) -> Result<()> {
-    const CHART: &str = "strategies.svg";
-    let mut under = None;
-    if !strategies.is_empty() {
-        fs::write(document.with_file_name(CHART), chart::draw(strategies))?;
-        under = Some(format!(
-            "Operations per second by pool strategy:\n\n{}\n![each strategy as a share of the best one]({CHART})",
-            strategies_report::table(strategies)
-        ));
-    }
+    let under = (!strategies.is_empty())
+        .then(|| format!("Operations per second by pool strategy:\n\n{}", strategies_report::table(strategies)));
     let all: Vec<_> = figures::all().iter().flat_map(|figure| figure.rows()).collect();
     report::document(document, "make bench-server", &all, others, under.as_deref())?;
     println!("written into {}", document.display());

@@ -14,12 +14,12 @@ pub fn is_of_strategies(row: &RowResult) -> bool {
 }
 
 /// A row's rate for each strategy, in the order of `STRATEGIES`; 0 for a strategy that was not measured.
-pub fn rates(row: &RowResult) -> [f64; STRATEGIES.len()] {
+fn rates(row: &RowResult) -> [f64; STRATEGIES.len()] {
     STRATEGIES.map(|(name, _)| if name == OURS { row.ours } else { row.peers.get(name).copied().unwrap_or(0.0) })
 }
 
 /// A row's engine, workload and number of connections.
-pub fn names(row: &RowResult) -> [&str; 3] {
+fn names(row: &RowResult) -> [&str; 3] {
     let mut words = row.bench.split('-').skip(1);
     [(); 3].map(|()| words.next().unwrap_or("?"))
 }

@@ -137,8 +137,9 @@ fn disk_rate(data: &Path, seconds: f64) -> Result<f64> {
         let start = space.as_ptr().align_offset(PAGE_BYTES);
         while began.elapsed().as_secs_f64() < seconds {
             let (pages, file) = &files[numbers.number() as usize % files.len()];
-            file.read_exact_at(&mut space[start..][..PAGE_BYTES], numbers.number() % pages * PAGE_BYTES as u64)?;
-            count += 1;
+            let offset = numbers.number() % pages * PAGE_BYTES as u64;
+            // A compaction may have truncated the file.
+            count += u64::from(file.read_at(&mut space[start..][..PAGE_BYTES], offset)? == PAGE_BYTES);
         }
         Ok(count)
     };
