@@ -59,6 +59,8 @@ use kvs_e2e::{Failure, Settings, is_torture};
 /// The maximum number of parallel tests. The tests mostly wait for pods, and two cores can start about this many pods
 /// at once.
 const PARALLELISM: usize = 7;
+/// The same for tests that mostly run three or five members each.
+const GROUP_PARALLELISM: usize = 3;
 /// The time limit for a test that runs all commands of a long document. Such a test starts about ten pods, one after
 /// the other.
 const PAGE_LIMIT: Duration = Duration::from_secs(600);
@@ -213,7 +215,7 @@ async fn run(filters: &[String]) -> Result<Summary, Failure> {
     if summary.failed.is_empty() {
         for (tests, parallelism) in [
             (parallel_tests(), PARALLELISM),
-            (more_parallel_tests(), PARALLELISM),
+            (more_parallel_tests(), GROUP_PARALLELISM),
             (node_tests(), 1),
             (final_tests(), 1),
         ] {
