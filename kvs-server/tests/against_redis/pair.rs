@@ -131,6 +131,8 @@ impl Pair {
 
     /// Compares several commands. After a difference, empties both servers, so that it causes no further ones.
     pub(super) fn compare_step(&mut self, commands: &[Command]) {
+        // After any number that is out of range, SORT of Redis 7.0 fails until `errno` is cleared. A cursor clears it.
+        self.to_redis.ask(&Command::of("SSCAN missing 0"));
         let before = self.differences.len();
         for command in commands {
             self.compare(command);
