@@ -106,7 +106,7 @@ impl<W: Waiter> Log<W> {
         let capacity = wanted.bytes + MAX_HEADER_BYTES as u64;
         let preallocation = match capacity > usual_capacity {
             true => Preallocation::Reserved,
-            false => Preallocation::for_groups_of(self.commit.group_bytes()),
+            false => Preallocation::for_groups_of(self.commit.bytes_per_sync()),
         };
         let create = |capacity| match is_ready {
             true => Ok(None),

@@ -1,8 +1,10 @@
-//! Asks the kernel whether the bytes of a memory-mapped file are in memory, and has it read them ahead.
+//! Asks the kernel whether the bytes of a memory-mapped file are in memory, has it read them ahead, and
+//! has it write them early.
 //!
 //! Invariant: these functions affect only speed. If the kernel refuses a call, the bytes count as being in memory.
 
 use std::ffi::c_void;
+use std::os::fd::{AsRawFd as _, BorrowedFd};
 
 /// The number of pages about which one system call asks.
 const PAGES_OF_CALL: usize = 256;
@@ -25,6 +27,16 @@ pub(crate) fn request(bytes: &[u8]) {
     // SAFETY: this advice changes neither the contents of the memory nor its mapping.
     unsafe {
         libc::madvise(start, length, libc::MADV_WILLNEED);
+    }
+}
+
+/// Starts to write a part of a file to the disk, and does not wait. Unlike the advice `DONTNEED`, this keeps the bytes in
+/// memory. The next fsync still reports a failed write.
+pub(crate) fn begin_writeback(file: BorrowedFd<'_>, offset: u64, bytes: u64) {
+    #[expect(unsafe_code, reason = "no dependency wraps this call")]
+    // SAFETY: the call accesses no memory of the process.
+    unsafe {
+        libc::sync_file_range(file.as_raw_fd(), offset.cast_signed(), bytes.cast_signed(), libc::SYNC_FILE_RANGE_WRITE);
     }
 }
 

@@ -161,10 +161,17 @@ pub trait StorageFile: Send + Sync + 'static {
         Err(io::ErrorKind::Unsupported.into())
     }
 
-    /// Maps the file into memory. Call it only for a file that is never written or truncated again. Returns `None` if
-    /// mapping is not possible; `read_at` still works in that case.
+    /// Maps the file into memory. Call it only for a file that is never written or truncated again, unless
+    /// [`map_shows_writes`](Self::map_shows_writes). Returns `None` if mapping is not possible; `read_at` still works in
+    /// that case.
     fn map(&self) -> Option<Mapped> {
         None
+    }
+
+    /// Whether a [map](Self::map) shows the bytes that are written later. The caller must then read only bytes that
+    /// never change again.
+    fn map_shows_writes(&self) -> bool {
+        false
     }
 
     /// Copies this file to an empty file as a reflink. The two files share their blocks until either file is written.

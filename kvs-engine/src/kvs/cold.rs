@@ -18,13 +18,14 @@ use crate::sync::Arc;
 
 /// While all records are cached, one call in this many is checked.
 const SAMPLE: u32 = 256;
-/// The number of calls that are checked after a cold record.
+/// The number of keys that are checked after a cold record.
 const CHECKS_AFTER_COLD: u32 = 16_384;
 
 /// Decides which calls are checked.
 #[derive(Debug)]
 pub(super) struct ColdRecords {
-    /// The calls since the last cold record. Threads may overwrite each other's counts, which only moves the sample.
+    /// The keys, and then the calls, since the last cold record.
+    /// Threads may overwrite each other's counts, which only moves the sample.
     calls: AtomicU32,
 }
 
@@ -43,8 +44,10 @@ impl ColdRecords {
         if calls > CHECKS_AFTER_COLD {
             return None;
         }
-        let cold: Vec<_> = keys.filter_map(|key| cold_record(reader, &key)).collect();
+        let mut checked = calls;
+        let cold: Vec<_> = keys.inspect(|_| checked += 1).filter_map(|key| cold_record(reader, &key)).collect();
         if cold.is_empty() {
+            self.calls.store(checked.clamp(calls + 1, CHECKS_AFTER_COLD + 1), Ordering::Relaxed);
             return None;
         }
         self.calls.store(0, Ordering::Relaxed);
@@ -67,7 +70,7 @@ fn cold_record(reader: &Reader, key: &[u8]) -> Option<(Arc<Segment>, Location)> 
     (!page_cache::contains(mapped_line(segment, place)?)).then(|| (Arc::clone(segment), place))
 }
 
-/// The line of a record in a sealed segment. Other segments were written a moment ago, and are nearly always cached.
+/// The line of a record; `None` or empty if it is not in a mapped file.
 fn mapped_line(segment: &Segment, place: Location) -> Option<&[u8]> {
     let rest = segment.mapped()?.get(usize::try_from(place.offset()).ok()?..)?;
     Some(&rest[..place.line_bytes_at_most().unwrap_or(BATCH_BYTES).min(rest.len())])

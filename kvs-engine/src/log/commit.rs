@@ -385,9 +385,9 @@ impl<W: Waiter> GroupCommit<W> {
         self.stall_us.load(Ordering::Relaxed)
     }
 
-    /// Moving average of the size of a group, in bytes.
-    pub(super) fn group_bytes(&self) -> u64 {
-        self.writer.group_bytes.load(Ordering::Relaxed)
+    /// The usual number of bytes that one fsync covers; `u64::MAX` if no response waits for an fsync.
+    pub(super) fn bytes_per_sync(&self) -> u64 {
+        if self.sync == SyncPolicy::Always { self.writer.group_bytes.load(Ordering::Relaxed) } else { u64::MAX }
     }
 
     /// Blocks appends until the guard is dropped.

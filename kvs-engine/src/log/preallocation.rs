@@ -6,8 +6,11 @@ use std::io;
 
 use crate::storage::{StorageFile, reserve_all, write_all_at};
 
-/// The size of one write of zeros, in bytes.
-const FILL_BYTES: usize = 1024 * 1024;
+/// The size of one write of zeros, in bytes. Linux caches the bytes of a write as one unit, and each later append and
+/// fsync visits every block of its unit.
+const FILL_BYTES: usize = 64 * 1024;
+/// The zeros are passed to the disk in portions of this many bytes.
+const WRITEBACK_BYTES: u64 = 1024 * 1024;
 /// If the average commit group has at least this many bytes, the log uses `Reserved` instead of `Zeros`. At this size,
 /// writing a group takes as long as the metadata update that `Reserved` adds to each fsync.
 const LARGE_GROUP_BYTES: u64 = 64 * 1024;
@@ -24,7 +27,7 @@ pub(crate) enum Preallocation {
 }
 
 impl Preallocation {
-    /// Chooses the faster method for a log whose commit groups have this average size.
+    /// Chooses the faster method for a log whose fsyncs cover this many bytes on average.
     pub(crate) fn for_groups_of(bytes: u64) -> Self {
         if bytes < LARGE_GROUP_BYTES { Self::Zeros } else { Self::Reserved }
     }
@@ -51,12 +54,15 @@ pub(crate) fn extend(file: &dyn StorageFile, length: u64, bytes: u64) -> io::Res
 /// Writes zeros from `start` up to `end`.
 pub(super) fn zero(file: &dyn StorageFile, start: u64, end: u64) -> io::Result<()> {
     let zeros = vec![0; FILL_BYTES];
-    let mut offset = start;
+    let (mut offset, mut passed) = (start, start);
     while offset < end {
         let count = usize::try_from(end - offset).unwrap_or(usize::MAX).min(zeros.len());
         write_all_at(file, &zeros[..count], offset)?;
-        file.begin_writeback(offset, count as u64);
         offset += count as u64;
+        if offset - passed >= WRITEBACK_BYTES || offset == end {
+            file.begin_writeback(passed, offset - passed);
+            passed = offset;
+        }
     }
     Ok(())
 }

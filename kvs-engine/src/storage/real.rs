@@ -7,7 +7,6 @@ mod map;
 
 use std::fs::File;
 use std::io;
-use std::num::NonZeroU64;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
@@ -22,6 +21,7 @@ use rustix::io::{Errno, retry_on_intr};
 use super::names::{check_file_in, not_regular_file, parent_of};
 use super::owner::{create_directory, inherit_owner, is_root_in_foreign, owner_for_new};
 use super::{Mapped, Storage, StorageFile};
+use crate::page_cache;
 
 /// The file that is locked while a process uses the directory.
 const LOCK_NAME: &str = "LOCK";
@@ -226,8 +226,7 @@ impl StorageFile for File {
     }
 
     fn begin_writeback(&self, offset: u64, bytes: u64) {
-        // On Linux, this starts writing the bytes to the disk without waiting. It is a hint, so ignore errors.
-        let _ = fadvise(self, offset, NonZeroU64::new(bytes), Advice::DontNeed);
+        page_cache::begin_writeback(self.as_fd(), offset, bytes);
     }
 
     fn begin_reading(&self) {
@@ -245,6 +244,11 @@ impl StorageFile for File {
 
     fn map(&self) -> Option<Mapped> {
         Some(Box::new(map::map(self).ok()?))
+    }
+
+    fn map_shows_writes(&self) -> bool {
+        // Linux has one page cache for writes and maps.
+        true
     }
 
     fn descriptor(&self) -> Option<BorrowedFd<'_>> {
@@ -299,6 +303,17 @@ mod tests {
             assert_eq!(file.read_at(&mut [0], 0).unwrap(), 1);
             assert_eq!(std::fs::metadata(path).unwrap().accessed().unwrap(), SystemTime::UNIX_EPOCH);
         }
+    }
+
+    /// A fast disk may finish the writeback within the call. Here, an fsync has finished it.
+    #[test]
+    fn a_writeback_keeps_the_bytes_in_memory() {
+        let dir = tempfile::tempdir().unwrap();
+        let (file, bytes) = (Storage::create(&RealStorage::create(dir.path()).unwrap(), "file").unwrap(), [7; 65_536]);
+        crate::storage::write_all_at(file.as_ref(), &bytes, 0).unwrap();
+        file.sync_data().unwrap();
+        file.begin_writeback(0, bytes.len() as u64);
+        assert!(page_cache::contains((*file.map().unwrap()).as_ref()));
     }
 
     #[test]

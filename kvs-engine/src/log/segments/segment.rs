@@ -58,7 +58,7 @@ pub(crate) struct Segment {
     slot: AtomicU32,
     /// Set when the segment is sealed.
     pub(crate) sealed: OnceLock<Sealed>,
-    /// The memory map of a sealed segment, created on the first read; `None` if mapping failed.
+    /// The memory map of the file, created on the first read; `None` if mapping failed.
     mapped: OnceLock<Option<Mapped>>,
 }
 
@@ -230,14 +230,13 @@ impl Segment {
         Error::io(format!("reading {} at byte {offset}", self.path(storage).display()), error)
     }
 
-    /// The bytes of a sealed segment, if its file can be mapped into memory.
+    /// The bytes up to `written`, if the file can be mapped into memory.
     pub(crate) fn mapped(&self) -> Option<&[u8]> {
-        let sealed = self.sealed.get()?;
-        let mapped = self.mapped.get_or_init(|| {
-            let mapped = self.file.map()?;
-            ((*mapped).as_ref().len() as u64 == sealed.bytes).then_some(mapped)
-        });
-        mapped.as_ref().map(|mapped| (**mapped).as_ref())
+        if self.sealed.get().is_none() && !self.file.map_shows_writes() {
+            return None;
+        }
+        let mapped = self.mapped.get_or_init(|| self.file.map()).as_ref()?;
+        (**mapped).as_ref().get(..usize::try_from(self.written.load(Ordering::Acquire)).ok()?)
     }
 
     /// Marks the file as shared. Call it before a backup links the file.

@@ -42,6 +42,21 @@ fn hold(store: &KvStore) -> Vec<Held> {
 }
 
 #[test]
+fn the_map_of_the_active_segment_ends_with_the_last_record_and_survives_the_sealing() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = KvStore::open_with(dir.path(), options()).unwrap();
+    let first = store.core().reader.log.segments.all().into_iter().min_by_key(|segment| segment.id).unwrap();
+    for number in 0..KEYS {
+        fill(&store, number..number + 1, 0);
+        assert_eq!(store.get(format!("key-{number}")).unwrap().unwrap(), value(number, 0).into_bytes());
+        let mapped = first.mapped().unwrap();
+        assert!(mapped.ends_with(b"}}\n") && mapped.len() as u64 == first.header_bytes + first.record_bytes());
+    }
+    store.compact().unwrap();
+    assert_eq!(first.mapped().unwrap(), read_all(first.file.as_ref(), first.sealed.get().unwrap().bytes).unwrap());
+}
+
+#[test]
 fn a_file_with_readers_is_not_reused() {
     let dir = tempfile::tempdir().unwrap();
     let store = KvStore::open_with(dir.path(), options()).unwrap();
