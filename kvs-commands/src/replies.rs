@@ -14,7 +14,7 @@ use crate::value::{Failure, Result};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Format {
     pub(crate) version: Version,
-    /// Whether the result is that of a plain get or set. Any other result carries an encoded reply.
+    /// Whether the result is that of a verb. Any other result carries an encoded reply.
     pub(crate) is_plain: bool,
     pub(crate) part: Part,
 }
@@ -114,6 +114,7 @@ impl Replies {
         match result {
             Ok(Outcome::Value(value)) if format.is_plain => Self::write_value(format, value.as_deref(), out),
             Ok(Outcome::Value(reply)) => out.extend_from_slice(&reply.unwrap_or_default()),
+            Ok(Outcome::Number(number)) => write_integer(out, number),
             Ok(_) => out.extend_from_slice(b"+OK\r\n"),
             Err(failure) => write_failure(out, &failure),
         }

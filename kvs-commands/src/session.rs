@@ -8,18 +8,18 @@
 //!   would go on in the wrong database.
 
 mod parts;
+mod plain;
 mod queue;
 mod request;
 
 use std::sync::Arc;
 
-use kvs_engine::database::stored_key;
 use kvs_protocol::Verb;
 use kvs_protocol::resp::Words;
 
 pub use request::{Accepted, Request};
 
-use crate::args::{Args, NO_KEY, check_name};
+use crate::args::{Args, NO_KEY};
 use crate::clients::Client;
 use crate::command::Command;
 use crate::replies::{Format, Part};
@@ -41,13 +41,20 @@ pub struct Session {
     is_watching: bool,
     /// The rest of a command that runs one key at a time.
     parts: Option<Parts>,
+    has_own_clock: bool,
 }
 
 impl Session {
     /// The session of a new connection.
     #[must_use]
     pub fn new(client: Arc<Client>) -> Self {
-        Self { client, database: Some(0), transaction: None, is_watching: false, parts: None }
+        Self { client, database: Some(0), transaction: None, is_watching: false, parts: None, has_own_clock: false }
+    }
+
+    /// Sets whether the clock of this server decides when keys expire. In a group, the leader's clock does.
+    #[must_use]
+    pub fn with_own_clock(self, has_own_clock: bool) -> Self {
+        Self { has_own_clock, ..self }
     }
 
     /// Reads a command. Returns `None` if it has no words. `limit_bytes` is the maximum size of a command, and
@@ -124,17 +131,10 @@ impl Session {
         self.transaction.iter_mut().for_each(Queue::abandon);
     }
 
-    /// GET, and SET without options. They skip the table and the draft, which would cost a tenth of their time.
     #[inline]
-    fn plain_verb(&self, mut words: Words) -> Option<Verb> {
+    fn plain_verb(&self, words: Words) -> Option<Verb> {
         let database = self.database.filter(|_| self.transaction.is_none() && !self.client.only_listens())?;
-        let (count, name) = (words.left(), words.next()?);
-        let is_get = count == 2 && name.eq_ignore_ascii_case(b"get");
-        if !(is_get || count == 3 && name.eq_ignore_ascii_case(b"set")) {
-            return None;
-        }
-        let key = stored_key(database, words.next().filter(|key| check_name(key).is_ok())?).into_owned();
-        Some(if is_get { Verb::Get { key } } else { Verb::Set { key, value: words.next()?.to_vec() } })
+        plain::verb_of(words, database, self.has_own_clock)
     }
 
     fn read(

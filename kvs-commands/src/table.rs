@@ -64,13 +64,10 @@ pub(crate) const FAMILIES: &[Family] = &[
     ("server", server::ROWS),
 ];
 
-/// No name of a command is longer, in bytes.
-const MAX_NAME_BYTES: usize = 24;
-
-/// The rows, sorted by name.
-static SORTED: LazyLock<Vec<&Row>> = LazyLock::new(|| {
-    let mut sorted: Vec<&Row> = rows().collect();
-    sorted.sort_by_key(|row| row.name);
+/// The rows, sorted by the [`start_of`] their names.
+static SORTED: LazyLock<Vec<(u64, &Row)>> = LazyLock::new(|| {
+    let mut sorted: Vec<_> = rows().map(|row| (start_of(row.name.as_bytes()), row)).collect();
+    sorted.sort_by_key(|(start, _)| *start);
     sorted
 });
 
@@ -126,11 +123,15 @@ pub(crate) fn find(words: &[&[u8]]) -> Result<&'static Row, Refusal> {
 }
 
 fn by_name(name: &[u8]) -> Option<&'static Row> {
-    let mut lower = [0; MAX_NAME_BYTES];
-    let lower = lower.get_mut(..name.len())?;
-    lower.copy_from_slice(name);
-    lower.make_ascii_lowercase();
-    SORTED.binary_search_by(|row| row.name.as_bytes().cmp(lower)).ok().map(|found| SORTED[found])
+    let wanted = start_of(name);
+    let similar = SORTED[SORTED.partition_point(|(start, _)| *start < wanted)..].iter();
+    let mut similar = similar.take_while(|(start, _)| *start == wanted).map(|(_, row)| *row);
+    similar.find(|row| name.eq_ignore_ascii_case(row.name.as_bytes()))
+}
+
+/// The first eight bytes of a name in lower case, as a number. Comparing these reads no row.
+fn start_of(name: &[u8]) -> u64 {
+    name.iter().take(8).fold(0, |start, byte| start << 8 | u64::from(byte.to_ascii_lowercase()))
 }
 
 /// The error for an unknown command, in the wording of Redis. It quotes the beginning of the command, and suggests an

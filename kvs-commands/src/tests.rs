@@ -88,6 +88,38 @@ fn check(pairs: &[(&str, &str)]) {
 }
 
 #[test]
+fn a_command_that_becomes_a_verb_has_the_reply_and_the_effect_of_its_row() {
+    let (mut with_verbs, mut with_rows) = (Connection::new(Route::Direct), Connection::new(Route::Direct));
+    with_verbs.session = with_verbs.session.with_own_clock(true);
+    for (line, is_verb) in [
+        ("INCR k", true),
+        ("set k 7 ex 100", true),
+        ("incr k", true),
+        ("SET k 9223372036854775807 PX 200000", true),
+        ("INCR k", true),
+        ("SETEX k 4294967295 text", true),
+        ("INCR k", true),
+        ("SETEX k 4294967296 v", false),
+        ("SETEX k 0 v", false),
+        ("SET k v EX -1", false),
+        ("SET k v EX 01", false),
+        ("SET k v NX GET", false),
+        ("SET k v EXAT 1", false),
+        ("LPUSH k v", false),
+        ("INCR k", true),
+        ("SET k v EX 300", true),
+    ] {
+        assert_eq!(matches!(with_verbs.accept(line).request, Request::Verb(..)), is_verb, "{line}");
+        let of_row = if line.eq_ignore_ascii_case("INCR k") { "INCRBY k 1" } else { line };
+        assert!(matches!(with_rows.accept(of_row).request, Request::Command(_)), "{of_row}");
+        assert_eq!(with_verbs.ask(line), with_rows.ask(of_row), "{line}");
+        for read in ["GET k", "TTL k"] {
+            assert_eq!(with_verbs.ask(read), with_rows.ask(read), "{read} after {line}");
+        }
+    }
+}
+
+#[test]
 fn rename_moves_the_value_and_the_expiry() {
     check(&[
         ("RENAME a b", "-ERR no such key"),
@@ -250,7 +282,7 @@ fn an_old_leader_runs_the_commands_and_scripts_of_its_version() {
         ]);
     }
     let again = "-TRYAGAIN ...";
-    let pairs = [("RENAME a b", again), ("EVAL \"return 1\" 0", again), ("SELECT 1", "select"), ("INCR n", again)];
+    let pairs = [("RENAME a b", again), ("EVAL \"return 1\" 0", again), ("SELECT 1", "select"), ("DECR n", again)];
     Connection::new(Route::OldLeader).check(&pairs);
 }
 

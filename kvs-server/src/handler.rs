@@ -105,6 +105,10 @@ impl Handler {
         &self.server_info
     }
 
+    pub(crate) const fn is_replicated(&self) -> bool {
+        self.is_replicated
+    }
+
     /// An estimate of the number of keys of each type. Blocks only briefly, even if the disk hangs.
     pub(crate) fn keys_by_type(&self) -> key_types::Counts {
         self.key_types.counts(&self.store, |job| self.spawn_slow(job))
@@ -187,7 +191,7 @@ impl Handler {
         }
     }
 
-    /// Runs a request of the JSON protocol, or a plain GET or SET. Returns `None` if the engine completes it.
+    /// Runs a request of the JSON protocol, or a command that became a verb. Returns `None` if the engine completes it.
     #[inline]
     fn run_verb(
         &self,
@@ -229,7 +233,9 @@ impl Handler {
         let Some(operation) = operation_of(verb) else {
             return Some(Reply::Refused(WireError::new(ErrorCode::InvalidRequest, "this verb needs RESP")));
         };
-        if matches!(operation, Operation::Get { .. } | Operation::Update { action: Action::ReadExpiry, .. }) {
+        let is_read = matches!(operation, Operation::Get { .. } | Operation::Update { action: Action::ReadExpiry, .. });
+        // In a group, reads share the confirmation of the leader, as writes share a commit.
+        if is_read && !self.is_replicated {
             self.store.submit(operation, responses.completion(number));
         } else {
             write_coalescer::begin_write();

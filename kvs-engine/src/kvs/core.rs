@@ -17,6 +17,7 @@ use super::expiry::ExpiryRemover;
 use super::key_locks::KeyLocks;
 use super::mutate::{PENDING, Path, Writer};
 use super::read::Reader;
+use super::record::Write;
 use super::response::{StoreLog, respond_when_visible, wait, wait_until_visible};
 use super::update::Updater;
 use super::usage::Usage;
@@ -24,7 +25,7 @@ use crate::completion::Completion;
 use crate::error::{Error, Result};
 use crate::log::segments::missing::missing_files;
 use crate::log::segments::segment::Segment;
-use crate::operation::{Operation, Outcome};
+use crate::operation::{Action, Expected, Expiry, Operation, Outcome};
 use crate::options::Options;
 use crate::stats::Stats;
 use crate::sync::atomic::{AtomicU64, Ordering};
@@ -142,7 +143,17 @@ impl Core {
         let path = match &operation {
             Operation::Get { key } => return self.get(key, completion.take().expect(PENDING)),
             _ if self.writer.feed.wants_strings() => Ok(Path::Draft),
-            Operation::Set { key, value } => self.writer.set(key, value, &mut completion),
+            Operation::Set { key, value } => {
+                self.writer.set(Write::plain(key, Some(value)), Outcome::Done, &mut completion)
+            }
+            Operation::Update {
+                key,
+                condition: Expected::Anything,
+                action: Action::Set { value, expiry: Expiry::At(at) },
+            } if *at > self.reader.clock.now() => {
+                let write = Write { expires_at: Some(*at), ..Write::plain(key, Some(value)) };
+                self.writer.set(write, Outcome::Stored(true), &mut completion)
+            }
             Operation::Remove { key } => self.writer.remove(key, &mut completion),
             Operation::Batch(mutations) => self.writer.batch(mutations, &mut completion),
             _ => Ok(Path::Draft),

@@ -77,8 +77,9 @@ impl Writer {
         completion.complete(Err(error));
     }
 
-    pub(super) fn set(&self, key: &[u8], value: &[u8], completion: &mut Option<Completion>) -> Result<Path> {
-        let write = Write::plain(key, Some(value));
+    /// Stores a string, and responds with `outcome`.
+    pub(super) fn set(&self, write: Write<'_>, outcome: Outcome, completion: &mut Option<Completion>) -> Result<Path> {
+        let key = write.key;
         self.raise_version_for(write)?;
         let payload = record::encode(write);
         let hash = self.reader.index.hash(key);
@@ -87,7 +88,7 @@ impl Writer {
         if self.needs_draft(&locked.0) {
             return Ok(Path::Draft);
         }
-        let response = || PendingResponse { completion: completion.take().expect(PENDING), result: Ok(Outcome::Done) };
+        let response = || PendingResponse { completion: completion.take().expect(PENDING), result: Ok(outcome) };
         self.write_one(locked, write, &payload, Purpose::Grow, response).map(|()| Path::Direct)
     }
 

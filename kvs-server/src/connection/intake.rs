@@ -22,7 +22,7 @@ use super::reader::Received;
 use crate::close_reason::CloseReason;
 use crate::responses::pending::ResponseFormat;
 use crate::socket::canonical;
-use kvs_commands::Label;
+use kvs_commands::{Label, Session};
 
 /// If the undecoded input exceeds this size in bytes, the thread first commits the writes that it has already enqueued
 /// in the engine. Decoding that much input would delay their commit for too long.
@@ -151,9 +151,9 @@ impl Intake {
         let register = || {
             let addresses = socket.and_then(|socket| socket.peer_addr().ok().zip(socket.local_addr().ok()));
             let addresses = addresses.map(|(peer, own)| (canonical(peer), canonical(own)));
-            Arc::clone(
-                buffers.pipeline.responses.resp_client.get_or_init(|| self.client.shared.resp_clients.add(addresses)),
-            )
+            let shared = &self.client.shared;
+            let client = buffers.pipeline.responses.resp_client.get_or_init(|| shared.resp_clients.add(addresses));
+            Session::new(Arc::clone(client)).with_own_clock(!shared.handler.is_replicated())
         };
         let Some(protocol) = buffers.reader.choose_protocol(register) else {
             // More input is needed to detect the protocol. The received input counts as an incomplete request.

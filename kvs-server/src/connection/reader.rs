@@ -3,10 +3,8 @@
 //! Invariants: the first bytes choose the protocol of a connection; after input that can't be decoded, nothing more is
 //! read.
 
-use std::sync::Arc;
-
 use kvs_commands::json::{Shape, store_keys_in};
-use kvs_commands::{Accepted, Client, Request, Session, VALUE_LIMIT_ADVICE};
+use kvs_commands::{Accepted, Request, Session, VALUE_LIMIT_ADVICE};
 use kvs_protocol::resp::{ProtocolError, Splitter};
 use kvs_protocol::watch::Watch;
 use kvs_protocol::{ErrorCode, FrameBuffer, Response, Verb, WireError};
@@ -100,12 +98,12 @@ impl RequestReader {
     }
 
     /// Detects the protocol, if enough input has arrived. For a RESP client, calls `register`.
-    pub(super) fn choose_protocol(&mut self, register: impl FnOnce() -> Arc<Client>) -> Option<Protocol> {
+    pub(super) fn choose_protocol(&mut self, register: impl FnOnce() -> Session) -> Option<Protocol> {
         if self.protocol.is_none() {
             self.frames.consume(self.pending_bytes() - without_preamble(self.frames.pending()).len());
             self.protocol = Protocol::of(self.frames.pending());
             if self.protocol == Some(Protocol::Resp) {
-                self.resp = Some(Box::new((Splitter::default(), Session::new(register()))));
+                self.resp = Some(Box::new((Splitter::default(), register())));
             }
         }
         self.protocol
