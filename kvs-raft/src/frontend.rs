@@ -43,6 +43,10 @@ impl Frontend {
             return self.queue.push(work, origin, completion);
         };
         let unconfirmed = Arc::clone(&self.unconfirmed);
+        if let Some(value) = self.cached_value(&work) {
+            let result = Ok(Outcome::Value(value));
+            return self.queue.push_read(DirectRead { term, work, write_count, result, completion, unconfirmed });
+        }
         if let Work::Operation(get) = &work {
             let (frontend, get) = (Arc::clone(self), get.clone());
             let read = move |result| DirectRead { term, work, write_count, result, completion, unconfirmed };
@@ -65,6 +69,13 @@ impl Frontend {
         let counters = Some(Counters::of(work)).filter(|counters| !counters.is_all())?;
         let write_count = self.queue.busy.write_count_if_idle(&counters)?;
         Some((term, counters, Some(write_count)))
+    }
+
+    /// The result of a get, if the store has it at once.
+    fn cached_value(&self, work: &Work) -> Option<Option<Vec<u8>>> {
+        let (Work::Operation(Operation::Get { key }), mut shown) = (work, None) else { return None };
+        self.store.get().show_values(&[key], &mut |value| shown.replace(value.map(<[u8]>::to_vec)).is_some());
+        shown
     }
 
     /// Runs a read-only program on the store. Returns `None` if the program needs a round:
@@ -105,6 +116,7 @@ impl Frontend {
             completion,
             unconfirmed,
         });
+        self.queue.wake();
     }
 
     /// Queues the result of a direct read until a majority has confirmed the leader.
@@ -115,6 +127,7 @@ impl Frontend {
             return read.completion.complete(Err(Error::NoLeader));
         }
         self.queue.push_read(read);
+        self.queue.wake();
     }
 
     pub(crate) fn has_unconfirmed_reads(&self) -> bool {

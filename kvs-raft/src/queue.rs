@@ -287,9 +287,10 @@ impl Queue {
         self.failures.load(Ordering::Relaxed)
     }
 
-    /// Wakes the Raft thread, which then takes the queued batches.
+    /// Wakes the Raft thread, which then takes the queued batches and reads.
     pub(crate) fn wake(&self) {
         self.batch_arrived.notify_one();
+        self.read_arrived.notify_one();
     }
 
     /// Waits for the next batch; `None` once the queue is closed.
@@ -339,7 +340,8 @@ impl Queue {
         expired.into_iter().for_each(|batch| self.give_up(batch));
     }
 
-    /// Holds a direct read until [`next_reads`](Self::next_reads) takes it for confirmation.
+    /// Holds a direct read until [`next_reads`](Self::next_reads) takes it for confirmation. Call
+    /// [`wake`](Self::wake) afterwards.
     pub(crate) fn push_read(&self, read: DirectRead) {
         let mut state = self.state.locked();
         if state.is_closed {
@@ -347,8 +349,6 @@ impl Queue {
             return read.completion.complete(Err(Error::Closed));
         }
         state.reads.push(read);
-        drop(state);
-        self.read_arrived.notify_one();
     }
 
     /// Waits for reads and takes all of them; `None` once the queue is closed.

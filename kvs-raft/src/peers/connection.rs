@@ -18,6 +18,9 @@ use crate::level::FIRST_LEVEL;
 use crate::platform::{self, Endpoint};
 use crate::tasks::{Instant, timeout};
 
+/// The size of one read from the socket, in bytes. The entry for 256 short writes fits.
+const READ_BYTES: usize = 64 * 1024;
+
 pub(crate) type Reader = BufReader<ReadHalf<Box<dyn Link>>>;
 pub(crate) type Writer = WriteHalf<Box<dyn Link>>;
 
@@ -115,7 +118,7 @@ impl Connection {
 /// Splits an authenticated stream.
 pub(crate) fn halves(stream: Box<dyn Link>) -> (Reader, Writer) {
     let (reader, writer) = split(stream);
-    (BufReader::new(reader), writer)
+    (BufReader::with_capacity(READ_BYTES, reader), writer)
 }
 
 pub(crate) async fn receive(reader: &mut Reader, line: &mut Vec<u8>) -> io::Result<Response> {
