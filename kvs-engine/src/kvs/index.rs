@@ -23,6 +23,7 @@ use siphasher::sip::SipHasher13;
 
 use super::location::Location;
 use crate::database::{DATABASES, TRASH, is_internal, split};
+use crate::prefetch::{Span, prefetch};
 use crate::sync::{Lock as _, Mutex, MutexGuard, OnceLock};
 pub(crate) use key_hash::{KeyHash, SHARDS, shards_of};
 pub(crate) use shard::Shard;
@@ -33,6 +34,8 @@ pub(crate) const PAGE_SPACE: usize = DATABASES as usize;
 pub(crate) const TRASH_SPACE: usize = PAGE_SPACE + 1;
 /// The number of spaces.
 pub(crate) const SPACES: usize = TRASH_SPACE + 1;
+/// How many keys are prefetched together. With more keys, the prefetched data would not fit into the L1 cache.
+pub(crate) const PREFETCHED_KEYS: usize = 32;
 
 /// The index of a store.
 pub(crate) struct Index {
@@ -145,9 +148,14 @@ impl Index {
         entry(hash).or_else(|| entry(hash.stray()?))
     }
 
-    /// Prefetches the slots that a search for this hash reads.
-    pub(crate) fn prefetch(&self, hash: KeyHash) {
-        self.lock(hash).prefetch(hash);
+    /// Prefetches the slots that searches for these hashes read.
+    pub(crate) fn prefetch(&self, hashes: impl Iterator<Item = KeyHash>) {
+        let mut hashes = hashes.peekable();
+        while hashes.peek().is_some() {
+            let mut spans = [[Span::default(); 2]; PREFETCHED_KEYS];
+            spans.iter_mut().zip(&mut hashes).for_each(|(spans, hash)| *spans = self.lock(hash).slots_near(hash));
+            prefetch(spans.as_flattened());
+        }
     }
 
     /// Visits all shards, one after another.

@@ -6,14 +6,14 @@
 //! slower.
 
 use super::batch;
-use super::index::{Index, KeyHash};
-use super::read::{Lookup, Reader};
+use super::index::{Index, KeyHash, PREFETCHED_KEYS};
+use super::location::Location;
+use super::read::Reader;
 use super::record::Elements;
 use crate::log::format::frame;
-use crate::prefetch::{self, LINE_BYTES};
+use crate::log::segments::table::View;
+use crate::prefetch::{self, Span};
 
-/// How many keys are prefetched together. With more keys, the prefetched data would not fit into the L1 cache.
-pub(super) const KEYS: usize = 32;
 /// How many bytes of a long record are prefetched. The CPU's hardware prefetcher loads the rest.
 const RECORD_BYTES: usize = 512;
 /// How much of a batch's line is prefetched, in bytes. The index does not store the line's length. This size nearly
@@ -22,55 +22,45 @@ pub(super) const BATCH_BYTES: usize = batch::LINE_BYTES + 256;
 
 /// Prefetches everything that looking up these keys needs.
 pub(super) fn prefetch(reader: &Reader, keys: &[&[u8]]) {
-    for keys in keys.chunks(KEYS) {
-        for hash in &hash_and_prefetch(&reader.index, keys)[..keys.len()] {
-            look_up_and_prefetch(reader, *hash);
-        }
+    for keys in keys.chunks(PREFETCHED_KEYS) {
+        hash_and_prefetch(reader, keys);
     }
 }
 
-/// Hashes at most [`KEYS`] keys and prefetches their index slots. A single key is not prefetched, because that
-/// would save no time.
-pub(super) fn hash_and_prefetch(index: &Index, keys: &[&[u8]]) -> [KeyHash; KEYS] {
-    let mut hashes = [KeyHash::at(0, 0); KEYS];
-    for (hash, key) in hashes.iter_mut().zip(keys) {
-        *hash = index.hash(key);
-        if keys.len() > 1 {
-            index.prefetch(*hash);
+/// Hashes at most [`PREFETCHED_KEYS`] keys, and prefetches their index slots and records. A single key is not
+/// prefetched, because that would save no time.
+pub(super) fn hash_and_prefetch(reader: &Reader, keys: &[&[u8]]) -> [KeyHash; PREFETCHED_KEYS] {
+    let mut all_hashes = [KeyHash::at(0, 0); PREFETCHED_KEYS];
+    all_hashes.iter_mut().zip(keys).for_each(|(hash, key)| *hash = reader.index.hash(key));
+    if let hashes @ [_, _, ..] = &all_hashes[..keys.len()] {
+        reader.index.prefetch(hashes.iter().copied());
+        let (view, mut records) = (reader.log.segments.view(), [Span::default(); PREFETCHED_KEYS]);
+        for (record, hash) in records.iter_mut().zip(hashes) {
+            let place = reader.index.lock(*hash).candidates(*hash).next();
+            *record = place.and_then(|place| span_of(&view, place)).unwrap_or_default();
         }
+        prefetch::prefetch(&records[..keys.len()]);
     }
-    hashes
+    all_hashes
 }
 
-/// Searches the index for a hash. Prefetches the first candidate record if its segment file is memory-mapped.
-pub(super) fn look_up_and_prefetch(reader: &Reader, hash: KeyHash) -> Lookup {
-    let lookup = reader.look_up(hash);
-    if let Some(place) = lookup.candidates.iter().next()
-        && let Some(file) = lookup.view.segment(place.slot()).mapped()
-    {
-        let offset = usize::try_from(place.offset()).expect("an offset into memory");
-        let length = place.line_bytes_at_most().map_or(BATCH_BYTES, |bytes| bytes.min(RECORD_BYTES));
-        // Align the start to a cache line. Otherwise, stepping by whole cache lines would often skip the record's last
-        // cache line.
-        prefetch::elements(file, offset - offset % LINE_BYTES..offset + length);
-    }
-    lookup
+/// The start of a record, if its segment is in the view and is memory-mapped.
+fn span_of(view: &View, place: Location) -> Option<Span> {
+    let offset = usize::try_from(place.offset()).ok()?;
+    let length = place.line_bytes_at_most().map_or(BATCH_BYTES, |bytes| bytes.min(RECORD_BYTES));
+    Some(Span::of(view.get(place.slot())?.mapped()?, offset..offset + length))
 }
 
 /// Prefetches an index slot for each of the next log lines, using the line's first key. Returns the total size of these
 /// lines in bytes. The lines are not verified here, but later, when they are read.
 pub(super) fn prefetch_lines(index: &Index, lines: &[u8]) -> u64 {
     let mut rest = lines;
-    for _ in 0..KEYS {
-        let Some((line, behind)) = frame::announced_bytes(rest).and_then(|count| rest.split_at_checked(count)) else {
-            break;
-        };
-        let first = Elements::of(&line[frame::PREFIX_BYTES..line.len() - 1]).next();
-        if let Some(Ok(key)) = first.and_then(|first| Some(first.ok()?.key.to_bytes())) {
-            index.prefetch(index.hash(&key));
-        }
-        rest = behind;
-    }
+    let next_line = || rest.split_off(..frame::announced_bytes(rest)?);
+    let hash_of = |line: &[u8]| {
+        let first = Elements::of(&line[frame::PREFIX_BYTES..line.len() - 1]).next()?.ok()?;
+        Some(index.hash(&first.key.to_bytes().ok()?))
+    };
+    index.prefetch(std::iter::from_fn(next_line).take(PREFETCHED_KEYS).filter_map(hash_of));
     (lines.len() - rest.len()) as u64
 }
 

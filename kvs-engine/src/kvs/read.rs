@@ -17,6 +17,7 @@ use crate::kind::{Kind, WRONG_TYPE};
 use crate::log::format::frame::{self, Line};
 use crate::log::segments::table::View;
 use crate::operation::Outcome;
+use crate::prefetch::prefetch;
 use crate::storage::{StorageFile, read_exact_at};
 use crate::sync::Arc;
 use crate::sync::atomic::Ordering;
@@ -107,7 +108,7 @@ impl Reader {
         let shard = self.index.lock(hash);
         // A shard stores hashes and locations in two arrays. Prefetching both arrays costs one memory latency instead
         // of two.
-        shard.prefetch(hash);
+        prefetch(&shard.slots_near(hash));
         // Get the view (a snapshot of the segment table) under the shard's lock. A segment is removed only after the
         // index stops referring to it, so the view has the segment of every candidate.
         let view = self.log.segments.view();

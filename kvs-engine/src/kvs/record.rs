@@ -119,30 +119,21 @@ pub(crate) fn append_field(payload: &mut Vec<u8>, name: &str, bytes: &[u8]) {
     payload.push(b'"');
 }
 
-/// Appends a JSON string exactly as serde_json writes it, but examines 16 bytes at a time. Using serde_json for all text
-/// would cost 12 % of the instructions of a set. Returns `false`, and leaves a part of the string, if the bytes have a
-/// control character or are not UTF-8.
+/// Appends a JSON string exactly as serde_json writes it, but examines many bytes at a time. Using serde_json for all
+/// text would cost 12 % of the instructions of a set. Returns `false`, and appends nothing, if the bytes have a control
+/// character or are not UTF-8.
 fn append_string(payload: &mut Vec<u8>, bytes: &[u8]) -> bool {
-    let is_special = |byte: u8| (byte < b' ') | (byte == b'"') | (byte == b'\\');
-    if !bytes.is_ascii() && std::str::from_utf8(bytes).is_err() {
+    // A fold without an early exit is vectorized.
+    let (lowest, highest) = bytes.iter().fold((u8::MAX, 0), |(low, high), byte| (low.min(*byte), high.max(*byte)));
+    if lowest < b' ' || !highest.is_ascii() && std::str::from_utf8(bytes).is_err() {
         return false;
     }
     payload.push(b'"');
     let mut copied = 0;
-    for (start, chunk) in (0..).step_by(16).zip(bytes.chunks(16)) {
-        // The last 16 bytes include a shorter last chunk.
-        let examined = chunk.first_chunk::<16>().or(bytes.last_chunk());
-        if examined.is_some_and(|examined| !examined.iter().fold(false, |found, byte| found | is_special(*byte))) {
-            continue;
-        }
-        for (place, byte) in (start..).zip(chunk).filter(|(_, byte)| is_special(**byte)) {
-            if *byte < b' ' {
-                return false;
-            }
-            payload.extend_from_slice(&bytes[copied..place]);
-            payload.push(b'\\');
-            copied = place;
-        }
+    for place in memchr::memchr2_iter(b'"', b'\\', bytes) {
+        payload.extend_from_slice(&bytes[copied..place]);
+        payload.push(b'\\');
+        copied = place;
     }
     payload.extend_from_slice(&bytes[copied..]);
     payload.push(b'"');

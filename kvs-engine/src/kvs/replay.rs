@@ -67,10 +67,10 @@ impl<'a> Replay<'a> {
             let (parts, is_batch) = record::parts(line.payload)
                 .map_err(|error| segment.corruption(self.storage, *offset, line.sequence, error.to_string()))?;
             let hashes: Vec<KeyHash> = parts.iter().map(|part| self.index.hash(&part.key)).collect();
-            // Prefetch the slots of all records, so that the memory latency is paid only once.
-            hashes.iter().for_each(|hash| self.index.prefetch(*hash));
             read.push((*offset, line.sequence, parts, is_batch, hashes));
         }
+        // Prefetch the slots of all records, so that the memory latency is paid only once.
+        self.index.prefetch(read.iter().flat_map(|(.., hashes)| hashes).copied());
         for (offset, sequence, parts, is_batch, mut hashes) in read {
             let sets = parts.iter().filter(|part| part.sets()).count();
             // The line's overhead is divided among its sets. If the line has no sets, it is divided among its removals.

@@ -1,38 +1,26 @@
 //! Implements the fast path for gets, which reads several values that are already durable. The caller gets each value
-//! by reference, after the record's checksum is verified. This saves a copy, an allocation and a completion. While the
-//! caller handles one value, the next records are prefetched.
+//! by reference, after the record's checksum is verified. This saves a copy, an allocation and a completion. The
+//! records are prefetched together.
 //!
 //! Invariants:
 //! * only durable values are passed to the caller;
-//! * a later key never sees an older state of the store than an earlier key. The index lookups run ahead of the record
-//!   reads, but they keep the order of the keys.
+//! * a later key never sees an older state of the store than an earlier key.
 
-use super::prefetch::{KEYS, hash_and_prefetch, look_up_and_prefetch};
+use super::index::PREFETCHED_KEYS;
+use super::prefetch::hash_and_prefetch;
 use super::read::{Lookup, Reader};
-use super::record::{self, Text};
+use super::record;
 use crate::database::split;
 use crate::kind::Kind;
-
-/// How many records are prefetched ahead of the record that is being read. The number is small, so that the records are
-/// still in the cache when they are read.
-const AHEAD: usize = 4;
 
 /// Implements [`KvsEngine::show_values`](crate::KvsEngine::show_values).
 /// The caller passes only keys within the key size limit.
 pub(super) fn show(reader: &Reader, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) {
-    let mut buffer = Vec::new();
-    for keys in keys.chunks(KEYS) {
-        let hashes = hash_and_prefetch(&reader.index, keys);
-        let mut ahead: [Option<Lookup>; AHEAD] = Default::default();
-        for place in 0..keys.len() + AHEAD {
-            let slot = &mut ahead[place % AHEAD];
-            if let Some(lookup) = slot.take()
-                && !show_one(reader, keys[place - AHEAD], &lookup, &mut buffer, show)
-            {
+    let mut buffers = (Vec::new(), Vec::new());
+    for keys in keys.chunks(PREFETCHED_KEYS) {
+        for (key, hash) in keys.iter().zip(hash_and_prefetch(reader, keys)) {
+            if !show_one(reader, key, &reader.look_up(hash), &mut buffers, show) {
                 return;
-            }
-            if place < keys.len() {
-                *slot = Some(look_up_and_prefetch(reader, hashes[place]));
             }
         }
     }
@@ -43,17 +31,17 @@ fn show_one(
     reader: &Reader,
     key: &[u8],
     lookup: &Lookup,
-    buffer: &mut Vec<u8>,
+    (buffer, decoded): &mut (Vec<u8>, Vec<u8>),
     show: &mut dyn FnMut(Option<&[u8]>) -> bool,
 ) -> bool {
     let Lookup { candidates, removed_at, view } = lookup;
     let visible_sequence = reader.log.commit.visible_sequence();
     let shown = reader.search(key, candidates, view, buffer, |line| {
         let Some(element) = record::last_element(line.payload, key)? else { return Ok(None) };
-        let value = element.value.map(Text::to_bytes).transpose()?;
+        let value = element.value.map(|value| value.decode(decoded)).transpose()?;
         let is_expired = element.expires_at.is_some_and(|at| at <= reader.clock.now());
         let may_show = line.sequence <= visible_sequence && !is_expired && element.kind == Kind::String;
-        Ok(Some(may_show && show(value.as_deref())))
+        Ok(Some(may_show && show(value)))
     });
     match shown {
         Ok(Some((_, continues))) => continues,

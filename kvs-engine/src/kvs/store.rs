@@ -215,9 +215,12 @@ impl KvStore {
     #[doc(hidden)]
     pub fn apply_steps(&self, steps: Vec<Step>, now: u64, limits: Limits) -> Result<(Vec<Result<Outcome>>, Effects)> {
         self.core().check_writable()?;
-        if let Some(read) = self.disk_read_for(&mut steps.iter().flat_map(Step::keys).map(Into::into)) {
+        let keys: Vec<&[u8]> = steps.iter().flat_map(Step::keys).collect();
+        if let Some(read) = self.disk_read_for(&mut keys.iter().copied().map(Into::into)) {
             read();
         }
+        self.prefetch(&keys);
+        drop(keys);
         self.core().updater.apply(steps, now, limits)
     }
 

@@ -1,6 +1,7 @@
 //! Defines the on-disk format of a log: framed lines, segment files that begin with a header, and the manifest that
 //! lists the segments. FORMAT.md specifies all three.
 
+mod checksum;
 pub(crate) mod file;
 pub(crate) mod frame;
 pub(crate) mod group;

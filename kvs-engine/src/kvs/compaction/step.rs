@@ -25,9 +25,9 @@
 use std::borrow::Cow;
 
 use crate::error::{Error, Result};
-use crate::kvs::index::{Index, KeyHash};
+use crate::kvs::index::{Index, KeyHash, PREFETCHED_KEYS};
 use crate::kvs::location::Location;
-use crate::kvs::prefetch::{self, prefetch_lines};
+use crate::kvs::prefetch::prefetch_lines;
 use crate::kvs::rate_limiter::RateLimiter;
 use crate::kvs::record::{self, Part, RecordError};
 use crate::kvs::response::StoreLog;
@@ -212,8 +212,8 @@ impl Step<'_> {
     /// Makes the index refer to the output.
     fn move_index(&self, Output { segment, moves, .. }: Output) {
         for (count, Move { hash, old, offset, bytes, batch }) in moves.iter().copied().enumerate() {
-            if count % prefetch::KEYS == 0 {
-                moves[count..].iter().take(prefetch::KEYS).for_each(|next| self.index.prefetch(next.hash));
+            if count % PREFETCHED_KEYS == 0 {
+                self.index.prefetch(moves[count..].iter().take(PREFETCHED_KEYS).map(|next| next.hash));
             }
             let new = Location::new(segment.slot(), offset, batch, bytes);
             let mut shard = self.index.lock(hash);

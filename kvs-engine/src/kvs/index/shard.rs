@@ -13,7 +13,7 @@
 
 use super::key_hash::KeyHash;
 use crate::kvs::location::Location;
-use crate::prefetch;
+use crate::prefetch::Span;
 
 /// The smallest number of home slots of a table that is not empty.
 const MIN_HOMES: usize = 8;
@@ -83,11 +83,10 @@ impl Shard {
         self.run(hash.bits).filter_map(|slot| Location::from_bits(self.places[slot]))
     }
 
-    /// Prefetches the slots that a search for this hash reads: they often span two cache lines.
-    pub(crate) fn prefetch(&self, hash: KeyHash) {
+    /// The slots that a search for this hash reads: they often span two cache lines.
+    pub(crate) fn slots_near(&self, hash: KeyHash) -> [Span; 2] {
         let home = self.home(hash.bits);
-        prefetch::elements(&self.hashes, home..home + NEAR_SLOTS);
-        prefetch::elements(&self.places, home..home + NEAR_SLOTS);
+        [Span::of(&self.hashes, home..home + NEAR_SLOTS), Span::of(&self.places, home..home + NEAR_SLOTS)]
     }
 
     /// Iterates over the entries whose hash is at least `bits`, in ascending hash order.

@@ -86,15 +86,29 @@ impl<'a> Text<'a> {
 
     /// Decodes the string.
     pub(crate) fn to_bytes(self) -> Result<Cow<'a, [u8]>, RecordError> {
+        if let Self::Plain(raw) = self {
+            return Ok(Cow::Borrowed(raw));
+        }
+        let mut bytes = Vec::new();
+        self.decode(&mut bytes)?;
+        Ok(Cow::Owned(bytes))
+    }
+
+    /// Decodes the string, and replaces the contents of `space` if the result is not a part of the record.
+    pub(crate) fn decode<'b>(self, space: &'b mut Vec<u8>) -> Result<&'b [u8], RecordError>
+    where
+        'a: 'b,
+    {
+        space.clear();
         match self {
-            Self::Plain(raw) => Ok(Cow::Borrowed(raw)),
-            Self::Base64(raw) => Ok(Cow::Owned(BASE64.decode(raw)?)),
-            Self::Escaped(raw) if let Some(bytes) = unescape(raw) => Ok(Cow::Owned(bytes)),
+            Self::Plain(raw) => return Ok(raw),
+            Self::Base64(raw) => BASE64.decode_vec(raw, space)?,
+            Self::Escaped(raw) if unescape(raw, space) => {}
             Self::Escaped(raw) => {
-                let quoted = [b"\"", raw, b"\""].concat();
-                Ok(Cow::Owned(serde_json::from_slice::<String>(&quoted)?.into_bytes()))
+                *space = serde_json::from_slice::<String>(&[b"\"", raw, b"\""].concat())?.into_bytes()
             }
         }
+        Ok(space)
     }
 
     /// Whether the decoded string equals these bytes.
@@ -108,17 +122,18 @@ impl<'a> Text<'a> {
 }
 
 /// Decodes a string in which only quotation marks and backslashes are escaped, as in a value that is JSON itself. This
-/// needs no copy with quotes for serde_json. Returns `None` for any other string.
-fn unescape(raw: &[u8]) -> Option<Vec<u8>> {
-    let (mut bytes, mut rest) = (Vec::with_capacity(raw.len()), raw);
+/// needs no copy with quotes for serde_json. Returns `false` for any other string.
+fn unescape(raw: &[u8], bytes: &mut Vec<u8>) -> bool {
+    bytes.reserve(raw.len());
+    let mut rest = raw;
     while let Some(place) = memchr::memchr2(b'"', b'\\', rest) {
-        let (plain, [b'\\', escaped @ (b'"' | b'\\'), behind @ ..]) = rest.split_at(place) else { return None };
+        let (plain, [b'\\', escaped @ (b'"' | b'\\'), behind @ ..]) = rest.split_at(place) else { return false };
         bytes.extend_from_slice(plain);
         bytes.push(*escaped);
         rest = behind;
     }
     bytes.extend_from_slice(rest);
-    Some(bytes)
+    true
 }
 
 /// One mutation of a record.

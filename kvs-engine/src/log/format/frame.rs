@@ -21,6 +21,8 @@
 //! Invariants: no line with a flipped bit is accepted; the position of a line's newline agrees with the length in its
 //! prefix.
 
+use super::checksum::crc32c;
+
 /// The size of the prefix before the payload, in bytes.
 pub(crate) const PREFIX_BYTES: usize = 40;
 /// The size of a line without its payload, in bytes.
@@ -97,7 +99,7 @@ pub(crate) fn append_line(buffer: &mut Vec<u8>, sequence: u64, durable_sequence:
     buffer.reserve(payload.len() + OVERHEAD_BYTES);
     buffer.extend_from_slice(&prefix);
     buffer.extend_from_slice(payload);
-    let checksum = crc32c::crc32c(&buffer[start + 8..]);
+    let checksum = crc32c(&buffer[start + 8..]);
     buffer[start..start + 8].copy_from_slice(&hex(checksum.into()));
     buffer.push(b'\n');
 }
@@ -122,7 +124,7 @@ pub(crate) fn read_line(bytes: &[u8]) -> Result<Line<'_>, Defect> {
     if newline != b'\n' {
         return Err(if newline == 0 { Defect::Incomplete } else { Defect::End });
     }
-    if crc32c::crc32c(&bytes[8..end]) != checksum {
+    if crc32c(&bytes[8..end]) != checksum {
         return Err(Defect::Checksum);
     }
     Ok(Line { sequence, lag, payload: &bytes[PREFIX_BYTES..end] })

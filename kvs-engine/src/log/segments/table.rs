@@ -29,6 +29,11 @@ impl SegmentTable {
         self.slots[slot as usize].as_ref().expect("the index refers only to existing segments")
     }
 
+    /// The segment in a slot that the index may have received after this view was taken.
+    pub(crate) fn get(&self, slot: u32) -> Option<&Arc<Segment>> {
+        self.slots.get(slot as usize)?.as_ref()
+    }
+
     /// Assigns a segment the next free slot in round-robin order. Adds a new slot instead if the table has fewer than
     /// `MIN_SLOTS` slots or is more than half full.
     pub(crate) fn insert(&mut self, segment: Arc<Segment>) {
