@@ -58,6 +58,7 @@ mod prefetch;
 mod program;
 pub mod repair;
 mod scan;
+mod scheduling;
 #[cfg(feature = "sled")]
 mod sled;
 mod stats;
@@ -88,6 +89,8 @@ pub use options::{Options, RemoveExpired, SyncPolicy};
 #[doc(hidden)]
 pub use program::{Conversion, Program};
 pub use scan::{Cursor, Entry, Page, Scan};
+#[doc(hidden)]
+pub use scheduling::make_thread_patient;
 #[cfg(feature = "sled")]
 pub use sled::SledEngine;
 pub use stats::{NoObserver, Observer, Stats};

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
 use std::fs::{self, File};
+use std::time::Duration;
 
 use kvs_engine::{KvStore, KvsEngine as _, Options};
 use rustix::fs::{Advice, fadvise};
@@ -28,5 +29,10 @@ fn a_record_needs_the_disk_until_it_has_been_read() {
     assert!(read_for(&[3, 20]).is_none());
     assert!(read_for(&[200]).is_none(), "a missing key needs no disk");
     assert!(read_for(&[3, 30]).is_some(), "only the records that were asked for are read");
+
+    // After many cached reads, the first read that takes as long as a disk does is enough to notice a cold one.
+    assert!((0..20_000).all(|_| read_for(&[3]).is_none()));
+    std::thread::sleep(Duration::from_millis(1));
+    assert!(read_for(&[40]).is_some());
     assert_eq!(store.get([20]).unwrap(), Some(value(20)));
 }

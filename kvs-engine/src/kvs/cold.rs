@@ -1,12 +1,13 @@
 //! Finds *cold* records, which are not in the page cache, so that a caller can read them side by side, and on a thread
 //! that may wait.
 //!
-//! Asking the kernel takes as long as a cached read. So only a sample of the requests is checked, until one of them has
-//! a cold record. Then all are checked, until many in a row had none.
+//! Asking the kernel takes as long as a cached read. So only one request in each millisecond is checked, until one of
+//! them has a cold record. Then all are checked, until many in a row had none.
 //!
 //! Invariant: this module never changes a result. A cold record that it misses is read by the thread that needs it.
 
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::time::Instant;
 
 use super::location::Location;
 use super::prefetch::BATCH_BYTES;
@@ -14,43 +15,57 @@ use super::read::Reader;
 use crate::engine::{DiskRead, KeyIterator};
 use crate::log::segments::segment::Segment;
 use crate::page_cache;
+use crate::stats::microseconds;
 use crate::sync::Arc;
 
-/// While all records are cached, one call in this many is checked.
-const SAMPLE: u32 = 256;
+/// The time between two samples, in microseconds. If the samples counted requests, a burst of cold requests would block
+/// its thread for that many reads.
+const SAMPLE_US: u64 = 1000;
+/// The number of keys that a sample checks.
+const SAMPLED_KEYS: u32 = 4;
 /// The number of keys that are checked after a cold record.
 const CHECKS_AFTER_COLD: u32 = 16_384;
 
-/// Decides which calls are checked.
+/// Decides which calls are checked. Threads may overwrite each other's numbers, which only moves the checks.
 #[derive(Debug)]
 pub(super) struct ColdRecords {
-    /// The keys, and then the calls, since the last cold record.
-    /// Threads may overwrite each other's counts, which only moves the sample.
-    calls: AtomicU32,
+    created: Instant,
+    /// When the next sample is due, in microseconds after `created`.
+    next_sample_us: AtomicU64,
+    /// The number of keys that are still checked after the last cold record.
+    checks_left: AtomicU32,
 }
 
 impl ColdRecords {
     /// Begins with a sample.
-    pub(super) const fn new() -> Self {
-        Self { calls: AtomicU32::new(CHECKS_AFTER_COLD) }
+    pub(super) fn new() -> Self {
+        Self { created: Instant::now(), next_sample_us: AtomicU64::new(0), checks_left: AtomicU32::new(0) }
     }
 
     /// Implements [`KvsEngine::disk_read_for`](crate::KvsEngine::disk_read_for).
     #[inline]
     pub(super) fn find(&self, reader: &Reader, keys: &mut KeyIterator<'_>) -> Option<DiskRead> {
-        let calls = self.calls.load(Ordering::Relaxed);
-        self.calls
-            .store(if calls < CHECKS_AFTER_COLD + SAMPLE { calls + 1 } else { CHECKS_AFTER_COLD }, Ordering::Relaxed);
-        if calls > CHECKS_AFTER_COLD {
-            return None;
+        let mut left = self.checks_left.load(Ordering::Relaxed);
+        if left == 0 {
+            let now_us = microseconds(self.created.elapsed());
+            if now_us < self.next_sample_us.load(Ordering::Relaxed) {
+                return None;
+            }
+            self.next_sample_us.store(now_us + SAMPLE_US, Ordering::Relaxed);
+            left = SAMPLED_KEYS;
         }
-        let mut checked = calls;
-        let cold: Vec<_> = keys.inspect(|_| checked += 1).filter_map(|key| cold_record(reader, &key)).collect();
+        let mut cold = Vec::new();
+        while left > 0
+            && let Some(key) = keys.next()
+        {
+            let record = cold_record(reader, &key);
+            left = if record.is_some() { CHECKS_AFTER_COLD } else { left - 1 };
+            cold.extend(record);
+        }
+        self.checks_left.store(left, Ordering::Relaxed);
         if cold.is_empty() {
-            self.calls.store(checked.clamp(calls + 1, CHECKS_AFTER_COLD + 1), Ordering::Relaxed);
             return None;
         }
-        self.calls.store(0, Ordering::Relaxed);
         Some(Box::new(move || {
             let lines = || cold.iter().filter_map(|(segment, place)| mapped_line(segment, *place));
             // Touching a page reads only that page, and waits for it.

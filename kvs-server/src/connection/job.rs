@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use kvs_commands::Request;
-use kvs_engine::DiskRead;
+use kvs_engine::{DiskRead, make_thread_patient};
 use kvs_protocol::{ErrorCode, Verb, WireError};
 
 use super::client::Client;
@@ -114,7 +114,10 @@ impl Job {
         };
         match handler.disk_pool() {
             // The pool refuses a job only after its shutdown.
-            Some(pool) => drop(pool.spawn(job)),
+            Some(pool) => drop(pool.spawn(|| {
+                make_thread_patient();
+                job();
+            })),
             None => job(),
         }
     }

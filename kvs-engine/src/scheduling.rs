@@ -1,0 +1,44 @@
+//! Tells the kernel that a thread can wait for its turn on the CPU.
+//!
+//! Invariant: this affects only speed, so a refusal of the kernel is ignored.
+
+use std::cell::Cell;
+
+thread_local! {
+    static IS_PATIENT: Cell<bool> = const { Cell::new(false) };
+}
+
+/// From now on, waking this thread does not interrupt a running one. The thread keeps its share of the CPU.
+///
+/// Call it on threads that wait for the disk. Otherwise, each of their reads interrupts the thread that serves the
+/// sockets twice. On one core, that costs a quarter of the cold reads.
+pub fn make_thread_patient() {
+    if !IS_PATIENT.replace(true) {
+        #[expect(unsafe_code, reason = "no dependency wraps this call")]
+        // SAFETY: the parameters are plain numbers, for which zero is valid. The call only reads them.
+        unsafe {
+            libc::pthread_setschedparam(libc::pthread_self(), libc::SCHED_BATCH, &std::mem::zeroed());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The scheduling policy of this thread is the 41st field of its status.
+    fn policy() -> i32 {
+        let status = std::fs::read_to_string("/proc/thread-self/stat").unwrap();
+        status.rsplit_once(") ").unwrap().1.split(' ').nth(41 - 3).unwrap().parse().unwrap()
+    }
+
+    #[test]
+    fn only_the_calling_thread_becomes_patient() {
+        let before = policy();
+        let patient = std::thread::spawn(|| {
+            make_thread_patient();
+            policy()
+        });
+        assert_eq!((patient.join().unwrap(), policy()), (libc::SCHED_BATCH, before));
+    }
+}
