@@ -14,11 +14,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use kvs_engine::Error;
 use openraft::EntryPayload;
 use openraft::alias::SnapshotOf;
 use openraft::errors::RaftError;
 use openraft::raft::AppendEntriesRequest;
+use serde_json::value::RawValue;
+use tokio::io::AsyncBufRead;
 use tokio::sync::mpsc;
 
 use crate::election::may_vote_for;
@@ -29,7 +32,7 @@ use crate::peers::snapshot::receive_files;
 use crate::peers::{Request, Response, VERSION, read_message, write_line};
 use crate::platform::{Listener, Stream};
 use crate::snapshot::Snapshot;
-use crate::submit::submit;
+use crate::submit::{prepare, submit};
 use crate::tasks::{sleep, spawn, timeout};
 use crate::types::{Entry, Types, entry_id};
 use crate::work::ReadProgram;
@@ -71,7 +74,12 @@ async fn serve(stream: Stream, node: &Arc<Node>, read_program: &ReadProgram) -> 
             }
         }
     });
-    while let Some(request) = read_message(&mut reader, &mut line).await? {
+    // The message that was read after a series of forwarded ones.
+    let mut ahead = None;
+    while let Some(request) = match ahead.take() {
+        Some(read) => read?,
+        None => read_message(&mut reader, &mut line).await?,
+    } {
         let raft = node.raft.clone();
         let response: ResponseFuture = match request {
             Request::Hello { version: VERSION, lead } => hello(lead.as_ref(), node),
@@ -100,21 +108,43 @@ async fn serve(stream: Stream, node: &Arc<Node>, read_program: &ReadProgram) -> 
                 let snapshot = SnapshotOf::<Types, _> { meta, snapshot };
                 start(async move { raft.install_full_snapshot(vote, snapshot).await.map(Response::Snapshot) })
             }
-            Request::Submit(texts) => match submit(texts, node, read_program, &mut forwarded_in).await {
-                Ok(response) => Box::pin(response),
-                Err(cause) => {
-                    // Stop reading from this connection. The other member resends this batch and all later batches, so
-                    // none of the later batches may run here.
-                    let _ = sender.send(refuse(cause)).await;
-                    break;
+            Request::Submit(texts) => {
+                let mut messages = vec![texts];
+                ahead = add_arrived(&mut reader, &mut line, &mut messages);
+                for message in prepare(messages, node, read_program).await {
+                    let submitted = message.and_then(|message| submit(message, node, &mut forwarded_in));
+                    let is_refused = submitted.is_err();
+                    let response = submitted.map_or_else(refuse, |response| Box::pin(response));
+                    // After a refusal, stop reading from this connection. The other member resends this batch and all
+                    // later batches, so none of the later batches may run here.
+                    if sender.send(response).await.is_err() || is_refused {
+                        return Ok(());
+                    }
                 }
-            },
+                continue;
+            }
         };
         if sender.send(response).await.is_err() {
             break;
         }
     }
     Ok(())
+}
+
+/// Adds the forwarded messages that have already arrived, so that they share one wait for the disk. If the reading ends
+/// with something else, returns that.
+fn add_arrived(
+    reader: &mut (impl AsyncBufRead + Unpin),
+    line: &mut Vec<u8>,
+    messages: &mut Vec<Vec<Box<RawValue>>>,
+) -> Option<io::Result<Option<Request>>> {
+    while messages.len() < REQUESTS_IN_FLIGHT {
+        match read_message(reader, line).now_or_never()? {
+            Ok(Some(Request::Submit(texts))) => messages.push(texts),
+            other => return Some(other),
+        }
+    }
+    None
 }
 
 fn refuse(cause: String) -> ResponseFuture {
@@ -164,4 +194,24 @@ async fn append(request: AppendEntriesRequest<Types>, node: Arc<Node>) -> Result
         node.frontend.leadership.record_committed(committed);
     }
     Ok(Response::Append(response))
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncWriteExt as _, BufReader, duplex};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn arrived_messages_are_taken_in_order_and_an_incomplete_one_is_kept() {
+        let (mut sender, receiver) = duplex(1024);
+        let (mut reader, mut line, mut messages) = (BufReader::new(receiver), Vec::new(), Vec::new());
+        sender.write_all(b"{\"submit\":[1]}\n{\"submit\":[2]}\n{\"sub").await.unwrap();
+        assert!(add_arrived(&mut reader, &mut line, &mut messages).is_none());
+        assert_eq!(messages.len(), 2);
+        sender.write_all(b"mit\":[3]}\n{\"hello\":{\"version\":1}}\n{\"submit\":[4]}\n").await.unwrap();
+        let ahead = add_arrived(&mut reader, &mut line, &mut messages);
+        assert!(matches!(ahead, Some(Ok(Some(Request::Hello { .. })))));
+        assert_eq!(messages.iter().flatten().map(|text| text.get()).collect::<Vec<_>>(), ["1", "2", "3"]);
+    }
 }

@@ -19,22 +19,43 @@ const NOT_LEADER: &str = "this member is not the leader";
 /// A longer program is read on another thread, because reading may compile a script.
 const MAX_QUICK_PROGRAM_BYTES: usize = 4096;
 
-/// Submits forwarded requests in the same way as requests of local clients. An error means that none of the requests
-/// was submitted. A connection forwards requests for only one term, which `forwarded_in` records.
-pub(crate) async fn submit(
-    texts: Vec<Box<RawValue>>,
+/// The requests of one message, ready to be submitted.
+pub(crate) struct Prepared {
+    requests: Vec<kvs_engine::Result<Work>>,
+    /// The message counts as in progress from its decoding on, so that a leader that stops still responds to it.
+    forwarded: Arc<()>,
+}
+
+/// Decodes messages, and reads the records of all their requests from the disk side by side, so that the Raft thread
+/// does not wait for the disk.
+pub(crate) async fn prepare(
+    messages: Vec<Vec<Box<RawValue>>>,
     node: &Node,
     read_program: &ReadProgram,
-    forwarded_in: &mut Option<u64>,
-) -> Result<impl Future<Output = Response> + use<>, String> {
-    // The request counts as in progress while it is decoded, so that a leader that stops still responds to it.
-    let forwarded = Arc::clone(&node.forwarded);
-    let requests = decode(texts, Arc::clone(read_program)).await.map_err(|error| error.to_string())?;
-    // The Raft thread must not wait for the disk.
-    let read = node.frontend.store.get().disk_read_for(&mut requests.iter().flatten().flat_map(Work::keys));
+) -> Vec<Result<Prepared, String>> {
+    let mut prepared = Vec::with_capacity(messages.len());
+    for texts in messages {
+        let forwarded = Arc::clone(&node.forwarded);
+        let requests = decode(texts, Arc::clone(read_program)).await.map_err(|error| error.to_string());
+        prepared.push(requests.map(|requests| Prepared { requests, forwarded }));
+    }
+    let read = {
+        let requests = prepared.iter().flatten().flat_map(|message| message.requests.iter().flatten());
+        node.frontend.store.get().disk_read_for(&mut requests.flat_map(Work::keys))
+    };
     if let Some(read) = read {
         platform::compute(read).await;
     }
+    prepared
+}
+
+/// Submits forwarded requests in the same way as requests of local clients. An error means that none of the requests
+/// was submitted. A connection forwards requests for only one term, which `forwarded_in` records.
+pub(crate) fn submit(
+    Prepared { requests, forwarded }: Prepared,
+    node: &Node,
+    forwarded_in: &mut Option<u64>,
+) -> Result<impl Future<Output = Response> + use<>, String> {
     let forwarding = match node.leader() {
         Leader::Local { term } if *forwarded_in.get_or_insert(term) == term && node.frontend.is_open() => {
             Arc::new(Forwarding { term, is_too_late: AtomicBool::new(false) })
