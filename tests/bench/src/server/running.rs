@@ -23,6 +23,8 @@ use crate::contestant::{Contestant, Programs};
 pub const SERVER_CORE: usize = 0;
 /// The timeout for a server to start or to exit.
 const TIMEOUT: Duration = Duration::from_secs(120);
+/// Up to this many keys, our server is loaded like its peers: with one set for each key.
+const MAX_SINGLE_SETS: u64 = 100_000;
 /// The polling interval while waiting for a server to start or to exit.
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
@@ -78,7 +80,8 @@ impl Running {
 
     /// Sets the keys with the numbers `from..to`.
     pub fn load(&self, from: u64, to: u64) -> Result<()> {
-        if self.contestant == Contestant::Ours {
+        // Batches save time, but a get of a key that a batch has written verifies its neighbors too.
+        if self.contestant == Contestant::Ours && to > MAX_SINGLE_SETS {
             return ask::load_in_batches(self.addr, from, to);
         }
         let group = Group { once_from: Some(from), ..Group::sets(50, 200, to) };
