@@ -237,7 +237,7 @@ impl<W: Waiter> GroupCommit<W> {
 
     /// Asks the commit thread to make the appended records durable. Non-blocking callers use this method.
     pub(crate) fn request_commit(&self) {
-        self.queue.request_commit(&mut self.queue.lock());
+        self.queue.unlock_and_request_commit(self.queue.lock());
     }
 
     /// Makes the appended records durable on this thread, unless another thread is writing a group. Blocking callers

@@ -37,19 +37,34 @@ impl<W> CommitQueue<W> {
 
     /// Asks the commit thread to write the queued lines.
     pub(super) fn request_commit(&self, buffer: &mut WriteBuffer<W>) {
+        if Self::note_request(buffer) {
+            self.work.notify_one();
+        }
+    }
+
+    /// Like [`request_commit`](Self::request_commit), but releases the lock first. On a busy CPU, the woken thread would
+    /// otherwise interrupt the caller, only to wait for its lock.
+    pub(super) fn unlock_and_request_commit(&self, mut buffer: Locked<'_, W>) {
+        let must_wake = Self::note_request(&mut buffer);
+        drop(buffer);
+        if must_wake {
+            self.work.notify_one();
+        }
+    }
+
+    /// Records a request for a commit. Returns whether the commit thread must be woken.
+    fn note_request(buffer: &mut WriteBuffer<W>) -> bool {
         // While the commit thread waits for more records, wake it only once: when enough records or bytes are queued.
         let (records, bytes) = (buffer.queued_records(), buffer.queued_bytes);
         let is_complete =
             buffer.requests.awaited_records.is_some_and(|awaited| CommitPolicy::is_enough(records, bytes, awaited));
         if buffer.is_empty() || buffer.requests.commit && !is_complete {
-            return;
+            return false;
         }
         buffer.requests.commit = true;
         buffer.requests.awaited_records = None;
         // If a group is being written, the thread that writes it checks for this request afterwards.
-        if !buffer.is_committing() {
-            self.wake(buffer);
-        }
+        !buffer.is_committing() && buffer.requests.is_thread_waiting
     }
 
     /// Wakes the commit thread, but only if it is waiting: `notify_one` costs a system call even if no thread waits.
