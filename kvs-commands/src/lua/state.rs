@@ -74,7 +74,9 @@ impl State {
         call: &mut dyn FnMut(&[&[u8]]) -> Value,
     ) -> Result<Value, Failure> {
         self.guard.start();
-        let reply = self.prepare(script, keys, args).and_then(|function| self.execute(script, function, call));
+        let max_bytes = self.lua.used_memory() + MAX_MEMORY_BYTES;
+        let function = self.prepare(script, keys, args);
+        let reply = function.and_then(|function| self.execute(script, function, max_bytes, call));
         let reply = reply.map_err(|error| errors::message_of(&self.guard, &error).map_or(error, Error::runtime));
         match self.guard.failure() {
             Some(failure) => Err(failure),
@@ -87,7 +89,9 @@ impl State {
     }
 
     fn prepare(&mut self, script: &Script, keys: &[&[u8]], args: &[&[u8]]) -> mlua::Result<Function> {
-        self.lua.set_memory_limit(self.lua.used_memory() + MAX_MEMORY_BYTES)?;
+        // Under a memory limit, mlua wraps each allocation in a protected call, which costs more than a short script.
+        // The server has limited the size of the arguments already.
+        self.lua.set_memory_limit(0)?;
         cjson::reset(&self.lua);
         random::reset(&self.lua);
         redis::reset(&self.lua);
@@ -104,23 +108,21 @@ impl State {
     }
 
     fn strings(&self, words: &[&[u8]]) -> mlua::Result<Table> {
-        let table = self.lua.create_table_with_capacity(words.len(), 0)?;
-        for (index, word) in (1..).zip(words) {
-            table.raw_seti(index, self.lua.create_string(word)?)?;
-        }
-        Ok(table)
+        self.lua.create_sequence_from(words.iter().map(mlua::LuaString::wrap))
     }
 
     fn execute(
         &self,
         script: &Script,
         function: Function,
+        max_bytes: usize,
         call: &mut dyn FnMut(&[&[u8]]) -> Value,
     ) -> mlua::Result<Value> {
         let mut failures = Failures::default();
         let mut commands = Commands { guard: &self.guard, call, failures: &mut failures };
         let (succeeded, result, line): (bool, LuaValue, u32) = self.lua.scope(|scope| {
             let command = scope.create_function_mut(|lua, arguments| commands.run(lua, arguments))?;
+            self.lua.set_memory_limit(max_bytes)?;
             self.runner.call((function, command))
         })?;
         if succeeded {

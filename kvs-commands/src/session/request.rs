@@ -17,8 +17,8 @@ use crate::value::{Failure, Result, Value};
 /// A request of either protocol.
 #[derive(Debug)]
 pub enum Request {
-    /// A request in JSON, or one of the most frequent commands. Its keys are stored keys. The number is the database of a request
-    /// about all keys.
+    /// A request in JSON, or one of the most frequent commands. Its keys are stored keys. The number is the database
+    /// of a request about all keys.
     Verb(Verb, u8),
     /// The JSON request `watch`.
     Watch(Box<Watch>),
