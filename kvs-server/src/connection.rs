@@ -3,7 +3,8 @@
 //! ([`Deadlines`]). [`Buffers`] holds the data between these steps and limits its memory. [`waits`] serves
 //! blocked clients, subscribers and watchers.
 //!
-//! A *turn* is the time for which a connection runs without yielding its thread to other connections.
+//! A *turn* is the time for which a connection runs without yielding its thread to other connections. Connections that
+//! are ready together take turns after each step ([`cohort`]).
 //!
 //! Invariants:
 //! * requests reach the engine in the order in which they were read, and responses reach the client in the same order;
@@ -13,6 +14,7 @@ mod blocking;
 mod buffers;
 pub(crate) mod client;
 mod clock;
+pub(crate) mod cohort;
 mod deadlines;
 mod dispatcher;
 mod fast_path;
@@ -120,6 +122,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 self.transport.close(reason, self.client.limits.write_deadline).await;
                 return reason;
             }
+            if !self.buffers.writer.output.is_empty() && cohort::is_shared(self.client.number) {
+                cohort::wait_for_others().await;
+            }
             let event = loop {
                 let input = self.intake.plan_read(&mut self.buffers, self.dispatcher.retry_at().is_some());
                 let event = std::future::poll_fn(|context| {
@@ -142,6 +147,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 }
                 self.buffers.record_memory();
             };
+            if matches!(event, Ok(Event::Read(_))) && cohort::is_shared(self.client.number) {
+                cohort::wait_for_others().await;
+                (now, turn_began) = (clock::now(), None);
+            }
             if let Some(reason) = self.handle_event(event, now) {
                 return reason;
             }

@@ -31,6 +31,7 @@ use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::admin::{Admin, AdminState, OpenState};
+use crate::connection::cohort;
 use crate::data_dir::DataDir;
 use crate::data_dir::last_failure::LastFailure;
 use crate::data_dir::volume::Volume;
@@ -103,7 +104,10 @@ impl Server {
         let at_park = Arc::clone(&write_coalescer);
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .thread_name("kvs-io")
-            .on_thread_park(move || at_park.before_park())
+            .on_thread_park(move || {
+                at_park.before_park();
+                cohort::before_park();
+            })
             .enable_all()
             .build()
             .map_err(|source| ServerError::io("cannot start the threads for sockets", source))?;
