@@ -8,16 +8,21 @@ thread_local! {
     static IS_PATIENT: Cell<bool> = const { Cell::new(false) };
 }
 
-/// From now on, waking this thread does not interrupt a running one. The thread keeps its share of the CPU.
+/// The nice value with the lowest priority. With 10, the 64 threads of a server together still outweigh an ordinary one.
+const LOWEST_PRIORITY: i32 = 19;
+
+/// From now on, waking this thread does not interrupt a running one, and ordinary threads get the CPU first.
 ///
-/// Call it on threads that wait for the disk. Otherwise, each of their reads interrupts the thread that serves the
-/// sockets twice. On one core, that costs a quarter of the cold reads.
+/// Call it on threads that wait for the disk and hold no locks. Otherwise, the thread that serves the sockets queues
+/// behind all of them, and a request for a cached key waits for milliseconds.
 pub fn make_thread_patient() {
     if !IS_PATIENT.replace(true) {
-        #[expect(unsafe_code, reason = "no dependency wraps this call")]
-        // SAFETY: the parameters are plain numbers, for which zero is valid. The call only reads them.
+        #[expect(unsafe_code, reason = "no dependency wraps these calls")]
+        // SAFETY: the parameters are plain numbers, for which zero is valid. The calls only read them.
         unsafe {
             libc::pthread_setschedparam(libc::pthread_self(), libc::SCHED_BATCH, &std::mem::zeroed());
+            // Linux applies this to the calling thread alone.
+            libc::setpriority(libc::PRIO_PROCESS, 0, LOWEST_PRIORITY);
         }
     }
 }
@@ -26,10 +31,10 @@ pub fn make_thread_patient() {
 mod tests {
     use super::*;
 
-    /// The scheduling policy of this thread is the 41st field of its status.
-    fn policy() -> i32 {
+    /// The nice value and the scheduling policy of this thread, which are the fields 19 and 41 of its status.
+    fn policy() -> [i32; 2] {
         let status = std::fs::read_to_string("/proc/thread-self/stat").unwrap();
-        status.rsplit_once(") ").unwrap().1.split(' ').nth(41 - 3).unwrap().parse().unwrap()
+        [19, 41].map(|field| status.rsplit_once(") ").unwrap().1.split(' ').nth(field - 3).unwrap().parse().unwrap())
     }
 
     #[test]
@@ -39,6 +44,6 @@ mod tests {
             make_thread_patient();
             policy()
         });
-        assert_eq!((patient.join().unwrap(), policy()), (libc::SCHED_BATCH, before));
+        assert_eq!((patient.join().unwrap(), policy()), ([LOWEST_PRIORITY, libc::SCHED_BATCH], before));
     }
 }

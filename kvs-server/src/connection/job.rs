@@ -1,6 +1,6 @@
 //! Runs the waiting requests of one connection as a `Job`, on a thread that the pool chooses. The job passes each
-//! request to the handler, which reads or writes the store. A slow request, such as a scan, moves to a separate thread,
-//! and so does a job whose records are not in memory.
+//! request to the handler, which reads or writes the store. A slow request, such as a scan, moves to a separate thread.
+//! If records are not in memory, another thread reads them, and the requests run in the connection's next job.
 //!
 //! Invariant: each request that a job has begun gets a reply. When the job ends, the remaining requests return to the
 //! connection. Both rules also hold if the pool refuses the job or the job panics.
@@ -21,24 +21,14 @@ use crate::responses::ResponseQueue;
 use crate::responses::pending::WaitingRequests;
 use crate::responses::reply::{Reply, internal_error};
 
-/// The kind of thread that runs a job.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Thread {
-    /// A thread that serves sockets. It commits the job's writes when it becomes idle. On any other thread, the job
-    /// commits its writes when it ends.
-    Inline,
-    /// A thread of the configured pool.
-    Pool,
-    /// A thread that may wait for the disk.
-    Disk,
-}
-
 /// A job that runs the waiting requests of one connection.
 pub(super) struct Job {
     handler: Arc<Handler>,
     session: Arc<Session>,
     responses: Arc<ResponseQueue>,
-    thread: Thread,
+    /// Whether the job runs on a thread that serves sockets, which commits the job's writes when it becomes idle. On any
+    /// other thread, the job commits its writes when it ends.
+    is_inline: bool,
     waiting: WaitingRequests,
     /// The sequence number of the request that is running.
     current: Option<u64>,
@@ -47,8 +37,7 @@ pub(super) struct Job {
 impl Job {
     pub(super) fn new(client: &Client, responses: Arc<ResponseQueue>, waiting: WaitingRequests) -> Self {
         let (handler, session) = (Arc::clone(&client.shared.handler), Arc::clone(&client.session));
-        let thread = if client.shared.pool.is_inline() { Thread::Inline } else { Thread::Pool };
-        Self { handler, session, responses, thread, waiting, current: None }
+        Self { handler, session, responses, is_inline: client.shared.pool.is_inline(), waiting, current: None }
     }
 
     /// Runs requests until the response queue has no room for more values, or for at most [`TURN_TIME`].
@@ -57,13 +46,12 @@ impl Job {
         let mut now = began;
         for count in 0.. {
             if count % PREFETCHED_REQUESTS == 0 {
-                let next = || self.waiting.iter().take(PREFETCHED_REQUESTS).flat_map(|(_, work)| work);
-                if self.thread != Thread::Disk
-                    && let Some(read) = self.handler.disk_read_for(next())
-                {
-                    return self.run_after(read);
+                let next = || self.waiting.iter().take(PREFETCHED_REQUESTS);
+                let unread = next().filter(|(request, _)| !request.has_waited_for_disk).flat_map(|(_, work)| work);
+                if let Some(read) = self.handler.disk_read_for(unread) {
+                    return self.end_after(read);
                 }
-                self.handler.prefetch(next());
+                self.handler.prefetch(next().flat_map(|(_, work)| work));
             }
             let (request, work) = match self.waiting.pop_front() {
                 Some((request, Ok(work))) => (request, work),
@@ -82,8 +70,7 @@ impl Job {
             // Skip `has_room` after a `set`. The check takes a lock, and the response to a `set` contains no value.
             let has_value = !matches!(work, Request::Verb(Verb::Set { .. }, _));
             self.do_request(number, work);
-            let is_read_used_up = self.thread == Thread::Disk && count + 1 >= PREFETCHED_REQUESTS;
-            if self.waiting.is_empty() || is_read_used_up || has_value && !self.responses.has_room() {
+            if self.waiting.is_empty() || has_value && !self.responses.has_room() {
                 return;
             }
             // The request may have taken long, for example for a disk read. Check whether earlier writes are due for a
@@ -101,16 +88,17 @@ impl Job {
         self.current = None;
     }
 
-    /// Moves to a thread that waits for `read`, and then runs the requests whose records it has read.
-    fn run_after(mut self, read: DiskRead) {
-        if self.thread == Thread::Pool {
+    /// Ends the job on a thread that waits for `read`. That thread has the lowest priority, so it must not run requests:
+    /// other clients would wait for their locks.
+    fn end_after(mut self, read: DiskRead) {
+        if !self.is_inline {
             self.handler.commit();
         }
-        self.thread = Thread::Disk;
+        self.waiting.iter_mut().take(PREFETCHED_REQUESTS).for_each(|(request, _)| request.has_waited_for_disk = true);
         let handler = Arc::clone(&self.handler);
         let job = move || {
             read();
-            self.run();
+            drop(self);
         };
         match handler.disk_pool() {
             // The pool refuses a job only after its shutdown.
@@ -136,7 +124,7 @@ impl Drop for Job {
             let error = if std::thread::panicking() { internal_error() } else { queue_is_full() };
             self.responses.finish(number, Reply::Refused(error));
         }
-        if self.thread != Thread::Inline {
+        if !self.is_inline {
             self.handler.commit();
         }
         self.responses.end_job(std::mem::take(&mut self.waiting));

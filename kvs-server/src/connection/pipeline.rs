@@ -59,7 +59,9 @@ impl Pipeline {
         self.last_is_barrier = work.as_ref().is_ok_and(Request::is_barrier);
         self.len += 1;
         self.bytes += bytes;
-        let request = PendingRequest { number: self.last, operation, weight, is_write, format, bytes, received };
+        let (number, has_waited_for_disk) = (self.last, false);
+        let request =
+            PendingRequest { number, operation, weight, is_write, has_waited_for_disk, format, bytes, received };
         self.waiting.push_back((request, work));
     }
 

@@ -16,6 +16,9 @@ pub(crate) struct PendingRequest {
     pub(crate) weight: u32,
     /// Whether the request may change keys.
     pub(crate) is_write: bool,
+    /// Whether the request has waited for its records to be read from the disk. It waits only once, because the records
+    /// may not fit into memory together.
+    pub(crate) has_waited_for_disk: bool,
     pub(crate) format: ResponseFormat,
     /// The memory that the request uses, in bytes.
     pub(crate) bytes: usize,
