@@ -46,3 +46,23 @@ fn may_put(operation: &Operation) -> bool {
         Operation::Transaction { operations, .. } => operations.iter().any(may_put),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use kvs_engine::database::stored_key;
+    use kvs_engine::{Expected, Outcome};
+
+    use super::*;
+
+    #[test]
+    fn an_increment_is_sent_only_in_database_0() {
+        let adapted = |database| {
+            let (key, action) = (stored_key(database, b"n").into_owned(), Action::Add { by: 1 });
+            adapt(&Work::Operation(Operation::Update { key, condition: Expected::Anything, action }), Limits::default())
+        };
+        assert!(adapted(0).is_none());
+        let (sent, convert) = adapted(1).unwrap();
+        assert_eq!(sent, Operation::Batch(Vec::new()));
+        assert_eq!(convert(Ok(Outcome::Done)).unwrap_err().to_string(), OLD_MEMBER.to_string());
+    }
+}
