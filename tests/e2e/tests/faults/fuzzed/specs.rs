@@ -102,10 +102,12 @@ fn value(schema: &Value, rng: &mut Rng, depth: usize) -> Value {
     if let Some(variants) = schema["enum"].as_array() {
         return rng.choose(variants).clone();
     }
-    if schema["x-kubernetes-preserve-unknown-fields"] == true {
+    // A resource's quantity has no type either, because it may be a fraction. Its pattern tells it from a pod.
+    let has_no_type = schema["x-kubernetes-preserve-unknown-fields"] == true;
+    if has_no_type && schema.get("pattern").is_none() {
         return parse_json(PODS[rng.below(PODS.len())]);
     }
-    if schema["x-kubernetes-int-or-string"] == true {
+    if has_no_type || schema["x-kubernetes-int-or-string"] == true {
         return if rng.one_in(4) { json!(rng.below(5)) } else { json!(*rng.choose(&REAL_QUANTITIES)) };
     }
     match schema["type"].as_str() {
