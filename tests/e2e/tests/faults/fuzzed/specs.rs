@@ -125,7 +125,9 @@ fn parse_json(text: &str) -> Value {
 
 fn object(schema: &Value, rng: &mut Rng, depth: usize) -> Value {
     let mut fields = Map::new();
-    let required = schema["required"].as_array().cloned().unwrap_or_default();
+    // Of several alternatives, the generator satisfies the first.
+    let lists = [&schema["required"], &schema["anyOf"][0]["required"]];
+    let required: Vec<Value> = lists.into_iter().filter_map(Value::as_array).flatten().cloned().collect();
     for (name, field) in schema["properties"].as_object().into_iter().flatten() {
         // The top level of a spec has many fields, so each is set with a lower probability than the fields of a nested
         // object.
