@@ -4,7 +4,7 @@
 //! `KVS_SERVER=PATH` runs the tests with another build of the server, for example to see a test fail without its fix.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
-use std::net::{Ipv4Addr, SocketAddr, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::sync::RwLock;
@@ -17,7 +17,7 @@ use tempfile::TempDir;
 
 use crate::native;
 use crate::network::Network;
-use crate::support::{Process, say, until};
+use crate::support::{Process, say, try_http_get, until};
 
 pub(crate) const MEMBERS: usize = 3;
 /// A member counts as caught up if it lags by at most this many entries. The lag is rarely zero, because clients keep
@@ -176,9 +176,8 @@ impl Members {
     /// Sends a GET to a member's admin port. If the member has exited, fails the test with the member's log.
     pub(crate) fn admin(&self, number: usize, path: &str) -> (u16, String) {
         self.with(number, |process| {
-            let is_listening = TcpStream::connect(process.admin_addr.unwrap()).is_ok();
-            assert!(is_listening, "member {number} has exited: {}", process.log());
-            process.admin(path)
+            let response = try_http_get(process.admin_addr.unwrap(), path);
+            response.unwrap_or_else(|error| panic!("member {number} has exited ({error}): {}", process.log()))
         })
     }
 
