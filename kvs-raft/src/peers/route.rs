@@ -91,7 +91,10 @@ impl Route {
         }
         let is_final =
             |report: &Report| report.as_ref().is_some_and(|it| it.as_ref().ok().is_none_or(|it| it.asked_at >= began));
-        let report = timeout(self.pool.own.timing.silence(), reports.wait_until(is_final)).await;
+        // The first probe also looks up the name, and connects.
+        let timing = self.pool.own.timing;
+        let limit = if self.report().is_none() { timing.patience() } else { timing.silence() };
+        let report = timeout(limit, reports.wait_until(is_final)).await;
         let timed_out = || Err(Unreachable::new(&self.address, &io::ErrorKind::TimedOut.into()));
         report.ok().and_then(Result::ok).flatten().unwrap_or_else(timed_out)
     }

@@ -8,6 +8,8 @@ use serde_json::json;
 
 use crate::clients::ask;
 use crate::group::{MEMBERS, Members};
+use crate::impairments::{Impairment, impair};
+use crate::network::Network;
 use crate::support::output;
 
 /// A value that the test searches for in a member's files.
@@ -61,13 +63,30 @@ fn assert_exits_and_keeps_its_data(members: &Members, victim: usize) {
     assert!(search.success(), "the member has deleted its data: {log}");
 }
 
+fn revert_disk(members: &mut Members, victim: usize) {
+    let disk = members.copy_disk(victim);
+    (0..3).for_each(|_| set(members, "newer", "than the copy"));
+    members.take(victim).kill();
+    members.replace_disk(victim, disk);
+}
+
 #[test]
 fn an_older_copy_of_a_members_disk_is_noticed() {
-    assert_noticed(|members, victim| {
-        let disk = members.copy_disk(victim);
-        (0..3).for_each(|_| set(members, "newer", "than the copy"));
-        members.take(victim).kill();
-        members.replace_disk(victim, disk);
+    assert_noticed(revert_disk);
+}
+
+/// Otherwise the member would take part with its old data, until the leader makes it exit.
+#[test]
+fn an_older_copy_is_noticed_at_the_start_even_if_dns_is_slow() {
+    Network::with_if_root(|network| {
+        let mut members = Members::start_in(tempfile::tempdir().unwrap(), Some(network));
+        members.wait_until_whole();
+        let victim = (members.leader() + 1) % MEMBERS;
+        revert_disk(&mut members, victim);
+        impair(&members, &[Impairment::DnsMs(1_200)]);
+        members.start_one(victim);
+        members.wait_until_whole();
+        assert_eq!(ask(&members, victim, &json!({"get": {"key": "newer"}})), "than the copy");
     });
 }
 
