@@ -25,9 +25,24 @@ use crate::scan::{Entry, Page, Scan};
 use crate::stats::Stats;
 use crate::storage::Storage;
 
-/// Reads some records from the disk into memory, side by side, and waits for them. It takes no lock.
+/// Brings some records from the disk into memory. It takes no lock.
 #[doc(hidden)]
-pub type DiskRead = Box<dyn FnOnce() + Send>;
+pub trait DiskRead: Send {
+    /// About how many pages of memory the records need; at least one for each.
+    fn pages(&self) -> usize;
+
+    /// Asks the disk for all records, and does not wait for them.
+    fn begin(&self);
+
+    /// Waits until the records are in memory. Without [`begin`](Self::begin), it reads one page after the other.
+    fn wait(&self);
+
+    /// Reads the records side by side, and waits for them.
+    fn run(&self) {
+        self.begin();
+        self.wait();
+    }
+}
 
 /// Stored keys.
 #[doc(hidden)]
@@ -83,7 +98,7 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     /// The read that requests for these keys would wait for; `None` if their records are probably in memory. Run it on
     /// a thread that may wait, before the requests. This never changes a result.
     #[doc(hidden)]
-    fn disk_read_for(&self, keys: &mut KeyIterator<'_>) -> Option<DiskRead> {
+    fn disk_read_for(&self, keys: &mut KeyIterator<'_>) -> Option<Box<dyn DiskRead>> {
         let _ = keys;
         None
     }

@@ -8,6 +8,9 @@ use std::os::fd::{AsRawFd as _, BorrowedFd};
 
 /// The number of pages about which one system call asks.
 const PAGES_OF_CALL: usize = 256;
+/// The size of one request to read ahead, in bytes. The kernel ignores what exceeds the disk's limit, which is at least
+/// 128 KiB by default.
+const REQUEST_BYTES: usize = 64 * 1024;
 
 /// Whether reading these bytes needs no disk. Takes about a microsecond.
 pub(crate) fn contains(bytes: &[u8]) -> bool {
@@ -22,11 +25,12 @@ pub(crate) fn contains(bytes: &[u8]) -> bool {
 
 /// Starts to read these bytes from the disk, and does not wait for them.
 pub(crate) fn request(bytes: &[u8]) {
-    let (start, length) = whole_pages(bytes);
-    #[expect(unsafe_code, reason = "the caller has only a slice of the map")]
-    // SAFETY: this advice changes neither the contents of the memory nor its mapping.
-    unsafe {
-        libc::madvise(start, length, libc::MADV_WILLNEED);
+    for (start, length) in bytes.chunks(REQUEST_BYTES).map(whole_pages) {
+        #[expect(unsafe_code, reason = "the caller has only a slice of the map")]
+        // SAFETY: this advice changes neither the contents of the memory nor its mapping.
+        unsafe {
+            libc::madvise(start, length, libc::MADV_WILLNEED);
+        }
     }
 }
 
@@ -47,9 +51,9 @@ pub(crate) fn wait_for(bytes: &[u8]) {
     }
 }
 
-/// Whether these bytes lie within one page.
-pub(crate) fn is_one_page(bytes: &[u8]) -> bool {
-    whole_pages(bytes).1 <= page_bytes()
+/// The number of pages that these bytes would fill.
+pub(crate) fn pages(bytes: &[u8]) -> usize {
+    bytes.len().div_ceil(page_bytes())
 }
 
 /// The start of the first page of `bytes`, and the length from there to their end.

@@ -8,7 +8,7 @@ thread_local! {
     static IS_PATIENT: Cell<bool> = const { Cell::new(false) };
 }
 
-/// The nice value with the lowest priority. With 10, the 64 threads of a server together still outweigh an ordinary one.
+/// The nice value with the lowest priority.
 const LOWEST_PRIORITY: i32 = 19;
 
 /// From now on, waking this thread does not interrupt a running one, and ordinary threads get the CPU first.

@@ -2,19 +2,20 @@
 #![allow(clippy::unwrap_used, reason = "a panic fails the test and shows the location")]
 
 use std::fs::{self, File};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use kvs_engine::{KvStore, KvsEngine as _, Options};
+use kvs_engine::{KvStore, KvsEngine as _, Limits, Options};
 use rustix::fs::{Advice, fadvise};
+use tempfile::TempDir;
 
-#[test]
-fn a_record_needs_the_disk_until_it_has_been_read() {
+/// A store whose files are not in the page cache. The keys are the positions of the values.
+fn cold_store(values: impl Iterator<Item = Vec<u8>>) -> (KvStore, TempDir) {
     // The usual directory for temporary files may be in memory.
     let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-    let options = || Options { segment_bytes: 256 * 1024, ..Options::default() };
-    let value = |number: u8| vec![b'a' + number % 26; 20_000];
+    let limits = Limits { value_bytes: 16 << 20, ..Limits::default() };
+    let options = || Options { segment_bytes: 256 * 1024, limits, ..Options::default() };
     let store = KvStore::open_with(directory.path(), options()).unwrap();
-    (0..60).for_each(|number| store.set([number], value(number)).unwrap());
+    values.zip(0..=u8::MAX).for_each(|(value, number)| store.set([number], value).unwrap());
     store.close().unwrap();
     drop(store);
     let store = KvStore::open_with(directory.path(), options()).unwrap();
@@ -23,9 +24,15 @@ fn a_record_needs_the_disk_until_it_has_been_read() {
         file.sync_all().unwrap();
         fadvise(&file, 0, None, Advice::DontNeed).unwrap();
     }
+    (store, directory)
+}
 
+#[test]
+fn a_record_needs_the_disk_until_it_has_been_read() {
+    let value = |number: u8| vec![b'a' + number % 26; 20_000];
+    let (store, _directory) = cold_store((0..60).map(value));
     let read_for = |keys: &[u8]| store.disk_read_for(&mut keys.iter().map(|key| vec![*key].into()));
-    read_for(&[200, 3, 20]).expect("the records were dropped from the page cache")();
+    read_for(&[200, 3, 20]).expect("the records were dropped from the page cache").run();
     assert!(read_for(&[3, 20]).is_none());
     assert!(read_for(&[200]).is_none(), "a missing key needs no disk");
     assert!(read_for(&[3, 30]).is_some(), "only the records that were asked for are read");
@@ -35,4 +42,17 @@ fn a_record_needs_the_disk_until_it_has_been_read() {
     std::thread::sleep(Duration::from_millis(1));
     assert!(read_for(&[40]).is_some());
     assert_eq!(store.get([20]).unwrap(), Some(value(20)));
+}
+
+/// The kernel cuts a request to read ahead at a size that depends on the disk, usually a few MiB at most.
+#[test]
+fn all_pages_of_a_long_record_are_requested_at_once() {
+    let (store, _directory) = cold_store([12 << 20, 1].into_iter().map(|bytes| vec![b'v'; bytes]));
+    let read = || store.disk_read_for(&mut std::iter::once(vec![0].into()));
+    read().expect("the record was dropped from the page cache").begin();
+    let began = Instant::now();
+    while read().is_some() {
+        assert!(began.elapsed() < Duration::from_secs(20), "a part of the record was not requested");
+        std::thread::sleep(Duration::from_millis(10));
+    }
 }

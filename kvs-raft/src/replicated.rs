@@ -210,7 +210,7 @@ impl KvsEngine for ReplicatedStore {
     }
 
     /// Only the leader runs requests on its own store.
-    fn disk_read_for(&self, keys: &mut KeyIterator<'_>) -> Option<DiskRead> {
+    fn disk_read_for(&self, keys: &mut KeyIterator<'_>) -> Option<Box<dyn DiskRead>> {
         self.shared.frontend.leadership.leader_term()?;
         self.shared.frontend.store.get().disk_read_for(keys)
     }

@@ -44,7 +44,7 @@ pub(crate) async fn prepare(
         node.frontend.store.get().disk_read_for(&mut requests.flat_map(Work::keys))
     };
     if let Some(read) = read {
-        platform::compute(read).await;
+        platform::compute(move || read.run()).await;
     }
     prepared
 }

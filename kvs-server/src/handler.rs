@@ -10,13 +10,14 @@ mod all_keys;
 mod backup_stream;
 mod clear_lock;
 mod cursors;
+mod disk_queue;
 mod host;
 pub(crate) mod key_types;
 mod redis_info;
 pub(crate) mod server_info;
 pub(crate) mod write_coalescer;
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Instant;
 
 use kvs_commands::json::{self, operation_of};
@@ -28,15 +29,17 @@ use tokio::sync::Semaphore;
 
 use crate::access::Session;
 use crate::diagnostics::slowlog::SlowLog;
-use crate::limits::{DISK_THREADS, MAX_BACKUPS, SLOW_QUEUE_JOBS, SLOW_THREADS};
+use crate::limits::{MAX_BACKUPS, SLOW_QUEUE_JOBS, SLOW_THREADS};
 use crate::memory::too_many_bytes;
 use crate::pool::{Pool as _, PoolError, PoolOptions, SharedQueuePool};
 use crate::responses::ResponseQueue;
+use crate::responses::pending::WaitingRequest;
 use crate::responses::reply::{Reply, internal_error};
 use crate::store::Store;
 use crate::waiting::Waiting;
 use crate::waiting::watcher::Watcher;
 use all_keys::AllKeys;
+use disk_queue::DiskQueue;
 use host::ConnectionHost;
 use key_types::KeyTypes;
 use server_info::ServerInfo;
@@ -57,8 +60,7 @@ pub(crate) struct Handler {
     slow_log: SlowLog,
     /// The threads for slow requests; see `is_slow`.
     slow: SharedQueuePool,
-    /// The threads that wait for records on the disk. They start with the first such record; `None` if they could not.
-    disk: OnceLock<Option<SharedQueuePool>>,
+    disk: DiskQueue,
     is_replicated: bool,
 }
 
@@ -86,7 +88,7 @@ impl Handler {
             backups: Arc::new(Semaphore::new(MAX_BACKUPS)),
             slow_log: SlowLog::default(),
             slow,
-            disk: OnceLock::new(),
+            disk: DiskQueue::default(),
             is_replicated,
         })
     }
@@ -122,23 +124,25 @@ impl Handler {
         }
     }
 
-    /// The read from the disk that these requests would wait for; `None` if their records are probably in memory.
-    pub(crate) fn disk_read_for<'a>(&self, requests: impl Iterator<Item = &'a Request> + 'a) -> Option<DiskRead> {
-        self.store.disk_read_for(&mut requests.flat_map(Request::keys))
+    /// The read from the disk that these requests would wait for; `None` if their records are probably in memory. Skips
+    /// the requests that have already waited.
+    pub(crate) fn disk_read_for<'a>(
+        &self,
+        requests: impl Iterator<Item = &'a WaitingRequest> + 'a,
+    ) -> Option<Box<dyn DiskRead>> {
+        let unread = requests.filter(|(request, _)| !request.has_waited_for_disk).flat_map(|(_, work)| work);
+        self.store.disk_read_for(&mut unread.flat_map(Request::keys))
     }
 
-    /// The threads that may wait for a [disk read](Self::disk_read_for). Each connection has at most one job, so their
-    /// queue needs no limit.
-    pub(crate) fn disk_pool(&self) -> Option<&SharedQueuePool> {
-        let options = || PoolOptions { queue_jobs: usize::MAX, ..PoolOptions::new(DISK_THREADS) };
-        self.disk.get_or_init(|| SharedQueuePool::with_options(options()).ok()).as_ref()
+    /// Drops `held` when a [disk read](Self::disk_read_for) has ended, which runs on another thread.
+    pub(crate) fn hold_during(&self, held: impl Send + 'static, read: Box<dyn DiskRead>) {
+        self.disk.hold(held, read);
     }
 
-    /// Reads values that are already durable and in memory, for authorized sessions; see
+    /// Reads values that are already durable, for authorized sessions; see
     /// [`KvsEngine::show_values`](kvs_engine::KvsEngine::show_values).
     pub(crate) fn show_values(&self, keys: &[&[u8]], session: &Session, show: &mut dyn FnMut(Option<&[u8]>) -> bool) {
-        let is_on_disk = || self.store.disk_read_for(&mut keys.iter().map(|key| (*key).into())).is_some();
-        if !session.permits(json::GET.role()) || is_on_disk() {
+        if !session.permits(json::GET.role()) {
             return;
         }
         self.commit_if_due(Instant::now);

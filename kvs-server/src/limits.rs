@@ -73,9 +73,9 @@ pub const CLEAR_PATIENCE: Duration = Duration::from_secs(1);
 /// The number of threads for requests that scan the store (`scan`, `count`, `clear`). Unlike the pool's threads and the
 /// socket threads, these threads may wait for the disk. With two threads, one long scan does not delay all other scans.
 pub const SLOW_THREADS: u32 = 2;
-/// The number of threads that wait for records which are not in the page cache. So many connections can read from the
-/// disk at the same time.
-pub(crate) const DISK_THREADS: u32 = 64;
+/// The number of threads that wait for records which are not in the page cache. Each waits for a batch of reads. With
+/// more threads, the batches stay small, and a read costs more CPU time.
+pub(crate) const DISK_THREADS: u32 = 6;
 /// Maximum number of jobs that wait for one of the [`SLOW_THREADS`], at most one per connection. Beyond this, requests
 /// fail with the error `busy`.
 pub const SLOW_QUEUE_JOBS: usize = 1024;

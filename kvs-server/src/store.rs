@@ -59,7 +59,7 @@ store! {
     fn execute(&self, operation: Operation) -> Result<Outcome>;
     fn kick(&self);
     fn prefetch(&self, keys: &[&[u8]]);
-    fn disk_read_for(&self, keys: &mut KeyIterator<'_>) -> Option<DiskRead>;
+    fn disk_read_for(&self, keys: &mut KeyIterator<'_>) -> Option<Box<dyn DiskRead>>;
     fn show_values(&self, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool);
     fn value_bytes_at_most(&self, key: &[u8]) -> usize;
     fn version(&self, key: &[u8]) -> Result<u64>;

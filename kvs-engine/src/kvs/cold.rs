@@ -44,7 +44,7 @@ impl ColdRecords {
 
     /// Implements [`KvsEngine::disk_read_for`](crate::KvsEngine::disk_read_for).
     #[inline]
-    pub(super) fn find(&self, reader: &Reader, keys: &mut KeyIterator<'_>) -> Option<DiskRead> {
+    pub(super) fn find(&self, reader: &Reader, keys: &mut KeyIterator<'_>) -> Option<Box<dyn DiskRead>> {
         let mut left = self.checks_left.load(Ordering::Relaxed);
         if left == 0 {
             let now_us = microseconds(self.created.elapsed());
@@ -63,17 +63,30 @@ impl ColdRecords {
             cold.extend(record);
         }
         self.checks_left.store(left, Ordering::Relaxed);
-        if cold.is_empty() {
-            return None;
-        }
-        Some(Box::new(move || {
-            let lines = || cold.iter().filter_map(|(segment, place)| mapped_line(segment, *place));
-            // Touching a page reads only that page, and waits for it.
-            if cold.len() > 1 || lines().any(|line| !page_cache::is_one_page(line)) {
-                lines().for_each(page_cache::request);
-            }
-            lines().for_each(page_cache::wait_for);
-        }))
+        (!cold.is_empty()).then(|| Box::new(Records(cold)) as _)
+    }
+}
+
+/// The cold records of one call.
+struct Records(Vec<(Arc<Segment>, Location)>);
+
+impl Records {
+    fn lines(&self) -> impl Iterator<Item = &[u8]> {
+        self.0.iter().filter_map(|(segment, place)| mapped_line(segment, *place))
+    }
+}
+
+impl DiskRead for Records {
+    fn pages(&self) -> usize {
+        self.lines().map(page_cache::pages).sum()
+    }
+
+    fn begin(&self) {
+        self.lines().for_each(page_cache::request);
+    }
+
+    fn wait(&self) {
+        self.lines().for_each(page_cache::wait_for);
     }
 }
 

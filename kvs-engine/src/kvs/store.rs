@@ -217,7 +217,7 @@ impl KvStore {
         self.core().check_writable()?;
         let keys: Vec<&[u8]> = steps.iter().flat_map(Step::keys).collect();
         if let Some(read) = self.disk_read_for(&mut keys.iter().copied().map(Into::into)) {
-            read();
+            read.run();
         }
         self.prefetch(&keys);
         drop(keys);
@@ -370,7 +370,7 @@ impl KvsEngine for KvStore {
         prefetch::prefetch(&self.core().reader, keys);
     }
 
-    fn disk_read_for(&self, keys: &mut KeyIterator<'_>) -> Option<DiskRead> {
+    fn disk_read_for(&self, keys: &mut KeyIterator<'_>) -> Option<Box<dyn DiskRead>> {
         self.core().cold.find(&self.core().reader, keys)
     }
 

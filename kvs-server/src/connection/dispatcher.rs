@@ -5,8 +5,9 @@ use std::time::Instant;
 
 use super::buffers::Buffers;
 use super::client::Client;
-use super::fast_path;
+use super::fast_path::{self, Rest};
 use super::job::{Job, queue_is_full};
+use super::pipeline::Pipeline;
 use crate::limits::{QUEUE_DEADLINE, QUEUE_RETRY};
 
 /// Starts the jobs of one connection.
@@ -34,15 +35,20 @@ impl Dispatcher {
     /// have run during the call.
     pub(super) fn run_requests(&mut self, buffers: &mut Buffers, now: Instant) -> bool {
         buffers.pipeline.reclaim();
-        if !fast_path::serve_gets(&self.client, buffers, now) {
-            return true;
+        match fast_path::serve_gets(&self.client, buffers, now) {
+            Rest::WaitsForTurn => return true,
+            Rest::WaitsForDisk(read) if buffers.pipeline.needs_job() => {
+                self.job(&mut buffers.pipeline).end_after(read);
+                return true;
+            }
+            Rest::WaitsForDisk(_) | Rest::MayRun => {}
         }
         let (shared, pipeline) = (&self.client.shared, &mut buffers.pipeline);
         pipeline.complete_refused(now);
         if !pipeline.needs_job() || !self.may_start_job() {
             return false;
         }
-        let job = Job::new(&self.client, Arc::clone(&pipeline.responses), pipeline.lend());
+        let job = self.job(pipeline);
         let is_accepted = shared.pool.spawn(move || job.run()).is_ok();
         // If the job ran inline or the pool refused it, the job has already ended. Take back its remaining requests.
         pipeline.reclaim();
@@ -66,5 +72,9 @@ impl Dispatcher {
             pipeline.complete_refused(now);
         }
         false
+    }
+
+    fn job(&self, pipeline: &mut Pipeline) -> Job {
+        Job::new(&self.client, Arc::clone(&pipeline.responses), pipeline.lend())
     }
 }

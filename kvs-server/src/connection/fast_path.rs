@@ -5,28 +5,41 @@
 
 use std::time::Instant;
 
+use kvs_engine::DiskRead;
+
 use super::buffers::Buffers;
 use super::client::Client;
 use crate::diagnostics::slowlog::Times;
 use crate::handler::{PREFETCHED_REQUESTS, key_batch};
 use crate::limits::TURN_TIME;
 
+/// What the requests that the fast path has left must do.
+pub(super) enum Rest {
+    MayRun,
+    WaitsForTurn,
+    WaitsForDisk(Box<dyn DiskRead>),
+}
+
 /// Serves the consecutive `get` requests at the front of the waiting requests. All other requests, and gets that fail,
-/// are left to a job. Returns `false` if the connection's turn is over.
-pub(super) fn serve_gets(client: &Client, buffers: &mut Buffers, now: Instant) -> bool {
+/// are left to a job.
+pub(super) fn serve_gets(client: &Client, buffers: &mut Buffers, now: Instant) -> Rest {
     let may_begin = client.shared.pool.is_inline()
         && buffers.pipeline.are_all_waiting()
         && buffers.output_room_bytes() > 0
         && !buffers.is_memory_short();
     if !may_begin || buffers.pipeline.plain_gets(0).next().is_none() {
-        return true;
+        return Rest::MayRun;
     }
     let max_output_bytes = buffers.max_output_bytes();
     let other_bytes = buffers.used_bytes() - buffers.writer.output.capacity_bytes();
     let Buffers { pipeline, writer, memory, .. } = buffers;
-    let (mut done, mut hits, mut has_room) = (0, 0, true);
+    let (mut done, mut hits, mut has_room, mut read) = (0, 0, true, None);
     client.shared.pool.run_here(|| {
         loop {
+            read = client.shared.handler.disk_read_for(pipeline.waiting.range(done..).take(PREFETCHED_REQUESTS));
+            if read.is_some() {
+                break;
+            }
             let (keys, count) = key_batch(pipeline.plain_gets(done));
             let wanted = done + count;
             client.shared.handler.show_values(&keys[..count], &client.session, &mut |value| {
@@ -52,7 +65,7 @@ pub(super) fn serve_gets(client: &Client, buffers: &mut Buffers, now: Instant) -
     if done > 0 {
         complete_gets(client, buffers, done, hits, now);
     }
-    has_room
+    read.map_or(if has_room { Rest::MayRun } else { Rest::WaitsForTurn }, Rest::WaitsForDisk)
 }
 
 /// Removes the first `count` waiting requests, which began to run at `began`, and records them as completed.

@@ -9,14 +9,13 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use kvs_commands::Request;
-use kvs_engine::{DiskRead, make_thread_patient};
+use kvs_engine::DiskRead;
 use kvs_protocol::{ErrorCode, Verb, WireError};
 
 use super::client::Client;
 use crate::access::Session;
 use crate::handler::{Handler, PREFETCHED_REQUESTS};
 use crate::limits::TURN_TIME;
-use crate::pool::Pool as _;
 use crate::responses::ResponseQueue;
 use crate::responses::pending::WaitingRequests;
 use crate::responses::reply::{Reply, internal_error};
@@ -47,8 +46,7 @@ impl Job {
         for count in 0.. {
             if count % PREFETCHED_REQUESTS == 0 {
                 let next = || self.waiting.iter().take(PREFETCHED_REQUESTS);
-                let unread = next().filter(|(request, _)| !request.has_waited_for_disk).flat_map(|(_, work)| work);
-                if let Some(read) = self.handler.disk_read_for(unread) {
+                if let Some(read) = self.handler.disk_read_for(next()) {
                     return self.end_after(read);
                 }
                 self.handler.prefetch(next().flat_map(|(_, work)| work));
@@ -88,26 +86,14 @@ impl Job {
         self.current = None;
     }
 
-    /// Ends the job on a thread that waits for `read`. That thread has the lowest priority, so it must not run requests:
-    /// other clients would wait for their locks.
-    fn end_after(mut self, read: DiskRead) {
+    /// Ends the job after `read`, which is for its next requests. The thread that waits has the lowest priority, so it
+    /// must not run requests: other clients would wait for their locks.
+    pub(super) fn end_after(mut self, read: Box<dyn DiskRead>) {
         if !self.is_inline {
             self.handler.commit();
         }
         self.waiting.iter_mut().take(PREFETCHED_REQUESTS).for_each(|(request, _)| request.has_waited_for_disk = true);
-        let handler = Arc::clone(&self.handler);
-        let job = move || {
-            read();
-            drop(self);
-        };
-        match handler.disk_pool() {
-            // The pool refuses a job only after its shutdown.
-            Some(pool) => drop(pool.spawn(|| {
-                make_thread_patient();
-                job();
-            })),
-            None => job(),
-        }
+        Arc::clone(&self.handler).hold_during(self, read);
     }
 
     /// Runs a request that may wait for the disk, on a thread that may block. Later requests wait for the next job.

@@ -53,6 +53,20 @@ struct CountingEngine {
     disk: Arc<tokio::sync::Mutex<()>>,
 }
 
+struct LockedDisk(Arc<tokio::sync::Mutex<()>>);
+
+impl DiskRead for LockedDisk {
+    fn pages(&self) -> usize {
+        1
+    }
+
+    fn begin(&self) {}
+
+    fn wait(&self) {
+        drop(self.0.blocking_lock());
+    }
+}
+
 impl KvsEngine for CountingEngine {
     const NAME: &'static str = "counts-reads";
 
@@ -93,9 +107,9 @@ impl KvsEngine for CountingEngine {
         self.memory.show_values(keys, show);
     }
 
-    fn disk_read_for(&self, mut keys: &mut KeyIterator<'_>) -> Option<DiskRead> {
+    fn disk_read_for(&self, mut keys: &mut KeyIterator<'_>) -> Option<Box<dyn DiskRead>> {
         let disk = Arc::clone(&self.disk);
-        (&mut keys).any(|key| *key == *b"cold").then(|| Box::new(move || drop(disk.blocking_lock())) as DiskRead)
+        (&mut keys).any(|key| *key == *b"cold").then(|| Box::new(LockedDisk(disk)) as _)
     }
 
     fn value_bytes_at_most(&self, key: &[u8]) -> usize {

@@ -25,8 +25,10 @@ pub(crate) struct PendingRequest {
     pub(crate) received: Instant,
 }
 
-/// Requests that have not begun, in order. Each entry has the request's work, or an error if the request is refused.
-pub(crate) type WaitingRequests = VecDeque<(PendingRequest, Result<Request, WireError>)>;
+/// A request that has not begun, with its work, or with an error if it is refused.
+pub(crate) type WaitingRequest = (PendingRequest, Result<Request, WireError>);
+/// Requests that have not begun, in order.
+pub(crate) type WaitingRequests = VecDeque<WaitingRequest>;
 
 /// How to encode the response. A response uses the same protocol as its request.
 pub(crate) enum ResponseFormat {
