@@ -2,6 +2,7 @@
 //! that satisfy the Pod Security Standard `restricted`.
 
 use std::rc::Rc;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use k8s_openapi::api::core::v1::Namespace as NamespaceObject;
 use kube::Api;
@@ -26,16 +27,14 @@ pub struct Namespace {
 }
 
 impl Namespace {
-    /// Creates the namespace of a test, `<run>-<test>`.
+    /// Creates a namespace `<run>-<number>-<purpose>`. The number makes the name unique, because the namespaces of a
+    /// test's first attempt may still exist during the second.
     ///
     /// # Errors
     /// If the API server refuses.
-    pub async fn for_test(cluster: Rc<Cluster>, test: &str, attempt: u32) -> Result<Self, Failure> {
-        // The namespace of the first attempt may still exist.
-        let again = if attempt > 1 { "again-" } else { "" };
-        let mut name = format!("{}-{again}{}", cluster.run, test.replace('_', "-"));
-        name.truncate(MAX_NAME_BYTES);
-        Self::create(cluster, name.trim_end_matches('-').to_owned()).await
+    pub async fn unique(cluster: Rc<Cluster>, purpose: &str) -> Result<Self, Failure> {
+        let name = unique_name(&cluster.run, purpose);
+        Self::create(cluster, name).await
     }
 
     /// Creates a namespace.
@@ -80,5 +79,25 @@ impl Namespace {
     /// If kubectl fails. The error contains its output.
     pub async fn apply(&self, manifest: impl Into<String>) -> Result<(), Failure> {
         self.kubectl(["apply", "--filename", "-"]).input(manifest.into()).succeed().await.map(drop)
+    }
+}
+
+fn unique_name(run: &str, purpose: &str) -> String {
+    static NEXT: AtomicU32 = AtomicU32::new(1);
+    let mut name = format!("{run}-{}-{}", NEXT.fetch_add(1, Ordering::Relaxed), purpose.replace('_', "-"));
+    name.truncate(MAX_NAME_BYTES);
+    name.trim_end_matches('-').to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_second_attempt_gets_another_namespace() {
+        let purpose = "a_long_name_".repeat(10);
+        let [first, second] = [(); 2].map(|()| unique_name("e2e-1", &purpose));
+        assert_ne!(first, second);
+        assert!(second.len() <= MAX_NAME_BYTES && !second.ends_with('-'), "{second}");
     }
 }

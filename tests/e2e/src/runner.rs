@@ -127,7 +127,7 @@ pub fn select(tests: Vec<Test>, filters: &[String], summary: &mut Summary) -> Ve
 /// Runs the tests, at most `parallelism` at a time. If the settings allow a second attempt, each failed test is retried
 /// alone after the other tests have finished.
 pub async fn run(cluster: &Rc<Cluster>, tests: Vec<Test>, parallelism: usize, summary: &mut Summary) {
-    let results = stream::iter(&tests).map(|test| async move { (test, run_one(cluster, test, 1).await) });
+    let results = stream::iter(&tests).map(|test| async move { (test, run_one(cluster, test).await) });
     let results: Vec<_> = results.buffer_unordered(parallelism).collect().await;
     for (test, result) in results {
         let Err(failed) = result else {
@@ -138,7 +138,7 @@ pub async fn run(cluster: &Rc<Cluster>, tests: Vec<Test>, parallelism: usize, su
             summary.failed.push(failed);
             continue;
         }
-        match run_one(cluster, test, 2).await {
+        match run_one(cluster, test).await {
             Ok(()) => {
                 summary.passed += 1;
                 summary.repeated.push(failed);
@@ -148,12 +148,12 @@ pub async fn run(cluster: &Rc<Cluster>, tests: Vec<Test>, parallelism: usize, su
     }
 }
 
-async fn run_one(cluster: &Rc<Cluster>, test: &Test, attempt: u32) -> Result<(), Failed> {
+async fn run_one(cluster: &Rc<Cluster>, test: &Test) -> Result<(), Failed> {
     let begin = Instant::now();
     let name = test.name;
     let keep_failed = cluster.settings.keep_failed;
     let namespace = match test.shared_namespace {
-        None => Namespace::for_test(Rc::clone(cluster), name, attempt).await,
+        None => Namespace::unique(Rc::clone(cluster), name).await,
         Some(shared_namespace) => Namespace::create(Rc::clone(cluster), shared_namespace.to_owned()).await,
     };
     let namespace = match namespace {

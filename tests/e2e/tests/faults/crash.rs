@@ -21,20 +21,20 @@ const PARALLEL_RUNS: usize = 8;
 
 /// Kills each operator process after its first write has taken effect.
 pub(super) async fn after_each_write(namespace: Namespace) -> TestResult {
-    let baseline = SPEC_CHANGES.baseline(&namespace).await?;
+    let baseline = &*SPEC_CHANGES.baseline(&namespace).await?;
     kill_every_operator(&namespace, "crash-a", baseline, 1, Verdict::KillAfter).await
 }
 
 /// Kills each operator process before its second write reaches the API server.
 pub(super) async fn before_each_second_write(namespace: Namespace) -> TestResult {
-    let baseline = SPEC_CHANGES.baseline(&namespace).await?;
+    let baseline = &*SPEC_CHANGES.baseline(&namespace).await?;
     kill_every_operator(&namespace, "crash-b", baseline, 2, Verdict::KillBefore).await
 }
 
 /// Kills operators during the scenario `SECRETS_AND_BACKUPS`. The short version kills each operator after its first
 /// write. The long version also kills operators before writes.
 pub(super) async fn with_secrets_and_backups(namespace: Namespace) -> TestResult {
-    let baseline = SECRETS_AND_BACKUPS.baseline(&namespace).await?;
+    let baseline = &*SECRETS_AND_BACKUPS.baseline(&namespace).await?;
     kill_every_operator(&namespace, "crash-d", baseline, 1, Verdict::KillAfter).await?;
     if is_torture() {
         kill_every_operator(&namespace, "crash-e", baseline, 2, Verdict::KillBefore).await?;
@@ -80,7 +80,7 @@ pub(super) fn assert_killed_often(fixture: &Fixture, name: &str) {
 /// Repeats the whole scenario with a single kill per run, just before or just after one chosen write. The short version
 /// tests two writes, the long version all of them.
 pub(super) async fn at_a_single_write(namespace: Namespace) -> TestResult {
-    let baseline = SPEC_CHANGES.baseline(&namespace).await?;
+    let baseline = &*SPEC_CHANGES.baseline(&namespace).await?;
     let chosen = if is_torture() {
         all_kill_points(baseline)
     } else {

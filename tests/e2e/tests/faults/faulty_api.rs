@@ -27,7 +27,6 @@ const PARALLEL_RUNS: usize = 8;
 /// Despite random API faults, each scenario step reaches the same state as in a run without faults. Set `KVS_SEED` to
 /// repeat one run.
 pub(super) async fn converges(namespace: Namespace) -> TestResult {
-    let spec_changes = SPEC_CHANGES.baseline(&namespace).await?;
     let number = |variable: &str| std::env::var(variable).ok().and_then(|text| text.parse::<u64>().ok());
     let seeds = match number("KVS_SEED") {
         Some(seed) => seed..seed + 1,
@@ -43,8 +42,8 @@ pub(super) async fn converges(namespace: Namespace) -> TestResult {
             fixture.proxy.set_policy(move |request| injector.verdict_for(request));
             // The scenario with Secrets and backups is slower, so it runs only for seeds that are multiples of 3. The
             // short version never runs it.
-            let baseline =
-                if seed.is_multiple_of(3) { SECRETS_AND_BACKUPS.baseline(namespace).await? } else { spec_changes };
+            let scenario = if seed.is_multiple_of(3) { &SECRETS_AND_BACKUPS } else { &SPEC_CHANGES };
+            let baseline = scenario.baseline(namespace).await?;
             let result = baseline.replay(&fixture, || {}).await;
             if result.is_err() {
                 eprintln!("    repeat it with KVS_SEED={seed}");

@@ -74,7 +74,7 @@ impl Fixture {
     /// Creates the environment in its own namespace, which belongs to the same run as `parent`.
     pub(crate) async fn new(parent: &Namespace, name: &str) -> Result<Self, Failure> {
         let cluster = std::rc::Rc::clone(&parent.cluster);
-        let namespace = Namespace::create(cluster, format!("{}-{name}", parent.cluster.run)).await?;
+        let namespace = Namespace::unique(cluster, name).await?;
         namespace.kubectl(["create", "quota", "no-pods", "--hard=pods=0"]).succeed().await?;
         let volume = json!({
             "apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": namespace.name},

@@ -1,6 +1,7 @@
 //! `Scenario`: a sequence of changes to a store, from its creation to its deletion. A `Baseline` records the state
 //! after each step in a run without faults. Runs with faults must reach the same states.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt as _;
@@ -15,7 +16,7 @@ use kvs_e2e::namespace::Namespace;
 use kvs_e2e::{Failure, NotYet, until};
 use rcgen::{CertificateParams, KeyPair, date_time_ymd};
 use serde_json::json;
-use tokio::sync::OnceCell;
+use tokio::sync::Mutex;
 use tokio::time::sleep;
 
 use crate::fixture::{CLASS, Fixture, Snapshot, touch};
@@ -25,7 +26,8 @@ pub(crate) struct Step {
     name: &'static str,
     /// Makes the change. Afterwards the test waits for the expected state.
     act: for<'a> fn(&'a Fixture) -> LocalBoxFuture<'a, Result<(), Failure>>,
-    /// Pairs of an object (kind and name) and a text that the object must contain after the step.
+    /// Pairs of an object (kind and name) and a text that the object must contain after the step. They must
+    /// include the operator's last writes, because on a busy machine these come seconds apart.
     expected_texts: &'static [(&'static str, &'static str)],
 }
 
@@ -36,7 +38,7 @@ pub(crate) struct Scenario {
     /// Whether pods are created and simulated by [`Kubelet`].
     has_pods: bool,
     remaining: &'static [&'static str],
-    baseline: OnceCell<Baseline>,
+    baseline: Mutex<Option<Arc<Baseline>>>,
 }
 
 /// Changes to a store that runs without pods.
@@ -46,7 +48,13 @@ pub(crate) static SPEC_CHANGES: Scenario = Scenario {
         Step {
             name: "create",
             act: |fixture| apply_spec(fixture, "64Mi", "").boxed_local(),
-            expected_texts: &[(STATEFUL_SET, "\"replicas\": 1")],
+            expected_texts: &[
+                (STATEFUL_SET, "\"replicas\": 1"),
+                (PVC, STORE_LABEL),
+                (STORE, "Resuming"),
+                (STORE, "AsRequested"),
+                (STORE, "volumeCapacity"),
+            ],
         },
         Step {
             name: "change",
@@ -54,32 +62,45 @@ pub(crate) static SPEC_CHANGES: Scenario = Scenario {
                 let more = ", threadPool: {strategy: rayon, size: 2}, service: {annotations: {example.com/a: b}}";
                 apply_spec(fixture, "64Mi", more).boxed_local()
             },
-            expected_texts: &[("ConfigMap orders-config", "rayon")],
+            expected_texts: &[("ConfigMap orders-config", "rayon"), (STORE, "\"observedGeneration\": 2")],
         },
         Step {
             name: "roll",
             act: |fixture| apply_spec(fixture, "64Mi", NEW_IMAGE).boxed_local(),
-            expected_texts: &[(STATEFUL_SET, "localhost/other/server:2")],
+            expected_texts: &[
+                (STATEFUL_SET, "localhost/other/server:2"),
+                (STORE, "localhost/other/server:2"),
+                (STORE, "\"observedGeneration\": 3"),
+            ],
         },
         Step {
             name: "resize",
             act: |fixture| apply_spec(fixture, "96Mi", NEW_IMAGE).boxed_local(),
-            expected_texts: &[("PersistentVolumeClaim data-orders-0", "\"storage\": \"96Mi\"")],
+            expected_texts: &[
+                (PVC, "\"storage\": \"96Mi\""),
+                (STORE, "has 64Mi, requested 96Mi"),
+                (STORE, "\"Growing\""),
+            ],
         },
         Step {
             name: "hibernate",
             act: |fixture| apply_spec(fixture, "96Mi", ", desiredState: Hibernated").boxed_local(),
-            expected_texts: &[(STATEFUL_SET, "\"replicas\": 0")],
+            expected_texts: &[(STATEFUL_SET, "\"replicas\": 0"), (STORE, "No member runs; the data is kept")],
         },
         Step {
             name: "resume",
             act: |fixture| apply_spec(fixture, "96Mi", ", logging: {level: debug}").boxed_local(),
-            expected_texts: &[(STATEFUL_SET, "\"replicas\": 1")],
+            expected_texts: &[
+                (STATEFUL_SET, "\"replicas\": 1"),
+                (STORE, "\"observedGeneration\": 6"),
+                (STORE, "Resuming"),
+                (STORE, "0/1 members"),
+            ],
         },
     ],
     has_pods: false,
-    remaining: &["PersistentVolumeClaim data-orders-0"],
-    baseline: OnceCell::const_new(),
+    remaining: &[PVC],
+    baseline: Mutex::const_new(None),
 };
 
 /// A scenario that rotates Secrets, creates a backup, and restores a second store from that backup.
@@ -89,12 +110,7 @@ pub(crate) static SECRETS_AND_BACKUPS: Scenario = Scenario {
         Step {
             name: "secure",
             act: |fixture| create_secured_store(fixture).boxed_local(),
-            // List several texts, because on a busy machine the operator may make these updates seconds apart.
-            expected_texts: &[
-                (STORE, "2030-01-01T00:00:00Z"),
-                (STORE, "AllMembersReady"),
-                ("PersistentVolumeClaim data-orders-0", "kvs.aryavarth.io/store"),
-            ],
+            expected_texts: &[(STORE, "2030-01-01T00:00:00Z"), (STORE, "AllMembersReady"), (PVC, STORE_LABEL)],
         },
         Step {
             name: "rotate",
@@ -114,16 +130,23 @@ pub(crate) static SECRETS_AND_BACKUPS: Scenario = Scenario {
         Step {
             name: "restore",
             act: |fixture| restore(fixture).boxed_local(),
-            expected_texts: &[("KvsStore copy", "\"restored\": {")],
+            expected_texts: &[
+                ("KvsStore copy", "\"restored\": {"),
+                ("KvsStore copy", "AllMembersReady"),
+                ("PersistentVolumeClaim data-copy-0", STORE_LABEL),
+            ],
         },
     ],
     has_pods: true,
-    remaining: &["PersistentVolumeClaim data-copy-0", "PersistentVolumeClaim data-orders-0"],
-    baseline: OnceCell::const_new(),
+    remaining: &["PersistentVolumeClaim data-copy-0", PVC],
+    baseline: Mutex::const_new(None),
 };
 
 const STORE: &str = "KvsStore orders";
 const STATEFUL_SET: &str = "StatefulSet orders";
+const PVC: &str = "PersistentVolumeClaim data-orders-0";
+/// The label that the operator adds to a PVC once Kubernetes has created it.
+const STORE_LABEL: &str = "kvs.aryavarth.io/store";
 /// The spec of a store with another image.
 const NEW_IMAGE: &str = ", image: 'localhost/other/server:2', threadPool: {strategy: rayon, size: 2}";
 /// In a run without faults, the operator counts as idle after this long without a write.
@@ -143,8 +166,13 @@ pub(crate) struct Baseline {
 
 impl Scenario {
     /// The result of a run without faults, with which all other runs are compared. The first call performs the run.
-    pub(crate) async fn baseline(&'static self, parent: &Namespace) -> Result<&'static Baseline, Failure> {
-        self.baseline.get_or_try_init(|| self.record_baseline(parent)).await
+    pub(crate) async fn baseline(&'static self, parent: &Namespace) -> Result<Arc<Baseline>, Failure> {
+        let mut recorded = self.baseline.lock().await;
+        let baseline = match recorded.take() {
+            Some(baseline) => baseline,
+            None => Arc::new(self.record_baseline(parent).await?),
+        };
+        Ok(Arc::clone(recorded.insert(baseline)))
     }
 
     async fn record_baseline(&'static self, parent: &Namespace) -> Result<Baseline, Failure> {
@@ -202,7 +230,12 @@ impl Baseline {
             delete(fixture).await?;
             wait_for_state(fixture, "delete", &self.end).await
         };
-        fixture.with_operator(on_start, run).await
+        let result = fixture.with_operator(on_start, run).await;
+        if result.is_err() {
+            // The baseline itself may be wrong, so a second attempt records its own.
+            *self.scenario.baseline.lock().await = None;
+        }
+        result
     }
 }
 

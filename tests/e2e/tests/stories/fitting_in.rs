@@ -72,7 +72,7 @@ pub(super) async fn group_moves_to_another_namespace(namespace: Namespace) -> Te
     store.ready().await?;
     store.set("order/1", "kept").await?;
 
-    let target = Namespace::create(cluster.clone(), format!("{}-moved", &namespace.name[..56])).await?;
+    let target = Namespace::unique(cluster.clone(), "moved").await?;
     move_volumes(&store, &target).await?;
     let moved = target.store(&name);
     moved.apply("{replicas: 3}").await?;

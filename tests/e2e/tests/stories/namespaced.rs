@@ -40,7 +40,7 @@ pub(super) async fn serves_with_a_role(namespace: Namespace) -> TestResult {
     let bindings = bindings.map_err(Failure::kubernetes("listing bindings"))?;
     assert!(bindings.items.is_empty(), "{:?}", bindings.items);
 
-    let other_namespace = Namespace::create(std::rc::Rc::clone(cluster), format!("{}-elsewhere", cluster.run)).await?;
+    let other_namespace = Namespace::unique(std::rc::Rc::clone(cluster), "elsewhere").await?;
     other_namespace.store("stranger").apply("{}").await?;
     access::secret(&other_namespace, "token", &[("token", "a-token-of-another-namespace")]).await?;
 
