@@ -56,7 +56,7 @@ pub fn description() -> String {
     let model =
         information.lines().find(|line| line.starts_with("model name")).and_then(|line| line.split(": ").nth(1));
     let kernel = read("/proc/sys/kernel/osrelease");
-    format!("{cores} cores ({}), Linux {}, load {}", model.unwrap_or("unknown"), kernel.trim(), load())
+    format!("{cores} cores ({}), Linux {}", model.unwrap_or("unknown"), kernel.trim())
 }
 
 /// Flushes the whole file system that contains a directory.
