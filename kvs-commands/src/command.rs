@@ -6,11 +6,12 @@ use kvs_engine::Kind;
 use kvs_engine::database::stored_key;
 use zeroize::Zeroize as _;
 
-use crate::args::{Args, check_name};
+use crate::args::{self, Args, check_name};
 use crate::channels::Channels;
 use crate::draft::{Caller, Draft};
 use crate::host::Host;
 use crate::label::Label;
+use crate::lua::Scripts;
 use crate::row::{Control, Pace, Row, Run};
 use crate::table::{self, FAMILIES};
 use crate::value::{Failure, OK, Result, Value};
@@ -49,6 +50,14 @@ impl Command {
     /// The keys that the row declares, as the store names them.
     pub(crate) fn keys(&self) -> impl ExactSizeIterator<Item = Cow<'_, [u8]>> {
         self.row.keys.positions(self.ends.len()).map(|position| stored_key(self.database, self.word(position)))
+    }
+
+    /// Like [`keys`](Self::keys), but for a script, the keys that the client has named.
+    pub(crate) fn expected_keys(&self) -> impl Iterator<Item = Cow<'_, [u8]>> {
+        let count = || usize::try_from(args::integer(self.word(2)).ok()?).ok();
+        let count = self.row.name.starts_with("eval").then(count).flatten().unwrap_or(0);
+        let named = (3..self.ends.len()).take(count).map(|position| stored_key(self.database, self.word(position)));
+        self.keys().chain(named)
     }
 
     /// The memory of the words, in bytes.
@@ -128,6 +137,18 @@ impl Command {
     /// Runs a command on a draft, and undoes it if it fails.
     pub(crate) fn run_on(&self, draft: &mut Draft) -> Result<Value> {
         run_on(draft, self.row, self.database, &self.words())
+    }
+
+    /// Whether the command affects only its draft. A script also changes the cache of scripts, and may run for long.
+    pub(crate) fn can_be_rehearsed(&self) -> bool {
+        self.needs_draft() && !self.row.access.flags.contains(&"noscript")
+    }
+
+    /// Runs the command without a reply, if it can be rehearsed.
+    pub(crate) fn rehearse(&self, keys: &mut kvs_engine::Draft<'_>, scripts: &Scripts) {
+        if self.can_be_rehearsed() {
+            drop(self.run_on(&mut Draft::new(keys, scripts, call)));
+        }
     }
 }
 

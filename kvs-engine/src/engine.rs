@@ -15,6 +15,7 @@ use std::sync::Arc;
 use crate::backup_summary::Backup;
 use crate::completion::Completion;
 use crate::database::DatabaseStats;
+use crate::draft::Draft;
 use crate::error::{Error, Result};
 use crate::feed::Feed;
 use crate::kind::Kind;
@@ -41,6 +42,20 @@ pub trait DiskRead: Send {
     fn run(&self) {
         self.begin();
         self.wait();
+    }
+}
+
+impl DiskRead for Vec<Box<dyn DiskRead>> {
+    fn pages(&self) -> usize {
+        self.iter().map(|read| read.pages()).sum()
+    }
+
+    fn begin(&self) {
+        self.iter().for_each(|read| read.begin());
+    }
+
+    fn wait(&self) {
+        self.iter().for_each(|read| read.wait());
     }
 }
 
@@ -100,6 +115,15 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     #[doc(hidden)]
     fn disk_read_for(&self, keys: &mut KeyIterator<'_>) -> Option<Box<dyn DiskRead>> {
         let _ = keys;
+        None
+    }
+
+    /// Like [`disk_read_for`](Self::disk_read_for), for the next page of a collection that `request` would wait for.
+    /// Ask again after the read. `request` may be called with a draft that is discarded. The draft holds no locks, and
+    /// its reads may fail.
+    #[doc(hidden)]
+    fn rehearse(&self, request: &dyn Fn(&mut Draft<'_>)) -> Option<Box<dyn DiskRead>> {
+        let _ = request;
         None
     }
 

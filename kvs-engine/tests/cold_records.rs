@@ -4,18 +4,24 @@
 use std::fs::{self, File};
 use std::time::{Duration, Instant};
 
-use kvs_engine::{KvStore, KvsEngine as _, Limits, Options};
+use kvs_engine::collection::Hash;
+use kvs_engine::{Draft, KvStore, KvsEngine as _, Limits, Options, Step};
 use rustix::fs::{Advice, fadvise};
 use tempfile::TempDir;
 
 /// A store whose files are not in the page cache. The keys are the positions of the values.
 fn cold_store(values: impl Iterator<Item = Vec<u8>>) -> (KvStore, TempDir) {
+    cold_after(|store| values.zip(0..=u8::MAX).for_each(|(value, number)| store.set([number], value).unwrap()))
+}
+
+fn cold_after(fill: impl FnOnce(&KvStore)) -> (KvStore, TempDir) {
     // The usual directory for temporary files may be in memory.
     let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let limits = Limits { value_bytes: 16 << 20, ..Limits::default() };
-    let options = || Options { segment_bytes: 256 * 1024, limits, ..Options::default() };
+    let options =
+        || Options { segment_bytes: 256 * 1024, compaction_threshold_bytes: u64::MAX, limits, ..Options::default() };
     let store = KvStore::open_with(directory.path(), options()).unwrap();
-    values.zip(0..=u8::MAX).for_each(|(value, number)| store.set([number], value).unwrap());
+    fill(&store);
     store.close().unwrap();
     drop(store);
     let store = KvStore::open_with(directory.path(), options()).unwrap();
@@ -55,4 +61,31 @@ fn all_pages_of_a_long_record_are_requested_at_once() {
         assert!(began.elapsed() < Duration::from_secs(20), "a part of the record was not requested");
         std::thread::sleep(Duration::from_millis(10));
     }
+}
+
+#[test]
+fn rehearsals_find_the_pages_of_a_request_one_after_another_and_change_nothing() {
+    let (store, _directory) = cold_after(|store| {
+        let mut nothing = |_: &[u8], _| Ok(None);
+        let mut draft = Draft::new(&mut nothing, Limits::default(), 0);
+        let mut hash = Hash::open(&mut draft, b"hash").unwrap();
+        (0..500).for_each(|field| assert!(hash.insert(field.to_string().as_bytes(), &[b'v'; 400]).unwrap()));
+        // The filler keeps the records apart, and moves them out of the active segment.
+        for (key, held) in draft.finish().unwrap().changes {
+            store.apply_steps(vec![Step::Put(key, held.unwrap())], 0, Limits::default()).unwrap();
+            store.set("filler", vec![b'f'; 20_000]).unwrap();
+        }
+        store.set("filler", vec![b'f'; 300_000]).unwrap();
+    });
+    let found = std::cell::RefCell::new(None);
+    let get_and_change = |draft: &mut Draft<'_>| {
+        let Ok(mut hash) = Hash::open(draft, b"hash") else { return };
+        *found.borrow_mut() = hash.get(b"250").ok().flatten();
+        let _ = hash.insert(b"250", b"changed");
+    };
+    let waits = std::iter::from_fn(|| store.rehearse(&get_and_change)).take(10).map(|read| read.run()).count();
+    assert!((2..10).contains(&waits), "{waits} waits for the head and the pages below it");
+    assert_eq!(found.take(), Some(vec![b'v'; 400]));
+    assert!(store.rehearse(&get_and_change).is_none());
+    assert_eq!(found.take(), Some(vec![b'v'; 400]), "a rehearsal must change nothing");
 }

@@ -12,8 +12,8 @@ use kvs_engine::database::DatabaseStats;
 use kvs_engine::feed::Feed;
 use kvs_engine::storage::Storage;
 use kvs_engine::{
-    Completion, DiskRead, Error, KeyIterator, Kind, KvStore, KvsEngine, Operation, Options, Outcome, Page, Program,
-    Result, Scan, Stats,
+    Completion, DiskRead, Draft, Error, KeyIterator, Kind, KvStore, KvsEngine, Operation, Options, Outcome, Page,
+    Program, Result, Scan, Stats,
 };
 
 use crate::frontend::Frontend;
@@ -213,6 +213,11 @@ impl KvsEngine for ReplicatedStore {
     fn disk_read_for(&self, keys: &mut KeyIterator<'_>) -> Option<Box<dyn DiskRead>> {
         self.shared.frontend.leadership.leader_term()?;
         self.shared.frontend.store.get().disk_read_for(keys)
+    }
+
+    fn rehearse(&self, request: &dyn Fn(&mut Draft<'_>)) -> Option<Box<dyn DiskRead>> {
+        self.shared.frontend.leadership.leader_term()?;
+        self.shared.frontend.store.get().rehearse(request)
     }
 
     fn value_bytes_at_most(&self, key: &[u8]) -> usize {

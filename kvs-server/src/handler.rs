@@ -134,6 +134,27 @@ impl Handler {
         self.store.disk_read_for(&mut unread.flat_map(Request::keys))
     }
 
+    /// The read of the next cold page of each request, for the requests that need a collection.
+    pub(crate) fn disk_read_for_pages<'a>(
+        &self,
+        requests: impl Iterator<Item = &'a mut WaitingRequest>,
+        session: &Session,
+    ) -> Option<Box<dyn DiskRead>> {
+        let read_for = |(pending, work): &mut WaitingRequest| {
+            let request = work.as_ref().ok().filter(|request| request.has_rehearsal())?;
+            // A rehearsal that finds nothing, or that panics, is not repeated.
+            let waits_left = std::mem::take(&mut pending.page_waits_left).checked_sub(1)?;
+            if !session.permits(request.role()) {
+                return None;
+            }
+            let read = self.store.rehearse(&|draft| request.rehearse(draft, &self.scripts))?;
+            pending.page_waits_left = waits_left;
+            Some(read)
+        };
+        let reads: Vec<_> = requests.filter_map(read_for).collect();
+        (!reads.is_empty()).then(|| Box::new(reads) as _)
+    }
+
     /// Drops `held` when a [disk read](Self::disk_read_for) has ended, which runs on another thread.
     pub(crate) fn hold_during(&self, held: impl Send + 'static, read: Box<dyn DiskRead>) {
         self.disk.hold(held, read);

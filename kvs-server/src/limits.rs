@@ -76,6 +76,9 @@ pub const SLOW_THREADS: u32 = 2;
 /// The number of threads that wait for records which are not in the page cache. Each waits for a batch of reads. With
 /// more threads, the batches stay small, and a read costs more CPU time.
 pub(crate) const DISK_THREADS: u32 = 6;
+/// How often a request waits for a page of a collection. It then reads the other pages itself, so it ends even if the
+/// pages do not fit into memory together.
+pub(crate) const MAX_PAGE_WAITS: u8 = 16;
 /// Maximum number of jobs that wait for one of the [`SLOW_THREADS`], at most one per connection. Beyond this, requests
 /// fail with the error `busy`.
 pub const SLOW_QUEUE_JOBS: usize = 1024;

@@ -9,8 +9,8 @@ use kvs_engine::database::DatabaseStats;
 use kvs_engine::feed::Feed;
 use kvs_engine::storage::Storage;
 use kvs_engine::{
-    Completion, DiskRead, Entries, Entry, Error, KeyIterator, Kind, KvsEngine, Mutation, Operation, Options, Outcome,
-    Page, Program, Result, Scan, Stats,
+    Completion, DiskRead, Draft, Entries, Entry, Error, KeyIterator, Kind, KvsEngine, Mutation, Operation, Options,
+    Outcome, Page, Program, Result, Scan, Stats,
 };
 
 use crate::error::ServerError;
@@ -60,6 +60,7 @@ store! {
     fn kick(&self);
     fn prefetch(&self, keys: &[&[u8]]);
     fn disk_read_for(&self, keys: &mut KeyIterator<'_>) -> Option<Box<dyn DiskRead>>;
+    fn rehearse(&self, request: &dyn Fn(&mut Draft<'_>)) -> Option<Box<dyn DiskRead>>;
     fn show_values(&self, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool);
     fn value_bytes_at_most(&self, key: &[u8]) -> usize;
     fn version(&self, key: &[u8]) -> Result<u64>;

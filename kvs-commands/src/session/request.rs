@@ -10,9 +10,13 @@ use crate::command::Command;
 use crate::host::Host;
 use crate::json::{WATCH, row_of};
 use crate::label::Label;
+use crate::lua::Scripts;
 use crate::replies::Format;
 use crate::row::{Control, Pace};
 use crate::value::{Failure, Result, Value};
+
+/// A longer request is not rehearsed, because running it twice could take longer than reading its pages.
+const MAX_REHEARSED_BYTES: usize = 64 * 1024;
 
 /// A request of either protocol.
 #[derive(Debug)]
@@ -145,15 +149,31 @@ impl Request {
     /// The stored keys that the request names, for prefetching. A JSON batch has none.
     #[inline]
     pub fn keys(&self) -> impl Iterator<Item = Cow<'_, [u8]>> {
-        let commands = match self {
+        self.key_of_verb().map(Cow::Borrowed).into_iter().chain(self.commands().iter().flat_map(Command::expected_keys))
+    }
+
+    /// Whether the request is short, and has commands that [`rehearse`](Self::rehearse) would run.
+    #[inline]
+    #[must_use]
+    pub fn has_rehearsal(&self) -> bool {
+        self.commands().iter().any(Command::can_be_rehearsed) && self.command_bytes() <= MAX_REHEARSED_BYTES
+    }
+
+    /// Runs the commands of the request only to show which records they read. Leaves out scripts.
+    pub fn rehearse(&self, draft: &mut kvs_engine::Draft<'_>, scripts: &Scripts) {
+        self.commands().iter().for_each(|command| command.rehearse(draft, scripts));
+    }
+
+    #[inline]
+    fn commands(&self) -> &[Command] {
+        match self {
             Self::Command(command) => std::slice::from_ref(command),
             Self::Transaction(commands) => commands,
             _ => &[],
-        };
-        self.key_of_verb().map(Cow::Borrowed).into_iter().chain(commands.iter().flat_map(Command::keys))
+        }
     }
 
-    /// The first of these keys, if it needs no allocation.
+    /// The first of the [keys](Self::keys), if it needs no allocation.
     #[inline]
     #[must_use]
     pub fn first_key(&self) -> Option<&[u8]> {

@@ -1,69 +1,98 @@
 //! Finds *cold* records, which are not in the page cache, so that a caller can read them side by side, and on a thread
 //! that may wait.
 //!
-//! Asking the kernel takes as long as a cached read. So only one request in each millisecond is checked, until one of
-//! them has a cold record. Then all are checked, until many in a row had none.
+//! Asking the kernel takes as long as a cached read. So only a few requests are checked, until one of them has a cold
+//! record. Then all are checked, until many in a row had none.
+//!
+//! Which pages of a collection a request needs is known only when it runs. So the request is *rehearsed*: it runs on a
+//! draft that is discarded, and stops at its first cold page.
 //!
 //! Invariant: this module never changes a result. A cold record that it misses is read by the thread that needs it.
 
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+mod sampler;
+
 use std::time::Instant;
 
 use super::location::Location;
 use super::prefetch::BATCH_BYTES;
 use super::read::Reader;
+use crate::draft::Draft;
 use crate::engine::{DiskRead, KeyIterator};
+use crate::error::Error;
+use crate::limits::Limits;
 use crate::log::segments::segment::Segment;
 use crate::page_cache;
-use crate::stats::microseconds;
 use crate::sync::Arc;
+use sampler::Sampler;
 
-/// The time between two samples, in microseconds. If the samples counted requests, a burst of cold requests would block
-/// its thread for that many reads.
-const SAMPLE_US: u64 = 1000;
-/// The number of keys that a sample checks.
-const SAMPLED_KEYS: u32 = 4;
 /// The number of keys that are checked after a cold record.
-const CHECKS_AFTER_COLD: u32 = 16_384;
+const KEYS_AFTER_COLD: u32 = 16_384;
+/// The number of requests that are rehearsed after a cold page. Together they take about as long as a few slow reads.
+const REHEARSALS_AFTER_COLD: u32 = 1024;
+/// A rehearsal without a cold page postpones the next sample by this many times its duration.
+const PAUSE_FACTOR: u32 = 500;
+/// A rehearsal ends after this many records, so that a long request does not run twice.
+const MAX_REHEARSED_RECORDS: usize = 32;
 
-/// Decides which calls are checked. Threads may overwrite each other's numbers, which only moves the checks.
+/// Decides which requests are checked.
 #[derive(Debug)]
 pub(super) struct ColdRecords {
-    created: Instant,
-    /// When the next sample is due, in microseconds after `created`.
-    next_sample_us: AtomicU64,
-    /// The number of keys that are still checked after the last cold record.
-    checks_left: AtomicU32,
+    keys: Sampler,
+    rehearsals: Sampler,
 }
 
 impl ColdRecords {
-    /// Begins with a sample.
     pub(super) fn new() -> Self {
-        Self { created: Instant::now(), next_sample_us: AtomicU64::new(0), checks_left: AtomicU32::new(0) }
+        Self { keys: Sampler::new(), rehearsals: Sampler::new() }
     }
 
     /// Implements [`KvsEngine::disk_read_for`](crate::KvsEngine::disk_read_for).
     #[inline]
     pub(super) fn find(&self, reader: &Reader, keys: &mut KeyIterator<'_>) -> Option<Box<dyn DiskRead>> {
-        let mut left = self.checks_left.load(Ordering::Relaxed);
-        if left == 0 {
-            let now_us = microseconds(self.created.elapsed());
-            if now_us < self.next_sample_us.load(Ordering::Relaxed) {
-                return None;
-            }
-            self.next_sample_us.store(now_us + SAMPLE_US, Ordering::Relaxed);
-            left = SAMPLED_KEYS;
-        }
-        let mut cold = Vec::new();
+        let (mut left, mut cold) = (self.keys.checks_left()?, Vec::new());
         while left > 0
             && let Some(key) = keys.next()
         {
             let record = cold_record(reader, &key);
-            left = if record.is_some() { CHECKS_AFTER_COLD } else { left - 1 };
+            left = if record.is_some() { KEYS_AFTER_COLD } else { left - 1 };
             cold.extend(record);
         }
-        self.checks_left.store(left, Ordering::Relaxed);
+        self.keys.set_checks_left(left);
         (!cold.is_empty()).then(|| Box::new(Records(cold)) as _)
+    }
+
+    /// Implements [`KvsEngine::rehearse`](crate::KvsEngine::rehearse).
+    pub(super) fn rehearse(
+        &self,
+        reader: &Reader,
+        limits: Limits,
+        request: &dyn Fn(&mut Draft<'_>),
+    ) -> Option<Box<dyn DiskRead>> {
+        if !reader.log.segments.may_have_collections() {
+            return None;
+        }
+        let left = self.rehearsals.checks_left()?;
+        let (began, mut cold, mut records) = (Instant::now(), Vec::new(), 0);
+        // Any error ends the request, and nobody sees it.
+        let mut read = |key: &[u8], wants_value| {
+            records += 1;
+            if records > MAX_REHEARSED_RECORDS {
+                return Err(Error::Closed);
+            }
+            if let Some(record) = cold_record(reader, key) {
+                cold.push(record);
+                return Err(Error::Closed);
+            }
+            reader.find(reader.index.hash(key), key, wants_value).map(|found| found.held)
+        };
+        request(&mut Draft::new(&mut read, limits, reader.clock.now()));
+        if cold.is_empty() {
+            self.rehearsals.set_checks_left(left - 1);
+            self.rehearsals.pause(began.elapsed() * PAUSE_FACTOR);
+            return None;
+        }
+        self.rehearsals.set_checks_left(REHEARSALS_AFTER_COLD);
+        Some(Box::new(Records(cold)))
     }
 }
 

@@ -16,7 +16,7 @@ use super::{open, prefetch, sample, scan, show};
 use crate::completion::Completion;
 use crate::database::DatabaseStats;
 use crate::directory::{existing, existing_or_new};
-use crate::draft::{Effects, Held};
+use crate::draft::{Draft, Effects, Held};
 use crate::engine::{DiskRead, KeyIterator, KvsEngine};
 use crate::error::{Error, Result};
 use crate::feed::Feed;
@@ -238,7 +238,7 @@ impl KvStore {
         scan::scan(&core.reader, &core.remover, scan, spaces)
     }
 
-    /// Reads a key for a [`Draft`](crate::Draft), even if it has expired or is not durable yet.
+    /// Reads a key for a [`Draft`], even if it has expired or is not durable yet.
     ///
     /// # Errors
     /// As [`get`](KvsEngine::get).
@@ -372,6 +372,11 @@ impl KvsEngine for KvStore {
 
     fn disk_read_for(&self, keys: &mut KeyIterator<'_>) -> Option<Box<dyn DiskRead>> {
         self.core().cold.find(&self.core().reader, keys)
+    }
+
+    fn rehearse(&self, request: &dyn Fn(&mut Draft<'_>)) -> Option<Box<dyn DiskRead>> {
+        let core = self.core();
+        core.cold.rehearse(&core.reader, core.updater.limits, request)
     }
 
     fn show_values(&self, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) {

@@ -45,11 +45,10 @@ impl Job {
         let mut now = began;
         for count in 0.. {
             if count % PREFETCHED_REQUESTS == 0 {
-                let next = || self.waiting.iter().take(PREFETCHED_REQUESTS);
-                if let Some(read) = self.handler.disk_read_for(next()) {
+                if let Some(read) = self.next_disk_read() {
                     return self.end_after(read);
                 }
-                self.handler.prefetch(next().flat_map(|(_, work)| work));
+                self.handler.prefetch(self.waiting.iter().take(PREFETCHED_REQUESTS).flat_map(|(_, work)| work));
             }
             let (request, work) = match self.waiting.pop_front() {
                 Some((request, Ok(work))) => (request, work),
@@ -79,6 +78,13 @@ impl Job {
                 return;
             }
         }
+    }
+
+    /// The read that the next requests would wait for: first for their keys, and then for pages of collections.
+    fn next_disk_read(&mut self) -> Option<Box<dyn DiskRead>> {
+        let Self { handler, session, waiting, .. } = self;
+        let of_keys = handler.disk_read_for(waiting.iter().take(PREFETCHED_REQUESTS));
+        of_keys.or_else(|| handler.disk_read_for_pages(waiting.iter_mut().take(PREFETCHED_REQUESTS), session))
     }
 
     fn do_request(&mut self, number: u64, work: Request) {

@@ -12,6 +12,7 @@ use kvs_protocol::{Verb, WireError};
 
 use super::payload::payload_bytes;
 use crate::diagnostics::slowlog::Times;
+use crate::limits::MAX_PAGE_WAITS;
 use crate::responses::ResponseQueue;
 use crate::responses::pending::{PendingRequest, ResponseFormat, WaitingRequests};
 use crate::responses::reply::Reply;
@@ -59,9 +60,17 @@ impl Pipeline {
         self.last_is_barrier = work.as_ref().is_ok_and(Request::is_barrier);
         self.len += 1;
         self.bytes += bytes;
-        let (number, has_waited_for_disk) = (self.last, false);
-        let request =
-            PendingRequest { number, operation, weight, is_write, has_waited_for_disk, format, bytes, received };
+        let request = PendingRequest {
+            number: self.last,
+            operation,
+            weight,
+            is_write,
+            has_waited_for_disk: false,
+            page_waits_left: MAX_PAGE_WAITS,
+            format,
+            bytes,
+            received,
+        };
         self.waiting.push_back((request, work));
     }
 

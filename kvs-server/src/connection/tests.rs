@@ -13,7 +13,9 @@ use std::time::{Duration, Instant};
 
 use kvs_engine::backup::Backup;
 use kvs_engine::storage::Storage;
-use kvs_engine::{Completion, DiskRead, Error, KeyIterator, KvsEngine, MemoryEngine, Operation, Page, Scan, Stats};
+use kvs_engine::{
+    Completion, DiskRead, Draft, Error, KeyIterator, KvsEngine, MemoryEngine, Operation, Page, Scan, Stats,
+};
 use kvs_protocol::limits::BACKUP_PART_BYTES;
 use kvs_protocol::names::{EngineName, PoolStrategy, SyncMode};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -49,7 +51,7 @@ struct CountingEngine {
     commit_delay: Duration,
     /// Writes that are enqueued and not committed.
     enqueued: Arc<Mutex<Vec<(Operation, Completion)>>>,
-    /// The key `cold` is on a disk whose reads wait for this lock.
+    /// The key `cold`, and endless pages of the key `paged`, are on a disk whose reads wait for this lock.
     disk: Arc<tokio::sync::Mutex<()>>,
 }
 
@@ -110,6 +112,16 @@ impl KvsEngine for CountingEngine {
     fn disk_read_for(&self, mut keys: &mut KeyIterator<'_>) -> Option<Box<dyn DiskRead>> {
         let disk = Arc::clone(&self.disk);
         (&mut keys).any(|key| *key == *b"cold").then(|| Box::new(LockedDisk(disk)) as _)
+    }
+
+    fn rehearse(&self, request: &dyn Fn(&mut Draft<'_>)) -> Option<Box<dyn DiskRead>> {
+        let mut is_paged = false;
+        let mut read = |key: &[u8], _| {
+            is_paged |= key == b"paged";
+            Ok(None)
+        };
+        request(&mut Draft::new(&mut read, kvs_engine::Limits::default(), 0));
+        is_paged.then(|| Box::new(LockedDisk(Arc::clone(&self.disk))) as _)
     }
 
     fn value_bytes_at_most(&self, key: &[u8]) -> usize {

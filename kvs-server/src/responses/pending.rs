@@ -19,6 +19,8 @@ pub(crate) struct PendingRequest {
     /// Whether the request has waited for its records to be read from the disk. It waits only once, because the records
     /// may not fit into memory together.
     pub(crate) has_waited_for_disk: bool,
+    /// How often the request may still wait for a page of a collection.
+    pub(crate) page_waits_left: u8,
     pub(crate) format: ResponseFormat,
     /// The memory that the request uses, in bytes.
     pub(crate) bytes: usize,

@@ -9,6 +9,8 @@ pub enum Wire {
     JsonLines,
     /// Redis' protocol, version 2.
     Resp,
+    /// Like `Resp`, with `HGET` and `HSET`. The last byte of a key is the field, and the rest names the hash.
+    RespHashes,
 }
 
 /// The type of a response.
@@ -40,6 +42,11 @@ impl Wire {
                 bulk(key, output);
                 bulk(value, output);
             }
+            Self::RespHashes => {
+                output.extend_from_slice(b"*4\r\n$4\r\nHSET\r\n");
+                hash_and_field(key, output);
+                bulk(value, output);
+            }
         }
     }
 
@@ -55,6 +62,10 @@ impl Wire {
                 output.extend_from_slice(b"*2\r\n$3\r\nGET\r\n");
                 bulk(key, output);
             }
+            Self::RespHashes => {
+                output.extend_from_slice(b"*3\r\n$4\r\nHGET\r\n");
+                hash_and_field(key, output);
+            }
         }
     }
 
@@ -66,6 +77,7 @@ impl Wire {
         let Some(end) = memchr::memchr(b'\n', input) else { return Ok(None) };
         let line = &input[..end];
         let reply = match self {
+            Self::RespHashes => return Self::Resp.decode_response(input),
             Self::JsonLines if line.starts_with(b"{\"ok\":null") => Reply::Done,
             Self::JsonLines if line.starts_with(b"{\"ok") => Reply::Value,
             Self::JsonLines if line.starts_with(b"{\"error\":{\"code\":\"busy\"") => Reply::Busy,
@@ -91,6 +103,12 @@ impl Wire {
         };
         Ok(Some((reply, end + 1)))
     }
+}
+
+fn hash_and_field(key: &[u8], output: &mut Vec<u8>) {
+    let (hash, field) = key.split_at(key.len().saturating_sub(1));
+    bulk(hash, output);
+    bulk(field, output);
 }
 
 fn bulk(bytes: &[u8], output: &mut Vec<u8>) {
@@ -133,6 +151,9 @@ mod tests {
         Wire::Resp.set(b"k", b"vv", &mut bytes);
         Wire::Resp.get(b"k", &mut bytes);
         assert_eq!(bytes, b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$2\r\nvv\r\n*2\r\n$3\r\nGET\r\n$1\r\nk\r\n");
+        bytes.clear();
+        Wire::RespHashes.get(b"k12", &mut bytes);
+        assert_eq!(bytes, b"*3\r\n$4\r\nHGET\r\n$2\r\nk1\r\n$1\r\n2\r\n");
         bytes.clear();
         Wire::JsonLines.set(b"k", b"vv", &mut bytes);
         assert_eq!(bytes, b"{\"set\":{\"key\":\"k\",\"value\":\"vv\"}}\n");

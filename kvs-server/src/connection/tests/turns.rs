@@ -129,11 +129,17 @@ async fn a_client_that_waits_for_the_disk_delays_no_other_and_keeps_its_order() 
     let reader = ask("GET cold\r\n".to_owned());
     // This pipeline is longer than one read from the disk.
     let writer = ask("INCR counter\r\nEXISTS cold\r\n".repeat(2 * PREFETCHED_REQUESTS));
+    let script_of_key = ask("EVAL \"return redis.call('get', KEYS[2])\" 2 warm cold\r\n".to_owned());
+    let pusher = ask("RPUSH paged a\r\nMULTI\r\nRPUSH paged b\r\nEXEC\r\nLLEN paged\r\n".to_owned());
     assert_eq!(ask("SET warm 2\r\nGET warm\r\n".to_owned()).await.unwrap(), "+OK\r\n$1\r\n2\r\n");
-    assert!(!reader.is_finished() && !writer.is_finished());
+    let script = "EVAL \"return redis.call('llen', KEYS[1])\" 1 paged cold\r\n";
+    assert_eq!(ask(script.to_owned()).await.unwrap(), ":0\r\n", "a script waits only for its keys");
+    assert!([&reader, &writer, &script_of_key, &pusher].iter().all(|client| !client.is_finished()));
 
     drop(disk);
     assert_eq!(reader.await.unwrap(), "$1\r\n1\r\n");
+    assert_eq!(script_of_key.await.unwrap(), "$1\r\n1\r\n");
+    assert_eq!(pusher.await.unwrap(), ":1\r\n+OK\r\n+QUEUED\r\n*1\r\n:2\r\n:2\r\n");
     let counts: Vec<_> = (1..=2 * PREFETCHED_REQUESTS).map(|count| format!(":{count}\r\n:1\r\n")).collect();
     assert_eq!(writer.await.unwrap(), counts.concat());
 }

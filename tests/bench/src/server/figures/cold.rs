@@ -12,7 +12,7 @@ use kvs_bench::Result;
 use kvs_bench::measure::Metrics;
 use kvs_bench::row::{Better, OURS, Row};
 use kvs_load::keys::Numbers;
-use kvs_load::{Group, Load, Pace};
+use kvs_load::{Group, Load, Pace, Wire};
 use nix::fcntl::OFlag;
 use nix::sched::{CpuSet, sched_setaffinity};
 use nix::unistd::Pid;
@@ -32,13 +32,15 @@ const SECONDS: f64 = 3.0;
 
 pub struct Cold {
     is_disk_slow: bool,
+    /// Whether the values are strings, or fields of hashes.
+    wire: Wire,
     /// The loaded server, and its disk. The server ends first.
     loaded: RefCell<Option<(Running, Option<SlowDisk>)>>,
 }
 
 impl Cold {
-    pub const fn new(is_disk_slow: bool) -> Self {
-        Self { is_disk_slow, loaded: RefCell::new(None) }
+    pub const fn new(is_disk_slow: bool, wire: Wire) -> Self {
+        Self { is_disk_slow, wire, loaded: RefCell::new(None) }
     }
 
     fn start(&self, bench: &Bench) -> Result<(Running, Option<SlowDisk>)> {
@@ -48,15 +50,21 @@ impl Cold {
         let options = Options { in_a_group: true, memory_bytes: Some(MEMORY_BYTES), ..Options::default() };
         let server = Running::start(&bench.programs, Contestant::Ours, directory, options)?;
         let fill = Group { once_from: Some(0), ..Group::sets(8, 64, bench.scale.count(KEYS)) };
-        drive(&load_of(&server, 600.0, vec![fill]))?;
+        drive(&self.load_of(&server, 600.0, vec![fill]))?;
         server.wait_until_idle()?;
         Ok((server, disk))
+    }
+
+    /// A load that does not busy-wait, because the simulated disk shares its core.
+    fn load_of(&self, server: &Running, seconds: f64, groups: Vec<Group>) -> Load {
+        Load { value_bytes: VALUE_BYTES, ..Load::new(server.addr, self.wire, Duration::from_secs_f64(seconds), groups) }
     }
 }
 
 impl Figure for Cold {
     fn name(&self) -> String {
-        if self.is_disk_slow { "cold-slow-disk" } else { "cold" }.to_owned()
+        let disk = if self.is_disk_slow { "cold-slow-disk" } else { "cold" };
+        if self.wire == Wire::RespHashes { format!("{disk}-hashes") } else { disk.to_owned() }
     }
 
     fn contestants(&self) -> Vec<&'static str> {
@@ -79,7 +87,7 @@ impl Figure for Cold {
         for (prefix, cold) in [("gets.", Group::gets(CLIENTS, 1, keys)), ("sets.", Group::sets(CLIENTS, 1, keys))] {
             let cached = Group::gets(4, 1, 1).at(Pace::PerSecond(500.0));
             let outcomes = with_cost(server, prefix, &mut all, || {
-                let outcomes = drive(&load_of(server, seconds, vec![cold, cached]))?;
+                let outcomes = drive(&self.load_of(server, seconds, vec![cold, cached]))?;
                 let done = outcomes[0].done;
                 Ok((outcomes, done))
             })?;
@@ -110,11 +118,6 @@ impl Figure for Cold {
         let disk = Row::new(&format!("{name}-32-threads"), "reads/s", "disk", Better::Higher);
         std::iter::once(disk).chain(["gets", "sets"].into_iter().flat_map(of_load)).collect()
     }
-}
-
-/// A load that does not busy-wait, because the simulated disk shares its core.
-fn load_of(server: &Running, seconds: f64, groups: Vec<Group>) -> Load {
-    Load { value_bytes: VALUE_BYTES, ..Load::new(server.addr, server.wire(), Duration::from_secs_f64(seconds), groups) }
 }
 
 /// The random pages per second that [`DISK_THREADS`] read from the segments, on the server's core and without the cache.
