@@ -4,6 +4,7 @@
 //! The node runs on the Raft thread, which `ReplicatedStore::open` starts. Client work runs on other threads, so it
 //! never delays a heartbeat.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -35,6 +36,8 @@ pub(crate) struct Node {
     pub(crate) network: Arc<Network>,
     /// Counts the forwarded requests that are in progress. Each such request holds a clone of this `Arc`.
     pub(crate) forwarded: Arc<()>,
+    /// For each member, how many connections it has begun for forwarded requests. Only the last one is valid.
+    pub(crate) forwarders: Mutex<BTreeMap<u64, u64>>,
     pub(crate) started_at: Instant,
     /// The number of new terms since the start.
     pub(crate) elections: AtomicU64,
@@ -80,6 +83,7 @@ impl Node {
             own,
             network,
             forwarded: Arc::default(),
+            forwarders: Mutex::default(),
             started_at: Instant::now(),
             elections: AtomicU64::new(0),
             requested_term: AtomicU64::new(0),

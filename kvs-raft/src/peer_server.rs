@@ -32,7 +32,7 @@ use crate::peers::snapshot::receive_files;
 use crate::peers::{Request, Response, VERSION, read_message, write_line};
 use crate::platform::{Listener, Stream};
 use crate::snapshot::Snapshot;
-use crate::submit::{prepare, submit};
+use crate::submit::{Permit, prepare, submit};
 use crate::tasks::{sleep, spawn, timeout};
 use crate::types::{Entry, Types, entry_id};
 use crate::work::ReadProgram;
@@ -65,7 +65,7 @@ pub(crate) async fn accept(mut listener: Listener, node: Arc<Node>, read_program
 async fn serve(stream: Stream, node: &Arc<Node>, read_program: &ReadProgram) -> io::Result<()> {
     let stream = timeout(node.own.timing.outage(), node.own.security.accept(stream)).await??;
     node.network.hurry();
-    let ((mut reader, mut writer), mut line, mut forwarded_in) = (halves(stream), Vec::new(), None);
+    let ((mut reader, mut writer), mut line, mut permit) = (halves(stream), Vec::new(), Permit::default());
     let (sender, mut responses) = mpsc::channel::<ResponseFuture>(REQUESTS_IN_FLIGHT);
     spawn(async move {
         while let Some(response) = responses.recv().await {
@@ -82,7 +82,12 @@ async fn serve(stream: Stream, node: &Arc<Node>, read_program: &ReadProgram) -> 
     } {
         let raft = node.raft.clone();
         let response: ResponseFuture = match request {
-            Request::Hello { version: VERSION, lead } => hello(lead.as_ref(), node),
+            Request::Hello { version: VERSION, lead, forwarder } => {
+                if let Some(sender) = forwarder {
+                    permit = Permit::new(node, sender);
+                }
+                hello(lead.as_ref(), node)
+            }
             Request::Hello { version, .. } => {
                 refuse(format!("this member supports version {VERSION} of the protocol, not {version}"))
             }
@@ -112,7 +117,7 @@ async fn serve(stream: Stream, node: &Arc<Node>, read_program: &ReadProgram) -> 
                 let mut messages = vec![texts];
                 ahead = add_arrived(&mut reader, &mut line, &mut messages);
                 for message in prepare(messages, node, read_program).await {
-                    let submitted = message.and_then(|message| submit(message, node, &mut forwarded_in));
+                    let submitted = message.and_then(|message| submit(message, node, &mut permit));
                     let is_refused = submitted.is_err();
                     let response = submitted.map_or_else(refuse, |response| Box::pin(response));
                     // After a refusal, stop reading from this connection. The other member resends this batch and all

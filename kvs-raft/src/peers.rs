@@ -42,6 +42,9 @@ pub(crate) enum Request {
         version: u32,
         #[serde(skip_serializing_if = "Option::is_none")]
         lead: Option<Lead>,
+        /// The node id of the sender, if it forwards requests only on this connection from now on.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        forwarder: Option<u64>,
     },
     Append(AppendEntriesRequest<Types>),
     Vote(VoteRequest<Types>),

@@ -19,6 +19,29 @@ const NOT_LEADER: &str = "this member is not the leader";
 /// A longer program is read on another thread, because reading may compile a script.
 const MAX_QUICK_PROGRAM_BYTES: usize = 4096;
 
+/// Decides until when a connection may forward requests. Its sender may give up on requests that are still unread, and
+/// send later ones by another way. The unread ones must then never run, or they would overwrite the later ones.
+#[derive(Default)]
+pub(crate) struct Permit {
+    /// The only term in which the connection may forward.
+    term: Option<u64>,
+    /// The sender, and the number of this connection among its connections; `None` if the sender is too old to tell.
+    connection: Option<(u64, u64)>,
+}
+
+impl Permit {
+    /// Ends the permits of the earlier connections of `sender`.
+    pub(crate) fn new(node: &Node, sender: u64) -> Self {
+        let number = *node.forwarders.locked().entry(sender).and_modify(|count| *count += 1).or_default();
+        Self { term: Some(node.local().term()), connection: Some((sender, number)) }
+    }
+
+    fn is_valid(&mut self, node: &Node, term: u64) -> bool {
+        let is_last = |(sender, number)| node.forwarders.locked().get(&sender) == Some(&number);
+        *self.term.get_or_insert(term) == term && self.connection.is_none_or(is_last)
+    }
+}
+
 /// The requests of one message, ready to be submitted.
 pub(crate) struct Prepared {
     requests: Vec<kvs_engine::Result<Work>>,
@@ -50,14 +73,14 @@ pub(crate) async fn prepare(
 }
 
 /// Submits forwarded requests in the same way as requests of local clients. An error means that none of the requests
-/// was submitted. A connection forwards requests for only one term, which `forwarded_in` records.
+/// was submitted.
 pub(crate) fn submit(
     Prepared { requests, forwarded }: Prepared,
     node: &Node,
-    forwarded_in: &mut Option<u64>,
+    permit: &mut Permit,
 ) -> Result<impl Future<Output = Response> + use<>, String> {
     let forwarding = match node.leader() {
-        Leader::Local { term } if *forwarded_in.get_or_insert(term) == term && node.frontend.is_open() => {
+        Leader::Local { term } if permit.is_valid(node, term) && node.frontend.is_open() => {
             Arc::new(Forwarding { term, is_too_late: AtomicBool::new(false) })
         }
         _ => return Err(NOT_LEADER.to_owned()),

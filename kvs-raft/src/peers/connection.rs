@@ -60,8 +60,17 @@ impl Connection {
     }
 
     pub(crate) async fn request_hello(&mut self, own: &LocalMember) -> io::Result<Hello> {
-        match self.call(&Request::Hello { version: VERSION, lead: own.lead() }).await? {
+        match self.call(&Request::Hello { version: VERSION, lead: own.lead(), forwarder: None }).await? {
             Response::Hello(hello) => Ok(*hello),
+            other => Err(unexpected(other)),
+        }
+    }
+
+    /// Makes the other member refuse what the member `node` has forwarded on other connections. An older version only
+    /// responds.
+    pub(super) async fn begin_forwarding(&mut self, node: u64) -> io::Result<()> {
+        match self.call(&Request::Hello { version: VERSION, lead: None, forwarder: Some(node) }).await? {
+            Response::Hello(_) => Ok(()),
             other => Err(unexpected(other)),
         }
     }

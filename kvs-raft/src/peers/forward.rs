@@ -3,7 +3,8 @@
 //! Invariants:
 //! * if the response to a batch is lost, the forwarder resends only its reads, and only those that can't see a later
 //!   write;
-//! * no batch goes to a new leader while the former leader may still respond to an earlier one.
+//! * no batch goes to a new leader while the former leader may still respond to an earlier one;
+//! * no batch uses a new connection until the leader has agreed to refuse the unread batches of the old ones.
 
 use std::collections::VecDeque;
 use std::io;
@@ -24,7 +25,7 @@ use crate::level::PROGRAM_LEVEL;
 use crate::lock::Lock as _;
 use crate::old_leader;
 use crate::queue::{MAX_BYTES, PendingBatch, Queue, SentBatch};
-use crate::tasks::{Task, sleep};
+use crate::tasks::{Task, sleep, timeout};
 use crate::types::Metrics;
 use crate::work::Work;
 
@@ -157,9 +158,15 @@ impl Forwarder {
 
     async fn connect(&self, leader: u64, address: &str) -> io::Result<LeaderConnection> {
         let mut metrics = self.metrics.clone();
+        let node = metrics.borrow_watched().id;
+        let opening = async {
+            let mut connection = self.network.take(address, leader).await?.keep().await?;
+            timeout(self.own.timing.patience(), connection.begin_forwarding(node)).await??;
+            io::Result::Ok(connection)
+        };
         let Connection { reader, writer, level, .. } = tokio::select! {
             biased;
-            taken = async { self.network.take(address, leader).await?.keep().await } => taken?,
+            opened = opening => opened?,
             _ = metrics.wait_until(|metrics| metrics.current_leader != Some(leader)) => {
                 return Err(io::Error::other("the leader has changed"));
             }
