@@ -98,6 +98,10 @@ impl KvsEngine for CountingEngine {
         self.enqueued.lock().unwrap().push((operation, completion));
     }
 
+    fn run(&self, program: Box<dyn kvs_engine::Program>, completion: Completion) {
+        self.memory.run(program, completion);
+    }
+
     fn kick(&self) {
         std::thread::sleep(self.commit_delay);
         let enqueued = std::mem::take(&mut *self.enqueued.lock().unwrap());
