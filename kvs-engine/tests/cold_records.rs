@@ -24,7 +24,8 @@ fn cold_after(fill: impl FnOnce(&KvStore)) -> (KvStore, TempDir) {
     fill(&store);
     store.close().unwrap();
     drop(store);
-    let store = KvStore::open_with(directory.path(), options()).unwrap();
+    // A store that may write has a background thread, which would read the files again.
+    let store = KvStore::open_to_read(directory.path(), options()).unwrap();
     for entry in fs::read_dir(directory.path()).unwrap() {
         let file = File::open(entry.unwrap().path()).unwrap();
         file.sync_all().unwrap();
@@ -63,29 +64,32 @@ fn all_pages_of_a_long_record_are_requested_at_once() {
     }
 }
 
+/// Each value has a page of its own.
 #[test]
 fn rehearsals_find_the_pages_of_a_request_one_after_another_and_change_nothing() {
     let (store, _directory) = cold_after(|store| {
         let mut nothing = |_: &[u8], _| Ok(None);
         let mut draft = Draft::new(&mut nothing, Limits::default(), 0);
         let mut hash = Hash::open(&mut draft, b"hash").unwrap();
-        (0..500).for_each(|field| assert!(hash.insert(field.to_string().as_bytes(), &[b'v'; 400]).unwrap()));
-        // The filler keeps the records apart, and moves them out of the active segment.
+        (0..4).for_each(|field| assert!(hash.insert(&[field], &[b'v'; 1000]).unwrap()));
+        // The filler keeps the records in separate segments, and moves them out of the active one.
         for (key, held) in draft.finish().unwrap().changes {
             store.apply_steps(vec![Step::Put(key, held.unwrap())], 0, Limits::default()).unwrap();
-            store.set("filler", vec![b'f'; 20_000]).unwrap();
+            store.set("filler", vec![b'f'; 300_000]).unwrap();
         }
         store.set("filler", vec![b'f'; 300_000]).unwrap();
     });
     let found = std::cell::RefCell::new(None);
     let get_and_change = |draft: &mut Draft<'_>| {
         let Ok(mut hash) = Hash::open(draft, b"hash") else { return };
-        *found.borrow_mut() = hash.get(b"250").ok().flatten();
-        let _ = hash.insert(b"250", b"changed");
+        *found.borrow_mut() = (0..4).map(|field| hash.get(&[field]).ok().flatten()).collect::<Option<Vec<_>>>();
+        if found.borrow().is_some() {
+            hash.insert(&[0], b"changed").unwrap();
+        }
     };
     let waits = std::iter::from_fn(|| store.rehearse(&get_and_change)).take(10).map(|read| read.run()).count();
-    assert!((2..10).contains(&waits), "{waits} waits for the head and the pages below it");
-    assert_eq!(found.take(), Some(vec![b'v'; 400]));
+    assert_eq!(waits, 5, "one wait for the head, and one for each page");
+    assert_eq!(found.take(), Some(vec![vec![b'v'; 1000]; 4]));
     assert!(store.rehearse(&get_and_change).is_none());
-    assert_eq!(found.take(), Some(vec![b'v'; 400]), "a rehearsal must change nothing");
+    assert_eq!(found.take(), Some(vec![vec![b'v'; 1000]; 4]), "a rehearsal must change nothing");
 }
