@@ -1,5 +1,5 @@
 //! Takes the requests of clients from the queue. The leader runs them in rounds, and another member forwards them to the
-//! leader. Also confirms direct reads, and fails the requests that wait too long.
+//! leader. Also fails the requests that wait too long.
 //!
 //! Invariant: operations take effect in the order of the queue, through every change of leader. So a batch leaves only
 //! when no earlier batch can return to the queue, or reach the log by another way:
@@ -11,15 +11,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_engine::Error;
-use openraft::{Instant as _, ReadPolicy};
+use openraft::Instant as _;
 
-use crate::busy::Counters;
 use crate::node::{Leader, Node};
 use crate::peers::forward::Forwarder;
 use crate::propose::Proposer;
-use crate::queue::{DirectRead, Origin, PendingBatch};
-use crate::tasks::{Instant, sleep, timeout};
+use crate::queue::PendingBatch;
+use crate::tasks::{Instant, sleep};
 use crate::timing::allowance;
 
 /// How often a member without a leader checks for a new leader.
@@ -77,38 +75,6 @@ async fn send(
         }
         Leader::Local { .. } | Leader::Unknown => Err(batch),
     }
-}
-
-/// Completes direct reads, after a majority has confirmed that this member is still the leader. If the confirmation
-/// fails, retries each read through the log, unless one of its keys was written in the meantime.
-pub(crate) async fn confirm_reads(node: Arc<Node>) {
-    let queue = &node.frontend.queue;
-    while let Some(reads) = queue.next_reads().await {
-        let confirmed_term = confirm_leadership(&node).await;
-        for DirectRead { term, work, write_count, result, completion, unconfirmed } in reads {
-            if confirmed_term == Some(term) {
-                completion.complete(result);
-            } else if write_count.is_none_or(|count| queue.busy.write_count(&Counters::of(&work)) == count) {
-                // No write of the keys was queued since the read began, so a retry is safe.
-                queue.push(work, Origin::Local, completion);
-            } else {
-                // Fail the read instead of retrying it, because a retry could return the value of a write that the
-                // client sent after this read.
-                completion.complete(Err(Error::NoLeader));
-            }
-            // Stop counting this read as unconfirmed. `transfer_leader` waits until that count is zero.
-            drop(unconfirmed);
-        }
-        queue.wake();
-    }
-}
-
-/// The term in which a majority confirms this member as its leader.
-async fn confirm_leadership(node: &Node) -> Option<u64> {
-    // A confirmation sends heartbeats, which a leader without a majority must not do.
-    let Leader::Local { .. } = node.leader() else { return None };
-    let confirmed = timeout(node.own.timing.patience(), node.raft.get_read_linearizer(ReadPolicy::ReadIndex)).await;
-    Some(**confirmed.ok()?.ok()?.read_log_id().committed_leader_id())
 }
 
 /// Fails the requests whose results have timed out. The time in which the leader runs rounds does not count for

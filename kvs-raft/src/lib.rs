@@ -14,6 +14,7 @@ mod busy;
 mod collect;
 #[cfg(test)]
 mod compatibility;
+mod confirm;
 mod dispatch;
 mod election;
 mod element;

@@ -7,7 +7,7 @@ use crate::node::Node;
 use crate::platform::Listener;
 use crate::tasks::Task;
 use crate::work::ReadProgram;
-use crate::{dispatch, election, hand_over, health, log_compaction, membership, peer_server, subscribers};
+use crate::{confirm, dispatch, election, hand_over, health, log_compaction, membership, peer_server, subscribers};
 
 /// Serves clients and other members until the member is asked to stop.
 pub(crate) async fn run(node: Arc<Node>, listener: Listener, read_program: ReadProgram) {
@@ -15,7 +15,7 @@ pub(crate) async fn run(node: Arc<Node>, listener: Listener, read_program: ReadP
         Task::spawn(peer_server::accept(listener, Arc::clone(&node), read_program)),
         Task::spawn(Arc::clone(&node).watch_leader()),
         Task::spawn(election::watch(Arc::clone(&node))),
-        Task::spawn(dispatch::confirm_reads(Arc::clone(&node))),
+        Task::spawn(confirm::confirm_reads(Arc::clone(&node))),
         Task::spawn(dispatch::fail_timed_out(Arc::clone(&node))),
         Task::spawn(membership::converge(Arc::clone(&node))),
         Task::spawn(log_compaction::compact_log(Arc::clone(&node))),

@@ -10,6 +10,7 @@ mod collections;
 #[path = "../../kvs-engine/tests/contract/history.rs"]
 #[allow(dead_code, reason = "the engine's tests use the rest")]
 mod history;
+mod late_messages;
 mod pipeline;
 mod rounds;
 mod scenarios;
