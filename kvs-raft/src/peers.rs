@@ -2,6 +2,7 @@
 //! response, and the responses are sent in the order of the requests.
 
 pub(crate) mod client;
+mod commit_notices;
 pub(crate) mod connection;
 pub(crate) mod dial;
 pub(crate) mod forward;

@@ -23,7 +23,7 @@ use super::connection::unexpected;
 use super::network::Network;
 use super::route::Lease;
 use super::snapshot::send_snapshot;
-use super::{Request, Response};
+use super::{Request, Response, commit_notices};
 use crate::snapshot::Snapshot;
 use crate::tasks::{sleep, timeout};
 use crate::timing::{Timing, allowance};
@@ -92,6 +92,7 @@ impl RaftNetworkV2<Types> for Peer {
     {
         Box::pin(async move {
             let (connection, timing) = (self.connection().await?, self.peers.timing);
+            let requests = commit_notices::merge(requests);
             let appends = Appends { requests, has_sent_all: false, connection, timing, sent: VecDeque::new() };
             // The stream ends after an error, and after an append that the member has rejected.
             let responses: AppendResults<'a> = Box::pin(stream::try_unfold(Some(appends), |appends| async move {
