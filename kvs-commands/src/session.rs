@@ -94,6 +94,15 @@ impl Session {
         Some(Accepted { is_secret, ..accepted })
     }
 
+    /// The keys of the GETs at the start of `input`, each with the end of its command. The caller may answer them
+    /// without [`accept`](Self::accept). Yields nothing if the state of the session gives a GET another meaning.
+    #[doc(hidden)]
+    #[inline]
+    pub fn leading_gets<'a>(&self, input: &'a [u8]) -> impl Iterator<Item = (&'a [u8], usize)> + use<'a> {
+        let mut rest = if self.plain_database() == Some(0) && !self.has_parts() { input } else { &[] };
+        std::iter::from_fn(move || Some((plain::split_off_get(&mut rest)?, input.len() - rest.len())))
+    }
+
     /// The request for the next key of a command that runs one key at a time.
     pub fn next_part(&mut self) -> Option<Accepted> {
         let format = self.format();
@@ -133,8 +142,13 @@ impl Session {
 
     #[inline]
     fn plain_verb(&self, words: Words) -> Option<Verb> {
-        let database = self.database.filter(|_| self.transaction.is_none() && !self.client.only_listens())?;
-        plain::verb_of(words, database, self.has_own_clock)
+        plain::verb_of(words, self.plain_database()?, self.has_own_clock)
+    }
+
+    /// The selected database, if commands about keys run at once.
+    #[inline]
+    fn plain_database(&self) -> Option<u8> {
+        self.database.filter(|_| self.transaction.is_none() && !self.client.only_listens())
     }
 
     fn read(

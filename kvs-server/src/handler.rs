@@ -134,6 +134,11 @@ impl Handler {
         self.store.disk_read_for(&mut unread.flat_map(Request::keys))
     }
 
+    /// Whether the records of these keys are probably in memory.
+    pub(crate) fn are_cached(&self, keys: &[&[u8]]) -> bool {
+        self.store.disk_read_for(&mut keys.iter().copied().map(Into::into)).is_none()
+    }
+
     /// The read of the next cold page of each request, for the requests that need a collection.
     pub(crate) fn disk_read_for_pages<'a>(
         &self,

@@ -62,9 +62,20 @@ impl Client {
 
     /// Adds a request to the slow log.
     pub(super) fn log_slow(&self, request: &PendingRequest, times: Times, error: Option<ErrorCode>, now: Instant) {
-        self.shared.metrics.requests.was_slow();
         let (name, latency) = (self.name_of(request), Latency::new(request.received, times, now));
-        self.shared.handler.slow_log().note(SlowRequest { operation: request.operation, error, name, latency });
+        self.note_slow(SlowRequest { operation: request.operation, error, name, latency });
+    }
+
+    /// Adds a get to the slow log that ran as soon as it was received.
+    pub(super) fn log_slow_get(&self, number: u64, times: Times) {
+        let name = RequestName { connection: self.number, request: number, id: None };
+        let latency = Latency::new(times.began, times, times.ended);
+        self.note_slow(SlowRequest { operation: Label::Get, error: None, name, latency });
+    }
+
+    fn note_slow(&self, request: SlowRequest) {
+        self.shared.metrics.requests.was_slow();
+        self.shared.handler.slow_log().note(request);
     }
 
     fn name_of(&self, request: &PendingRequest) -> RequestName {

@@ -17,8 +17,8 @@ use tokio::net::TcpStream;
 use super::blocking::Blocking;
 use super::buffers::Buffers;
 use super::client::Client;
-use super::clock;
 use super::reader::Received;
+use super::{clock, fast_path};
 use crate::close_reason::CloseReason;
 use crate::responses::pending::ResponseFormat;
 use crate::socket::canonical;
@@ -139,8 +139,8 @@ impl Intake {
         Input::Pause
     }
 
-    /// Decodes requests from the received input, as far as the limits allow. Returns `true` if decoding stopped at a
-    /// limit while more input is waiting.
+    /// Decodes requests from the received input, as far as the limits allow, after the fast path has taken its gets.
+    /// Returns `true` if decoding stopped at a limit while more input is waiting.
     ///
     /// The first bytes of the connection determine its protocol. A RESP client is registered in `resp_clients`. For an
     /// unsupported protocol, this method writes the refusal directly to the output, and stops the input.
@@ -171,6 +171,9 @@ impl Intake {
         }
         buffers.shrink_if_memory_is_short();
         self.client.shared.handler.commit_if_due(|| now);
+        if self.close_reason.is_none() && fast_path::serve_input(&self.client, buffers, now) {
+            self.request_began = None;
+        }
         let has_more = self.decode(buffers, now);
         buffers.reader.buffer().shrink();
         let received = std::mem::take(&mut buffers.reader.received);

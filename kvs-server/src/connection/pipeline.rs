@@ -5,6 +5,7 @@
 //! Invariant: a connection has at most one job. The job borrows the waiting requests, and returns those that it has not
 //! started. While the job exists, requests start only inside the job.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -72,6 +73,13 @@ impl Pipeline {
             received,
         };
         self.waiting.push_back((request, work));
+    }
+
+    /// Assigns sequence numbers to `count` requests that were answered while the pipeline was empty.
+    pub(super) fn skip(&mut self, count: usize) -> RangeInclusive<u64> {
+        let first = self.last + 1;
+        self.last += count as u64;
+        first..=self.last
     }
 
     /// Whether the first waiting request can run in a new job.

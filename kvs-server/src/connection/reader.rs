@@ -120,6 +120,20 @@ impl RequestReader {
         }
     }
 
+    /// See [`Session::leading_gets`]; `None` unless the connection uses RESP.
+    pub(super) fn leading_gets(&self) -> Option<impl Iterator<Item = (&[u8], usize)>> {
+        self.resp.as_deref().map(|(_, session)| session.leading_gets(self.frames.pending()))
+    }
+
+    /// Removes `count` answered GETs, which take `bytes` bytes, from the input.
+    pub(super) fn skip_gets(&mut self, count: usize, bytes: usize) {
+        // The splitter may have scanned the start of the first one.
+        self.resp.as_mut().expect("the protocol is RESP").0 = Splitter::default();
+        self.frames.consume(bytes);
+        self.received += count as u64;
+        self.has_sent_command = true;
+    }
+
     fn next_line(&mut self, is_authenticated: bool) -> Option<Received> {
         // Check the beginning of the line without waiting for its end, which may never arrive. The response also must
         // not depend on how the bytes are split into packets.

@@ -5,6 +5,7 @@ mod deadlines;
 mod memory;
 mod metrics;
 mod order;
+mod pipelined_gets;
 mod turns;
 
 use std::sync::atomic::{AtomicU64, Ordering};
