@@ -10,7 +10,7 @@ use crate::group::{Group, Pace};
 use crate::keys::{Numbers, Values, key};
 use crate::outcome::Outcome;
 use crate::socket::{PendingRequest, Socket};
-use crate::wire::{Reply, Wire};
+use crate::wire::{Commands, Reply};
 
 /// Maximum number of due requests that an open loop sends before it checks the sockets again.
 const DUE_AT_ONCE: usize = 256;
@@ -21,7 +21,7 @@ const DUE_TOGETHER: usize = 32;
 /// The connections of one group.
 pub(crate) struct Driver<'a> {
     group: Group,
-    wire: Wire,
+    commands: Commands,
     epoll: &'a OwnedFd,
     sockets: Vec<Socket>,
     /// The index of this group's first socket among the sockets of all groups.
@@ -47,7 +47,7 @@ pub(crate) struct Driver<'a> {
 impl<'a> Driver<'a> {
     pub(crate) fn connect(
         addr: SocketAddr,
-        wire: Wire,
+        commands: Commands,
         group: &Group,
         numbers: Numbers,
         values: Values,
@@ -66,7 +66,7 @@ impl<'a> Driver<'a> {
             Pace::PerSecond(rate) => 1e9 / rate,
         };
         Ok(Self {
-            wire,
+            commands,
             epoll,
             sockets,
             first,
@@ -167,9 +167,9 @@ impl<'a> Driver<'a> {
         let index = if self.group.once_from.is_some() { self.next_key } else { self.numbers.below(self.group.keys) };
         self.next_key += 1;
         if is_get {
-            self.wire.get(&key(index), &mut socket.output);
+            self.commands.get(&key(index), &mut socket.output);
         } else {
-            self.wire.set(&key(index), self.values.value(self.numbers.number()), &mut socket.output);
+            self.commands.set(&key(index), self.values.value(self.numbers.number()), &mut socket.output);
         }
         // A closed loop queues several requests with the same due time. List the socket only once, so that one system
         // call sends them all.
@@ -211,7 +211,7 @@ impl<'a> Driver<'a> {
         let slot = number - self.first;
         if flags.intersects(EventFlags::IN | EventFlags::ERR | EventFlags::HUP) {
             let (outcome, socket) = (&mut self.outcome, &mut self.sockets[slot]);
-            socket.receive(self.wire, buffer, |request, reply, response| {
+            socket.receive(self.commands.wire(), buffer, |request, reply, response| {
                 record_response(outcome, request, reply, response, [now_ns, time_ns]);
             })?;
             if socket.is_closed {
@@ -272,6 +272,7 @@ mod tests {
 
     use super::*;
     use crate::keys::VALUE_BYTES;
+    use crate::wire::Wire;
 
     #[test]
     fn open_loop_waits_for_a_response_when_all_connections_are_full() {
@@ -280,7 +281,8 @@ mod tests {
         let epoll = epoll::create(epoll::CreateFlags::CLOEXEC).unwrap();
         // One request is due each microsecond.
         let group = Group::gets(2, 3, 10).at(Pace::PerSecond(1e6));
-        let mut driver = Driver::connect(addr, Wire::Resp, &group, numbers, values, &epoll, 0).unwrap();
+        let mut driver =
+            Driver::connect(addr, Commands::Strings(Wire::Resp), &group, numbers, values, &epoll, 0).unwrap();
         driver.send_due(2_500, false).unwrap();
         assert_eq!(driver.next_due_ns(), Some(3_000));
         driver.send_due(1_000_000, false).unwrap();

@@ -13,7 +13,7 @@ use rustix::event::{Timespec, epoll};
 use crate::driver::Driver;
 use crate::keys::{Numbers, VALUE_BYTES, Values};
 use crate::outcome::Outcome;
-use crate::wire::Wire;
+use crate::wire::{Commands, Wire};
 
 pub use crate::group::{Group, Pace};
 
@@ -58,13 +58,26 @@ impl Load {
     /// # Errors
     /// If a connection can't be opened, or a response is invalid.
     pub fn run(&self) -> io::Result<Vec<Outcome>> {
+        self.run_with(Commands::Strings(self.wire))
+    }
+
+    /// Like [`run`](Self::run), with `HGET` and `HSET` in RESP. The last byte of a key is the field.
+    ///
+    /// # Errors
+    /// As [`run`](Self::run).
+    #[doc(hidden)]
+    pub fn run_on_hashes(&self) -> io::Result<Vec<Outcome>> {
+        self.run_with(Commands::Hashes)
+    }
+
+    fn run_with(&self, commands: Commands) -> io::Result<Vec<Outcome>> {
         let epoll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
         let mut drivers = Vec::new();
         for group in &self.groups {
             let first: usize = drivers.iter().map(Driver::sockets).sum();
             let numbers = Numbers::new(self.seed ^ ((first as u64) << 32));
             let values = Values::new(self.value_bytes);
-            drivers.push(Driver::connect(self.addr, self.wire, group, numbers, values, &epoll, first)?);
+            drivers.push(Driver::connect(self.addr, commands, group, numbers, values, &epoll, first)?);
         }
         let time_ns = nanoseconds(self.time);
         let mut buffer = vec![0; BUFFER_BYTES];

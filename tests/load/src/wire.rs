@@ -9,8 +9,6 @@ pub enum Wire {
     JsonLines,
     /// Redis' protocol, version 2.
     Resp,
-    /// Like `Resp`, with `HGET` and `HSET`. The last byte of a key is the field, and the rest names the hash.
-    RespHashes,
 }
 
 /// The type of a response.
@@ -42,11 +40,6 @@ impl Wire {
                 bulk(key, output);
                 bulk(value, output);
             }
-            Self::RespHashes => {
-                output.extend_from_slice(b"*4\r\n$4\r\nHSET\r\n");
-                hash_and_field(key, output);
-                bulk(value, output);
-            }
         }
     }
 
@@ -62,10 +55,6 @@ impl Wire {
                 output.extend_from_slice(b"*2\r\n$3\r\nGET\r\n");
                 bulk(key, output);
             }
-            Self::RespHashes => {
-                output.extend_from_slice(b"*3\r\n$4\r\nHGET\r\n");
-                hash_and_field(key, output);
-            }
         }
     }
 
@@ -77,7 +66,6 @@ impl Wire {
         let Some(end) = memchr::memchr(b'\n', input) else { return Ok(None) };
         let line = &input[..end];
         let reply = match self {
-            Self::RespHashes => return Self::Resp.decode_response(input),
             Self::JsonLines if line.starts_with(b"{\"ok\":null") => Reply::Done,
             Self::JsonLines if line.starts_with(b"{\"ok") => Reply::Value,
             Self::JsonLines if line.starts_with(b"{\"error\":{\"code\":\"busy\"") => Reply::Busy,
@@ -102,6 +90,37 @@ impl Wire {
             }
         };
         Ok(Some((reply, end + 1)))
+    }
+}
+
+/// How a load writes its gets and sets.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Commands {
+    Strings(Wire),
+    /// `HGET` and `HSET`. The last byte of a key is the field, and the rest names the hash.
+    Hashes,
+}
+
+impl Commands {
+    pub(crate) const fn wire(self) -> Wire {
+        if let Self::Strings(wire) = self { wire } else { Wire::Resp }
+    }
+
+    pub(crate) fn set(self, key: &[u8], value: &[u8], output: &mut Vec<u8>) {
+        if let Self::Strings(wire) = self {
+            return wire.set(key, value, output);
+        }
+        output.extend_from_slice(b"*4\r\n$4\r\nHSET\r\n");
+        hash_and_field(key, output);
+        bulk(value, output);
+    }
+
+    pub(crate) fn get(self, key: &[u8], output: &mut Vec<u8>) {
+        if let Self::Strings(wire) = self {
+            return wire.get(key, output);
+        }
+        output.extend_from_slice(b"*3\r\n$4\r\nHGET\r\n");
+        hash_and_field(key, output);
     }
 }
 
@@ -152,7 +171,7 @@ mod tests {
         Wire::Resp.get(b"k", &mut bytes);
         assert_eq!(bytes, b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$2\r\nvv\r\n*2\r\n$3\r\nGET\r\n$1\r\nk\r\n");
         bytes.clear();
-        Wire::RespHashes.get(b"k12", &mut bytes);
+        Commands::Hashes.get(b"k12", &mut bytes);
         assert_eq!(bytes, b"*3\r\n$4\r\nHGET\r\n$2\r\nk1\r\n$1\r\n2\r\n");
         bytes.clear();
         Wire::JsonLines.set(b"k", b"vv", &mut bytes);

@@ -172,7 +172,11 @@ pub fn with_cost<T>(
 
 /// Runs the load generator, which has its own core. Fails if any request fails.
 pub fn drive(load: &Load) -> Result<Vec<Outcome>> {
-    let outcomes = load.run()?;
+    without_trouble(load.run()?)
+}
+
+/// Fails if any request has failed.
+pub fn without_trouble(outcomes: Vec<Outcome>) -> Result<Vec<Outcome>> {
     match outcomes.iter().find_map(Outcome::trouble) {
         Some(trouble) => Err(trouble.into()),
         None => Ok(outcomes),

@@ -28,9 +28,9 @@ pub fn all() -> Vec<Box<dyn Figure>> {
     all.push(Box::new(readers_beside_writers::ReadersBesideWriters { slow_disk: true }));
     all.push(Box::new(rewrite::Rewrite));
     all.push(Box::new(memory::Memory));
-    for wire in [kvs_load::Wire::Resp, kvs_load::Wire::RespHashes] {
-        all.push(Box::new(cold::Cold::new(false, wire)));
-        all.push(Box::new(cold::Cold::new(true, wire)));
+    for has_hashes in [false, true] {
+        all.push(Box::new(cold::Cold::new(false, has_hashes)));
+        all.push(Box::new(cold::Cold::new(true, has_hashes)));
     }
     all.push(Box::new(strategies::Strategies::new()));
     all

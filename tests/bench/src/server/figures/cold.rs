@@ -12,13 +12,13 @@ use kvs_bench::Result;
 use kvs_bench::measure::Metrics;
 use kvs_bench::row::{Better, OURS, Row};
 use kvs_load::keys::Numbers;
-use kvs_load::{Group, Load, Pace, Wire};
+use kvs_load::{Group, Load, Outcome, Pace, Wire};
 use nix::fcntl::OFlag;
 use nix::sched::{CpuSet, sched_setaffinity};
 use nix::unistd::Pid;
 
 use crate::contestant::Contestant;
-use crate::figure::{Bench, Figure, drive, metrics, with_cost};
+use crate::figure::{Bench, Figure, metrics, with_cost, without_trouble};
 use crate::running::{Options, Running, SERVER_CORE};
 use crate::slow_disk::SlowDisk;
 
@@ -32,15 +32,15 @@ const SECONDS: f64 = 3.0;
 
 pub struct Cold {
     is_disk_slow: bool,
-    /// Whether the values are strings, or fields of hashes.
-    wire: Wire,
+    /// Whether the values are fields of hashes instead of strings.
+    has_hashes: bool,
     /// The loaded server, and its disk. The server ends first.
     loaded: RefCell<Option<(Running, Option<SlowDisk>)>>,
 }
 
 impl Cold {
-    pub const fn new(is_disk_slow: bool, wire: Wire) -> Self {
-        Self { is_disk_slow, wire, loaded: RefCell::new(None) }
+    pub const fn new(is_disk_slow: bool, has_hashes: bool) -> Self {
+        Self { is_disk_slow, has_hashes, loaded: RefCell::new(None) }
     }
 
     fn start(&self, bench: &Bench) -> Result<(Running, Option<SlowDisk>)> {
@@ -50,21 +50,23 @@ impl Cold {
         let options = Options { in_a_group: true, memory_bytes: Some(MEMORY_BYTES), ..Options::default() };
         let server = Running::start(&bench.programs, Contestant::Ours, directory, options)?;
         let fill = Group { once_from: Some(0), ..Group::sets(8, 64, bench.scale.count(KEYS)) };
-        drive(&self.load_of(&server, 600.0, vec![fill]))?;
+        self.drive(&server, 600.0, vec![fill])?;
         server.wait_until_idle()?;
         Ok((server, disk))
     }
 
-    /// A load that does not busy-wait, because the simulated disk shares its core.
-    fn load_of(&self, server: &Running, seconds: f64, groups: Vec<Group>) -> Load {
-        Load { value_bytes: VALUE_BYTES, ..Load::new(server.addr, self.wire, Duration::from_secs_f64(seconds), groups) }
+    /// Runs a load that does not busy-wait, because the simulated disk shares its core.
+    fn drive(&self, server: &Running, seconds: f64, groups: Vec<Group>) -> Result<Vec<Outcome>> {
+        let time = Duration::from_secs_f64(seconds);
+        let load = Load { value_bytes: VALUE_BYTES, ..Load::new(server.addr, Wire::Resp, time, groups) };
+        without_trouble(if self.has_hashes { load.run_on_hashes() } else { load.run() }?)
     }
 }
 
 impl Figure for Cold {
     fn name(&self) -> String {
         let disk = if self.is_disk_slow { "cold-slow-disk" } else { "cold" };
-        if self.wire == Wire::RespHashes { format!("{disk}-hashes") } else { disk.to_owned() }
+        if self.has_hashes { format!("{disk}-hashes") } else { disk.to_owned() }
     }
 
     fn contestants(&self) -> Vec<&'static str> {
@@ -87,7 +89,7 @@ impl Figure for Cold {
         for (prefix, cold) in [("gets.", Group::gets(CLIENTS, 1, keys)), ("sets.", Group::sets(CLIENTS, 1, keys))] {
             let cached = Group::gets(4, 1, 1).at(Pace::PerSecond(500.0));
             let outcomes = with_cost(server, prefix, &mut all, || {
-                let outcomes = drive(&self.load_of(server, seconds, vec![cold, cached]))?;
+                let outcomes = self.drive(server, seconds, vec![cold, cached])?;
                 let done = outcomes[0].done;
                 Ok((outcomes, done))
             })?;
