@@ -21,6 +21,8 @@ pub const BACKUP: &Row = &Row::new("backup", 1, MANAGE, Run::Help, "Streams a ba
 pub const WATCH: &Row = &Row::new("watch", 1, READ, Run::Help, "Streams changes.").label(Label::Scan);
 /// The row of a `get`.
 pub const GET: &Row = named("get");
+/// The row of a `set`.
+pub const SET: &Row = named("set");
 
 /// The row whose role and label apply to a verb.
 #[inline]
@@ -29,7 +31,7 @@ pub fn row_of(verb: &Verb) -> &'static Row {
     let is_conditional = |change: &Change| matches!(change, Change::Update(it) if it.condition != Expected::Anything);
     match verb {
         Verb::Get { .. } => GET,
-        Verb::Set { .. } => const { named("set") },
+        Verb::Set { .. } => SET,
         Verb::Ping | Verb::Unwatch => const { named("ping") },
         Verb::Auth { .. } => const { named("auth") },
         Verb::Exists { .. } => const { named("exists") },
@@ -41,7 +43,7 @@ pub fn row_of(verb: &Verb) -> &'static Row {
         Verb::Batch(changes) if !changes.iter().any(is_conditional) => const { named("mset") },
         Verb::Batch(_) | Verb::Transaction { .. } => const { named("msetnx") },
         Verb::Update(update) => match update.action {
-            Action::Set { .. } if update.condition == Expected::Anything => const { named("set") },
+            Action::Set { .. } if update.condition == Expected::Anything => SET,
             Action::Set { .. } => const { named("setnx") },
             Action::Remove => const { named("del") },
             Action::Add { .. } | Action::AddDecimal { .. } | Action::Append { .. } => const { named("incrby") },

@@ -14,6 +14,7 @@ mod request;
 
 use std::sync::Arc;
 
+use kvs_engine::PlainSet;
 use kvs_protocol::Verb;
 use kvs_protocol::resp::Words;
 
@@ -69,7 +70,7 @@ impl Session {
         value_bytes: &dyn Fn(&[u8]) -> usize,
     ) -> Option<Accepted> {
         if let Some(verb) = self.plain_verb(words.clone()) {
-            return Some(Accepted::new(Request::Verb(verb, 0), Format { is_plain: true, ..self.format() }));
+            return Some(Accepted::new(Request::Verb(verb, 0), self.verb_format()));
         }
         let command_bytes = words.command_bytes();
         let words: Vec<&[u8]> = words.collect();
@@ -99,8 +100,31 @@ impl Session {
     #[doc(hidden)]
     #[inline]
     pub fn leading_gets<'a>(&self, input: &'a [u8]) -> impl Iterator<Item = (&'a [u8], usize)> + use<'a> {
+        self.leading(input, plain::split_off_get)
+    }
+
+    /// Like [`leading_gets`](Self::leading_gets), for SETEX, and for SET without options or with EX or PX.
+    #[doc(hidden)]
+    #[inline]
+    pub fn leading_sets<'a>(&self, input: &'a [u8]) -> impl Iterator<Item = (PlainSet<'a>, usize)> + use<'a> {
+        self.leading(input, plain::split_off_set)
+    }
+
+    #[inline]
+    fn leading<'a, T, F: Fn(&mut &'a [u8]) -> Option<T>>(
+        &self,
+        input: &'a [u8],
+        split_off: F,
+    ) -> impl Iterator<Item = (T, usize)> + use<'a, T, F> {
         let mut rest = if self.plain_database() == Some(0) && !self.has_parts() { input } else { &[] };
-        std::iter::from_fn(move || Some((plain::split_off_get(&mut rest)?, input.len() - rest.len())))
+        std::iter::from_fn(move || Some((split_off(&mut rest)?, input.len() - rest.len())))
+    }
+
+    /// The format of a reply that is made from the engine's outcome.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn verb_format(&self) -> Format {
+        Format { is_plain: true, ..self.format() }
     }
 
     /// The request for the next key of a command that runs one key at a time.

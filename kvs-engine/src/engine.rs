@@ -9,6 +9,7 @@
 //!   disk stores them, it also waits for room in a bounded queue.
 
 use std::borrow::Cow;
+use std::num::NonZeroU64;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -63,6 +64,18 @@ impl DiskRead for Vec<Box<dyn DiskRead>> {
 #[doc(hidden)]
 pub type KeyIterator<'a> = dyn Iterator<Item = Cow<'a, [u8]>> + 'a;
 
+/// The set of a string without a condition, for [`KvsEngine::enqueue_sets`].
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct PlainSet<'a> {
+    /// The key in the store.
+    pub key: &'a [u8],
+    /// The new value.
+    pub value: &'a [u8],
+    /// The time until the key expires, in milliseconds; `None` if the key never expires.
+    pub lifetime_ms: Option<NonZeroU64>,
+}
+
 /// A key-value engine: a handle that is cheap to clone and can be used from any thread.
 pub trait KvsEngine: Clone + Send + Sync + 'static {
     /// The engine's name in the setting `--engine`.
@@ -90,6 +103,13 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     /// after the last operation.
     fn enqueue(&self, operation: Operation, completion: Completion) {
         self.submit(operation, completion);
+    }
+
+    /// Enqueues the first of `sets`, as many as need no copy. The caller enqueues the others as operations. If the engine
+    /// has taken any, it calls `completion_for` once with their number, and completes the result when all are durable.
+    #[doc(hidden)]
+    fn enqueue_sets(&self, sets: &[PlainSet<'_>], completion_for: &mut dyn FnMut(usize) -> Completion) {
+        let _ = (sets, completion_for);
     }
 
     /// Runs a program as one atomic step, in order with the operations of this thread. Call [`kick`](Self::kick)

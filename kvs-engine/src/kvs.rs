@@ -40,6 +40,7 @@ mod replay;
 mod response;
 mod sample;
 mod scan;
+mod sets;
 mod show;
 mod store;
 mod update;

@@ -76,7 +76,7 @@ pub use clock::Clock;
 pub use completion::{Complete, Completion};
 #[doc(hidden)]
 pub use draft::{Change, Draft, Effects, Held, KnownSource, Source, decimal_sum, version_of};
-pub use engine::{DiskRead, Entries, KeyIterator, KvsEngine};
+pub use engine::{DiskRead, Entries, KeyIterator, KvsEngine, PlainSet};
 pub use error::{Error, Result};
 #[doc(hidden)]
 pub use kind::{Kind, WRONG_TYPE};

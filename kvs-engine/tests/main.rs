@@ -26,6 +26,7 @@ mod missing_files;
 mod model;
 mod open_to_read;
 mod panics;
+mod plain_sets;
 mod races;
 mod repair;
 mod support;

@@ -22,7 +22,7 @@ use std::time::Instant;
 
 use kvs_commands::json::{self, operation_of};
 use kvs_commands::{Batch, Channels, Request, Scripts, Value, to_outcome};
-use kvs_engine::{Action, Completion, DiskRead, Operation, Outcome};
+use kvs_engine::{Action, Completion, DiskRead, Operation, Outcome, PlainSet};
 use kvs_protocol::watch::Watch;
 use kvs_protocol::{Answer, ErrorCode, Verb, WireError};
 use tokio::sync::Semaphore;
@@ -179,6 +179,21 @@ impl Handler {
             self.commit_if_due(Instant::now);
             continues
         });
+    }
+
+    /// Stores strings whose old records are probably in memory, for authorized sessions; see
+    /// [`KvsEngine::enqueue_sets`](kvs_engine::KvsEngine::enqueue_sets).
+    pub(crate) fn enqueue_sets(
+        &self,
+        sets: &[PlainSet<'_>],
+        session: &Session,
+        completion_for: &mut dyn FnMut(usize) -> Completion,
+    ) {
+        let mut keys = sets.iter().map(|set| set.key.into());
+        if session.permits(json::SET.role()) && self.store.disk_read_for(&mut keys).is_none() {
+            write_coalescer::begin_write();
+            self.store.enqueue_sets(sets, completion_for);
+        }
     }
 
     /// Whether a request may block its thread for long: it scans or clears the store, or waits for the Raft leader.

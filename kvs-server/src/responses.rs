@@ -235,8 +235,13 @@ impl ResponseQueue {
 impl State {
     /// The request with this number, if it is still in the queue.
     fn request(&mut self, number: u64) -> Option<&mut (PendingRequest, Progress)> {
-        let index = number.checked_sub(self.requests.front()?.0.number)?;
-        self.requests.get_mut(usize::try_from(index).ok()?)
+        let index = usize::try_from(number.checked_sub(self.requests.front()?.0.number)?).ok()?;
+        // The index is too high if an earlier entry stands for several requests.
+        let index = match self.requests.get(index) {
+            Some((request, _)) if request.number == number => index,
+            _ => self.requests.binary_search_by_key(&number, |(request, _)| request.number).ok()?,
+        };
+        self.requests.get_mut(index)
     }
 
     fn set_value_bytes(&mut self, change: impl FnOnce(usize) -> usize) {

@@ -10,7 +10,7 @@ use kvs_engine::feed::Feed;
 use kvs_engine::storage::Storage;
 use kvs_engine::{
     Completion, DiskRead, Draft, Entries, Entry, Error, KeyIterator, Kind, KvsEngine, Mutation, Operation, Options,
-    Outcome, Page, Program, Result, Scan, Stats,
+    Outcome, Page, PlainSet, Program, Result, Scan, Stats,
 };
 
 use crate::error::ServerError;
@@ -55,6 +55,7 @@ macro_rules! store {
 store! {
     fn submit(&self, operation: Operation, completion: Completion);
     fn enqueue(&self, operation: Operation, completion: Completion);
+    fn enqueue_sets(&self, sets: &[PlainSet<'_>], completion_for: &mut dyn FnMut(usize) -> Completion);
     fn run(&self, program: Box<dyn Program>, completion: Completion);
     fn execute(&self, operation: Operation) -> Result<Outcome>;
     fn kick(&self);

@@ -79,17 +79,28 @@ impl Writer {
 
     /// Stores a string, and responds with `outcome`.
     pub(super) fn set(&self, write: Write<'_>, outcome: Outcome, completion: &mut Option<Completion>) -> Result<Path> {
+        let response = || Some(PendingResponse { completion: completion.take().expect(PENDING), result: Ok(outcome) });
+        self.set_hashed(write, self.reader.index.hash(write.key), &mut Vec::new(), response)
+    }
+
+    /// Like [`set`](Self::set), but the response is optional. `payload` is a buffer for the record.
+    #[inline]
+    pub(super) fn set_hashed(
+        &self,
+        write: Write<'_>,
+        hash: KeyHash,
+        payload: &mut Vec<u8>,
+        response: impl FnOnce() -> Option<PendingResponse>,
+    ) -> Result<Path> {
         let key = write.key;
         self.raise_version_for(write)?;
-        let payload = record::encode(write);
-        let hash = self.reader.index.hash(key);
+        record::encode_into(write, payload);
         let _key_lock = self.key_locks.lock(hash);
         let locked = self.find_and_lock(hash, key, None)?;
         if self.needs_draft(&locked.0) {
             return Ok(Path::Draft);
         }
-        let response = || PendingResponse { completion: completion.take().expect(PENDING), result: Ok(outcome) };
-        self.write_one(locked, write, &payload, Purpose::Grow, response).map(|()| Path::Direct)
+        self.write_one(locked, write, payload, Purpose::Grow, response).map(|()| Path::Direct)
     }
 
     /// Whether the write of a key must run on a draft. Call it under the shard's lock. A scan that begins after the
@@ -137,13 +148,13 @@ impl Writer {
 
     /// Appends `payload`, which is the record of `write`, updates the index and releases the shard's lock.
     #[inline]
-    pub(super) fn write_one(
+    pub(super) fn write_one<R: Into<Option<PendingResponse>>>(
         &self,
         (found, mut shard): Locked<'_>,
         write: Write<'_>,
         payload: &[u8],
         purpose: Purpose,
-        response: impl FnOnce() -> PendingResponse,
+        response: impl FnOnce() -> R,
     ) -> Result<()> {
         let _poison_on_panic = self.reader.log.commit.or_poison(APPEND_AND_INDEX);
         let placed = self.reader.log.commit.append(payload, purpose, |_| response())?;

@@ -67,10 +67,18 @@ impl<'a> From<&'a Change> for Write<'a> {
 
 /// Encodes one write as a record.
 pub(crate) fn encode<'a>(write: impl Into<Write<'a>>) -> Vec<u8> {
-    let Write { key, value, expires_at, kind } = write.into();
+    let mut payload = Vec::new();
+    encode_into(write.into(), &mut payload);
+    payload
+}
+
+/// Like [`encode`], but replaces the contents of a buffer.
+pub(crate) fn encode_into(write: Write<'_>, payload: &mut Vec<u8>) {
+    let Write { key, value, expires_at, kind } = write;
     // Base64 needs four bytes for three.
     let bytes = key.len() + value.map_or(0, |value| value.len() / 3 * 4);
-    let mut payload = Vec::with_capacity(bytes + ROOM_BYTES);
+    payload.clear();
+    payload.reserve(bytes + ROOM_BYTES);
     match value {
         Some(value) => {
             payload.extend_from_slice(br#"{"set":{"#);
@@ -81,20 +89,19 @@ pub(crate) fn encode<'a>(write: impl Into<Write<'a>>) -> Vec<u8> {
             }
             if let Some(at) = expires_at {
                 payload.extend_from_slice(EXPIRY.as_bytes());
-                serde_json::to_writer(&mut payload, &at).expect("a number can be serialized as JSON");
+                serde_json::to_writer(&mut *payload, &at).expect("a number can be serialized as JSON");
                 payload.push(b',');
             }
-            append_field(&mut payload, "key", key);
+            append_field(payload, "key", key);
             payload.push(b',');
-            append_field(&mut payload, "value", value);
+            append_field(payload, "value", value);
         }
         None => {
             payload.extend_from_slice(br#"{"rm":{"#);
-            append_field(&mut payload, "key", key);
+            append_field(payload, "key", key);
         }
     }
     payload.extend_from_slice(b"}}");
-    payload
 }
 
 /// Appends a field. The value is a JSON string if the bytes are UTF-8, otherwise base64 with `64` appended to the

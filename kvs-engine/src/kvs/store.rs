@@ -12,12 +12,12 @@ use super::core::{Access, Core};
 use super::directory::{UNFINISHED_NAME, check_finished, check_holds_store};
 use super::index::{PAGE_SPACE, TRASH_SPACE};
 use super::verify::{Report, collections, online};
-use super::{open, prefetch, sample, scan, show};
+use super::{open, prefetch, sample, scan, sets, show};
 use crate::completion::Completion;
 use crate::database::DatabaseStats;
 use crate::directory::{existing, existing_or_new};
 use crate::draft::{Draft, Effects, Held};
-use crate::engine::{DiskRead, KeyIterator, KvsEngine};
+use crate::engine::{DiskRead, KeyIterator, KvsEngine, PlainSet};
 use crate::error::{Error, Result};
 use crate::feed::Feed;
 use crate::kind::Kind;
@@ -351,6 +351,13 @@ impl KvsEngine for KvStore {
         match self.core().check(&operation) {
             Ok(()) => self.core().begin(operation, completion),
             Err(error) => completion.complete(Err(error)),
+        }
+    }
+
+    fn enqueue_sets(&self, sets: &[PlainSet<'_>], completion_for: &mut dyn FnMut(usize) -> Completion) {
+        let core = self.core();
+        if core.check_writable().is_ok() && !core.writer.feed.wants_strings() {
+            sets::enqueue(&core.writer, core.updater.limits, sets, completion_for);
         }
     }
 

@@ -94,12 +94,17 @@ impl<W: Waiter> GroupCommit<W> {
     /// records.
     ///
     /// `waiter` is called under the buffer's lock, with the position of the record, once the record is certain to be
-    /// appended.
+    /// appended. It returns `None` if the caller [waits for a later record](Self::wait_for_sequence) instead.
     ///
     /// # Errors
     /// [`Error::Closed`], [`Error::Poisoned`], [`Error::NoSpace`], [`Error::TooManyFiles`]; in these cases, nothing was
     /// appended.
-    pub(crate) fn append(&self, payload: &[u8], purpose: Purpose, waiter: impl FnOnce(&Placed) -> W) -> Result<Placed> {
+    pub(crate) fn append<R: Into<Option<W>>>(
+        &self,
+        payload: &[u8],
+        purpose: Purpose,
+        waiter: impl FnOnce(&Placed) -> R,
+    ) -> Result<Placed> {
         self.append_with(frame::line_bytes(payload), purpose, waiter, |buffer| buffer.push(payload))
     }
 
@@ -127,11 +132,11 @@ impl<W: Waiter> GroupCommit<W> {
     }
 
     /// Finds a segment with room for `bytes` bytes and calls `push` to queue them.
-    fn append_with<T>(
+    fn append_with<T, R: Into<Option<W>>>(
         &self,
         bytes: u64,
         purpose: Purpose,
-        waiter: impl FnOnce(&T) -> W,
+        waiter: impl FnOnce(&T) -> R,
         push: impl FnOnce(&mut WriteBuffer<W>) -> T,
     ) -> Result<T> {
         let mut buffer = self.queue.lock();
@@ -156,8 +161,7 @@ impl<W: Waiter> GroupCommit<W> {
             }
         }
         let placed = push(&mut buffer);
-        let waiter = waiter(&placed);
-        buffer.waiters.push(waiter);
+        buffer.waiters.extend(waiter(&placed).into());
         if CommitPolicy::is_large(buffer.queued_records(), buffer.queued_bytes) {
             self.queue.request_commit(&mut buffer);
         }

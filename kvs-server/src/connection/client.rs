@@ -60,10 +60,13 @@ impl Client {
         }
     }
 
-    /// Adds a request to the slow log.
+    /// Adds the requests of an entry to the slow log.
     pub(super) fn log_slow(&self, request: &PendingRequest, times: Times, error: Option<ErrorCode>, now: Instant) {
-        let (name, latency) = (self.name_of(request), Latency::new(request.received, times, now));
-        self.note_slow(SlowRequest { operation: request.operation, error, name, latency });
+        for number in (request.number..).take(request.count as usize) {
+            let name = RequestName { request: number, ..self.name_of(request) };
+            let latency = Latency::new(request.received, times, now);
+            self.note_slow(SlowRequest { operation: request.operation, error, name, latency });
+        }
     }
 
     /// Adds a get to the slow log that ran as soon as it was received.

@@ -49,7 +49,7 @@ pub(super) fn serve_input(client: &Client, buffers: &mut Buffers, now: Instant) 
         }
     });
     let Some(&bytes) = ends[..run.done].last() else { return false };
-    reader.skip_gets(run.done, bytes);
+    reader.skip_commands(run.done, bytes);
     let (numbers, took) = (pipeline.skip(run.done), now.elapsed());
     client.shared.metrics.requests.gets_completed(run.hits, std::iter::repeat_n(took, run.done));
     if took >= client.limits.slow_request {

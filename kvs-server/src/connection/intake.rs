@@ -18,7 +18,7 @@ use super::blocking::Blocking;
 use super::buffers::Buffers;
 use super::client::Client;
 use super::reader::Received;
-use super::{clock, fast_path};
+use super::{clock, fast_path, fast_sets};
 use crate::close_reason::CloseReason;
 use crate::responses::pending::ResponseFormat;
 use crate::socket::canonical;
@@ -139,7 +139,7 @@ impl Intake {
         Input::Pause
     }
 
-    /// Decodes requests from the received input, as far as the limits allow, after the fast path has taken its gets.
+    /// Decodes requests from the received input, as far as the limits allow, after the fast paths have taken their share.
     /// Returns `true` if decoding stopped at a limit while more input is waiting.
     ///
     /// The first bytes of the connection determine its protocol. A RESP client is registered in `resp_clients`. For an
@@ -171,7 +171,9 @@ impl Intake {
         }
         buffers.shrink_if_memory_is_short();
         self.client.shared.handler.commit_if_due(|| now);
-        if self.close_reason.is_none() && fast_path::serve_input(&self.client, buffers, now) {
+        if self.close_reason.is_none()
+            && fast_path::serve_input(&self.client, buffers, now) | fast_sets::begin(&self.client, buffers, now)
+        {
             self.request_began = None;
         }
         let has_more = self.decode(buffers, now);

@@ -9,6 +9,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Instant;
 
+use kvs_engine::Completion;
 use kvs_protocol::{Verb, WireError};
 
 use super::payload::payload_bytes;
@@ -17,7 +18,7 @@ use crate::limits::MAX_PAGE_WAITS;
 use crate::responses::ResponseQueue;
 use crate::responses::pending::{PendingRequest, ResponseFormat, WaitingRequests};
 use crate::responses::reply::Reply;
-use kvs_commands::{Label, Request};
+use kvs_commands::{Format, Label, Request};
 
 /// The memory that the queue entries of a pending request use, in bytes. It excludes the key and the value.
 const REQUEST_OVERHEAD_BYTES: usize = 256;
@@ -63,6 +64,7 @@ impl Pipeline {
         self.bytes += bytes;
         let request = PendingRequest {
             number: self.last,
+            count: 1,
             operation,
             weight,
             is_write,
@@ -75,7 +77,30 @@ impl Pipeline {
         self.waiting.push_back((request, work));
     }
 
-    /// Assigns sequence numbers to `count` requests that were answered while the pipeline was empty.
+    /// Adds `count` SETs of `bytes` bytes, which the engine has enqueued already. Returns their completion.
+    pub(super) fn begin_sets(&mut self, count: usize, bytes: usize, format: Format, now: Instant) -> Completion {
+        let (number, bytes) = (*self.skip(count).start(), bytes + REQUEST_OVERHEAD_BYTES * count);
+        self.last_is_barrier = false;
+        self.len += count;
+        self.bytes += bytes;
+        let count = u32::try_from(count).expect("the batch is short");
+        let request = PendingRequest {
+            number,
+            count,
+            operation: Label::Set,
+            weight: count,
+            is_write: true,
+            has_waited_for_disk: false,
+            page_waits_left: 0,
+            format: ResponseFormat::Resp(format),
+            bytes,
+            received: now,
+        };
+        self.responses.begin(request, now);
+        self.responses.completion(number)
+    }
+
+    /// Assigns sequence numbers to `count` requests that bypass the waiting ones.
     pub(super) fn skip(&mut self, count: usize) -> RangeInclusive<u64> {
         let first = self.last + 1;
         self.last += count as u64;
@@ -124,7 +149,7 @@ impl Pipeline {
 
     /// Subtracts a request from the pipeline's request count and memory, after its response is written.
     pub(super) fn release(&mut self, request: &PendingRequest) {
-        self.len -= 1;
+        self.len -= request.count as usize;
         self.bytes -= request.bytes;
     }
 
@@ -142,6 +167,11 @@ impl Pipeline {
     /// once.
     pub(super) fn are_all_waiting(&self) -> bool {
         self.len == self.waiting.len()
+    }
+
+    /// Whether no request waits, and no job is running.
+    pub(super) fn have_all_begun(&self) -> bool {
+        self.waiting.is_empty() && self.lent.is_none()
     }
 
     /// Whether the response queue has room for the value of another request.

@@ -4,7 +4,8 @@
 //! read.
 
 use kvs_commands::json::{Shape, store_keys_in};
-use kvs_commands::{Accepted, Request, Session, VALUE_LIMIT_ADVICE};
+use kvs_commands::{Accepted, Format, Request, Session, VALUE_LIMIT_ADVICE};
+use kvs_engine::PlainSet;
 use kvs_protocol::resp::{ProtocolError, Splitter};
 use kvs_protocol::watch::Watch;
 use kvs_protocol::{ErrorCode, FrameBuffer, Response, Verb, WireError};
@@ -125,8 +126,13 @@ impl RequestReader {
         self.resp.as_deref().map(|(_, session)| session.leading_gets(self.frames.pending()))
     }
 
-    /// Removes `count` answered GETs, which take `bytes` bytes, from the input.
-    pub(super) fn skip_gets(&mut self, count: usize, bytes: usize) {
+    /// See [`Session::leading_sets`]. Also returns the format of their replies.
+    pub(super) fn leading_sets(&self) -> Option<(impl Iterator<Item = (PlainSet<'_>, usize)>, Format)> {
+        self.resp.as_deref().map(|(_, session)| (session.leading_sets(self.frames.pending()), session.verb_format()))
+    }
+
+    /// Removes `count` leading GETs or SETs, which take `bytes` bytes, from the input.
+    pub(super) fn skip_commands(&mut self, count: usize, bytes: usize) {
         // The splitter may have scanned the start of the first one.
         self.resp.as_mut().expect("the protocol is RESP").0 = Splitter::default();
         self.frames.consume(bytes);

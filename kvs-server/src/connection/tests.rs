@@ -6,6 +6,7 @@ mod memory;
 mod metrics;
 mod order;
 mod pipelined_gets;
+mod pipelined_sets;
 mod turns;
 
 use std::sync::atomic::{AtomicU64, Ordering};

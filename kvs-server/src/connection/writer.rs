@@ -140,7 +140,8 @@ impl ResponseWriter {
         self.client.record_response(request, times, error, self.stalled_until, now);
         self.has_unknown_outcome |= error.is_some_and(|(code, _)| code == ErrorCode::OutcomeUnknown);
         if !self.has_unknown_outcome {
-            self.resp.write(format, result, self.output.tail());
+            let results = std::iter::repeat_n(result, request.count as usize);
+            results.for_each(|result| self.resp.write(format, result, self.output.tail()));
         }
     }
 

@@ -133,7 +133,13 @@ impl RequestMetrics {
     /// Records a completed request that counts `times`, with its error code if it failed.
     pub(crate) fn ended(&self, operation: Label, times: u32, error: Option<ErrorCode>, took: Duration) {
         let metrics = &self.operations[operation as usize];
-        (0..times).for_each(|_| metrics.duration.observe(took.as_secs_f64()));
+        if times == 1 {
+            metrics.duration.observe(took.as_secs_f64());
+        } else {
+            let (durations, seconds) = (metrics.duration.local(), took.as_secs_f64());
+            (0..times).for_each(|_| durations.observe(seconds));
+            durations.flush();
+        }
         metrics.outcomes[Outcome::of(error) as usize].inc_by(times.into());
         // Only `ErrorCode::Other` has no counter, and the server never sends it.
         if let Some(errors) = error.and_then(|code| self.errors.get(code as usize)) {

@@ -11,6 +11,8 @@ use kvs_protocol::{RequestId, WireError};
 pub(crate) struct PendingRequest {
     /// The sequence number of the request within its connection, starting at 1.
     pub(crate) number: u64,
+    /// How many consecutive requests this entry stands for. They all get the same reply.
+    pub(crate) count: u32,
     pub(crate) operation: Label,
     /// How many requests the metrics count for this one.
     pub(crate) weight: u32,

@@ -9,7 +9,7 @@ use super::{CountingEngine, connection_of, server_of};
 use crate::limits::Limits;
 
 /// Encodes commands that are separated by commas.
-fn encode(commands: &str) -> String {
+pub(super) fn encode(commands: &str) -> String {
     let bulk = |word: &str| format!("${}\r\n{word}\r\n", word.len());
     let array =
         |text: &str| format!("*{}\r\n{}", text.split(' ').count(), String::from_iter(text.split(' ').map(bulk)));
@@ -24,7 +24,7 @@ fn connect(engine: &CountingEngine) -> DuplexStream {
 }
 
 /// In `replies`, a space stands for a line end.
-async fn exchange(client: &mut DuplexStream, input: &str, replies: &str) {
+pub(super) async fn exchange(client: &mut DuplexStream, input: &str, replies: &str) {
     let expected = replies.replace(' ', "\r\n");
     let mut received = vec![0; expected.len()];
     client.write_all(input.as_bytes()).await.unwrap();
