@@ -22,7 +22,7 @@ use crate::log::format::frame::OVERHEAD_BYTES;
 use crate::log::format::group;
 use crate::operation::Mutation;
 use parser::{AFTER_BATCH, EXPIRY, TYPE};
-pub(crate) use parser::{BEFORE_BATCH, Element, Elements, RecordError, Text};
+pub(crate) use parser::{BEFORE_BATCH, Element, Elements, RecordError, Text, is_single_set};
 
 /// The buffer space that is allocated for a record in addition to its key and value, in bytes. It covers the JSON
 /// syntax, the type, the expiry time and a few escapes.

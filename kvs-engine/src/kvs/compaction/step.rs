@@ -2,7 +2,7 @@
 //! them.
 //!
 //! The copied records keep their sequence numbers, and are rewritten in the shortest JSON form. A step needs a small
-//! read buffer, and 48 bytes of memory for each live record. In the table, the inputs are the old segments and the
+//! read buffer, and 64 bytes of memory for each live record. In the table, the inputs are the old segments and the
 //! output is the new segment. The table shows the state after a crash at each point:
 //!
 //! | crash after …                                 | leaves …                                               |
@@ -24,6 +24,7 @@
 
 use std::borrow::Cow;
 
+use super::live_lines::LiveLines;
 use crate::error::{Error, Result};
 use crate::kvs::index::{Index, KeyHash, PREFETCHED_KEYS};
 use crate::kvs::location::Location;
@@ -132,6 +133,7 @@ impl Step<'_> {
         output: &mut Output,
     ) -> Result<()> {
         let mut rate_limiter = RateLimiter::new();
+        let live_lines = LiveLines::of(self.index, inputs);
         for input in inputs {
             let corrupt = |offset, sequence, reason: &str| {
                 input.note_damage();
@@ -140,12 +142,14 @@ impl Step<'_> {
             let (first_move, end) = (output.moves.len(), input.disk_bytes());
             let mut lines = Lines::all(self.log, input);
             let (mut throttled, mut prefetched) = (0, 0);
+            let mut is_listed = live_lines.as_ref().map(|lines| lines.in_segment(input.slot()));
             while lines.position().offset < end {
-                if lines.position().offset >= prefetched {
+                if is_listed.is_none() && lines.position().offset >= prefetched {
                     prefetched = lines.position().offset + prefetch_lines(self.index, lines.buffered());
                 }
                 let Found { offset, line, .. } = lines.next().inspect_err(|_| input.note_damage())?;
-                self.copy_line(input, offset, line, droppable, output)
+                let may_be_live = is_listed.as_mut().is_none_or(|is_listed| is_listed(offset));
+                self.copy_line(input, offset, line, may_be_live, droppable, output)
                     .map_err(|error| corrupt(offset, line.sequence, &error.to_string()))?;
                 if output.buffer.len() >= WRITE_BYTES {
                     output.write_buffer().map_err(|error| output_failed("writing", error))?;
@@ -166,16 +170,18 @@ impl Step<'_> {
         output.finish().map_err(|error| output_failed("syncing", error))
     }
 
-    /// Copies a line to the output, without the mutations that are obsolete.
+    /// Copies a line to the output, without the mutations that are obsolete. Unless the line `may_be_live`, all its sets
+    /// are obsolete.
     fn copy_line(
         &self,
         input: &Segment,
         offset: u64,
         line: Line<'_>,
+        may_be_live: bool,
         droppable: &dyn Fn(u64) -> bool,
         output: &mut Output,
     ) -> std::result::Result<(), RecordError> {
-        if group::announced(line.payload).is_some() {
+        if !may_be_live && record::is_single_set(line.payload) || group::announced(line.payload).is_some() {
             return Ok(());
         }
         let (parts, _) = record::parts(line.payload)?;
@@ -184,7 +190,7 @@ impl Step<'_> {
         for Part { key, element } in parts {
             if element.value.is_none() {
                 removals.extend((!droppable(line.sequence)).then_some(Cow::Borrowed(element.json)));
-            } else if let Some(entry) = self.index.entry_at(input.slot(), offset, &key) {
+            } else if may_be_live && let Some(entry) = self.index.entry_at(input.slot(), offset, &key) {
                 if let Some(at) = element.expires_at {
                     output.segment.first_expiry.fetch_min(at, Ordering::Relaxed);
                 }

@@ -26,6 +26,11 @@ const KEY64: &[u8; 9] = br#""key64":""#;
 /// The short form of a set: `["k","v"]`.
 const BEFORE_PAIR: &[u8] = br#"[""#;
 
+/// Whether a record is one set, judged by its first bytes.
+pub(crate) fn is_single_set(payload: &[u8]) -> bool {
+    payload.starts_with(BEFORE_SET) || payload.starts_with(BEFORE_PAIR)
+}
+
 /// Why the payload of an intact line is not a valid record, or not the expected one.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RecordError {
