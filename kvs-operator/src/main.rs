@@ -10,6 +10,7 @@ use kvs_protocol::version::set_commit;
 #[tokio::main(worker_threads = 2)]
 async fn main() -> ExitCode {
     set_commit(option_env!("KVS_COMMIT"));
+    kvs_protocol::name_service::use_built_in_sources();
     // Install the crypto provider before the first connection. If two providers are available, rustls panics unless one
     // of them is chosen.
     rustls::crypto::ring::default_provider().install_default().expect("no provider is installed before main");

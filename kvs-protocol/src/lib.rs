@@ -19,8 +19,6 @@
 //! PROTOCOL.md at the top of the repository has examples of the whole protocol. Tests run these examples against the
 //! server.
 
-#![forbid(unsafe_code)]
-
 pub mod backup_record;
 pub mod certificate;
 mod client;
@@ -32,6 +30,8 @@ mod frame;
 mod id;
 pub mod limits;
 pub mod metric;
+#[doc(hidden)]
+pub mod name_service;
 pub mod names;
 mod pattern;
 mod request;

@@ -15,6 +15,7 @@ use kvs_server::{
 
 fn main() -> ExitCode {
     set_commit(option_env!("KVS_COMMIT"));
+    kvs_protocol::name_service::use_built_in_sources();
     if let Err(error) = exit_on_signals() {
         print_error(&format!("cannot listen to signals: {error}"));
         return ExitCode::FAILURE;
