@@ -63,7 +63,7 @@ reclaimPolicy: Delete
 
 // installAddons applies the add-ons and starts the volume provisioner.
 func installAddons(l *Layout) error {
-	command := exec.Command(l.Tool("kube"), "kubectl", "--kubeconfig="+l.Kubeconfig(), "apply", "-f", "-")
+	command := exec.Command(l.Tool("kubectl"), "--kubeconfig="+l.Kubeconfig(), "apply", "-f", "-")
 	command.Stdin = strings.NewReader(addons)
 	if output, err := command.CombinedOutput(); err != nil {
 		return fmt.Errorf("%w: %s", err, output)

@@ -24,13 +24,13 @@ rules:
 // startControlPlane starts etcd, the API server, the controller manager, the scheduler and CoreDNS.
 func startControlPlane(l *Layout) error {
 	pki := func(name string) string { return filepath.Join(l.PKI(), name) }
-	ns, kube := l.Netns(), l.Tool("kube")
+	ns := l.Netns()
 	policy := filepath.Join(l.Data(), "audit-policy.yaml")
 	if err := os.WriteFile(policy, []byte(auditPolicy), 0o644); err != nil {
 		return err
 	}
 	// The data of a test cluster need not survive a crash of the machine, so etcd does not wait for fsyncs.
-	if err := start(l, ns, "etcd", kube, "etcd",
+	if err := start(l, ns, "etcd", l.Tool("etcd"),
 		"--data-dir="+filepath.Join(l.Data(), "etcd"), "--unsafe-no-fsync", "--log-level=warn",
 		"--listen-client-urls=http://127.0.0.1:2379", "--advertise-client-urls=http://127.0.0.1:2379",
 		"--listen-peer-urls=http://127.0.0.1:2380"); err != nil {
@@ -41,10 +41,12 @@ func startControlPlane(l *Layout) error {
 	if err := os.RemoveAll(l.AuditLog()); err != nil {
 		return err
 	}
-	if err := start(l, ns, "kube-apiserver", kube, "kube-apiserver",
+	if err := start(l, ns, "kube-apiserver", l.Tool("kube-apiserver"),
 		"--etcd-servers=http://127.0.0.1:2379", "--bind-address=0.0.0.0", "--advertise-address="+l.Host(),
 		"--secure-port=6443", "--service-cluster-ip-range="+serviceNetwork, "--authorization-mode=Node,RBAC",
 		"--enable-admission-plugins=NodeRestriction", "--allow-privileged=true",
+		// Pods get the zone of their node as a label, which is the default since Kubernetes 1.35.
+		"--feature-gates=PodTopologyLabelsAdmission=true",
 		"--client-ca-file="+pki("ca.crt"),
 		"--tls-cert-file="+pki("apiserver.crt"), "--tls-private-key-file="+pki("apiserver.key"),
 		"--kubelet-certificate-authority="+pki("ca.crt"),
@@ -60,7 +62,7 @@ func startControlPlane(l *Layout) error {
 		return err
 	}
 	controller := pki("controller-manager.kubeconfig")
-	if err := start(l, ns, "kube-controller-manager", kube, "kube-controller-manager",
+	if err := start(l, ns, "kube-controller-manager", l.Tool("kube-controller-manager"),
 		"--kubeconfig="+controller, "--authentication-kubeconfig="+controller, "--authorization-kubeconfig="+controller,
 		"--service-account-private-key-file="+pki("account.key"), "--root-ca-file="+pki("ca.crt"),
 		"--use-service-account-credentials=true", "--cluster-signing-cert-file="+pki("ca.crt"),
@@ -68,7 +70,7 @@ func startControlPlane(l *Layout) error {
 		return err
 	}
 	scheduler := pki("scheduler.kubeconfig")
-	if err := start(l, ns, "kube-scheduler", kube, "kube-scheduler", "--kubeconfig="+scheduler,
+	if err := start(l, ns, "kube-scheduler", l.Tool("kube-scheduler"), "--kubeconfig="+scheduler,
 		"--authentication-kubeconfig="+scheduler, "--authorization-kubeconfig="+scheduler,
 		"--leader-elect=false"); err != nil {
 		return err

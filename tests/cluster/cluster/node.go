@@ -36,7 +36,7 @@ func startNodes(l *Layout) error {
 		if err := waitFor("kubelet of "+node.NodeName()+" has its socket", time.Minute, func() error { return bound(before) }); err != nil {
 			return err
 		}
-		if err := start(l, node.NodeNetns(), node.NodeName()+"-kube-proxy", l.Tool("kube"), "kube-proxy",
+		if err := start(l, node.NodeNetns(), node.NodeName()+"-kube-proxy", l.Tool("kube-proxy"),
 			"--kubeconfig="+filepath.Join(l.PKI(), "proxy.kubeconfig"), "--hostname-override="+node.NodeName(),
 			"--cluster-cidr="+podNetwork, "--proxy-mode=iptables",
 			// Only the initial network namespace may set the size of the connection tracking table.
@@ -65,7 +65,7 @@ func startContainerd(node Node) error {
 		return err
 	}
 	config := filepath.Join(node.NodeData(), "containerd.toml")
-	content := fmt.Sprintf(`version = 3
+	content := fmt.Sprintf(`version = 2
 root = %[1]q
 state = %[2]q
 [grpc]
@@ -73,21 +73,18 @@ address = %[3]q
 # Disable NRI: its socket path is the same for the whole machine, so the nodes' containerd processes would conflict.
 [plugins.'io.containerd.nri.v1.nri']
 disable = true
-[plugins.'io.containerd.cri.v1.images']
-snapshotter = "overlayfs"
-[plugins.'io.containerd.cri.v1.images'.pinned_images]
-sandbox = %[4]q
-[plugins.'io.containerd.cri.v1.runtime']
+[plugins.'io.containerd.grpc.v1.cri']
+sandbox_image = %[4]q
 # The machine may forbid a process to lower its own OOM score.
 restrict_oom_score_adj = true
 # Use the cluster's own directory, so that the machine does not see the pods' network namespaces.
 netns_mounts_under_state_dir = true
-[plugins.'io.containerd.cri.v1.runtime'.cni]
-bin_dirs = [%[5]q]
+[plugins.'io.containerd.grpc.v1.cri'.cni]
+bin_dir = %[5]q
 conf_dir = %[6]q
-[plugins.'io.containerd.cri.v1.runtime'.containerd.runtimes.runc]
+[plugins.'io.containerd.grpc.v1.cri'.containerd.runtimes.runc]
 runtime_type = "io.containerd.runc.v2"
-[plugins.'io.containerd.cri.v1.runtime'.containerd.runtimes.runc.options]
+[plugins.'io.containerd.grpc.v1.cri'.containerd.runtimes.runc.options]
 SystemdCgroup = false
 BinaryName = %[7]q
 `, filepath.Join(node.NodeData(), "containerd"), filepath.Join(node.NodeRun(), "containerd"), node.Socket(),
@@ -143,7 +140,7 @@ evictionHard: {memory.available: 100Mi}
 	if err := os.WriteFile(config, []byte(content), 0o644); err != nil {
 		return err
 	}
-	return start(node.Layout, node.NodeNetns(), node.NodeName()+"-kubelet", node.Tool("kube"), "kubelet",
+	return start(node.Layout, node.NodeNetns(), node.NodeName()+"-kubelet", node.Tool("kubelet"),
 		"--config="+config, "--kubeconfig="+pki(node.NodeName()+".kubeconfig"),
 		"--hostname-override="+node.NodeName(), "--node-ip="+node.Address(),
 		"--root-dir="+filepath.Join(node.NodeData(), "kubelet"))
