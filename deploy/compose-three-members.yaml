@@ -4,7 +4,6 @@
 #   docker compose --file deploy/compose-three-members.yaml up --detach
 x-member: &member
   image: localhost/aryavarth/kvs-server:0.3.0
-  build: ..
   environment:
     # Only this machine and the containers of this file can connect. Set a token before you publish a port elsewhere.
     KVS_ALLOW_UNAUTHENTICATED: "true"
@@ -17,9 +16,10 @@ x-member: &member
   healthcheck: {test: [CMD, kvs-client, status], interval: 5s}
 
 services:
-  kvs-1: {<<: *member, hostname: kvs-1, ports: ["127.0.0.1:4001:4000"], volumes: ["data-1:/data"]}
-  kvs-2: {<<: *member, hostname: kvs-2, ports: ["127.0.0.1:4002:4000"], volumes: ["data-2:/data"]}
-  kvs-3: {<<: *member, hostname: kvs-3, ports: ["127.0.0.1:4003:4000"], volumes: ["data-3:/data"]}
+  # Only one service builds the image, because Docker can refuse several builds of one tag.
+  kvs-1: {<<: *member, build: .., hostname: kvs-1, ports: ["127.0.0.1:4001:4000"], volumes: ["data-1:/data"]}
+  kvs-2: {<<: *member, pull_policy: never, depends_on: [kvs-1], hostname: kvs-2, ports: ["127.0.0.1:4002:4000"], volumes: ["data-2:/data"]}
+  kvs-3: {<<: *member, pull_policy: never, depends_on: [kvs-1], hostname: kvs-3, ports: ["127.0.0.1:4003:4000"], volumes: ["data-3:/data"]}
 
 secrets:
   members: {file: members.secret}

@@ -34,6 +34,8 @@ jobs:
       - uses: azure/setup-helm@v4
       - run: rustup toolchain install && sudo apt-get update && sudo apt-get install --yes buildah g++ jq
       - run: make dist
+      - name: Start a store from the tarball
+        run: tests/bin/tarball dist/aryavarth-kvs-*-linux-*.tar.gz
       - uses: actions/upload-artifact@v4
         with:
           name: dist-${{ matrix.runner }}

@@ -24,6 +24,23 @@ $(block "$install" sh "## Packages")"'
     test -s /usr/local/share/zsh/site-functions/_$program -a -s /usr/local/share/fish/vendor_completions.d/$program.fish
   done' unshare --mount --pid --fork --kill-child
 
+step "a store from the tarball" isolated "$root/tests/bin/tarball dist/*.tar.gz"
+
+# Only the module knows the name box, so the programs must report it as unknown instead of crashing in the module.
+[ "$purpose" = test ] || step "a host with NSS modules" isolated "export LD_LIBRARY_PATH=$TOOLS/nss"'
+  echo "hosts: myhostname files dns" >nsswitch.conf
+  echo "nameserver 127.0.0.1" >resolv.conf
+  for file in nsswitch.conf resolv.conf; do mount --bind $file /etc/$file; done
+  hostname box
+  getent hosts box
+  for program in "kvs-server --data-dir nss-data" "kvs-client get key"; do
+    status=0
+    timeout 20 unpacked/bin/$program --addr box:4000 2>nss.log || status=$?
+    grep box nss.log
+    [ $status -gt 0 -a $status -lt 124 ]
+  done'"
+  $root/tests/bin/tarball dist/*.tar.gz" unshare --mount --uts
+
 step "krew plugin" isolated "export KREW_ROOT=\$PWD/krew KREW_NO_UPGRADE_CHECK=1
   python3 -m http.server --bind 127.0.0.1 --directory dist 8000 &
   eventually listens 8000
