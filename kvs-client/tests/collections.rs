@@ -69,16 +69,17 @@ fn the_last_entry_of_a_key_wins_whatever_its_type() {
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn large_collections_travel_from_redis_through_a_file_and_back() {
     let (redis, first, directory) = servers(&[]);
     let fill = "for i = 1, 300 do local v = string.rep('v', 4000) .. i; redis.call('HSET', 'h', i, v); \
                 redis.call('RPUSH', 'l', v); redis.call('SADD', 's', v); redis.call('ZADD', 'z', i / 7, v); \
                 redis.call('XADD', 'x', i .. '-1', 'f', v) end";
-    redis.run(&format!("EVAL \"{fill}\" 0\nXDEL x 300-1\nXGROUP CREATE x workers 0\nEXPIRE l 5000"));
+    run_commands(redis.addr, &format!("EVAL \"{fill}\" 0\nXDEL x 300-1\nXGROUP CREATE x workers 0\nEXPIRE l 5000"));
     let state = "local all = {} for _, read in ipairs({{'HVALS', 'h'}, {'SMEMBERS', 's'}, {'LRANGE', 'l', 0, -1}, \
                  {'ZRANGE', 'z', 0, -1, 'WITHSCORES'}, {'XRANGE', 'x', '-', '+'}}) do local found = redis.call(unpack(read)) \
                  if #read == 2 then table.sort(found) end table.insert(all, redis.sha1hex(cjson.encode(found))) end return all";
-    let state = || redis.run(&format!("EVAL \"{state}\" 0\nDBSIZE"));
+    let state = || run_commands(redis.addr, &format!("EVAL \"{state}\" 0\nDBSIZE"));
     let before = state();
     let messages = first.succeed(&format!("import --from-redis {}", redis.addr));
     assert!(
@@ -91,11 +92,14 @@ fn large_collections_travel_from_redis_through_a_file_and_back() {
     assert!(text.matches(CONTINUED).count() >= 5 && text.lines().all(|line| line.len() < 1_200_000));
     let second = Server::start(&directory.path().join("second"));
     second.succeed(&format!("import {}", file.display()));
-    redis.run("RPUSH l stale\nHSET h stale 1");
+    run_commands(redis.addr, "RPUSH l stale\nHSET h stale 1");
     second.succeed(&format!("export --to-redis {}", redis.addr));
     assert_eq!(state(), before);
-    assert!(redis.run("TTL l\nTTL h").starts_with(":4") && redis.run("TTL h").starts_with(":-1"));
-    assert!(redis.run("XINFO STREAM x").contains("last-generated-id\r\n$5\r\n300-1"));
+    assert!(
+        run_commands(redis.addr, "TTL l\nTTL h").starts_with(":4")
+            && run_commands(redis.addr, "TTL h").starts_with(":-1")
+    );
+    assert!(run_commands(redis.addr, "XINFO STREAM x").contains("last-generated-id\r\n$5\r\n300-1"));
 }
 
 #[test]
@@ -171,17 +175,18 @@ fn lost_replies_do_not_double_elements() {
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn collections_that_only_redis_has_are_deleted_only_on_request() {
     let (redis, server, _directory) = servers(&[]);
-    redis.run("RPUSH done job\nSET queue text");
+    run_commands(redis.addr, "RPUSH done job\nSET queue text");
     import(&server, &[], &queue_line("a", ""));
     let export = format!("export --to-redis {}", redis.addr);
     server.run(export.split(' ')).assert_fails_naming(7, &["'queue' is a list"]);
     let messages = server.succeed(&format!("{export} --delete-extra"));
     assert!(messages.contains("'done'") && messages.contains("--delete-extra-collections"), "{messages}");
-    assert!(redis.run("LLEN queue\nLLEN done").starts_with(":1\r\n:1\r\n"));
+    assert!(run_commands(redis.addr, "LLEN queue\nLLEN done").starts_with(":1\r\n:1\r\n"));
     assert!(server.succeed(&format!("{export} --delete-extra-collections")).contains("1 collections were deleted"));
-    assert!(redis.run("LLEN queue\nLLEN done").starts_with(":1\r\n:0\r\n"));
+    assert!(run_commands(redis.addr, "LLEN queue\nLLEN done").starts_with(":1\r\n:0\r\n"));
 }
 
 #[test]
@@ -217,6 +222,7 @@ fn collections_use_the_token_and_its_role() {
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn a_server_without_collections_is_named_as_the_cause() {
     let addr = fake::listen(|mut stream| {
         thread::spawn(move || {
@@ -231,7 +237,7 @@ fn a_server_without_collections_is_named_as_the_cause() {
     fs::write(&file, queue_line("a", "")).unwrap();
     let outcome = run(client(["import", "--addr", &addr.to_string()]).arg(&file));
     assert!(outcome.code == Some(7) && outcome.errors.contains("all.jsonl:1: this server stores only"), "{outcome:?}");
-    redis.run("SET text v\nRPUSH queue a");
+    run_commands(redis.addr, "SET text v\nRPUSH queue a");
     let outcome = run(&mut client(["import", "--addr", &addr.to_string(), "--from-redis", &redis.addr.to_string()]));
     assert!(outcome.code == Some(0) && outcome.errors.contains("upgraded: 1 list"), "{outcome:?}");
 }

@@ -7,7 +7,7 @@ use std::fs;
 use std::process::Command;
 
 use support::console::{Example, examples, fits};
-use support::redis::servers;
+use support::redis::{run_commands, servers};
 use support::{Outcome, Server, fake, programs, run};
 
 const DOCUMENT: &str = include_str!("../../docs/redis-migration.md");
@@ -21,6 +21,7 @@ fn import(server: &Server, arguments: &[&str]) -> String {
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn keys_are_copied_with_their_expiry() {
     const KEYS: usize = 12_000;
     let (redis, server, directory) = servers(&[]);
@@ -33,7 +34,7 @@ fn keys_are_copied_with_their_expiry() {
         writeln!(commands, "SET long/{number} {long}").unwrap();
     }
     commands.push_str("SET session \"\\xff\\x00\\n\" EX 1000\nSET \"*\" star\nHSET h a 1\nRPUSH l1 a\nRPUSH l2 a\n");
-    redis.run(&commands);
+    run_commands(redis.addr, &commands);
     let addr = redis.addr.to_string();
     let messages = import(&server, &["--from-redis", &addr]);
     assert!(messages.contains(&format!("imported {} keys in ", KEYS + 205)), "{messages}");
@@ -46,7 +47,7 @@ fn keys_are_copied_with_their_expiry() {
 
     // A second import copies the changes in Redis. With `--if-missing`, the import keeps the values that the store
     // already has.
-    redis.run("SET key/1 newer\nSET another one");
+    run_commands(redis.addr, "SET key/1 newer\nSET another one");
     server.run(["set", "key/2", "written here"]).assert_prints("");
     let messages = import(&server, &["--from-redis", &addr, "--if-missing"]);
     assert!(messages.contains(&format!("kvs-client: {} ", KEYS + 205)), "{messages}");
@@ -62,9 +63,10 @@ fn keys_are_copied_with_their_expiry() {
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn user_password_and_database_come_from_the_address_a_file_or_a_variable() {
     let (redis, server, directory) = servers(&["--requirepass", PASSWORD]);
-    redis.run(&format!("AUTH {PASSWORD}\nSET zero 0\nSELECT 3\nSET three 3"));
+    run_commands(redis.addr, &format!("AUTH {PASSWORD}\nSET zero 0\nSELECT 3\nSET three 3"));
     let (addr, file) = (redis.addr, directory.path().join("password"));
     fs::write(&file, format!("{PASSWORD}\n")).unwrap();
     let messages = import(&server, &["--from-redis", &format!("redis://default:p%40ss%2fword@{addr}/3")]);
@@ -88,11 +90,14 @@ fn user_password_and_database_come_from_the_address_a_file_or_a_variable() {
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn keys_are_copied_from_a_redis_cluster_node() {
     let (redis, server, _data_dir) = servers(&["--cluster-enabled", "yes"]);
-    redis.run("CLUSTER ADDSLOTSRANGE 0 16383");
-    support::until("the cluster works", || redis.run("CLUSTER INFO").contains("cluster_state:ok").then_some(()));
-    redis.run("SET a 1\nSET b 2\nRPUSH c 3");
+    run_commands(redis.addr, "CLUSTER ADDSLOTSRANGE 0 16383");
+    support::until("the cluster works", || {
+        run_commands(redis.addr, "CLUSTER INFO").contains("cluster_state:ok").then_some(())
+    });
+    run_commands(redis.addr, "SET a 1\nSET b 2\nRPUSH c 3");
     assert!(import(&server, &["--from-redis", &redis.addr.to_string()]).starts_with("imported 3 keys"));
     // This Redis has no password, so it refuses the user's name as one.
     let url = format!("redis://default@{}", redis.addr);
@@ -101,9 +106,10 @@ fn keys_are_copied_from_a_redis_cluster_node() {
 
 /// Runs the examples of docs/redis-migration.md.
 #[test]
+#[ignore = "needs Redis"]
 fn the_documented_migration_from_redis_and_back_works() {
     let (redis, server, _directory) = servers(&[]);
-    redis.run("SET a 1\nSET b 2 EX 950\nSET session/17 3\nRPUSH l 1\nSELECT 1\nSET a 4");
+    run_commands(redis.addr, "SET a 1\nSET b 2 EX 950\nSET session/17 3\nRPUSH l 1\nSELECT 1\nSET a 4");
     let port = redis.addr.port().to_string();
     for Example { line, command, printed } in examples(DOCUMENT) {
         let command = command.replace("redis.example:6379", &redis.addr.to_string());
@@ -115,33 +121,35 @@ fn the_documented_migration_from_redis_and_back_works() {
         let is_same = found.len() == printed.len() && printed.iter().zip(&found).all(|(want, found)| fits(want, found));
         assert!(is_same, "docs/redis-migration.md:{line}: {command}\n{found:?}");
     }
-    assert!(redis.run("EXISTS session/17 l\nTTL b").starts_with(":1\r\n:9"));
+    assert!(run_commands(redis.addr, "EXISTS session/17 l\nTTL b").starts_with(":1\r\n:9"));
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn all_databases_are_copied_each_into_its_own() {
     let (redis, server, _directory) = servers(&["--databases", "20"]);
-    redis.run("SET k zero\nSELECT 15\nSET k fifteen\nSELECT 17\nSET k seventeen");
+    run_commands(redis.addr, "SET k zero\nSELECT 15\nSET k fifteen\nSELECT 17\nSET k seventeen");
     let from = format!("import --from-redis redis://{}", redis.addr);
     let all = format!("{from} --all-databases");
     server.run(all.split(' ')).assert_fails_naming(7, &["database 17", "--db"]);
     server.run(all.split(' ').chain(["--db", "1"])).assert_fails_naming(2, &["--all-databases", "--db"]);
     server.run(["count"]).assert_prints("0\n");
     server.succeed(&format!("{from}/17 --db 4"));
-    redis.run("SELECT 17\nFLUSHDB");
+    run_commands(redis.addr, "SELECT 17\nFLUSHDB");
     assert!(server.succeed(&all).starts_with("imported 2 keys"));
     for (database, value) in [("0", "zero\n"), ("4", "seventeen\n"), ("15", "fifteen\n")] {
         server.run(["get", "k", "--db", database]).assert_prints(value);
     }
-    redis.run("ACL SETUSER default -info");
+    run_commands(redis.addr, "ACL SETUSER default -info");
     server.run(all.split(' ')).assert_fails_naming(4, &["INFO"]);
     server.succeed(&from);
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn a_second_database_overwrites_the_first_only_on_request() {
     let (redis, server, _directory) = servers(&[]);
-    redis.run("SET shared zero\nSELECT 1\nSET shared one\nSELECT 2\nSET alone two");
+    run_commands(redis.addr, "SET shared zero\nSELECT 1\nSET shared one\nSELECT 2\nSET alone two");
     let from = format!("import --from-redis redis://{}", redis.addr);
     assert!(server.succeed(&from).contains("database 1 has keys too, and was not copied; --all-databases"));
     server.run(format!("{from}/1").split(' ')).assert_fails_naming(2, &["'shared'", "--db 1"]);
@@ -156,9 +164,10 @@ fn a_second_database_overwrites_the_first_only_on_request() {
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn the_longest_time_to_live_survives_import_and_export() {
     let (redis, server, directory) = servers(&[]);
-    redis.run("SET k v EX 9007199254740991");
+    run_commands(redis.addr, "SET k v EX 9007199254740991");
     server.succeed(&format!("import --from-redis {}", redis.addr));
     let file = directory.path().join("all.jsonl");
     server.succeed(&format!("export {}", file.display()));

@@ -1,5 +1,5 @@
 //! The crate's integration tests, with one module for each subject. The modules form a single test binary, so the
-//! linker runs only once. `rate.rs`, `startup.rs` and `transfer.rs` are separate test binaries.
+//! linker runs only once.
 
 mod bench;
 mod changes;
@@ -17,13 +17,16 @@ mod manual;
 #[cfg(feature = "object-storage")]
 mod object_storage;
 mod output;
+mod rate;
 mod readme;
 mod redis_tls;
 mod security;
+mod startup;
 #[cfg(feature = "kubernetes")]
 mod store;
 mod support;
 mod terminal;
 mod to_redis;
+mod transfer;
 mod typed;
 mod watch;

@@ -42,6 +42,7 @@ fn need(program: &str) {
 }
 
 #[test]
+#[ignore = "needs zsh and fish"]
 fn each_shell_has_a_script_that_names_every_command() {
     for shell in ["bash", "zsh", "fish", "powershell", "elvish"] {
         let outcome = run(&mut client(["completion", shell]));
@@ -94,6 +95,7 @@ fn bash_completes_commands_and_flags() {
 }
 
 #[test]
+#[ignore = "needs groff"]
 fn every_command_has_a_manual_page() {
     let page = run(&mut client(["man"]));
     assert_eq!((page.code, page.errors.as_str()), (Some(0), ""));

@@ -106,6 +106,7 @@ impl Scene {
 }
 
 #[test]
+#[ignore = "needs an S3 server"]
 fn backups_are_listed_reused_retained_and_restored_alike_in_directories_and_buckets() {
     let scene = Scene::new();
     let other = Server::start(&scene.path("other"));
@@ -146,6 +147,7 @@ fn backups_are_listed_reused_retained_and_restored_alike_in_directories_and_buck
 }
 
 #[test]
+#[ignore = "needs an S3 server"]
 fn the_newest_backup_is_the_one_that_was_completed_last() {
     let scene = Scene::new();
     for name in ["a", "b", "c"] {
@@ -163,6 +165,7 @@ fn the_newest_backup_is_the_one_that_was_completed_last() {
 }
 
 #[test]
+#[ignore = "needs an S3 server"]
 fn a_misplaced_url_is_refused_before_anything_is_written() {
     let scene = Scene::new();
     for line in ["kvs-server backup --to s3://backups/a", "kvs-server repair --to s3://backups/a"] {
@@ -173,6 +176,7 @@ fn a_misplaced_url_is_refused_before_anything_is_written() {
 }
 
 #[test]
+#[ignore = "needs an S3 server"]
 fn a_repeated_restore_needs_no_service() {
     let scene = Scene::new();
     let report = scene.backup("s3://backups/monday", &[]);
@@ -191,6 +195,7 @@ fn a_repeated_restore_needs_no_service() {
 }
 
 #[test]
+#[ignore = "needs an S3 server"]
 fn a_large_file_survives_brief_faults_and_a_failed_upload_is_aborted() {
     let scene = Scene::new();
     assert_eq!(with_input(&scene.server, &["set", "large", "-"], &b"0123456".repeat(1_600_000)).code, Some(0));
@@ -216,6 +221,7 @@ fn a_large_file_survives_brief_faults_and_a_failed_upload_is_aborted() {
 }
 
 #[test]
+#[ignore = "needs an S3 server"]
 fn a_vanishing_service_costs_no_older_backup_and_a_retry_leaves_no_stale_objects() {
     let scene = Scene::new();
     scene.backup("s3://backups/orders/monday", &[]);
@@ -249,6 +255,7 @@ fn a_vanishing_service_costs_no_older_backup_and_a_retry_leaves_no_stale_objects
 }
 
 #[test]
+#[ignore = "needs an S3 server"]
 fn a_backup_whose_objects_were_changed_meanwhile_is_not_completed() {
     let scene = Scene::new();
     let (list, mut is_written) = (scene.s3.file("orders/monday/BACKUP"), false);
@@ -265,6 +272,7 @@ fn a_backup_whose_objects_were_changed_meanwhile_is_not_completed() {
 }
 
 #[test]
+#[ignore = "needs an S3 server"]
 fn other_objects_are_neither_overwritten_nor_removed() {
     let scene = Scene::new();
     let keys = ["photos/cat", "x.tar", "x.tar.sha256"];
@@ -279,6 +287,7 @@ fn other_objects_are_neither_overwritten_nor_removed() {
 }
 
 #[test]
+#[ignore = "needs an S3 server"]
 fn a_damaged_backup_is_not_restored() {
     let scene = Scene::new();
     scene.backup("s3://backups/monday", &[]);
@@ -319,6 +328,7 @@ fn a_damaged_backup_is_not_restored() {
 }
 
 #[test]
+#[ignore = "needs an S3 server"]
 fn each_failure_of_the_service_names_its_cause() {
     let scene = Scene::new();
     let denied = ("AccessDenied", 4, "denied access");
@@ -338,7 +348,7 @@ fn each_failure_of_the_service_names_its_cause() {
 }
 
 #[test]
-#[ignore = "slow; waits for the time limits of a silent service"]
+#[ignore = "slow; make test-long SUITE=slow runs it"]
 fn a_silent_service_is_reported_as_unreachable() {
     let scene = Scene::new();
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
@@ -348,6 +358,7 @@ fn a_silent_service_is_reported_as_unreachable() {
 }
 
 #[test]
+#[ignore = "needs an S3 server"]
 fn an_own_ca_is_trusted_only_if_it_is_named() {
     let certificates = Certificates::new();
     let (certificate, key) = (certificates.file("server.crt"), certificates.file("server.key"));
@@ -361,6 +372,7 @@ fn an_own_ca_is_trusted_only_if_it_is_named() {
 }
 
 #[test]
+#[ignore = "needs an S3 server"]
 fn without_keys_the_identity_of_the_pod_is_used() {
     let scene = Scene::new();
     let (identity, _) = scene.proxy(|head| {
@@ -383,6 +395,7 @@ fn without_keys_the_identity_of_the_pod_is_used() {
 }
 
 #[test]
+#[ignore = "needs an S3 server"]
 fn invalid_urls_and_variables_are_refused_and_line_breaks_are_trimmed() {
     let scene = Scene::new();
     for (url, words) in [

@@ -2,7 +2,7 @@
 //! that writes prepared requests and counts the response lines.
 #![expect(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
-mod support;
+use crate::support;
 
 use std::fmt::Write as _;
 use std::fs;
@@ -11,7 +11,7 @@ use std::net::TcpStream;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use support::{Server, figure, is_full};
+use support::{Server, is_full, say};
 
 /// The number of keys in the short version of the test. That version does not compare rates, because it may run in a
 /// debug build.
@@ -67,7 +67,7 @@ fn an_import_is_as_fast_as_the_protocol() {
         assert_eq!(server.run(["import".as_ref(), file.as_os_str()]).code, Some(0));
         let import = begin.elapsed();
         let share = raw.as_secs_f64() / import.as_secs_f64();
-        figure(&format!("{keys} keys: raw {raw:.2?}, import {import:.2?}, a share of {share:.2}"));
+        say(&format!("{keys} keys: raw {raw:.2?}, import {import:.2?}, a share of {share:.2}"));
         shares.push(share);
     }
     shares.sort_unstable_by(f64::total_cmp);

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::support::redis::{Redis, servers};
+use crate::support::redis::{Redis, run_commands, servers};
 use crate::support::{Outcome, Server, free_address, run};
 
 /// Creates the files. The certificates of `ca` and `forger` have the same name, and `own` is self-signed too; all three
@@ -34,8 +34,11 @@ impl Setup {
         let created = run(Command::new("bash").args(["-ec", CERTIFICATES]).current_dir(&directory));
         assert_eq!(created.code, Some(0), "{}", created.errors);
         let port = free_address().port();
-        redis.run("SET k v\nCONFIG SET tls-cert-file plain.crt tls-key-file plain.key tls-ca-cert-file ca.crt");
-        redis.run(&format!("CONFIG SET tls-port {port}"));
+        run_commands(
+            redis.addr,
+            "SET k v\nCONFIG SET tls-cert-file plain.crt tls-key-file plain.key tls-ca-cert-file ca.crt",
+        );
+        run_commands(redis.addr, &format!("CONFIG SET tls-port {port}"));
         Self { redis, server, directory, port }
     }
 
@@ -47,10 +50,11 @@ impl Setup {
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn the_client_presents_its_certificate() {
     let setup = Setup::new();
     for version in ["TLSv1.2", "TLSv1.3"] {
-        setup.redis.run(&format!("CONFIG SET tls-protocols {version}"));
+        run_commands(setup.redis.addr, &format!("CONFIG SET tls-protocols {version}"));
         let import = |flags: &str| setup.run("import --from-redis", &format!("--redis-tls-ca ca.crt {flags}"));
         import("").assert_fails_naming(3, &["--redis-tls-cert"]);
         import("--redis-tls-cert plain.crt --redis-tls-key own.key").assert_fails_naming(4, &["own.key", "plain.crt"]);
@@ -65,9 +69,10 @@ fn the_client_presents_its_certificate() {
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn the_certificate_of_redis_is_verified() {
     let setup = Setup::new();
-    setup.redis.run("CONFIG SET tls-auth-clients no");
+    run_commands(setup.redis.addr, "CONFIG SET tls-auth-clients no");
     for (certificate, flags, advice) in [
         ("plain", "--redis-tls-ca ca.crt", None),
         ("nameless", "--redis-tls-ca ca.crt", None),
@@ -81,7 +86,10 @@ fn the_certificate_of_redis_is_verified() {
         ("nameless", "--redis-tls-ca forger.crt", Some("--redis-tls-ca")),
         ("nameless", "", Some("--redis-tls-ca")),
     ] {
-        setup.redis.run(&format!("CONFIG SET tls-cert-file {certificate}.crt tls-key-file {certificate}.key"));
+        run_commands(
+            setup.redis.addr,
+            &format!("CONFIG SET tls-cert-file {certificate}.crt tls-key-file {certificate}.key"),
+        );
         let Outcome { code, errors, .. } = setup.run("import --from-redis", flags);
         assert_eq!(code == Some(0), advice.is_none(), "{certificate} {flags}: {errors}");
         assert!(errors.contains(advice.unwrap_or("imported 1 keys")), "{certificate} {flags}: {errors}");

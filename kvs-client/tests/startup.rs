@@ -1,12 +1,12 @@
 //! Measures how long a client command takes against a local server, from process start to exit.
 #![expect(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
-mod support;
+use crate::support;
 
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use support::{Server, client, figure, is_full};
+use support::{Server, client, is_full, say};
 
 /// The number of runs of each command.
 const STARTS: usize = 50;
@@ -34,7 +34,7 @@ fn a_command_starts_quickly() {
     server.run(["set", "k", "v"]).assert_prints("");
     for (name, mut command) in [("--version", client(["--version"])), ("get", server.client(["get", "k"]))] {
         let median = median(&mut command);
-        figure(&format!("kvs-client {name}: a median of {median:.1?} over {STARTS} starts"));
+        say(&format!("kvs-client {name}: a median of {median:.1?} over {STARTS} starts"));
         assert!(!is_full() || median <= LONGEST, "`kvs-client {name}` takes {median:?}, more than {LONGEST:?}");
     }
 }

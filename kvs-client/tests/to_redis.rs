@@ -2,10 +2,11 @@
 
 use std::fmt::Write as _;
 
-use crate::support::redis::servers;
+use crate::support::redis::{run_commands, servers};
 use crate::support::{run, with_input};
 
 #[test]
+#[ignore = "needs Redis"]
 fn values_and_expiry_are_copied() {
     const KEYS: usize = 11_000;
     let (redis, server, _directory) = servers(&["--requirepass", "secret"]);
@@ -14,24 +15,27 @@ fn values_and_expiry_are_copied() {
     (0..KEYS).for_each(|number| writeln!(lines, r#"{{"key":"k{number}","value":"v"}}"#).unwrap());
     assert_eq!(with_input(&server, &["import", "-"], lines.as_bytes()).code, Some(0));
     server.succeed("set lock ann --ttl 950s");
-    redis.run("AUTH secret\nSET k1 older EX 5000\nSET lock bob");
+    run_commands(redis.addr, "AUTH secret\nSET k1 older EX 5000\nSET lock bob");
     let mut export = server.client(["export", "--to-redis", &redis.addr.to_string(), "-o", "json"]);
     assert_eq!(run(&mut export).error_code(4), "security");
     let outcome = run(export.env("REDISCLI_AUTH", "secret"));
     assert!(outcome.text().contains(&format!("\"exported\":{}", KEYS + 3)), "{outcome:?}");
-    let found = redis.run("AUTH secret\nDBSIZE\nGET bytes\nGET k1\nTTL k1\nPERSIST far\nTTL lock");
+    let found = run_commands(redis.addr, "AUTH secret\nDBSIZE\nGET bytes\nGET k1\nTTL k1\nPERSIST far\nTTL lock");
     let expected = format!("+OK\r\n:{}\r\n$3\r\n\0\r\n\r\n$1\r\nv\r\n:-1\r\n:1\r\n:", KEYS + 3);
     let seconds: u32 = found.strip_prefix(&expected).expect(&found).lines().next().unwrap().parse().unwrap();
     assert!((1..=950).contains(&seconds), "{seconds}");
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn strings_that_the_store_lacks_need_a_decision() {
     let (redis, server, _directory) = servers(&[]);
-    redis.run("SET app/kept old\nSET app/deleted old\nSET other old\nRPUSH app/list a");
+    run_commands(redis.addr, "SET app/kept old\nSET app/deleted old\nSET other old\nRPUSH app/list a");
     server.succeed("set app/kept new");
     let export = format!("export --to-redis {}", redis.addr);
-    let state = || redis.run("GET app/kept\nEXISTS app/deleted\nEXISTS other\nEXISTS app/list").replace("\r\n", " ");
+    let state = || {
+        run_commands(redis.addr, "GET app/kept\nEXISTS app/deleted\nEXISTS other\nEXISTS app/list").replace("\r\n", " ")
+    };
     server.run(export.split(' ')).assert_fails_naming(7, &["2 in database 0", "--delete-extra", "--keep-extra"]);
     assert_eq!(state(), "$3 old :1 :1 :1 +OK ");
     server.succeed(&format!("{export} --keep-extra"));
@@ -41,18 +45,19 @@ fn strings_that_the_store_lacks_need_a_decision() {
 
     server.succeed("set app/list text");
     server.run(export.split(' ').chain(["--keep-extra"])).assert_fails_naming(7, &["'app/list'", "--delete-extra"]);
-    assert!(redis.run("TYPE app/list").starts_with("+list"));
+    assert!(run_commands(redis.addr, "TYPE app/list").starts_with("+list"));
     server.succeed(&format!("{export} --delete-extra"));
-    assert!(redis.run("TYPE app/list\nDBSIZE").starts_with("+string\r\n:2\r\n"));
+    assert!(run_commands(redis.addr, "TYPE app/list\nDBSIZE").starts_with("+string\r\n:2\r\n"));
     for wrong in ["export --delete-extra", "export file --keep-extra", &format!("{export} file")] {
         server.run(wrong.split(' ')).assert_fails(2);
     }
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn databases_are_never_merged() {
     let (redis, server, _directory) = servers(&["--databases", "8"]);
-    redis.run("SELECT 2\nSET session old");
+    run_commands(redis.addr, "SELECT 2\nSET session old");
     server.succeed("set k zero");
     server.succeed("set k one --db 1");
     let export = format!("export --to-redis redis://{}", redis.addr);
@@ -63,14 +68,15 @@ fn databases_are_never_merged() {
     server.run(export.split(' ').chain(["--delete-extra"])).assert_fails_naming(7, &["out of range"]);
     server.succeed("rm k --db 9");
     server.succeed(&format!("{export}/5 --db 1 --delete-extra"));
-    let found = redis.run("DBSIZE\nSELECT 2\nDBSIZE\nSELECT 5\nGETDEL k").replace("\r\n", " ");
+    let found = run_commands(redis.addr, "DBSIZE\nSELECT 2\nDBSIZE\nSELECT 5\nGETDEL k").replace("\r\n", " ");
     assert_eq!(found, ":0 +OK :1 +OK $3 one +OK ");
     server.succeed(&format!("{export} --delete-extra"));
-    let found = redis.run("GET k\nSELECT 1\nGET k\nSELECT 2\nDBSIZE").replace("\r\n", " ");
+    let found = run_commands(redis.addr, "GET k\nSELECT 1\nGET k\nSELECT 2\nDBSIZE").replace("\r\n", " ");
     assert_eq!(found, "$4 zero +OK $3 one +OK :0 +OK ");
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn a_refused_write_names_its_key() {
     let (redis, server, _directory) = servers(&["--maxmemory", "1"]);
     server.succeed("set lock ann");

@@ -1,7 +1,7 @@
 //! Tests export and import: all bytes are preserved in both formats, and a killed run can be resumed.
 #![expect(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
-mod support;
+use crate::support;
 
 use std::fmt::Write as _;
 use std::fs;

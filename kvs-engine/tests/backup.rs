@@ -505,11 +505,8 @@ fn incomplete_backup_never_opens() {
                 break;
             }
             assert!(!done, "call {call} failed, but no error was returned");
-            let mut seed = call;
-            let power_loss = target.after_power_loss(|| {
-                seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-                seed >> 33 & 1 == 0
-            });
+            let mut random = kvs_testing::Random::new(call);
+            let power_loss = target.after_power_loss(|| random.one_in(2));
             for left in [target.after_kill(), target.after_power_loss(|| false), power_loss] {
                 if left.list().unwrap().is_empty() {
                     continue;

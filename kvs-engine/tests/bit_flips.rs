@@ -48,7 +48,7 @@ fn options() -> Options {
 fn example(bytes: u64) -> (MemoryStorage, KvStore, Model) {
     let disk = MemoryStorage::new();
     let store = open_with(&disk, &options()).unwrap();
-    let mut random = Random(5);
+    let mut random = Random::new(5);
     let mut model = Model::new();
     let mut compacted = false;
     while store.stats().appended_bytes < bytes {
@@ -167,7 +167,7 @@ fn reported(disk: &MemoryStorage, model: &Model, context: &str) -> Option<Damage
 }
 
 #[test]
-#[ignore = "slow; make test-long runs it"]
+#[ignore = "slow; make test-long SUITE=slow runs it"]
 fn every_flipped_bit_is_detected_after_clean_shutdown() {
     let (disk, store, model) = example(if is_full() { BYTES_IN_FULL } else { BYTES });
     store.close().unwrap();

@@ -46,7 +46,7 @@ fn interrupted_clear_leaves_only_old_values_and_completed_clear_is_durable() {
             Options { sync, segment_bytes: 128 * 1024, compaction_threshold_bytes: u64::MAX, ..Options::default() };
         let (notes, began, returned) = record_workload(&options);
         let mut player = Player::new(MemoryStorage::new());
-        let mut random = Random(7);
+        let mut random = Random::new(7);
         let mut between = false;
         for (number, note) in notes.iter().enumerate() {
             player.play(note);

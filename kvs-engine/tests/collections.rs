@@ -76,7 +76,7 @@ fn the_first_collection_raises_the_version_and_every_copy_keeps_all_types() {
 
 #[test]
 fn a_power_loss_between_compactions_and_sweeps_loses_no_element_and_leaks_no_page() {
-    let (mut disk, mut random) = (MemoryStorage::new(), Random(1));
+    let (mut disk, mut random) = (MemoryStorage::new(), Random::new(1));
     for kind in KINDS {
         let store = open_with(&disk, &tiny()).unwrap();
         store.clear().unwrap();

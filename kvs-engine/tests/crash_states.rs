@@ -49,7 +49,7 @@ fn record_workload(seed: u64) -> Vec<Note> {
             for (writer, model) in models.iter_mut().enumerate() {
                 let (store, recording) = (&store, &recording);
                 scope.spawn(move || {
-                    let mut random = Random(seed * 1_000 + round * 10 + writer as u64);
+                    let mut random = Random::new(seed * 1_000 + round * 10 + writer as u64);
                     for _ in 0..STEPS {
                         let changes = changes(writer, &mut random, model);
                         recording.note(Note::Asked(writer, changes.clone()));
@@ -198,7 +198,7 @@ struct Counted<'a> {
 /// Creates and checks crash states after the storage calls of a workload, until `go_on` returns `false`.
 fn check_workload(seed: u64, go_on: impl Fn() -> bool, counted: &Counted<'_>) {
     let notes = record_workload(seed);
-    let mut random = Random(seed);
+    let mut random = Random::new(seed);
     let mut player = Player::new(MemoryStorage::new());
     let mut checkpoint = None;
     for (number, note) in notes.iter().enumerate() {

@@ -67,7 +67,7 @@ fn run_workload(seed: u64, steps: u64, fault: Option<Fault>) -> Run {
     let disk = MemoryStorage::new();
     let faulty = FaultyStorage::with_reads(Arc::new(disk.clone()), fault);
     let mut run = Run { disk, failed: Vec::new(), calls: 0, model: Model::new(), maybe: None, poisoned: false };
-    let mut random = Random(seed);
+    let mut random = Random::new(seed);
     for _ in 0..2 {
         if let Ok(store) = KvStore::open_storage(Arc::new(faulty.clone()), options()) {
             // Ignore faults that occurred before this store was opened.
@@ -156,7 +156,7 @@ fn check_reads(store: &KvStore, run: &Run) {
 
 /// Asserts that all acknowledged data survives a kill and a power loss.
 fn check_run(run: &Run, context: &str) {
-    let mut random = Random(run.calls);
+    let mut random = Random::new(run.calls);
     let disks = [
         ("power lost, nothing kept", run.disk.after_power_loss(|| false)),
         ("power lost, a part kept", run.disk.after_power_loss(|| random.below(2) == 0)),
@@ -222,7 +222,7 @@ fn no_write_is_acknowledged_after_a_failed_fsync() {
         let disk = MemoryStorage::new();
         let mut model = Model::new();
         let mut maybe = Vec::new();
-        let mut random = Random(3);
+        let mut random = Random::new(3);
         disk.fail_sync_after(sync);
         if let Ok(store) = open_with(&disk, &options()) {
             for step in 0..STEPS {
@@ -244,7 +244,7 @@ fn no_write_is_acknowledged_after_a_failed_fsync() {
         let mut all = model.clone();
         apply(&mut all, &maybe);
         for seed in 0..4 {
-            let mut random = Random(seed);
+            let mut random = Random::new(seed);
             let lost = disk.after_power_loss(|| seed > 0 && random.below(2) == 0);
             let found = open_with(&lost, &options()).and_then(|store| contents(&store, 1));
             let found = found.unwrap_or_else(|error| panic!("sync {sync}: {error}"));

@@ -321,7 +321,7 @@ fn outdated_checkpoint_gives_correct_data() {
 }
 
 #[test]
-#[ignore = "slow; make test-long runs it"]
+#[ignore = "slow; make test-long SUITE=slow runs it"]
 fn a_checkpoint_with_any_flipped_bit_is_not_used() {
     let disk = MemoryStorage::new();
     let mut model = Model::new();

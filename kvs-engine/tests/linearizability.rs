@@ -248,7 +248,7 @@ fn run_until_power_loss(
     let last_response = journal.responses() + random.index(usize::try_from(workers * ACTIONS).expect("a small number"));
     std::thread::scope(|scope| {
         for _ in 0..workers {
-            let mut random = Random(random.next());
+            let mut random = Random::new(random.number());
             let (store, dead) = (&store, &dead);
             scope.spawn(move || {
                 for _ in 0..ACTIONS {
@@ -256,7 +256,7 @@ fn run_until_power_loss(
                         break;
                     }
                     // The value is numeric, so that `add` works on it.
-                    let value = (random.next() >> 8).to_string().into_bytes();
+                    let value = (random.number() >> 8).to_string().into_bytes();
                     journal.call(store, choice(&mut random, value));
                 }
             });
@@ -273,7 +273,7 @@ fn run_until_power_loss(
 
 /// The events of several runs of a store, followed by a final read of all keys.
 fn events_of(seed: u64, workers: u64, choice: Choice) -> Vec<Event> {
-    let mut random = Random(seed);
+    let mut random = Random::new(seed);
     let journal = Journal::default();
     let mut disk = MemoryStorage::new();
     let mut events = Vec::new();

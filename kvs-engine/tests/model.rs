@@ -188,7 +188,7 @@ impl Pair {
             }
             Step::Kill => self.open_all(self.disk.after_kill())?,
             Step::PowerLoss(seed, share) => {
-                let mut random = Random(seed);
+                let mut random = Random::new(seed);
                 self.open(self.disk.after_power_loss(|| random.below(100) < share))?;
             }
         }

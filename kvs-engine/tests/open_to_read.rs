@@ -49,7 +49,7 @@ fn left(random: &mut Random, is_closed: bool) -> MemoryStorage {
 fn read_only_store_has_the_same_data_and_changes_no_file() {
     let mut torn = 0;
     for seed in 0..if is_full() { 2000 } else { 60 } {
-        let mut random = Random(seed);
+        let mut random = Random::new(seed);
         let disk = left(&mut random, seed % 4 == 0);
         let before = files(&disk);
         let store = open_to_read(&disk).unwrap();
@@ -74,7 +74,7 @@ fn read_only_store_has_the_same_data_and_changes_no_file() {
 
 #[test]
 fn read_only_store_refuses_every_write() {
-    let disk = left(&mut Random(1), true);
+    let disk = left(&mut Random::new(1), true);
     let store = open_to_read(&disk).unwrap();
     let before = contents(&store);
     let refused = [store.set("key", "value"), store.remove("key-1"), store.clear(), store.compact()];
@@ -90,7 +90,7 @@ fn read_only_store_refuses_every_write() {
 fn read_only_open_refuses_an_empty_or_locked_directory() {
     let error = open_to_read(&MemoryStorage::new()).unwrap_err();
     assert!(matches!(error, Error::WrongFolder { .. }), "{error}");
-    let disk = left(&mut Random(2), true);
+    let disk = left(&mut Random::new(2), true);
     let _writer = open_with(&disk, &tiny()).unwrap();
     assert!(matches!(open_to_read(&disk), Err(Error::Locked { .. })));
 }

@@ -63,7 +63,7 @@ fn found(disk: &MemoryStorage) -> u64 {
 /// Simulates several power losses, and returns the number of surviving keys after each power loss. The power losses
 /// keep none, all or random parts of the unsynced data.
 fn losses(disk: &MemoryStorage) -> Vec<u64> {
-    let mut random = Random(3);
+    let mut random = Random::new(3);
     let mut left = vec![found(&disk.after_power_loss(|| false)), found(&disk.after_power_loss(|| true))];
     for kept in (5..100).step_by(5) {
         left.push(found(&disk.after_power_loss(|| random.below(100) < kept)));
@@ -182,7 +182,7 @@ fn standalone_log_follows_the_same_policies() {
         assert_eq!(log.durable_sequence(), 100);
         assert_eq!(left(&disk.after_kill()), 100, "{sync:?}");
         assert_eq!(left(&disk.after_power_loss(|| false)), at_once, "{sync:?}");
-        let mut random = Random(5);
+        let mut random = Random::new(5);
         for _ in 0..20 {
             assert!((at_once..=100).contains(&left(&disk.after_power_loss(|| random.below(2) == 0))), "{sync:?}");
         }

@@ -11,6 +11,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use k8s_openapi::api::apps::v1::StatefulSet;
+use kvs_operator::crd::KvsStore;
 use kvs_operator::store::members::next_members;
 use kvs_operator::store::observe::Observed;
 use kvs_operator::store::validate::{Settings, validate};
@@ -45,7 +46,6 @@ fn pod_templates_match_those_of_the_previous_operator() {
         // StatefulSet was built for three members without replication.
         valid.members = if directory.ends_with("three-members") { 3 } else { 1 };
         let before: StatefulSet = serde_yaml::from_str(&text(&directory, "stateful-set.yaml")).unwrap();
-        let template = |set: &StatefulSet| serde_yaml::to_string(&set.spec.as_ref().unwrap().template).unwrap();
         let restarts = format!("{}: every pod restarts; see the comment at the top of this file", directory.display());
         let observed = Observed { stateful_set: Some(before.clone()), ..Observed::default() };
         let upgraded = support::stateful_set(&valid, &observed);
@@ -56,24 +56,39 @@ fn pod_templates_match_those_of_the_previous_operator() {
     }
 }
 
-/// Each directory of kvs-operator/tests/released has a replicated store, and the StatefulSet that the operator of
-/// commit 154f45e6 builds for it.
-#[test]
-fn a_group_gets_new_defaults_only_with_its_next_restart() {
-    let settings = Settings { server_image: "localhost/aryavarth/kvs-server:next".into() };
-    let directories = entries("kvs-operator/tests/released");
+/// The stores of a release in kvs-operator/tests/released, each with the StatefulSet that its operator builds.
+fn released(version: &str) -> Vec<(KvsStore, StatefulSet)> {
+    let directories = entries(&format!("kvs-operator/tests/released/{version}"));
     assert!(!directories.is_empty(), "the fixtures are missing");
-    for directory in directories {
-        let mut store = support::store(&text(&directory, "store.yaml"));
-        let before: StatefulSet = serde_yaml::from_str(&text(&directory, "stateful-set.yaml")).unwrap();
-        let reconcile = |store: &_, live: &StatefulSet| {
-            let observed = Observed { stateful_set: Some(live.clone()), ..Observed::default() };
-            support::stateful_set(&next_members(validate(store, &settings).unwrap(), &observed), &observed)
-        };
-        let template = |set: &StatefulSet| serde_yaml::to_string(&set.spec.as_ref().unwrap().template).unwrap();
-        let upgraded = reconcile(&store, &reconcile(&store, &before));
-        assert_eq!(template(&upgraded), template(&before), "{}: every pod restarts", directory.display());
+    let read = |directory: PathBuf| {
+        let stateful_set = serde_yaml::from_str(&text(&directory, "stateful-set.yaml")).unwrap();
+        (support::store(&text(&directory, "store.yaml")), stateful_set)
+    };
+    directories.into_iter().map(read).collect()
+}
 
+fn reconcile(store: &KvsStore, live: &StatefulSet) -> StatefulSet {
+    let settings = Settings { server_image: "localhost/aryavarth/kvs-server:next".into() };
+    let observed = Observed { stateful_set: Some(live.clone()), ..Observed::default() };
+    support::stateful_set(&next_members(validate(store, &settings).unwrap(), &observed), &observed)
+}
+
+fn template(set: &StatefulSet) -> String {
+    serde_yaml::to_string(&set.spec.as_ref().unwrap().template).unwrap()
+}
+
+#[test]
+fn pod_templates_match_those_of_each_release() {
+    for (store, before) in ["0.2.0", "0.3.0"].into_iter().flat_map(released) {
+        let upgraded = reconcile(&store, &reconcile(&store, &before));
+        assert_eq!(template(&upgraded), template(&before), "every pod restarts");
+    }
+}
+
+#[test]
+fn a_group_gets_new_defaults_with_its_next_restart() {
+    for (mut store, before) in released("0.2.0") {
+        let upgraded = reconcile(&store, &before);
         store.spec.scheduling.priority_class_name = Some("high".into());
         let restarted = reconcile(&store, &upgraded);
         assert!(template(&restarted).contains("topology.kubernetes.io/zone"), "{}", template(&restarted));

@@ -241,16 +241,9 @@ mod tests {
     #[test]
     fn matcher_and_pattern_agree_on_random_input() {
         const LETTERS: [u8; 6] = *b"*?ab[]";
-        let mut number = 0_u64;
-        let mut text = |letters: &[u8], longest: u64| {
-            // A simple random number generator, which returns the same numbers in every run.
-            let mut next = || {
-                number = number.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-                number >> 33
-            };
-            let length = next() % longest;
-            let letter = |position: u64| letters[usize::try_from(position).unwrap() % letters.len()];
-            String::from_utf8((0..length).map(|_| letter(next())).collect()).unwrap()
+        let mut random = fastrand::Rng::with_seed(0);
+        let mut text = |letters: &[u8], longest: usize| -> String {
+            (0..random.usize(..longest)).map(|_| char::from(letters[random.usize(..letters.len())])).collect()
         };
         let found = (0..20_000).filter(|_| matches(&text(&LETTERS, 9), &text(b"ab", 7))).count();
         assert!((1_000..19_000).contains(&found), "{found}");

@@ -26,8 +26,9 @@ const KILLS: usize = 3;
 const STEPS: usize = 500;
 
 #[test]
+#[ignore = "needs Redis"]
 fn listed_commands_get_the_replies_of_redis() {
-    let Some(mut pair) = Pair::start("kvs") else { return };
+    let mut pair = Pair::start("kvs");
     for line in COMMANDS.lines() {
         pair.compare(&Command::of(line));
     }
@@ -35,8 +36,9 @@ fn listed_commands_get_the_replies_of_redis() {
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn listed_scripts_get_the_replies_of_redis() {
-    let Some(mut pair) = Pair::start("kvs") else { return };
+    let mut pair = Pair::start("kvs");
     for protocol in ["HELLO 2", "HELLO 3"] {
         pair.prepare(protocol);
         for script in SCRIPTS.lines().filter(|line| !line.is_empty() && !line.starts_with("--")) {
@@ -69,7 +71,7 @@ fn compare_databases(pair: &mut Pair) {
 }
 
 fn compare_random_commands(subject: Subject, engine: &'static str, seed: u64) {
-    let Some(mut pair) = Pair::start(engine) else { return };
+    let mut pair = Pair::start(engine);
     eprintln!("KVS_SEED={seed} repeats these commands");
     let mut generator = Generator::new(subject, seed);
     let mut compactions = 0.0;
@@ -99,27 +101,31 @@ fn seed_or(default: u64) -> u64 {
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn random_commands_get_the_replies_of_redis_with_kvs() {
     compare_random_commands(Subject::Strings, "kvs", seed_or(0));
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn random_commands_get_the_replies_of_redis_with_sled() {
     compare_random_commands(Subject::Strings, "sled", seed_or(1));
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn random_commands_on_collections_get_the_replies_of_redis_with_kvs() {
     compare_random_commands(Subject::Collections, "kvs", seed_or(0));
 }
 
 #[test]
+#[ignore = "needs Redis"]
 fn random_commands_on_collections_get_the_replies_of_redis_with_sled() {
     compare_random_commands(Subject::Collections, "sled", seed_or(1));
 }
 
 #[test]
-#[ignore = "slow; make test-long runs it"]
+#[ignore = "slow; make test-long SUITE=slow runs it"]
 fn random_commands_of_many_seeds_get_the_replies_of_redis() {
     for seed in 2..32 {
         for subject in [Subject::Strings, Subject::Collections] {

@@ -323,15 +323,14 @@ fn an_address_may_have_a_host_name() {
 }
 
 #[test]
+#[ignore = "needs the permission to create user namespaces"]
 fn signals_end_the_first_process_of_a_container() {
     let unshare = || {
         let mut unshare = std::process::Command::new("unshare");
         unshare.args(["--user", "--map-root-user", "--pid", "--fork", "--kill-child"]);
         unshare
     };
-    if !unshare().arg("true").status().is_ok_and(|status| status.success()) {
-        return support::say("not tested as the first process: this user can't create namespaces");
-    }
+    assert!(unshare().arg("true").status().unwrap().success(), "this user can't create namespaces");
     let here = tempdir().unwrap();
     let pipe = here.path().join("pipe");
     assert!(std::process::Command::new("mkfifo").arg(&pipe).status().unwrap().success());

@@ -100,7 +100,7 @@ fn a_client_may_write_8000_pairs_before_it_reads() {
 }
 
 #[test]
-#[ignore = "slow; make test-long runs it"]
+#[ignore = "slow; make test-long SUITE=slow runs it"]
 fn a_client_may_pause_before_it_reads_8000_pairs() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &[]);

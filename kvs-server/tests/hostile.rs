@@ -596,14 +596,8 @@ fn random_bytes_never_crash_the_server() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &[]);
     let before = server.resident_bytes();
-    let mut random = 0x9e37_79b9_7f4a_7c15_u64;
-    let mut next = move || {
-        // Use xorshift64 with a fixed seed, so that every run sends the same inputs.
-        random ^= random << 13;
-        random ^= random >> 7;
-        random ^= random << 17;
-        random
-    };
+    let mut random = kvs_testing::Random::new(0);
+    let mut next = move || random.number();
     for round in 0..500 {
         let mut stream = TcpStream::connect(server.addr).unwrap();
         stream.set_read_timeout(Some(PATIENCE)).unwrap();

@@ -158,10 +158,8 @@ fn read_permission_is_enough_for_commands_that_read() {
 
 /// The service user can replace any file of its directory by a link to a file of root.
 #[test]
+#[ignore = "needs root"]
 fn root_does_not_write_through_links_in_the_data_directory() {
-    if !geteuid().is_root() {
-        return;
-    }
     for (name, content) in
         [("identity.json.new", Some("root's")), ("RESERVE.compaction", Some("root's")), ("LOCK", None)]
     {
@@ -185,10 +183,8 @@ fn root_does_not_write_through_links_in_the_data_directory() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn files_that_root_writes_belong_to_the_owner_of_the_data_directory() {
-    if !geteuid().is_root() {
-        return;
-    }
     for engine in ["kvs", "sled"] {
         let here = with_data(true, engine);
         let data = here.path().join("data");
@@ -222,10 +218,8 @@ fn files_that_root_writes_belong_to_the_owner_of_the_data_directory() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn restored_and_repaired_files_belong_to_the_owner_of_the_directory() {
-    if !geteuid().is_root() {
-        return;
-    }
     let here = with_data(false, "kvs");
     let data = here.path().join("data");
     give_to_service(&data);

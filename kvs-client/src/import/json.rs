@@ -151,6 +151,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs jq"]
     fn the_advised_commands_convert_lines_and_arrays() {
         for object in [r#"{"key":"k","value":"5","note":1}"#, r#"{"Key":"k","Value":"5"}"#, r#"{"key":"k","value":5}"#]
         {

@@ -17,60 +17,14 @@ pub mod s3;
 pub mod terminal;
 
 use std::ffi::OsStr;
-use std::io::{BufRead as _, BufReader, Write as _};
-use std::net::{SocketAddr, TcpListener};
+use std::io::Write as _;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStderr, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU16, Ordering};
-use std::thread;
-use std::time::{Duration, Instant};
 
-/// How long a test waits for an event that normally happens quickly. The value leaves a margin for a busy machine.
-pub const TIMEOUT: Duration = Duration::from_secs(60);
-
-/// Polls until `check` returns a value. Fails the test after [`TIMEOUT`].
-pub fn until<T>(what: &str, check: impl FnMut() -> Option<T>) -> T {
-    poll(check).unwrap_or_else(|| panic!("timed out after {TIMEOUT:?}: {what}"))
-}
-
-/// Polls until `check` returns a value, or until [`TIMEOUT`] is over.
-pub fn poll<T>(mut check: impl FnMut() -> Option<T>) -> Option<T> {
-    let deadline = Instant::now() + TIMEOUT;
-    loop {
-        match check() {
-            None if Instant::now() < deadline => thread::sleep(Duration::from_millis(10)),
-            found => return found,
-        }
-    }
-}
-
-/// Whether `KVS_TORTURE=full` selects the long versions of the tests. `make torture-server` runs them in a release
-/// build.
-pub fn is_full() -> bool {
-    match std::env::var("KVS_TORTURE").as_deref() {
-        Err(_) => false,
-        Ok("full") => true,
-        Ok(other) => panic!("KVS_TORTURE is {other:?}; set KVS_TORTURE=full, or unset it"),
-    }
-}
-
-/// Prints a measurement to standard error, so that it appears in the log of a long test run.
-pub fn figure(line: &str) {
-    let _ = writeln!(std::io::stderr(), "    {line}");
-}
-
-/// A command that does not inherit the user's `KVS_*` environment variables or kubeconfig.
-fn clean_command(program: impl AsRef<OsStr>) -> Command {
-    let mut command = Command::new(program);
-    for (name, _) in std::env::vars_os() {
-        if name.to_string_lossy().starts_with("KVS_") {
-            command.env_remove(name);
-        }
-    }
-    command.env_remove("KUBECONFIG").env("HOME", "/nonexistent").stdin(Stdio::null());
-    command
-}
+use kvs_testing::{ServerProcess, clean_command};
+pub use kvs_testing::{TIMEOUT, free_address, is_full, poll, say, tool, until};
 
 /// The exit code and output of a command.
 #[derive(Debug, PartialEq, Eq)]
@@ -154,21 +108,6 @@ pub fn with_input(server: &Server, arguments: &[&str], input: &[u8]) -> Outcome 
     Outcome { code: output.status.code(), output: output.stdout, errors }
 }
 
-/// Finds a free address. The port is below the ephemeral range (32768 and up), so no outgoing connection can take the
-/// port before the server binds it.
-pub fn free_address() -> SocketAddr {
-    static TAKEN: AtomicU16 = AtomicU16::new(0);
-    let first = 20_000 + u16::try_from(std::process::id() % 10_000).unwrap();
-    let next = || SocketAddr::from(([127, 0, 0, 1], first + TAKEN.fetch_add(1, Ordering::Relaxed)));
-    std::iter::repeat_with(next).take(100).find(|addr| TcpListener::bind(addr).is_ok()).expect("a port is free")
-}
-
-/// The path of a tool that `scripts/tools test` installs.
-pub fn tool(name: &str) -> PathBuf {
-    let named = std::env::var_os("TOOLS").or_else(|| std::env::var_os("KVS_TOOLS")).map(PathBuf::from);
-    named.unwrap_or_else(|| std::env::home_dir().unwrap_or_default().join(".cache/aryavarth-kvs/tools")).join(name)
-}
-
 /// The directory of the built programs.
 pub fn programs() -> &'static Path {
     server_program().parent().unwrap()
@@ -205,7 +144,7 @@ pub fn server() -> (Server, tempfile::TempDir) {
 
 /// A running `kvs-server`, killed when the test ends.
 pub struct Server {
-    child: Child,
+    process: ServerProcess,
     pub addr: SocketAddr,
 }
 
@@ -227,12 +166,8 @@ impl Server {
             command.args(["--addr", "127.0.0.1:0"]);
         }
         command.args(flags).arg("--data-dir").arg(directory);
-        let mut child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
-        let mut log = BufReader::new(child.stderr.take().unwrap());
-        let addr = listening_address(&mut log);
-        // Drain the server's log. Otherwise, the server would block once the pipe is full.
-        thread::spawn(move || log.lines().for_each(drop));
-        Self { child, addr }
+        let process = ServerProcess::spawn(&mut command);
+        Self { addr: process.addr, process }
     }
 
     /// Builds a `kvs-client` command with `arguments` that connects to this server.
@@ -256,28 +191,7 @@ impl Server {
     }
 
     /// Kills the server with SIGKILL.
-    pub fn kill(mut self) {
-        self.child.kill().unwrap();
-        self.child.wait().unwrap();
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
-/// Reads the server's log until a line reports the listening address, and returns that address.
-fn listening_address(log: &mut BufReader<ChildStderr>) -> SocketAddr {
-    let mut seen = String::new();
-    loop {
-        let start = seen.len();
-        assert!(log.read_line(&mut seen).unwrap() > 0, "the server ended: {seen}");
-        let event: serde_json::Value = serde_json::from_str(&seen[start..]).expect("off a terminal, the log is JSON");
-        if let Some(addr) = event["addr"].as_str() {
-            return addr.parse().unwrap();
-        }
+    pub fn kill(self) {
+        self.process.kill();
     }
 }

@@ -60,6 +60,7 @@ fn write_to_disk() -> (tempfile::TempDir, fixture::Contents) {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn an_independent_reader_finds_the_elements_of_all_collections() {
     let (written, contents) = write_to_disk();
     let collections = contents.into_iter().filter(|(_, held)| held.is_collection).map(|(key, held)| {
@@ -83,6 +84,7 @@ fn format_document_contains_the_script_verbatim() {
 
 /// Uses three segments of a crashed store: one compacted, one sealed, and one with trailing zeros.
 #[test]
+#[ignore = "needs Python"]
 fn script_accepts_segments_written_by_the_engine() {
     let (written, _) = write_to_disk();
     for directory in [written.path(), &directory_of("format-1"), &directory_of("format-2"), &directory_of("format-3")] {
@@ -99,6 +101,7 @@ fn script_accepts_segments_written_by_the_engine() {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn the_script_refuses_every_flipped_bit_and_every_missing_record() {
     let disk = MemoryStorage::new();
     let store = KvStore::open_storage(Arc::new(disk.clone()), fixture::options()).expect("the directory is empty");

@@ -21,6 +21,7 @@ const FORMATS: &[(&str, u32)] = &[
     ("format-4", 4),
     ("format-5", 5),
     ("format-6", 6),
+    ("release-a4c32e31", 6),
 ];
 
 pub(crate) fn directory_of(format: &str) -> PathBuf {
@@ -28,8 +29,14 @@ pub(crate) fn directory_of(format: &str) -> PathBuf {
 }
 
 /// The fixtures with a checkpoint, each with the version of its checkpoint.
-const CHECKPOINTS: &[(&str, u32)] =
-    &[("checkpoint-3", 3), ("format-3", 3), ("checkpoint-4", 4), ("format-5", 4), ("format-6", 4)];
+const CHECKPOINTS: &[(&str, u32)] = &[
+    ("checkpoint-3", 3),
+    ("format-3", 3),
+    ("checkpoint-4", 4),
+    ("format-5", 4),
+    ("format-6", 4),
+    ("release-a4c32e31", 4),
+];
 
 /// The backup fixtures, each with the version of its `BACKUP` file.
 const BACKUPS: &[(&str, u32)] = &[("backup-1", 1)];

@@ -77,7 +77,7 @@ fn crash_during_truncation_or_purge_leaves_the_old_or_the_new_log() {
         assert_ne!(old, new);
 
         let mut player = Player::new(MemoryStorage::new());
-        let mut random = Random(7);
+        let mut random = Random::new(7);
         let (mut asked, mut returned) = (false, false);
         for (number, note) in recording.notes().iter().enumerate() {
             asked |= matches!(note, Note::Asked(..));

@@ -22,7 +22,7 @@ impl Model {
     }
 
     fn append(&mut self, log: &FramedLog, random: &mut Random, durable: bool) {
-        let text = format!(r#""{} {}""#, random.next(), "z".repeat(random.index(700))).into_bytes();
+        let text = format!(r#""{} {}""#, random.number(), "z".repeat(random.index(700))).into_bytes();
         let sequence = if durable { log.append(&text) } else { log.enqueue(&text) }.expect("the disk works");
         assert_eq!(sequence, self.next);
         self.entries.push(Entry { sequence, payload: text });
@@ -72,7 +72,7 @@ impl Model {
 #[test]
 fn random_operations_agree_with_a_list_of_entries() {
     for seed in 0..if is_full() { 2_000 } else { 60 } {
-        let mut random = Random(seed);
+        let mut random = Random::new(seed);
         let mut disk = MemoryStorage::new();
         let mut log = open(&disk);
         let mut model = Model { entries: Vec::new(), next: 1, durable: 0 };

@@ -13,7 +13,7 @@ use crate::support::{Model, Random, content_of, replace, wait_until};
 #[test]
 fn acknowledged_writes_survive_a_clean_restart() {
     let storage = MemoryStorage::new();
-    let mut random = Random(1);
+    let mut random = Random::new(1);
     let mut model = Model::new();
     for _ in 0..20 {
         let store = open(&storage).unwrap();
@@ -29,7 +29,7 @@ fn acknowledged_writes_survive_a_clean_restart() {
 #[test]
 fn acknowledged_writes_survive_a_process_crash() {
     let storage = MemoryStorage::new();
-    let mut random = Random(2);
+    let mut random = Random::new(2);
     let mut model = Model::new();
     let mut disk = storage;
     for _ in 0..30 {
@@ -52,7 +52,7 @@ fn last_record_of_a_key_wins_in_parallel_replay() {
     let options = Options { segment_bytes, checkpoint_bytes, compaction_threshold_bytes, ..Options::default() };
     let open = |disk: &MemoryStorage| KvStore::open_storage(Arc::new(disk.clone()), options.clone()).unwrap();
     let store = open(&disk);
-    let mut random = Random(3);
+    let mut random = Random::new(3);
     let mut model = Model::new();
     // The last chunk is short, so its thread finishes while another one is still reading earlier records.
     for number in 0..5 * 1024 + 80 {
@@ -76,7 +76,7 @@ fn last_record_of_a_key_wins_in_parallel_replay() {
 #[test]
 fn acknowledged_writes_survive_power_loss() {
     for seed in 0..60 {
-        let mut random = Random(seed);
+        let mut random = Random::new(seed);
         let storage = MemoryStorage::new();
         let store = open(&storage).unwrap();
         let mut model = Model::new();
@@ -119,7 +119,7 @@ fn acknowledged_writes_of_concurrent_writers_survive_power_loss() {
                 })
             })
             .collect();
-        let mut random = Random(seed);
+        let mut random = Random::new(seed);
         while acknowledged.iter().any(|count| count.load(Ordering::SeqCst) < 20 + seed) {
             std::thread::yield_now();
         }

@@ -31,7 +31,7 @@ fn step(store: &KvStore, random: &mut Random, model: &Model) -> kvs_engine::Resu
     let key = format!("key-{}", random.below(20));
     match random.below(10) {
         0..=5 => {
-            let value = format!("value-{}-{}", random.next(), "x".repeat(random.index(256)));
+            let value = format!("value-{}-{}", random.number(), "x".repeat(random.index(256)));
             store.set(key.as_str(), value.as_str())?;
             next.insert(key, value);
         }
@@ -42,7 +42,7 @@ fn step(store: &KvStore, random: &mut Random, model: &Model) -> kvs_engine::Resu
         },
         8 => {
             let other = format!("key-{}", random.below(20));
-            let value = format!("batch-{}", random.next());
+            let value = format!("batch-{}", random.number());
             store.write_batch(vec![
                 Mutation::Set { key: key.clone().into(), value: value.clone().into() },
                 Mutation::Remove { key: other.clone().into() },

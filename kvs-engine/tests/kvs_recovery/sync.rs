@@ -30,7 +30,7 @@ fn weaker_sync_policies_lose_only_an_unflushed_suffix() {
             store.set(format!("key-{number}"), "acknowledged").unwrap();
         }
         assert_eq!(contents(&open(&storage.after_kill())).len(), 20, "{sync:?}: after kill -9");
-        let mut random = Random(11);
+        let mut random = Random::new(11);
         for _ in 0..50 {
             let found = contents(&open(&storage.after_power_loss(|| random.below(2) == 0)));
             let kept = (0..20).take_while(|number| found.contains_key(&format!("key-{number}"))).count();

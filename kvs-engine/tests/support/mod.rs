@@ -9,13 +9,13 @@ pub(crate) mod slow;
 pub(crate) mod workload;
 
 use std::collections::BTreeMap;
-use std::io::Write as _;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use kvs_engine::storage::{MemoryStorage, Storage, StorageFile};
 use kvs_engine::{KvStore, Options};
+pub(crate) use kvs_testing::{Random, is_full};
 
 /// How long a test waits for an expected event.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -23,46 +23,11 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// Keys and values that a store should have.
 pub(crate) type Model = BTreeMap<String, String>;
 
-/// A small random number generator, so that a test can be repeated with its seed (Steele, Lea, Flood: SplitMix64).
-pub(crate) struct Random(pub(crate) u64);
-
-impl Random {
-    pub(crate) fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut mixed = self.0;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
-    }
-
-    pub(crate) fn below(&mut self, bound: u64) -> u64 {
-        self.next() % bound
-    }
-
-    /// A random index below `length`.
-    pub(crate) fn index(&mut self, length: usize) -> usize {
-        usize::try_from(self.below(length as u64)).expect("the index is less than the length")
-    }
-
-    /// Random text of up to `longest_bytes` bytes. It includes spaces and `@`, because a single bit flip turns either
-    /// character into a zero byte.
-    pub(crate) fn text(&mut self, longest_bytes: u64) -> String {
-        const CHARACTERS: &[u8] = b"abcdefgh 01234567@ABC  ";
-        let length = self.below(longest_bytes + 1);
-        (0..length).map(|_| char::from(CHARACTERS[self.index(CHARACTERS.len())])).collect()
-    }
-}
-
-/// Whether to run the long version of a suite (`KVS_TORTURE=full`).
-pub(crate) fn is_full() -> bool {
-    std::env::var("KVS_TORTURE").is_ok_and(|value| value == "full")
-}
-
 /// Prints a line of statistics if `KVS_TORTURE=full` is set. Writes directly to standard error, so that the test runner
 /// does not capture it.
 pub(crate) fn figure(text: &str) {
     if is_full() {
-        let _ = writeln!(std::io::stderr(), "    {text}");
+        kvs_testing::say(text);
     }
 }
 

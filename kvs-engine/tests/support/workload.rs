@@ -50,7 +50,7 @@ pub(crate) fn changes(writer: usize, random: &mut Random, model: &Model) -> Vec<
     let set = |random: &mut Random| {
         let key = key(random);
         let expiring = if key.ends_with("/0") && random.below(2) == 0 { EXPIRING } else { "" };
-        (key, Some(format!("{expiring}{} {}", random.next(), random.text(500))))
+        (key, Some(format!("{expiring}{} {}", random.number(), random.text(500))))
     };
     match random.below(10) {
         0..=5 => vec![set(random)],

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use kvs_load::{Group, Wire};
 
-use crate::effects::Insisting;
-use crate::faults::{Fault, heal, plain, with_certificate, with_token};
+use super::effects::Insisting;
+use super::faults::{Fault, heal, plain, with_certificate, with_token};
 use crate::support::{self, Background};
 
 pub const CLIENTS: &[Fault] = &[

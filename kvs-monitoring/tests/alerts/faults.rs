@@ -13,9 +13,9 @@ use kvs_load::{Group, Wire};
 use kvs_torture::LoopMount;
 use rustix::process::Signal;
 
-use crate::clients::CLIENTS;
-use crate::effects::{Filling, Hiccups, fill_volume, flip_a_bit, overwrite, paced_sets};
-use crate::panicking;
+use super::clients::CLIENTS;
+use super::effects::{Filling, Hiccups, fill_volume, flip_a_bit, overwrite, paced_sets};
+use super::panicking;
 use crate::support::{Background, Server, certificate};
 
 /// The background work of a fault.

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use crate::effects::{Insisting, fill_volume, flip_a_bit, overwrite};
-use crate::faults::{Fault, heal, named, plain};
+use super::effects::{Insisting, fill_volume, flip_a_bit, overwrite};
+use super::faults::{Fault, heal, named, plain};
 use crate::support::until;
 
 const SET: &str = "{\"set\":{\"key\":\"k\",\"value\":\"v\"}}\n";

@@ -7,10 +7,11 @@ use kvs_monitoring::rules::{ALERTS, rule_file, spelled};
 use rustix::process::Signal;
 use tempfile::tempdir;
 
+use super::{REPLICATION_ALERTS, SCALE};
 use crate::support::{Background, Server, disk_library, until};
-use crate::{REPLICATION_ALERTS, SCALE};
 
 #[test]
+#[ignore = "needs Prometheus"]
 fn failed_members_raise_the_replication_alerts() {
     let directory = tempdir().unwrap();
     let mut group = Server::group("member", Some(&disk_library(directory.path())), &[]);

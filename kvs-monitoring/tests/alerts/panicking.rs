@@ -7,7 +7,7 @@ use kvs_protocol::config::ServerConfig;
 use kvs_protocol::names::EngineName;
 use kvs_server::{Settings, Stop};
 
-use crate::before_each::BeforeEach;
+use super::before_each::BeforeEach;
 use crate::support::Server;
 
 /// A guard that stops the server on drop.

@@ -9,10 +9,11 @@ use kvs_operator::resource::KvsStore;
 use serde_json::{Value, json};
 use tempfile::tempdir;
 
-use crate::SCALE;
+use super::SCALE;
 use crate::support::{Operator, Server, until};
 
 #[test]
+#[ignore = "needs Prometheus"]
 fn missing_server_targets_raise_metrics_absent() {
     let directory = tempdir().unwrap();
     let operator = Operator::start();

@@ -66,7 +66,7 @@ fn the_pictures_show_a_store_of_three_members() {
 
     let pictures = std::env::var_os("KVS_PICTURES").map_or_else(|| directory.path().to_owned(), PathBuf::from);
     let whole = dashboards::ALL.iter().map(|dashboard| (dashboard.name, *dashboard, usize::MAX));
-    for (name, dashboard, rows) in whole.chain([("health", dashboards::ALL[0], 1)]) {
+    for (name, dashboard, rows) in whole.chain([("health", dashboards::ALL[0], 4)]) {
         let text = picture::draw_part(dashboard, &prometheus.api, DRAWN_S, end, rows).unwrap();
         assert!(text.contains("<path "), "{name} has no lines");
         fs::write(pictures.join(format!("{name}.svg")), text).unwrap();

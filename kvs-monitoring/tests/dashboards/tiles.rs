@@ -59,6 +59,7 @@ fn promtool_test(name: &str, case: &Case) -> Value {
 }
 
 #[test]
+#[ignore = "needs Prometheus"]
 fn the_tiles_tell_the_truth_about_each_kind_of_store() {
     let cases: BTreeMap<String, Case> = serde_yaml::from_str(include_str!("../tiles.yaml")).unwrap();
     let tests: Value = cases.iter().map(|(name, case)| promtool_test(name, case)).collect();

@@ -16,7 +16,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use kvs_monitoring::prometheus::Target;
 use serde_json::{Value, json};
 
-use super::{get, own_address, program, time_of, until};
+use super::{free_address, get, program, time_of, until};
 
 /// The namespace of stores and of the Lease.
 const NAMESPACE: &str = "shop";
@@ -318,7 +318,7 @@ impl OperatorProcess {
         });
         fs::write(&kubeconfig, config.to_string()).unwrap();
         let log = directory.join(format!("{name}.log"));
-        let mut operator = Self { name, addr: own_address(), kubeconfig, log, child: None };
+        let mut operator = Self { name, addr: free_address(), kubeconfig, log, child: None };
         operator.run();
         operator
     }

@@ -16,16 +16,18 @@ use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use kvs_load::{Group, Load, Wire};
 use kvs_monitoring::prometheus::{Target, tool};
 use kvs_operator::metrics::Metrics;
-use rustix::process::{Pid, Resource, Rlimit, Signal, kill_process, prlimit};
+use kvs_testing::{ServerProcess, clean_command, free_address};
+pub use kvs_testing::{program, say};
+use rustix::process::{Pid, Signal};
 use tempfile::TempDir;
 
 /// How long a test waits for an expected event. Includes a large margin for a busy machine.
@@ -34,21 +36,10 @@ pub const WAIT_LIMIT: Duration = Duration::from_secs(120);
 /// How many lines of each server's log a failed test prints.
 const LOG_LINES: usize = 10;
 
-/// Prints a line to the terminal, even if the test passes.
-pub fn say(line: &str) {
-    let _ = writeln!(std::io::stderr(), "    {line}");
-}
-
-/// Polls until `look` returns a value. Fails the test after [`WAIT_LIMIT`].
-pub fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + WAIT_LIMIT;
-    loop {
-        if let Some(found) = look() {
-            return found;
-        }
-        assert!(Instant::now() < deadline, "timed out after {WAIT_LIMIT:?}: {what}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
+/// Polls until `check` returns a value. Fails the test after [`WAIT_LIMIT`].
+#[track_caller]
+pub fn until<T>(what: &str, check: impl FnMut() -> Option<T>) -> T {
+    kvs_testing::until_within(WAIT_LIMIT, Duration::from_millis(50), what, check)
 }
 
 /// Runs promtool in `directory`. Fails the test with promtool's output if promtool fails.
@@ -56,23 +47,6 @@ pub fn promtool(directory: &Path, arguments: &[&str]) {
     let output = Command::new(tool("promtool").unwrap()).current_dir(directory).args(arguments).output().unwrap();
     let said = format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     assert!(output.status.success(), "promtool {arguments:?}: {said}");
-}
-
-/// The path of one of the project's binaries, located relative to the test binary.
-pub fn program(name: &str) -> PathBuf {
-    let test = std::env::current_exe().unwrap();
-    let program = test.parent().unwrap().with_file_name(name);
-    assert!(program.exists(), "{} is missing; build it first: cargo build -p {name}", program.display());
-    program
-}
-
-/// Picks an address for a server. The port is below 32768, outside the ephemeral range, so that no outgoing connection
-/// can take it before the server starts or during a restart.
-fn own_address() -> SocketAddr {
-    static NEXT: AtomicU16 = AtomicU16::new(0);
-    let first = 20_000 + (std::process::id() % 1_000) as u16 * 10;
-    let mut tries = (0..1_000).map(|_| SocketAddr::from(([127, 0, 0, 1], first + NEXT.fetch_add(1, Ordering::SeqCst))));
-    tries.find(|addr| TcpListener::bind(addr).is_ok()).expect("one of a thousand ports is free")
 }
 
 /// Compiles disk.c into a shared library that simulates disk faults.
@@ -123,7 +97,9 @@ pub struct Server {
     library: Option<PathBuf>,
     directory: PathBuf,
     data: PathBuf,
-    child: Option<Child>,
+    child: Option<ServerProcess>,
+    /// The logs of the processes that have ended.
+    earlier_log: String,
     /// The guard of a server that runs inside the test process. `None` if the server is a child process.
     inside: Option<Box<dyn Any + Send>>,
     _scratch: TempDir,
@@ -136,7 +112,7 @@ impl Server {
         let scratch = TempDir::new().unwrap();
         let directory = scratch.path().to_owned();
         // A restarted server must use the same addresses, because clients and Prometheus keep them.
-        let [addr, admin_addr] = [(); 2].map(|()| own_address());
+        let [addr, admin_addr] = [(); 2].map(|()| free_address());
         let data_dir = data_dir.map_or_else(|| directory.join("data"), Path::to_owned);
         let mut all = vec!["--addr".to_owned(), addr.to_string(), "--admin-addr".to_owned(), admin_addr.to_string()];
         all.extend(["--data-dir".to_owned(), data_dir.display().to_string()]);
@@ -152,6 +128,7 @@ impl Server {
             directory,
             data: data_dir,
             child: None,
+            earlier_log: String::new(),
             inside: None,
             _scratch: scratch,
         };
@@ -166,7 +143,7 @@ impl Server {
         if let Some(place) = self.arguments.iter().position(|argument| argument == "--sync") {
             self.arguments.drain(place..place + 2);
         }
-        let addresses = [(); 3].map(|()| own_address().to_string());
+        let addresses = [(); 3].map(|()| free_address().to_string());
         let members = addresses.join(",");
         let arguments = |number: usize| ["--replication-members", &members, "--replication-self", &addresses[number]];
         self.arguments.extend(arguments(0).map(str::to_owned));
@@ -232,28 +209,23 @@ impl Server {
     }
 
     fn spawn(&mut self) {
-        let log = File::options().create(true).append(true).open(self.directory.join("log")).unwrap();
-        let mut command = Command::new(&self.program);
-        for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("KVS_")) {
-            command.env_remove(name);
-        }
+        let mut command = clean_command(&self.program);
         if let Some(library) = &self.library {
             command.env("LD_PRELOAD", library).env("DISK_FAULT", self.directory.join("fault"));
         }
-        command.args(&self.arguments).stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
-        self.child = Some(command.spawn().unwrap());
+        self.child = Some(ServerProcess::launch(command.args(&self.arguments)));
     }
 
     fn wait_until_ready(&mut self) {
         until(&format!("{} serves", self.name), || {
-            let ended = self.child.as_mut().unwrap().try_wait().unwrap();
-            assert!(ended.is_none(), "{} ended: {}", self.name, self.log());
+            let ended = self.child.as_mut().unwrap().has_ended().unwrap();
+            assert!(!ended, "{} ended: {}", self.name, self.log());
             get(self.admin_addr, "/readyz").filter(|text| text.contains("ready\n"))
         });
     }
 
     pub fn log(&self) -> String {
-        fs::read_to_string(self.directory.join("log")).unwrap_or_default()
+        self.earlier_log.clone() + &self.child.as_ref().map(ServerProcess::log).unwrap_or_default()
     }
 
     pub fn directory(&self) -> &Path {
@@ -274,14 +246,12 @@ impl Server {
 
     /// The number of open file descriptors.
     pub fn open_descriptors(&self) -> u64 {
-        let pid = self.child.as_ref().unwrap().id();
-        fs::read_dir(format!("/proc/{pid}/fd")).unwrap().count() as u64
+        self.child.as_ref().unwrap().descriptors().unwrap()
     }
 
     /// Limits the number of file descriptors.
     pub fn allow_descriptors(&self, most: u64) {
-        let limit = Rlimit { current: Some(most), maximum: Some(most) };
-        prlimit(Some(self.pid()), Resource::Nofile, limit).unwrap();
+        self.child.as_ref().unwrap().allow_descriptors(most, most).unwrap();
     }
 
     /// Sets the simulated disk fault. See disk.c for the values of `text`.
@@ -299,24 +269,21 @@ impl Server {
 
     /// The process id of the running server.
     pub fn pid(&self) -> Pid {
-        Pid::from_child(self.child.as_ref().unwrap())
+        Pid::from_raw(self.child.as_ref().unwrap().pid().cast_signed()).unwrap()
     }
 
     pub fn signal(&self, signal: Signal) {
-        kill_process(self.pid(), signal).unwrap();
+        self.child.as_ref().unwrap().signal(signal);
     }
 
     /// Waits until the process has exited.
     pub fn wait(&mut self) {
-        let mut child = self.child.take().unwrap();
-        until(&format!("{} ends", self.name), || child.try_wait().unwrap());
+        self.earlier_log += &self.child.take().unwrap().wait().1;
     }
 
     pub fn kill(&mut self) {
-        if let Some(mut child) = self.child.take() {
-            let _ = child.kill();
-            let _ = child.wait();
-        }
+        self.earlier_log = self.log();
+        self.child = None;
     }
 
     pub fn target(&self) -> Target {

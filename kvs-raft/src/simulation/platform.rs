@@ -55,7 +55,7 @@ pub(crate) struct Attempts {
 struct World {
     conditions: Conditions,
     attempts: Attempts,
-    random: u64,
+    random: fastrand::Rng,
     /// The time that all computations have spent.
     spent: Duration,
     /// The process of the running task.
@@ -73,7 +73,7 @@ thread_local! {
 
 /// Runs a test in a new simulated environment (`World`). Fails if a task panics.
 pub(crate) fn simulate<T>(seed: u64, test: impl Future<Output = T>) -> T {
-    WORLD.set(World { random: seed, is_running: true, ..World::default() });
+    WORLD.set(World { random: fastrand::Rng::with_seed(seed), is_running: true, ..World::default() });
     let result = SimRuntime::with_seed(seed).block_on(test);
     assert!(!WORLD.take().has_panicked, "seed {seed}: a task panicked");
     result
@@ -221,14 +221,9 @@ impl AsyncRuntime for Runtime {
     }
 }
 
-/// The next random number, generated with SplitMix64.
+/// The next random number. It is above 0, and JSON holds it exactly.
 pub(crate) fn random() -> u64 {
-    WORLD.with_borrow_mut(|world| {
-        world.random = world.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (world.random ^ (world.random >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        ((mixed ^ (mixed >> 31)) >> 11).max(1)
-    })
+    WORLD.with_borrow_mut(|world| world.random.u64(1..1 << 53))
 }
 
 /// `added`, plus a random time of up to `usual_us` microseconds. In 1 % of the calls, the latter is up to 100 times

@@ -6,7 +6,7 @@
 
 use std::ops::Range;
 
-use kvs_torture::Random;
+use kvs_testing::Random;
 
 use super::collections::{self, ELEMENTS, element};
 use super::connection::Command;

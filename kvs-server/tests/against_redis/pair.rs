@@ -2,56 +2,20 @@
 //!
 //! Replies must be equal byte for byte, except for the cases in `agree` and `chance.rs`.
 
-use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::os::unix::fs::symlink;
-use std::path::Path;
-use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
+use kvs_testing::Redis;
 use tempfile::{TempDir, tempdir};
 
 use super::chance::normalize;
 use super::connection::{Command, Connection, Frame};
 use super::generator::FIXED_SECONDS;
-use crate::support::{Process, say, until};
+use crate::support::Process;
 
-/// Debian's package redis-tools installs the `redis-server` binary under this name.
-const PROGRAM: &str = "/usr/bin/redis-check-rdb";
 /// The end of a script whose error is worded by the interpreter or by a library. Only the code of that error must match.
 const ANY_WORDING: &[u8] = b"-- any wording";
 /// The resolution of the servers' clocks.
 const RESOLUTION: Duration = Duration::from_millis(10);
-
-/// An empty Redis server process, which is killed when the test ends.
-struct Redis {
-    child: Child,
-    addr: SocketAddr,
-    _directory: TempDir,
-}
-
-impl Redis {
-    fn start() -> Self {
-        let directory = tempdir().unwrap();
-        let program = directory.path().join("redis-server");
-        symlink(PROGRAM, &program).unwrap();
-        let addr = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-        let mut command = std::process::Command::new(program);
-        command.args(["--bind", "127.0.0.1", "--save", "", "--port", &addr.port().to_string()]);
-        // Redis checks timeouts `hz` times a second, and SORT uses the locale.
-        command.args(["--hz", "500"]).env("LC_ALL", "C");
-        let child = command.current_dir(&directory).stdout(Stdio::null()).spawn().unwrap();
-        let redis = Self { child, addr, _directory: directory };
-        until("Redis listens", || TcpStream::connect(addr).ok());
-        redis
-    }
-}
-
-impl Drop for Redis {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
 
 /// Starts a server that compacts its log early.
 fn start_server(directory: &TempDir, engine: &str) -> Process {
@@ -77,16 +41,12 @@ pub(super) struct Pair {
 }
 
 impl Pair {
-    /// Starts both servers. Returns `None` if Redis is not installed.
-    pub(super) fn start(engine: &'static str) -> Option<Self> {
-        if !Path::new(PROGRAM).exists() {
-            assert!(std::env::var_os("CI").is_none(), "CI needs the package redis-tools");
-            say("not compared with Redis: install the package redis-tools");
-            return None;
-        }
+    /// Starts both servers.
+    pub(super) fn start(engine: &'static str) -> Self {
         let directory = tempdir().unwrap();
-        let (server, redis) = (start_server(&directory, engine), Redis::start());
-        Some(Self {
+        // Redis checks timeouts `hz` times a second.
+        let (server, redis) = (start_server(&directory, engine), Redis::start(directory.path(), &["--hz", "500"]));
+        Self {
             engine,
             to_server: Connection::open(server.addr),
             to_redis: Connection::open(redis.addr),
@@ -96,7 +56,7 @@ impl Pair {
             queued: Vec::new(),
             longest: Duration::ZERO,
             differences: Vec::new(),
-        })
+        }
     }
 
     /// Sends a command that must succeed to both servers, without comparing the replies.

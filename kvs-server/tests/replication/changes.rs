@@ -126,7 +126,7 @@ fn assert_sum(members: &Members, restarts: &[(u64, Duration)]) {
 }
 
 #[test]
-#[ignore = "a busy machine causes elections; make test-long runs it alone"]
+#[ignore = "a busy machine causes elections; make test-long SUITE=member-faults runs it alone"]
 fn no_request_fails_while_the_secret_is_rotated_by_restarts() {
     let members = Members::start();
     let file = members.directory.path().join("secret");
@@ -140,9 +140,9 @@ fn no_request_fails_while_the_secret_is_rotated_by_restarts() {
 }
 
 #[test]
-#[ignore = "slow; make test-long runs it"]
+#[ignore = "slow; make test-long SUITE=upgrades runs it"]
 fn no_request_fails_during_an_upgrade_from_the_previous_version_and_back() {
-    let Some(previous) = previous_program() else { return };
+    let previous = previous_program();
     let mut members = Members::new(tempfile::tempdir().unwrap(), None, MEMBERS);
     members.program.clone_from(&previous);
     members.start_all();

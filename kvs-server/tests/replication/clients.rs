@@ -156,17 +156,16 @@ impl Histories {
         // If one client fails, all clients stop.
         let _over = Over(&self.is_over);
         let mut client = Client::new(members, usize::try_from(worker).unwrap() % MEMBERS);
-        let mut random = worker + 1;
+        let mut random = kvs_testing::Random::new(worker);
         while !self.is_over.load(Ordering::SeqCst) {
             let number = self.operations.fetch_add(1, Ordering::SeqCst);
-            random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
             if number.is_multiple_of(OPERATIONS_TO_MOVE) {
                 client.connection = None;
             }
             // All clients share four keys at a time, and then move on to the next four.
-            let key = number / (OPERATIONS_OF_KEY * 4) * 4 + (random >> 33) % 4;
+            let key = number / (OPERATIONS_OF_KEY * 4) * 4 + random.below(4);
             let called = self.clock.fetch_add(1, Ordering::SeqCst);
-            let acted = act(&mut client, random >> 40, &format!("key {key}"), &number.to_string());
+            let acted = act(&mut client, random.number(), &format!("key {key}"), &number.to_string());
             let Some((action, has_response)) = acted else { continue };
             // Without a response, the operation can take effect at any later time.
             let answered = if has_response { self.clock.fetch_add(1, Ordering::SeqCst) } else { u64::MAX };

@@ -30,7 +30,7 @@ fn disk_for(path: &Path) -> LoopMount {
 }
 
 #[test]
-#[ignore = "slow; make test-long runs it"]
+#[ignore = "slow; make test-long SUITE=member-faults runs it"]
 fn three_members_stay_linearizable_while_a_disk_is_full() {
     let directory = tempfile::tempdir().unwrap();
     let disks: Vec<LoopMount> =
@@ -66,7 +66,7 @@ fn three_members_stay_linearizable_while_a_disk_is_full() {
 }
 
 #[test]
-#[ignore = "slow; make test-long runs it"]
+#[ignore = "slow; make test-long SUITE=member-faults runs it"]
 fn three_members_stay_linearizable_while_one_loses_power() {
     let directory = tempfile::tempdir().unwrap();
     let mut disks: Vec<_> = (0..MEMBERS).map(|number| disk_for(&directory.path().join(number.to_string()))).collect();
@@ -91,7 +91,7 @@ fn three_members_stay_linearizable_while_one_loses_power() {
 }
 
 #[test]
-#[ignore = "slow; make test-long runs it"]
+#[ignore = "slow; make test-long SUITE=member-faults runs it"]
 fn a_member_without_space_for_a_copy_deletes_its_outdated_store() {
     let directory = tempfile::tempdir().unwrap();
     let _disk = disk_for(&directory.path().join("1"));

@@ -17,7 +17,7 @@ use tempfile::TempDir;
 
 use crate::native;
 use crate::network::Network;
-use crate::support::{Process, say, try_http_get, until};
+use crate::support::{Process, try_http_get, until};
 
 pub(crate) const MEMBERS: usize = 3;
 /// A member counts as caught up if it lags by at most this many entries. The lag is rarely zero, because clients keep
@@ -49,13 +49,9 @@ pub(crate) fn server_program() -> PathBuf {
     std::env::var_os("KVS_SERVER").map_or_else(|| env!("CARGO_BIN_EXE_kvs-server").into(), PathBuf::from)
 }
 
-/// The previous version of the server, which `tests/bin/previous server` builds. Without it, a test is skipped.
-pub(crate) fn previous_program() -> Option<PathBuf> {
-    let program = std::env::var_os("KVS_SERVER_PREVIOUS").map(PathBuf::from);
-    if program.is_none() {
-        say("skipped: an upgrade test, which needs KVS_SERVER_PREVIOUS; see tests/fixtures/previous");
-    }
-    program
+/// A released version of the server, which `tests/bin/previous server` builds.
+pub(crate) fn previous_program() -> PathBuf {
+    std::env::var_os("KVS_SERVER_PREVIOUS").expect("KVS_SERVER_PREVIOUS is set; see tests/fixtures/previous").into()
 }
 
 /// A group of test servers. Each member has a data directory, a client address and a replication address.

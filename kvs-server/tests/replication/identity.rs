@@ -77,8 +77,9 @@ fn an_older_copy_of_a_members_disk_is_noticed() {
 
 /// Otherwise the member would take part with its old data, until the leader makes it exit.
 #[test]
+#[ignore = "needs root, for network namespaces"]
 fn an_older_copy_is_noticed_at_the_start_even_if_dns_is_slow() {
-    Network::with_if_root(|network| {
+    Network::with(|network| {
         let mut members = Members::start_in(tempfile::tempdir().unwrap(), Some(network));
         members.wait_until_whole();
         let victim = (members.leader() + 1) % MEMBERS;

@@ -48,7 +48,7 @@ fn fail_over(members: &Members) -> (usize, Duration) {
 /// Checks that an impaired group replaces its leader, and that the old leader rejoins. A write must take at least
 /// `least_write_ms`, which shows that the impairment has an effect.
 fn assert_fails_over(arguments: &[&'static str], impairment: Impairment, least_write_ms: u64) {
-    Network::with_if_root(|network| {
+    Network::with(|network| {
         let members = start(network, arguments, &[]);
         impair(&members, &[impairment]);
         assert!(write(&members, 0) >= Duration::from_millis(least_write_ms));
@@ -58,21 +58,25 @@ fn assert_fails_over(arguments: &[&'static str], impairment: Impairment, least_w
 }
 
 #[test]
+#[ignore = "needs root, for network namespaces"]
 fn a_group_fails_over_with_round_trips_of_50_ms() {
     assert_fails_over(&[], RoundTripMs(50), 50);
 }
 
 #[test]
+#[ignore = "needs root, for network namespaces"]
 fn a_group_fails_over_with_round_trips_of_200_ms_and_the_setting() {
     assert_fails_over(DISTANT, RoundTripMs(200), 200);
 }
 
 #[test]
+#[ignore = "needs root, for network namespaces"]
 fn a_group_fails_over_with_fsyncs_of_250_ms() {
     assert_fails_over(&[], FsyncMs([250; MEMBERS]), 250);
 }
 
 #[test]
+#[ignore = "needs root, for network namespaces"]
 fn a_group_fails_over_with_slow_connections() {
     assert_fails_over(&[], ConnectMs(400), 0);
 }
@@ -104,31 +108,31 @@ fn assert_stable(arguments: &[&'static str], at_start: &[Impairment], impairment
 }
 
 #[test]
-#[ignore = "slow; make test-long runs it"]
+#[ignore = "slow; make test-long SUITE=member-faults runs it"]
 fn a_group_is_stable_with_round_trips_of_50_ms() {
     assert_stable(&[], &[RoundTripMs(50)], &[RoundTripMs(50)], FAILOVER);
 }
 
 #[test]
-#[ignore = "slow; make test-long runs it"]
+#[ignore = "slow; make test-long SUITE=member-faults runs it"]
 fn a_group_is_stable_with_round_trips_of_200_ms_and_the_setting() {
     assert_stable(DISTANT, &[RoundTripMs(200)], &[RoundTripMs(200)], FAILOVER * 4);
 }
 
 #[test]
-#[ignore = "slow; make test-long runs it"]
+#[ignore = "slow; make test-long SUITE=member-faults runs it"]
 fn a_group_is_stable_with_fsyncs_of_250_ms() {
     assert_stable(&[], &[FsyncMs([250; MEMBERS])], &[FsyncMs([250; MEMBERS])], FAILOVER);
 }
 
 #[test]
-#[ignore = "slow; make test-long runs it"]
+#[ignore = "slow; make test-long SUITE=member-faults runs it"]
 fn a_group_is_stable_with_slow_connections_and_slow_dns() {
     assert_stable(&[], &[ConnectMs(400), DnsMs(2_000)], &[ConnectMs(400), DnsMs(2_000)], FAILOVER);
 }
 
 #[test]
-#[ignore = "slow; make test-long runs it"]
+#[ignore = "slow; make test-long SUITE=member-faults runs it"]
 fn a_group_is_stable_while_dns_is_down() {
     assert_stable(&[], &[], &[DnsDown], FAILOVER);
 }

@@ -35,15 +35,6 @@ impl Network {
         std::thread::scope(|scope| scope.spawn(|| test(Self::enter())).join().unwrap());
     }
 
-    /// Like `with`, but skips the test without root, so that `cargo test` passes for every user.
-    pub(crate) fn with_if_root(test: impl FnOnce(Self) + Send) {
-        if rustix::process::geteuid().is_root() {
-            Self::with(test);
-        } else {
-            crate::support::say("skipped: a test that needs root for its network; make test runs it");
-        }
-    }
-
     /// Moves this thread into a new network namespace, the router's, and connects one namespace per member to it.
     /// Threads and processes that this thread starts later inherit the router's namespace.
     fn enter() -> Self {

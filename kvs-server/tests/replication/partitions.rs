@@ -25,7 +25,7 @@ const ROUNDS: usize = 2;
 const WRITES: usize = 2_000;
 
 #[test]
-#[ignore = "slow; make test-long runs it"]
+#[ignore = "slow; make test-long SUITE=member-faults runs it"]
 fn three_members_stay_linearizable_during_network_partitions() {
     Network::with(|network| {
         let members = Members::start_in(tempfile::tempdir().unwrap(), Some(network));

@@ -11,7 +11,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use kvs_torture::Random;
+use kvs_testing::Random;
 use serde_json::{Value, json};
 
 use crate::clients::ask;

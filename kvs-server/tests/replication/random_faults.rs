@@ -7,7 +7,7 @@
 use std::hash::{BuildHasher as _, RandomState};
 use std::time::Duration;
 
-use kvs_torture::Random;
+use kvs_testing::Random;
 use rustix::process::Signal;
 
 use crate::clients::{Histories, work_during};
@@ -125,12 +125,13 @@ fn run_history(network: Network, passes: usize) {
 }
 
 #[test]
+#[ignore = "needs root, for network namespaces"]
 fn a_short_history_with_random_faults_is_linearizable() {
-    Network::with_if_root(|network| run_history(network, 1));
+    Network::with(|network| run_history(network, 1));
 }
 
 #[test]
-#[ignore = "slow; make test-long runs it"]
+#[ignore = "slow; make test-long SUITE=member-faults runs it"]
 fn a_long_history_with_random_faults_is_linearizable() {
     Network::with(|network| run_history(network, 10));
 }

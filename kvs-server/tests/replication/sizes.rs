@@ -49,13 +49,13 @@ fn assert_large_writes_cause_no_election(members: &Members) {
 }
 
 #[test]
-#[ignore = "slow; make test-long runs it"]
+#[ignore = "slow; make test-long SUITE=member-faults runs it"]
 fn the_largest_transactions_cause_no_election() {
     assert_large_writes_cause_no_election(&Members::start());
 }
 
 #[test]
-#[ignore = "slow; make test-long runs it"]
+#[ignore = "slow; make test-long SUITE=member-faults runs it"]
 fn the_largest_transactions_cause_no_election_with_round_trips_of_50_ms() {
     Network::with(|network| {
         let members = Members::start_in(tempfile::tempdir().unwrap(), Some(network));
@@ -72,7 +72,7 @@ fn log_mib(members: &Members, number: usize) -> u64 {
 }
 
 #[test]
-#[ignore = "slow; make test-long runs it"]
+#[ignore = "slow; make test-long SUITE=member-faults runs it"]
 fn the_log_stays_within_its_documented_size_while_a_member_is_down() {
     let members = Members::start();
     members.wait_until_whole();

@@ -7,7 +7,7 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use kvs_torture::Random;
+use kvs_testing::Random;
 
 use crate::group::{MEMBERS, Members};
 use crate::support::resp::{Client, Reply, bulk, error, is_error, ok};

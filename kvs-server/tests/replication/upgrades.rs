@@ -45,10 +45,10 @@ fn write_to_database_1(members: &Members) {
 }
 
 #[test]
-#[ignore = "slow; make test-long runs it"]
+#[ignore = "slow; make test-long SUITE=upgrades runs it"]
 fn an_upgrade_can_be_rolled_back_after_scripts_and_new_commands() {
     const SCRIPT: &str = "redis.call('SET', KEYS[1], cjson.encode(ARGV)) return redis.call('DEL', KEYS[2])";
-    let Some(previous) = previous_program() else { return };
+    let previous = previous_program();
     for engine in [None, Some("kvs"), Some("sled")] {
         let mut members = start(&previous, engine);
         let all = 0..members.addrs.len();
@@ -73,9 +73,9 @@ fn an_upgrade_can_be_rolled_back_after_scripts_and_new_commands() {
 }
 
 #[test]
-#[ignore = "slow; make test-long runs it"]
+#[ignore = "slow; make test-long SUITE=upgrades runs it"]
 fn an_upgrade_is_final_after_the_first_key_in_another_database() {
-    let Some(previous) = previous_program() else { return };
+    let previous = previous_program();
     for engine in [None, Some("kvs"), Some("sled")] {
         let mut members = start(&previous, engine);
         let all = 0..members.addrs.len();
@@ -102,9 +102,9 @@ fn an_upgrade_is_final_after_the_first_key_in_another_database() {
 }
 
 #[test]
-#[ignore = "slow; make test-long runs it"]
+#[ignore = "slow; make test-long SUITE=upgrades runs it"]
 fn an_upgrade_must_reach_every_member_before_another_database_accepts_keys() {
-    let Some(previous) = previous_program() else { return };
+    let previous = previous_program();
     let mut members = start(&previous, None);
     members.wait_until_whole();
     let old = members.leader();

@@ -74,7 +74,7 @@ impl Cluster {
         let client = Client::try_from(config).map_err(|error| unusable(&error))?;
         let version = client.apiserver_version().await.map_err(|error| {
             Failure::Setup(format!(
-                "the cluster of {} does not respond: {error}; `make test` starts one",
+                "the cluster of {} does not respond: {error}; `make test-all` starts one",
                 settings.kubeconfig.display()
             ))
         })?;
@@ -195,7 +195,7 @@ impl Cluster {
         match owner.as_deref() {
             None | Some(OPERATOR_NAMESPACE) => self.purge().await?,
             Some(_) => {
-                let advice = "set KVS_E2E_STATE to a cluster for tests, as `make test` does";
+                let advice = "set KVS_E2E_STATE to a cluster for tests, as `make test-all` does";
                 return Err(Failure::Setup(format!("this cluster already has the CRD of KvsStore; {advice}")));
             }
         }

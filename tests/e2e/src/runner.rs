@@ -39,7 +39,7 @@ pub struct Test {
     shared_namespace: Option<&'static str>,
     /// The time limit.
     limit: Duration,
-    /// Whether `make test` skips this test. `make test-long` runs it.
+    /// Whether `make test-all` skips this test. `make test-long` runs it.
     is_long: bool,
     run: Box<dyn Fn(Namespace) -> LocalBoxFuture<'static, TestResult>>,
 }
@@ -66,7 +66,7 @@ impl Test {
         Self { limit, ..self }
     }
 
-    /// Marks this test as long: `make test` skips it, and `make test-long` runs it.
+    /// Marks this test as long: `make test-all` skips it, and `make test-long` runs it.
     #[must_use]
     pub fn long(self) -> Self {
         Self { is_long: true, ..self }

@@ -39,8 +39,8 @@ impl Settings {
         let state = directory("KVS_E2E_STATE", "the directory of a running test cluster, such as .cluster/test")?;
         let tools = directory("KVS_E2E_TOOLS", "the directory with kubectl, helm, helm3 and promtool")?;
         let settings = Self {
-            kubeconfig: existing(state.join("kubeconfig"), "start the cluster first, with `make test`")?,
-            audit_log: existing(state.join("audit.log"), "start the cluster first, with `make test`")?,
+            kubeconfig: existing(state.join("kubeconfig"), "start the cluster first, with `make test-all`")?,
+            audit_log: existing(state.join("audit.log"), "start the cluster first, with `make test-all`")?,
             kvs_client: program("KVS_CLIENT", "kvs-client")?,
             kvs_operator: program("KVS_OPERATOR", "kvs-operator")?,
             keep_failed: env::var_os("KVS_E2E_KEEP").is_some(),
@@ -70,7 +70,7 @@ pub fn is_torture() -> bool {
 fn directory(variable: &str, meaning: &str) -> Result<PathBuf, Failure> {
     let Some(value) = env::var_os(variable).filter(|value| !value.is_empty()) else {
         return Err(Failure::Setup(format!(
-            "{variable} is not set ({meaning}); `make test` starts a Kubernetes cluster and runs these tests on it"
+            "{variable} is not set ({meaning}); `make test-all` starts a Kubernetes cluster and runs these tests on it"
         )));
     };
     Ok(repository().join(value))

@@ -198,7 +198,7 @@ fn crash_everywhere(scenario: Scenario, first: u64, step: u64, double_every: u64
 /// Large segments are preallocated with `fallocate` instead of zeros, so only the header is written before the first
 /// record.
 #[test]
-#[ignore = "slow; make test-long runs it"]
+#[ignore = "slow; make test-long SUITE=slow runs it"]
 fn crash_with_fallocated_segments_loses_nothing() {
     let began = Instant::now();
     let (seeds, step) = if is_full() { (4, 1) } else { (1, 4) };
@@ -229,6 +229,7 @@ fn crash_with_fallocated_segments_loses_nothing() {
 }
 
 #[test]
+#[cfg_attr(not(target_arch = "x86_64"), ignore = "the tracer reads the registers of x86-64")]
 fn a_crash_at_every_system_call_loses_nothing() {
     let began = Instant::now();
     // For every `double_every`-th crash, the recovery is interrupted as well.

@@ -147,7 +147,7 @@ fn with_peak_memory<T>(watched: Watched, work: impl FnOnce() -> T) -> (T, u64) {
 }
 
 #[test]
-#[ignore = "slow; make test-long runs it"]
+#[ignore = "slow; make test-long SUITE=slow runs it"]
 fn misbehaving_clients_do_not_slow_down_other_clients() {
     let _turn = alone();
     // The speed of the disk varies over time, so each round measures both with and without the crowd.

@@ -89,6 +89,7 @@ fn check(store: &KvStore, present: std::ops::Range<u64>, removed: &dyn Fn(u64) -
 }
 
 #[test]
+#[ignore = "needs root, to mount file systems"]
 fn full_disk_refuses_sets_but_allows_reads_removals_and_compaction() {
     let kinds: &[FileSystem] = if is_full() { &FileSystem::ALL } else { &[FileSystem::Ext4Ordered] };
     for kind in kinds.iter().copied().chain([FileSystem::Btrfs]) {
@@ -144,6 +145,7 @@ fn full_disk_refuses_sets_but_allows_reads_removals_and_compaction() {
 /// On btrfs, overwriting a segment's preallocated zeros can require free space. This happens if the segment was copied,
 /// or was written by an older version of the engine.
 #[test]
+#[ignore = "needs root, to mount file systems"]
 fn copied_store_on_a_full_btrfs_refuses_only_sets() {
     let mount = LoopMount::new(FileSystem::Btrfs, IMAGE_MIB).unwrap();
     let (original, directory) = (mount.directory().join("original"), mount.directory().join("data"));
@@ -169,6 +171,7 @@ fn copied_store_on_a_full_btrfs_refuses_only_sets() {
 }
 
 #[test]
+#[ignore = "needs root, to mount file systems"]
 fn store_reopens_after_a_kill_on_a_full_disk() {
     let kills = if is_full() { 100 } else { 6 };
     let began = Instant::now();
@@ -219,6 +222,7 @@ fn store_reopens_after_a_kill_on_a_full_disk() {
 }
 
 #[test]
+#[ignore = "needs root, to mount file systems"]
 fn a_backup_on_btrfs_shares_the_blocks_of_its_store() {
     let mount = LoopMount::new(FileSystem::Btrfs, IMAGE_MIB).unwrap();
     let (data, backup) = (mount.directory().join("data"), mount.directory().join("backup"));

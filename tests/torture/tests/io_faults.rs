@@ -190,7 +190,7 @@ fn fail_everywhere(
 }
 
 #[test]
-#[ignore = "slow; make test-long runs it"]
+#[ignore = "slow; make test-long SUITE=slow runs it"]
 fn failed_system_calls_are_reported_and_lose_nothing() {
     let began = Instant::now();
     // The short version tests two faults per call, rotating through `FAULTS`. The long version tests every fault.
@@ -212,7 +212,7 @@ fn failed_system_calls_are_reported_and_lose_nothing() {
 }
 
 #[test]
-#[ignore = "slow; make test-long runs it"]
+#[ignore = "slow; make test-long SUITE=slow runs it"]
 fn failed_system_calls_with_fallocated_segments_lose_nothing() {
     let began = Instant::now();
     let (seeds, step, faults_each) = if is_full() { (2, 1, FAULTS.len() as u64) } else { (1, 4, 1) };
@@ -370,6 +370,7 @@ fn write_until_failure(errors: &Path, has_ended: &AtomicBool) -> Option<Instant>
 }
 
 #[test]
+#[cfg_attr(not(target_arch = "x86_64"), ignore = "the tracer reads the registers of x86-64")]
 fn server_exits_after_a_failed_fsync() {
     let began = Instant::now();
     let program = Path::new(WORKLOAD).with_file_name("kvs-server");

@@ -116,6 +116,7 @@ fn cut_power_repeatedly(kind: FileSystem, cuts: u64, workload: fn(&Path) -> Task
 }
 
 #[test]
+#[ignore = "needs root, to mount file systems"]
 fn acknowledged_writes_survive_power_loss() {
     let cuts = if is_full() { 500 } else { 10 };
     let began = Instant::now();
@@ -143,6 +144,7 @@ fn acknowledged_writes_survive_power_loss() {
 /// Covers segments that are preallocated with `fallocate`. The file system marks their blocks as written only when a
 /// record is fsynced.
 #[test]
+#[ignore = "needs root, to mount file systems"]
 fn acknowledged_writes_in_fallocated_segments_survive_power_loss() {
     let cuts = if is_full() { 20 } else { 2 };
     let began = Instant::now();

@@ -98,7 +98,7 @@ fn operations_on_a_thousand_elements_touch_few_pages() {
 }
 
 #[test]
-#[ignore = "slow; fills each type with a million elements"]
+#[ignore = "slow; make test-long SUITE=slow runs it"]
 fn a_million_elements_need_at_most_three_times_the_reads_of_a_thousand() {
     for (kind, steps) in STEPS {
         let costs = costs(steps, 1000).into_iter().zip(costs(steps, 1_000_000));

@@ -10,15 +10,12 @@ use crate::draft::Draft;
 use crate::error::Result;
 use crate::head::Head;
 
-/// A xorshift generator.
-struct Random(u64);
+/// Chooses positions and elements.
+struct Random(kvs_testing::Random);
 
 impl Random {
     fn below(&mut self, limit: usize) -> usize {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        usize::try_from(self.0 % limit.max(1) as u64).unwrap()
+        self.0.index(limit)
     }
 
     /// One of 3,000 elements. Their lengths lie on both sides of each limit, and they contain the marks of the format.
@@ -72,7 +69,7 @@ trait Model: Default + Clone + PartialEq + Debug {
 }
 
 fn grow_and_shrink<M: Model>(seed: u64) {
-    let (mut store, mut model, mut random) = (Store::default(), M::default(), Random(seed));
+    let (mut store, mut model, mut random) = (Store::default(), M::default(), Random(kvs_testing::Random::new(seed)));
     let mut height = 0;
     for (goal, goal_height) in [(15, 0), (0, 0), (600, 2), (0, 0), (60, 0)] {
         let is_growing = goal > 0;
@@ -292,13 +289,13 @@ const TYPES: [fn(u64); 6] = [
 
 #[test]
 fn each_type_behaves_like_its_model() {
-    TYPES.iter().for_each(|run| run(0x9e37_79b9_7f4a_7c15));
+    TYPES.iter().for_each(|run| run(0));
 }
 
 #[test]
-#[ignore = "slow; repeats the test above with more seeds"]
+#[ignore = "slow; make test-long SUITE=slow runs it"]
 fn each_type_behaves_like_its_model_with_many_seeds() {
     for seed in 1..=20 {
-        TYPES.iter().for_each(|run| run(seed * 0x0123_4567_89ab_cdef));
+        TYPES.iter().for_each(|run| run(seed));
     }
 }

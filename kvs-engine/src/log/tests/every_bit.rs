@@ -39,15 +39,12 @@ fn example() -> (Vec<u8>, Vec<usize>) {
     let mut bytes = header_line("0123456789abcdef0123456789abcdef", 1);
     let mut starts = Vec::new();
     let mut sequence = 1;
-    let mut random = 1_usize;
+    let mut random = kvs_testing::Random::new(1);
     while bytes.len() < LOG_BYTES {
         starts.push(bytes.len());
         let mut value = String::new();
         for _ in 0..40 + sequence % 173 {
-            // A linear congruential generator; its high bits are random enough for text (Knuth, TAOCP volume 2, section
-            // 3.2.1).
-            random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-            value.push(CHARACTERS[(random >> 33) % CHARACTERS.len()]);
+            value.push(CHARACTERS[random.index(CHARACTERS.len())]);
         }
         let payload = serde_json::json!({"set": {"key": format!("key-{sequence}"), "value": value}}).to_string();
         frame::append_line(&mut bytes, sequence, sequence - 1, payload.as_bytes());

@@ -85,8 +85,8 @@ impl RequestRng {
         let mut all = self.counts.lock().unwrap_or_else(PoisonError::into_inner);
         let repeats = all.entry(key.clone()).or_default();
         *repeats += 1;
-        let first = splitmix64(self.seed.wrapping_mul(1_000_003).wrapping_add(*repeats));
-        (key.bytes().fold(first, |number, byte| splitmix64(number ^ u64::from(byte))), *repeats == 1)
+        let first = scramble(self.seed.wrapping_mul(1_000_003).wrapping_add(*repeats));
+        (key.bytes().fold(first, |number, byte| scramble(number ^ u64::from(byte))), *repeats == 1)
     }
 }
 
@@ -154,10 +154,7 @@ impl FaultInjector {
     }
 }
 
-/// splitmix64 of Steele, Lea and Flood.
-fn splitmix64(number: u64) -> u64 {
-    let mut mixed = number.wrapping_mul(0x9e37_79b9_7f4a_7c15);
-    mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    mixed ^ (mixed >> 31)
+/// A random number that depends only on `seed`.
+fn scramble(seed: u64) -> u64 {
+    fastrand::Rng::with_seed(seed).u64(..)
 }

@@ -127,7 +127,7 @@ async fn run_seed(namespace: &Namespace, schema: &Value, seed: u64, workload: &W
         check_no_hot_loop(&fixture, &names).await?;
         let changes = compare_update_validation(&fixture, &rules, &names, &accepted, workload.changes).await?;
         kills_enabled.store(true, Ordering::Relaxed);
-        let broken = damage_resources(&fixture, &before, workload.broken, &mut Rng(seed)).await?;
+        let broken = damage_resources(&fixture, &before, workload.broken, &mut Rng::new(seed)).await?;
         kills_enabled.store(false, Ordering::Relaxed);
         assert_eq!(wait_until_settled(&fixture, &names).await?, before, "the managed resources must stay restored");
         Ok::<_, Failure>((changes, broken))

@@ -1,7 +1,7 @@
 //! The end-to-end tests of Aryavarth KVS on a real Kubernetes cluster. A run installs the operator and the CRDs. Before
 //! and after the run, it deletes the operator, the CRDs and all test namespaces.
 //!
-//! `make test` runs them. To run tests manually on an existing test cluster (see `tests/bin/test`), pass a part of
+//! `make test-all` runs them. To run tests manually on an existing test cluster (see `tests/bin/test-with-tools`), pass a part of
 //! their names:
 //!
 //! ```text

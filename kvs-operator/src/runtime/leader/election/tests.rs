@@ -1,5 +1,7 @@
 //! Simulates elections with a controlled clock, API server and faults. Each run is determined by its seed.
 
+use kvs_testing::Random;
+
 use super::*;
 
 /// Converts milliseconds since the start of a simulation to an `Instant`.
@@ -54,24 +56,6 @@ impl Server {
     }
 }
 
-/// Pseudorandom numbers from a seed.
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, bound: u64) -> u64 {
-        // The SplitMix64 generator by Steele, Lea and Flood.
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut mixed = self.0;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (mixed ^ (mixed >> 31)) % bound
-    }
-
-    fn one_in(&mut self, times: u64) -> bool {
-        self.below(times) == 0
-    }
-}
-
 /// A call in progress.
 struct PendingCall {
     call: Call,
@@ -112,7 +96,7 @@ struct World {
 impl World {
     fn new(seed: u64, candidates: u64) -> Self {
         let clock = Clock(Instant::now());
-        let mut random = Random(seed);
+        let mut random = Random::new(seed);
         let candidates = (0..candidates)
             .map(|number| Candidate {
                 election: Election::new(format!("operator-{number}"), clock.at(0)),

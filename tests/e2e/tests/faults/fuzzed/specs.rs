@@ -55,7 +55,7 @@ pub(super) struct Specs<'a> {
 
 impl<'a> Specs<'a> {
     pub(super) fn new(schema: &'a Value, seed: u64) -> Self {
-        Self { schema, rng: Rng(seed) }
+        Self { schema, rng: Rng::new(seed) }
     }
 
     /// The next spec, and whether it is invalid on purpose.
@@ -71,16 +71,15 @@ impl<'a> Specs<'a> {
 
 /// Pseudorandom numbers from a seed.
 #[derive(Debug, Clone)]
-pub(super) struct Rng(pub(super) u64);
+pub(super) struct Rng(fastrand::Rng);
 
 impl Rng {
-    /// splitmix64 of Steele, Lea and Flood.
+    pub(super) fn new(seed: u64) -> Self {
+        Self(fastrand::Rng::with_seed(seed))
+    }
+
     pub(super) fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut mixed = self.0;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
+        self.0.u64(..)
     }
 
     pub(super) fn one_in(&mut self, number: u64) -> bool {

@@ -5,8 +5,6 @@
 #![allow(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
 mod pictures;
-#[path = "../support/mod.rs"]
-mod support;
 mod tiles;
 
 use std::io::Write as _;
@@ -14,6 +12,8 @@ use std::process::{Command, Stdio};
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant, SystemTime};
 
+use crate::support::kubernetes::complete_backup;
+use crate::support::{Background, Operator, Server, WAIT_LIMIT, get, say, time_of, until};
 use kube::runtime::{reflector, watcher};
 use kvs_load::load::Pace;
 use kvs_load::{Group, Wire};
@@ -25,8 +25,6 @@ use kvs_monitoring::prometheus::{Prometheus, tool};
 use kvs_monitoring::rules::rule_file;
 use kvs_operator::resource::{KvsBackup, KvsStore};
 use serde_json::json;
-use support::kubernetes::complete_backup;
-use support::{Background, Operator, Server, WAIT_LIMIT, get, say, time_of, until};
 use tempfile::tempdir;
 
 /// The maximum number of series that one server may export.
@@ -109,6 +107,7 @@ fn make_trouble(server: &Server, operator: &Operator) -> mpsc::Sender<()> {
 }
 
 #[test]
+#[ignore = "needs Prometheus"]
 fn every_query_has_a_result_and_the_metrics_are_well_formed_under_load() {
     let directory = tempdir().unwrap();
     let arguments = [

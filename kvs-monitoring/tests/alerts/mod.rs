@@ -15,20 +15,18 @@ mod faults;
 mod member_faults;
 mod members;
 mod panicking;
-#[path = "../support/mod.rs"]
-mod support;
 mod targets;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::time::{Duration, Instant};
 
+use crate::support::kubernetes::{Kubernetes, OperatorProcess};
+use crate::support::{Operator, Server, WAIT_LIMIT, disk_library, promtool, say, until};
 use faults::{Effect, Fault, Scene};
 use kvs_monitoring::prometheus::{Prometheus, Series};
 use kvs_monitoring::rules::{ALERTS, Severity, company, milliseconds, rule_file, unit_tests};
 use kvs_torture::{FileSystem, LoopMount, is_full};
-use support::kubernetes::{Kubernetes, OperatorProcess};
-use support::{Operator, Server, WAIT_LIMIT, disk_library, promtool, say, until};
 use tempfile::tempdir;
 
 /// The divisor for all times in the rules.
@@ -323,11 +321,13 @@ fn selected(short: &[&str]) -> Vec<&'static Fault> {
 }
 
 #[test]
+#[ignore = "needs Prometheus"]
 fn each_fault_raises_its_alerts_and_no_other() {
     run_faults(&selected(&SHORT), Stores::SingleServers);
 }
 
 #[test]
+#[ignore = "needs Prometheus"]
 fn each_fault_of_a_member_raises_its_alerts_and_no_other() {
     let faults = selected(&[SHORT_ON_GROUPS]).into_iter().filter(|fault| fault.name != NOT_ON_GROUPS);
     let faults: Vec<_> = faults.map(member_faults::on_group).collect();
@@ -360,6 +360,7 @@ fn every_alert_has_a_fault() {
 /// Tests the operator's alerts with real operators and a failing fake API server. tests/e2e tests the same faults on a
 /// real Kubernetes.
 #[test]
+#[ignore = "needs Prometheus"]
 fn operators_in_trouble_raise_their_alerts_and_no_other() {
     let directory = tempdir().unwrap();
     let [kubernetes, elsewhere] = [(); 2].map(|()| Kubernetes::start());
@@ -461,6 +462,7 @@ fn operators_in_trouble_raise_their_alerts_and_no_other() {
 }
 
 #[test]
+#[ignore = "needs Prometheus"]
 fn the_rules_pass_the_promtool_tests() {
     const RULES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/monitoring/rules/kvs.rules.yaml");
     let directory = tempdir().unwrap();

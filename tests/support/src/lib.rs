@@ -1,0 +1,21 @@
+//! Support for the tests of all crates. It is not for users, and its items may change with any commit.
+//!
+//! Invariants: this crate depends on none of our other crates. A helper that fails panics, and so fails its test.
+#![doc(hidden)]
+#![allow(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
+
+mod network;
+mod programs;
+mod random;
+mod redis;
+mod server;
+mod size;
+mod waiting;
+
+pub use network::{free_address, http_get, try_http_get};
+pub use programs::{clean_command, program, tool};
+pub use random::Random;
+pub use redis::Redis;
+pub use server::ServerProcess;
+pub use size::{is_full, say};
+pub use waiting::{TIMEOUT, poll, until, until_within};

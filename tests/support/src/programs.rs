@@ -1,0 +1,29 @@
+//! Finds the project's programs and the installed tools.
+
+use std::ffi::OsStr;
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+
+/// The path of one of the project's programs: in the directory `KVS_PROGRAMS`, or else in the build of the running test.
+pub fn program(name: &str) -> PathBuf {
+    let built = || std::env::current_exe().unwrap().parent().unwrap().with_file_name(name);
+    let program = std::env::var_os("KVS_PROGRAMS").map_or_else(built, |directory| PathBuf::from(directory).join(name));
+    assert!(program.exists(), "{} is missing; build it first: cargo build -p {name}", program.display());
+    program
+}
+
+/// The path of a tool that `scripts/tools` installs.
+pub fn tool(name: &str) -> PathBuf {
+    let named = std::env::var_os("TOOLS").or_else(|| std::env::var_os("KVS_TOOLS")).map(PathBuf::from);
+    named.unwrap_or_else(|| std::env::home_dir().unwrap_or_default().join(".cache/aryavarth-kvs/tools")).join(name)
+}
+
+/// A command without standard input, and without the user's `KVS_*` environment variables, kubeconfig and home.
+pub fn clean_command(program: impl AsRef<OsStr>) -> Command {
+    let mut command = Command::new(program);
+    for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("KVS_")) {
+        command.env_remove(name);
+    }
+    command.env_remove("KUBECONFIG").env("HOME", "/nonexistent").stdin(Stdio::null());
+    command
+}

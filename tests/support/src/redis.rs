@@ -1,0 +1,41 @@
+//! `Redis`: a real Redis server as a child process.
+
+use std::net::{SocketAddr, TcpStream};
+use std::os::unix::process::CommandExt as _;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+
+use crate::network::free_address;
+use crate::waiting::until;
+
+/// Debian's package redis-tools has the server under this name. The program acts as a server under any other name.
+const PROGRAM: &str = "/usr/bin/redis-check-rdb";
+
+/// A running Redis without persistence, killed when the test ends.
+#[derive(Debug)]
+pub struct Redis {
+    child: Child,
+    /// Its address, on the loopback interface.
+    pub addr: SocketAddr,
+}
+
+impl Redis {
+    /// Starts Redis in a directory with these settings, and waits until it listens.
+    pub fn start(directory: &Path, settings: &[&str]) -> Self {
+        let addr = free_address();
+        let mut command = Command::new(PROGRAM);
+        command.arg0("redis-server").args(["--bind", "127.0.0.1", "--save", "", "--port", &addr.port().to_string()]);
+        // SORT uses the locale.
+        command.args(settings).env("LC_ALL", "C").current_dir(directory).stdout(Stdio::null());
+        let redis = Self { child: command.spawn().expect("Redis is missing; run: apt-get install redis-tools"), addr };
+        until("Redis listens", || TcpStream::connect(addr).ok());
+        redis
+    }
+}
+
+impl Drop for Redis {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
