@@ -1,5 +1,5 @@
 # Each target runs a script in scripts or tests/bin. The comment at the top of the script describes it.
-.PHONY: help run dist up down test test-long torture torture-engine torture-operator torture-server torture-fuzz torture-zoo torture-alerts scale verify fix bench-engine bench-server bench-replication bench-queue bench-metrics dashboards
+.PHONY: help run dist up down test test-all test-long torture torture-engine torture-operator torture-server torture-fuzz torture-zoo torture-alerts scale verify fix bench-engine bench-server bench-replication bench-queue bench-metrics dashboards
 help: ## lists the targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*##/ --/'
 run: ## builds and starts a store on this machine, without Kubernetes and without root
@@ -10,10 +10,12 @@ up: ## starts a local Kubernetes cluster with a KvsStore; MONITORING=1 also star
 	@MONITORING=$(MONITORING) scripts/up
 down: ## deletes everything that `up` created
 	@scripts/down
-test: ## runs `verify` and the tests, including those on a local Kubernetes cluster
+test: ## runs the tests that need only Rust and a C++ compiler, and no root
 	@tests/bin/test
-test-long: ## like `test`, but adds the slow tests, uses the release images and skips no step
-	@tests/bin/test long
+test-all: test ## adds lints, Redis clients, S3, Prometheus and Kubernetes; needs Debian, root, Go and micromamba
+	@tests/bin/test-with-tools
+test-long: ## runs the long suites; SUITE=name runs one of them
+	@tests/bin/test-long $(SUITE)
 torture: torture-engine torture-server torture-alerts torture-operator ## runs the stress tests of the engine, server, alerts and operator
 torture-engine: ## runs the long versions of the engine's safety tests
 	@tests/bin/torture-engine

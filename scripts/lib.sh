@@ -46,7 +46,7 @@ test_lock=/run/lock/aryavarth-kvs-test
 
 logs=.cluster/logs/$script
 mkdir -p "$logs"
-# Both users and tests/bin/test read the logs.
+# Both users and tests/bin/report.sh read the logs.
 export CARGO_TERM_COLOR=never
 
 keep_going=no
@@ -236,29 +236,6 @@ step() {
   } >&2
   hint=""
   [ "$keep_going" = yes ] || exit 1
-}
-
-# Steps that have passed on this machine with the same content of the tested files are skipped. Each leaves a file whose
-# name is a hash of its title and that content.
-passed_file() { # paths, title
-  local content
-  # shellcheck disable=SC2086 # $1 contains several paths
-  content=$(git ls-files --cached --others --exclude-standard -- $1 Cargo.toml Cargo.lock "$self" | xargs --delimiter '\n' sha256sum)
-  echo "$(dirname "$TOOLS")/passed/$( (echo "$2 $content"; rustc --version) | sha256sum | cut -d' ' -f1)"
-}
-# With KVS_SKIP_NOTHING, no step is skipped.
-has_passed() { # paths, title
-  [ -z "${KVS_SKIP_NOTHING:-}" ] && [ -e "$(passed_file "$1" "$2")" ] || return 1
-  say "  --  $2: passed before with the same files"
-}
-remember_passed() { # paths, title
-  mkdir -p "$(dirname "$TOOLS")/passed"
-  touch "$(passed_file "$1" "$2")"
-}
-step_if_changed() { # paths, title, command...
-  if has_passed "$1" "$2"; then return; fi
-  step "${@:2}"
-  remember_passed "$1" "$2"
 }
 
 # Exits with an error if a step failed with keep_going=yes.

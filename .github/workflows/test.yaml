@@ -1,4 +1,4 @@
-# Runs `make test` for each change, and before each release.
+# Runs the two parts of `make test-all` for each change, and before each release.
 name: test
 on:
   push:
@@ -12,6 +12,17 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - name: Install the toolchain of rust-toolchain.toml
+        run: rustup toolchain install
+      - run: make test
+
+  test-with-tools:
+    runs-on: ubuntu-24.04
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v4
@@ -21,6 +32,7 @@ jobs:
         with:
           go-version: "1.26"
           cache: false
+      - uses: mamba-org/setup-micromamba@v2
       - name: Install the toolchain of rust-toolchain.toml
         run: rustup toolchain install
       - name: Keep the tools and the compiled dependencies
@@ -30,7 +42,7 @@ jobs:
           key: tools-${{ hashFiles('scripts/tools', 'tests/cluster/**', 'Cargo.lock') }}
           restore-keys: tools-
       # The test cluster needs root.
-      - run: sudo env "PATH=$PATH" "HOME=$HOME" CI=1 .ci/run
+      - run: sudo env "PATH=$PATH" "HOME=$HOME" CI=1 tests/bin/test-with-tools
       - if: always()
         run: sudo chown --recursive "$USER" ~/.cache/aryavarth-kvs .cluster/logs
       - if: failure()
