@@ -1,5 +1,5 @@
 //! Tests docs/client.md: runs each of its examples with bash, in a temporary directory and against a real server. Also
-//! checks that the page documents every command, flag and exit code.
+//! checks that this page or docs/kubectl-kvs.md documents every command, flag and exit code.
 use crate::support;
 
 use std::path::Path;
@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use support::console::{Example, examples, fits};
 use support::{Server, client, run};
 
-const DOCUMENT: &str = include_str!("../../docs/client.md");
+const DOCUMENT: &str = concat!(include_str!("../../docs/client.md"), include_str!("../../docs/kubectl-kvs.md"));
 
 #[test]
 fn every_example_prints_the_documented_output() {

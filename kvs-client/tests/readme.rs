@@ -1,7 +1,7 @@
 //! Runs the documentation's example commands in a shell, in this order:
 //! * the first command of README.md;
 //! * the examples of docs/install.md;
-//! * the commands of docs/client.md for a stopped server.
+//! * the commands of docs/server.md for a stopped server.
 //!
 //! The test differs from the documents in two ways. It uses another port, to avoid conflicts with other servers, and it
 //! uses programs that are already built.
@@ -20,7 +20,7 @@ use support::{Server, free_address, poll, programs};
 
 const README: &str = include_str!("../../README.md");
 const INSTALL: &str = include_str!("../../docs/install.md");
-const COMMANDS: &str = include_str!("../../docs/client.md");
+const COMMANDS: &str = include_str!("../../docs/server.md");
 /// A marker that the shell prints before the output of each command.
 const MARK: &str = "next command of the tour";
 
@@ -116,14 +116,13 @@ fn the_documented_tour_and_maintenance_commands_work() {
     let wait = "until target/quick/kvs-server stats --data-dir kvs; do sleep 0.1; done";
     shell(directory.path(), &addr.to_string(), &format!("{stop}; rm kvs-server.pid; {wait}"));
     let other = Server::start(&directory.path().join("other"));
-    let lines = COMMANDS.split_once("\n## kvs-server\n").unwrap().1;
-    let lines = lines.split_once("```sh\n").unwrap().1.split_once("```").unwrap().0;
+    let lines = COMMANDS.split_once("```sh\n").unwrap().1.split_once("```").unwrap().0;
     assert!(lines.lines().count() >= 7, "{lines}");
     for line in lines.lines() {
         let line = line.replace("other:4000", &other.addr.to_string()).replace(" /backups", " backups");
         let command = format!("set -euo pipefail; PATH=target/quick:$PATH\n{line}\necho 'all well'");
         let printed = shell(directory.path(), &addr.to_string(), &command);
-        assert!(printed.ends_with("all well\n"), "docs/client.md: {line}\n{printed}");
+        assert!(printed.ends_with("all well\n"), "docs/server.md: {line}\n{printed}");
     }
     other.run(["get", "k"]).assert_prints("v\n");
 }
