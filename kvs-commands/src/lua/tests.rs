@@ -309,20 +309,16 @@ fn fuzz(target: &str, check: fn(&[u8]) -> bool) {
         std::fs::read_dir(directory).unwrap().map(|file| std::fs::read(file.unwrap().path()).unwrap()).collect();
     seeds.sort();
     assert!(seeds.iter().all(|seed| check(seed)));
-    let mut state = 1_u64;
-    let mut below = |limit: usize| {
-        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-        usize::try_from(state >> 33).unwrap() % limit
-    };
+    let mut random = fastrand::Rng::with_seed(1);
     let valid = (0..INPUTS).filter(|round| {
-        let mut input = seeds[below(seeds.len())].clone();
-        for _ in 0..if round % 10 == 0 { 100 } else { 1 + below(3) } {
-            let (place, other) = (below(input.len()), input[below(input.len())]);
-            match below(4) {
+        let mut input = seeds[random.usize(..seeds.len())].clone();
+        for _ in 0..if round % 10 == 0 { 100 } else { random.usize(1..=3) } {
+            let (place, other) = (random.usize(..input.len()), input[random.usize(..input.len())]);
+            match random.usize(..4) {
                 0 if input.len() > 1 => drop(input.remove(place)),
                 1 => input.insert(place, other),
                 2 => input[place] = other,
-                _ => input[place] = below(256).to_le_bytes()[0],
+                _ => input[place] = random.u8(..),
             }
         }
         check(&input)
