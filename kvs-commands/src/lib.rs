@@ -32,6 +32,11 @@ mod replies;
 mod row;
 mod session;
 mod table;
+#[cfg(all(test, not(fuzzing)))]
+mod testing;
+#[cfg(fuzzing)]
+#[doc(hidden)]
+pub mod testing;
 #[cfg(test)]
 mod tests;
 mod value;

@@ -1,0 +1,117 @@
+//! `Connection` runs the requests of a session one after the other. A blocking command times out at once.
+
+use std::sync::{Arc, mpsc};
+
+use kvs_engine::{Completion, KvsEngine, Outcome, Program as _};
+use kvs_protocol::resp::Words;
+use kvs_protocol::{Action, Expiry, Verb};
+
+use super::host::{Store, TestHost};
+use crate::json::operation_of;
+use crate::{Accepted, Batch, Host as _, Replies, Request, Session, Wait, to_outcome};
+
+/// How a batch reaches the engine.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Route {
+    /// As on a single server, where a SET with an expiry becomes a verb.
+    Direct,
+    /// As JSON, to a leader whose cache of scripts is empty.
+    Forwarded,
+    OldLeader,
+}
+
+pub(crate) struct Connection {
+    store: Store,
+    host: TestHost,
+    session: Session,
+    replies: Replies,
+    route: Route,
+}
+
+impl Connection {
+    pub(crate) fn new(store: &Store, route: Route) -> Self {
+        let client = store.clients.add(None);
+        let session = Session::new(Arc::clone(&client)).with_own_clock(route == Route::Direct);
+        let host = TestHost::new(store.clone(), client);
+        Self { store: store.clone(), host, session, replies: Replies::default(), route }
+    }
+
+    pub(crate) fn session(&self) -> &Session {
+        &self.session
+    }
+
+    /// Reads the words that a `Splitter` has found.
+    pub(crate) fn accept(&mut self, words: Option<Words>) -> Option<Accepted> {
+        let Some(words) = words else { return Some(self.session.refuse_quotes()) };
+        self.session.accept(words, usize::MAX, &|key| self.store.engine.value_bytes_at_most(key))
+    }
+
+    /// Reads an inline command.
+    #[cfg(test)]
+    pub(crate) fn accept_line(&mut self, line: &str) -> Accepted {
+        let mut splitter = kvs_protocol::resp::Splitter::default();
+        let found = splitter.next(format!("{line}\n").as_bytes(), usize::MAX, |words| self.accept(words));
+        found.ok().flatten().and_then(|(_, accepted)| accepted).expect("the line is a command")
+    }
+
+    /// Runs a command, and appends its reply and the pending messages. Returns the wait of a command that blocks.
+    pub(crate) fn reply(&mut self, accepted: Accepted, out: &mut Vec<u8>) -> Option<Wait> {
+        let mut next = Some(accepted);
+        while let Some(Accepted { request, format, .. }) = next {
+            let result = self.run(request);
+            if let Some(wait) = result.as_ref().ok().and_then(Wait::of) {
+                out.extend_from_slice(&wait.otherwise);
+                return Some(wait);
+            }
+            let result = result.map_or_else(|error| format.open_error(error), |outcome| format.open(outcome));
+            self.replies.write(format, result, out);
+            next = self.session.next_part();
+        }
+        self.write_messages(out);
+        None
+    }
+
+    pub(crate) fn write_messages(&self, out: &mut Vec<u8>) {
+        if let Some(subscriber) = self.host.client().subscriber() {
+            subscriber.inbox().write(self.host.client().version(), 0, out);
+        }
+    }
+
+    fn run(&self, request: Request) -> kvs_engine::Result<Outcome> {
+        let (version, scripts) = (self.host.client().version(), Arc::clone(&self.store.scripts));
+        let mut batch = match request {
+            Request::Verb(verb, _) => return self.run_verb(verb),
+            Request::Command(command) if command.needs_draft() => Batch::of_command(command, version, scripts),
+            Request::Transaction(all) => Batch::of_transaction(all, self.host.take_watched(), &self.host, scripts),
+            // The reply to HELLO has the version that HELLO selects.
+            request => return Ok(to_outcome(request.run(&self.host), self.host.client().version())),
+        };
+        batch.attach_scripts();
+        if self.route == Route::OldLeader {
+            let (operation, convert) = batch.to_operation();
+            return convert(self.store.engine.execute(operation));
+        }
+        if self.route == Route::Forwarded {
+            batch = Batch::from_json(&batch.to_json(), Arc::default()).expect("a batch can be read back");
+        }
+        run_batch(&self.store.engine, batch.with_channels(self.host.channels()))
+    }
+
+    fn run_verb(&self, mut verb: Verb) -> kvs_engine::Result<Outcome> {
+        // `operation_of` would add a relative time to the system clock instead of the store's.
+        if let Verb::Update(update) = &mut verb
+            && let Action::Set { expiry, .. } = &mut update.action
+            && let Expiry::After(time) = *expiry
+        {
+            *expiry = Expiry::At(self.store.clock.now() + time);
+        }
+        self.store.engine.execute(operation_of(verb).expect("a session makes only verbs about keys"))
+    }
+}
+
+pub(crate) fn run_batch(engine: &impl KvsEngine, batch: Batch) -> kvs_engine::Result<Outcome> {
+    let (sender, result) = mpsc::channel();
+    engine.run(Box::new(batch), Completion::call(move |result| drop(sender.send(result))));
+    engine.kick();
+    result.recv().expect("the engine completes every batch")
+}

@@ -1,0 +1,171 @@
+//! `Store` and `TestHost` stand in for the server. The keys are in memory, and by default only a test advances the clock.
+
+use std::cell::RefCell;
+use std::sync::Arc;
+
+use kvs_engine::database::{DATABASES, DatabaseStats, stored_key};
+use kvs_engine::feed::{Event, Listener, Subscriptions};
+use kvs_engine::{Clock, Kind, KvsEngine as _, MemoryEngine, Scan};
+use kvs_protocol::resp::Pattern;
+use kvs_protocol::{ErrorCode, Token, WireError};
+
+use crate::{Channels, Client, Clients, Host, KeyPage, Scripts, Section, SlowEntry, wire_error};
+
+/// The time of a new store, in milliseconds since 1970.
+const START_MS: u64 = 2_000_000_000_000;
+/// The token that `AUTH` accepts. No command needs it, because only the server checks roles.
+const TOKEN: &[u8] = b"known-token";
+
+/// The state that all connections share.
+#[derive(Clone)]
+pub(crate) struct Store {
+    pub(crate) engine: MemoryEngine,
+    pub(crate) clock: Clock,
+    pub(crate) scripts: Arc<Scripts>,
+    pub(crate) clients: Arc<Clients>,
+    channels: Arc<Channels>,
+}
+
+impl Store {
+    pub(crate) fn new() -> Self {
+        Self::with_clock(Clock::new(|| START_MS))
+    }
+
+    pub(crate) fn with_clock(clock: Clock) -> Self {
+        let channels = Arc::<Channels>::default();
+        let engine = MemoryEngine::with_clock(clock.clone());
+        let feed = engine.feed().expect("the engine has a feed");
+        channels.connect(&feed);
+        feed.listen(Arc::new(Delivery(Arc::clone(&channels))));
+        Self { engine, clock, scripts: Arc::default(), clients: Arc::default(), channels }
+    }
+
+    fn keys(&self, database: u8, prefix: &[u8]) -> Vec<(Vec<u8>, Kind)> {
+        let (mut keys, mut scan) = (Vec::new(), Scan { prefix: prefix.to_vec(), values: false, ..Scan::default() });
+        loop {
+            let (page, kinds) = self.engine.scan_kinds(database, &scan).expect("memory can be read");
+            keys.extend(page.entries.into_iter().map(|entry| entry.key).zip(kinds));
+            match page.next {
+                None => return keys,
+                next => scan.after = next,
+            }
+        }
+    }
+}
+
+struct Delivery(Arc<Channels>);
+
+impl Listener for Delivery {
+    fn receive(&self, events: &[Event]) {
+        events.iter().for_each(|event| self.0.deliver(event));
+    }
+
+    fn gap(&self) {
+        self.0.report_gap();
+    }
+
+    fn subscriptions(&self) -> Subscriptions {
+        self.0.subscriptions()
+    }
+}
+
+/// The store, as one connection sees it. The slow log begins with one entry.
+pub(crate) struct TestHost {
+    store: Store,
+    client: Arc<Client>,
+    watched: RefCell<Vec<(Vec<u8>, u64)>>,
+    slow_log: RefCell<Vec<SlowEntry>>,
+}
+
+impl TestHost {
+    pub(crate) fn new(store: Store, client: Arc<Client>) -> Self {
+        let slow = SlowEntry { number: 0, at_s: START_MS / 1000, took_us: 25_000, operation: "set" };
+        Self { store, client, watched: RefCell::default(), slow_log: vec![slow].into() }
+    }
+
+    pub(crate) fn take_watched(&self) -> Vec<(Vec<u8>, u64)> {
+        self.watched.take()
+    }
+
+    fn matching(&self, database: u8, pattern: &Pattern) -> impl Iterator<Item = Vec<u8>> {
+        self.store.keys(database, &pattern.prefix()).into_iter().map(|(key, _)| key).filter(|key| pattern.matches(key))
+    }
+}
+
+impl Host for TestHost {
+    fn client(&self) -> &Client {
+        &self.client
+    }
+
+    fn authenticate(&self, token: &Token) -> Result<(), WireError> {
+        if token.as_bytes() == TOKEN { Ok(()) } else { Err(WireError::new(ErrorCode::Unauthenticated, "wrong token")) }
+    }
+
+    fn watch(&self, key: &[u8]) -> Result<(), WireError> {
+        let version = self.store.engine.version(key).map_err(|error| wire_error(&error))?;
+        self.watched.borrow_mut().push((key.to_vec(), version));
+        Ok(())
+    }
+
+    fn unwatch(&self) {
+        self.watched.take();
+    }
+
+    fn channels(&self) -> &Arc<Channels> {
+        &self.store.channels
+    }
+
+    fn unblock(&self, _: u64, _: bool) -> bool {
+        false
+    }
+
+    fn scan(&self, database: u8, prefix: &[u8], cursor: u64, count: usize) -> Result<KeyPage, WireError> {
+        let mut rest = self.store.keys(database, prefix).into_iter().skip(cursor.try_into().unwrap_or(usize::MAX));
+        let page = rest.by_ref().take(count).collect();
+        Ok((page, rest.next().map_or(0, |_| cursor + count as u64)))
+    }
+
+    fn visit_keys(
+        &self,
+        database: u8,
+        pattern: &Pattern,
+        visit: &mut dyn FnMut(Vec<u8>) -> bool,
+    ) -> Result<(), WireError> {
+        self.matching(database, pattern).all(visit);
+        Ok(())
+    }
+
+    fn count(&self, database: u8) -> Result<u64, WireError> {
+        Ok(self.store.keys(database, b"").len() as u64)
+    }
+
+    fn clear(&self, database: u8, pattern: &Pattern) -> Result<u64, WireError> {
+        let remove = |count, key: Vec<u8>| self.store.engine.remove(stored_key(database, &key)).map(|()| count + 1);
+        self.matching(database, pattern).try_fold(0, remove).map_err(|error| wire_error(&error))
+    }
+
+    fn clear_all(&self) -> Result<(), WireError> {
+        let all = Pattern::new(b"*").expect("the pattern is short");
+        (0..DATABASES).try_for_each(|database| self.clear(database, &all).map(drop))
+    }
+
+    fn info(&self) -> Vec<Section> {
+        vec![("server", Vec::new()), ("cpu", vec![("used_cpu_sys".to_owned(), "0.5".to_owned())])]
+    }
+
+    fn databases(&self, _: bool) -> Result<Option<Vec<DatabaseStats>>, WireError> {
+        Ok(self.store.engine.database_stats())
+    }
+
+    fn slow_requests(&self) -> Vec<SlowEntry> {
+        self.slow_log.borrow().clone()
+    }
+
+    fn clear_slow_requests(&self) {
+        self.slow_log.take();
+    }
+
+    fn replicas(&self) -> u64 {
+        0
+    }
+}

@@ -1,0 +1,152 @@
+//! Runs the files of `kvs-commands/transcripts`, as a single server and as a follower. With `KVS_REWRITE=1`, the test
+//! writes the actual replies into the files; review them with `git diff`.
+//!
+//! | line | meaning |
+//! |---|---|
+//! | `## title` | begins with an empty store, at 2,000,000,000 s since 1970 |
+//! | `# text` | a comment |
+//! | `> command`, `other> command` | an inline command of the first or the second connection |
+//! | `@ 1500 ms` | advances the clock |
+//! | any other | a reply, or after `other:` or `first:` a message to that connection. `[..]` matches any text |
+
+use std::fs;
+use std::path::PathBuf;
+
+use kvs_protocol::resp::{Splitter, Words};
+
+use crate::testing::connection::{Connection, Route};
+use crate::testing::fuzzing::check_session;
+use crate::testing::host::Store;
+use crate::{rows, table};
+
+/// The name and the prompt of each connection.
+const CONNECTIONS: [(&str, &str); 2] = [("first", "> "), ("other", "other> ")];
+
+fn files() -> impl Iterator<Item = (PathBuf, String)> {
+    let paths = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/transcripts")).unwrap();
+    paths.map(|file| file.unwrap().path()).map(|path| (path.clone(), fs::read_to_string(path).unwrap()))
+}
+
+/// The index of the connection, and its command.
+fn command_of(line: &str) -> Option<(usize, &str)> {
+    CONNECTIONS.iter().enumerate().find_map(|(index, (_, prompt))| Some((index, line.strip_prefix(prompt)?)))
+}
+
+fn is_reply(line: &str) -> bool {
+    !line.is_empty() && !line.starts_with(['#', '@']) && command_of(line).is_none()
+}
+
+/// Returns the transcript with the actual replies. An expected reply stays if it fits.
+fn replay(text: &str, route: Route) -> String {
+    let connect = |store| (CONNECTIONS.map(|_| Connection::new(&store, route)), store);
+    let (mut connections, mut store) = connect(Store::new());
+    let (mut lines, mut actual) = (text.lines().peekable(), Vec::new());
+    while let Some(line) = lines.find(|line| !is_reply(line)) {
+        actual.push(line.to_owned());
+        if line.starts_with("## ") {
+            (connections, store) = connect(Store::new());
+        } else if let Some(time) = line.strip_prefix('@') {
+            store.clock.advance_to(store.clock.now() + time.trim_end_matches("ms").trim().parse::<u64>().unwrap());
+        } else if let Some((index, command)) = command_of(line) {
+            for reply in send(&mut connections, index, command) {
+                let expected = lines.next_if(|line| is_reply(line)).filter(|expected| fits(expected, &reply));
+                actual.push(expected.map_or(reply, str::to_owned));
+            }
+        }
+    }
+    actual.join("\n") + "\n"
+}
+
+fn send(connections: &mut [Connection; 2], index: usize, command: &str) -> Vec<String> {
+    let (accepted, mut reply, mut messages) = (connections[index].accept_line(command), Vec::new(), Vec::new());
+    let note = match connections[index].reply(accepted, &mut reply).map(|wait| wait.timeout) {
+        Some(None) => return vec!["(blocks)".to_owned()],
+        Some(Some(timeout)) => format!("(blocks for {timeout:?}) "),
+        None => String::new(),
+    };
+    connections[1 - index].write_messages(&mut messages);
+    let messages = values(&messages).map(|message| format!("{}: {message}", CONNECTIONS[1 - index].0));
+    values(&reply).map(|reply| format!("{note}{reply}")).chain(messages).collect()
+}
+
+fn values(mut bytes: &[u8]) -> impl Iterator<Item = String> {
+    std::iter::from_fn(move || (!bytes.is_empty()).then(|| value(&mut bytes)))
+}
+
+/// Removes one value of RESP from `bytes`, and returns it as a line that shows its type.
+fn value(bytes: &mut &[u8]) -> String {
+    let end = bytes.windows(2).position(|pair| pair == b"\r\n").unwrap();
+    let line = bytes.split_off(..end + 2).unwrap();
+    let text = String::from_utf8_lossy(&line[1..end]);
+    let count = || text.parse::<usize>().unwrap();
+    let mut list = |item: fn(&mut &[u8]) -> String| (0..count()).map(|_| item(bytes)).collect::<Vec<_>>().join(", ");
+    match (line[0], &*text) {
+        (b'$', "-1") => "(nil)".to_owned(),
+        (b'*', "-1") => "(nil array)".to_owned(),
+        (b'_', _) => "(null)".to_owned(),
+        (b'+' | b':', _) => text.to_string(),
+        (b'-', _) => format!("(error) {text}"),
+        (b',', _) => format!("(double) {text}"),
+        (b'#', _) => format!("(boolean) {text}"),
+        (b'$', _) => format!("\"{}\"", bytes.split_off(..count() + 2).unwrap()[..count()].escape_ascii()),
+        (b'*', _) => format!("[{}]", list(value)),
+        (b'~', _) => format!("(set) [{}]", list(value)),
+        (b'>', _) => format!("(push) [{}]", list(value)),
+        (b'%', _) => format!("{{{}}}", list(|bytes| format!("{}: {}", value(bytes), value(bytes)))),
+        _ => panic!("unknown type of reply: {}", line.escape_ascii()),
+    }
+}
+
+fn fits(expected: &str, reply: &str) -> bool {
+    let Some((start, later)) = expected.split_once("[..]") else { return expected == reply };
+    let Some(rest) = reply.strip_prefix(start) else { return false };
+    (0..=rest.len()).filter_map(|at| rest.get(at..)).any(|rest| fits(later, rest))
+}
+
+#[test]
+fn commands_reply_as_in_their_transcripts() {
+    let mut differences = Vec::new();
+    for (path, mut text) in files() {
+        if std::env::var_os("KVS_REWRITE").is_some() {
+            text = replay(&text, Route::Direct);
+            // The other tests read the file meanwhile, so it is replaced in one step.
+            let new = path.with_file_name("../transcript.new");
+            fs::write(&new, &text).and_then(|()| fs::rename(&new, &path)).unwrap();
+        }
+        for route in [Route::Direct, Route::Forwarded] {
+            let actual = replay(&text, route);
+            let mut pairs = text.lines().chain(["(end)"]).zip(actual.lines().chain(["(end)"])).zip(1..);
+            if let Some(((expected, actual), line)) = pairs.find(|((expected, actual), _)| expected != actual) {
+                differences.push(format!("{}:{line}, {route:?}\n- {expected}\n+ {actual}", path.display()));
+            }
+        }
+    }
+    assert!(differences.is_empty(), "{}\nKVS_REWRITE=1 accepts the new replies", differences.join("\n"));
+}
+
+#[test]
+fn every_command_and_subcommand_is_in_a_transcript() {
+    let mut missing: Vec<_> = rows().flat_map(|row| row.subcommands.iter().chain([row])).map(|row| row.name).collect();
+    for (_, text) in files() {
+        for (_, command) in text.lines().filter_map(command_of) {
+            let find = |words: Option<Words>| table::find(&words?.collect::<Vec<_>>()).ok();
+            let found = Splitter::default().next(format!("{command}\n").as_bytes(), usize::MAX, find);
+            let name = found.unwrap().unwrap().1.map(|row| row.name);
+            missing.retain(|missing| Some(*missing) != name);
+        }
+    }
+    assert!(missing.is_empty(), "no transcript runs {missing:?}");
+}
+
+/// `tests/bin/fuzz` makes the same seeds for the target `resp`.
+#[test]
+fn the_commands_of_each_section_pass_the_checks_of_the_fuzzer() {
+    let mut compared = 0;
+    for (_, text) in files() {
+        for section in text.split("\n## ").skip(1) {
+            let commands: Vec<_> = section.lines().filter_map(command_of).map(|(_, command)| command).collect();
+            compared += usize::from(check_session(format!("@{}\n", commands.join("\n")).as_bytes()));
+        }
+    }
+    assert!(compared > 40, "only {compared} sections were compared");
+}
