@@ -42,7 +42,6 @@ fn need(program: &str) {
 }
 
 #[test]
-#[ignore = "needs zsh and fish"]
 fn each_shell_has_a_script_that_names_every_command() {
     for shell in ["bash", "zsh", "fish", "powershell", "elvish"] {
         let outcome = run(&mut client(["completion", shell]));
@@ -86,6 +85,12 @@ fn bash_completes_commands_and_flags() {
     assert!(complete("kvs-client import --re", 2).contains("--resume"));
     // Bash splits `--output=js` into three words.
     assert_eq!(complete("kvs-client --output = js", 3), "json\n");
+}
+
+#[test]
+#[ignore = "needs zsh and fish"]
+fn zsh_and_fish_accept_their_scripts() {
+    let directory = tempfile::tempdir().unwrap();
     for (shell, arguments) in [("zsh", "-n"), ("fish", "--no-execute")] {
         need(shell);
         let script = directory.path().join(shell);

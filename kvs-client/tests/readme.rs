@@ -90,6 +90,7 @@ fn without_names(text: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs jq"]
 fn the_documented_tour_and_maintenance_commands_work() {
     let directory = Checkout::new();
     let addr = free_address();

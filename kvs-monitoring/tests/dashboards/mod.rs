@@ -96,7 +96,7 @@ fn make_trouble(server: &Server, operator: &Operator) -> mpsc::Sender<()> {
         let mut turn = 0_u64;
         while stopped.recv_timeout(Duration::from_millis(100)) == Err(mpsc::RecvTimeoutError::Timeout) {
             // If these requests never arrive, the test reports the queries without a result.
-            let _ = support::ask(addr, WRONG);
+            let _ = crate::support::ask(addr, WRONG);
             metrics.count_reconcile(Duration::from_millis(2 + turn % 7), (turn % 20 == 19).then_some(&error));
             metrics.count_write("StatefulSet", "apply", Ok(()));
             metrics.count_watch_error("Pod");

@@ -230,6 +230,7 @@ fn recover_restarts_a_group_from_its_last_member() {
 /// Runs the first shell example of docs/high-availability.md in bash. The example's fixed ports on 127.0.0.1 must be
 /// free.
 #[test]
+#[ignore = "needs openssl"]
 fn the_documented_commands_start_three_members() {
     let page = include_str!("../../../docs/high-availability.md");
     let (_, rest) = page.split_once("```sh\n").unwrap();

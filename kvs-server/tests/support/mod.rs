@@ -13,7 +13,7 @@ pub mod document;
 pub mod resp;
 pub mod secure;
 
-use std::io::{BufBufReader, Read as _, Write as _};
+use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{SocketAddr, TcpStream};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
