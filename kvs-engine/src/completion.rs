@@ -7,6 +7,9 @@ use crate::error::{Error, Result};
 use crate::operation::Outcome;
 use crate::sync::{Arc, Condvar, Lock as _, Mutex, PoisonError};
 
+/// A shorter result takes less memory than its request, so its size is not reported.
+const UNCHARGED_BYTES: usize = 256;
+
 /// Receives the results of operations. A connection can use one `Complete` for all its operations, which saves one
 /// allocation per operation.
 pub trait Complete: Send + Sync + 'static {
@@ -14,6 +17,23 @@ pub trait Complete: Send + Sync + 'static {
     /// made the result durable, and that thread may have more results to deliver. So the method must not block and must
     /// not call the engine.
     fn complete(&self, token: u64, result: Result<Outcome>);
+
+    /// The *lane* of the operations, if they must take effect in their order, as those of a connection. An engine holds
+    /// a clone for each operation that later ones must not pass.
+    #[doc(hidden)]
+    fn lane(&self) -> Option<&Arc<()>> {
+        None
+    }
+
+    /// Whether there is memory for further results. If not, an engine with a queue leaves the lane's operations there.
+    #[doc(hidden)]
+    fn has_memory(&self) -> bool {
+        true
+    }
+
+    /// Receives the size of a result that waits for its commit, in place of any size that was reported before.
+    #[doc(hidden)]
+    fn charge(&self, _token: u64, _bytes: usize) {}
 }
 
 /// Delivers the result of one operation, once.
@@ -40,6 +60,33 @@ impl Completion {
     pub(crate) fn awaited() -> (Self, Arc<Slot<Outcome>>) {
         let waiter = Slot::new();
         (Self::new(Arc::clone(&waiter) as Arc<dyn Complete>, 0), waiter)
+    }
+
+    /// See [`Complete::lane`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn lane(&self) -> Option<&Arc<()>> {
+        self.sink.as_ref()?.lane()
+    }
+
+    /// See [`Complete::has_memory`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_memory(&self) -> bool {
+        self.sink.as_ref().is_none_or(|sink| sink.has_memory())
+    }
+
+    /// Reports the size of a result that must wait, unless it is short. Returns whether it was reported.
+    #[doc(hidden)]
+    pub fn charge(&self, result: &Result<Outcome>) -> bool {
+        let bytes = result.as_ref().map_or(0, Outcome::value_bytes);
+        self.sink.as_ref().filter(|_| bytes > UNCHARGED_BYTES).inspect(|sink| sink.charge(self.token, bytes)).is_some()
+    }
+
+    /// Reports that a [charged](Self::charge) result was dropped.
+    #[doc(hidden)]
+    pub fn refund(&self) {
+        self.sink.as_ref().inspect(|sink| sink.charge(self.token, 0));
     }
 
     /// Delivers the result.

@@ -5,10 +5,11 @@
 //! * a draft has one timestamp, so no key expires while a request runs;
 //! * a draft holds only changes. It reads all other keys from its [`Source`], which must not change meanwhile;
 //! * after a failed read, or after too many changes, the draft's changes are never stored;
-//! * when a collection is replaced, removed or expires, the same draft puts its pages into the trash.
+//! * when a collection is replaced, removed or expires, the same draft frees its pages or puts them into the trash.
 
 mod decimal;
 mod operations;
+mod source;
 
 use std::collections::BTreeMap;
 use std::hash::Hasher as _;
@@ -16,89 +17,14 @@ use std::hash::Hasher as _;
 use siphasher::sip::SipHasher13;
 
 pub use decimal::sum as decimal_sum;
+pub use source::{Change, Held, KnownSource, Listed, Source};
+pub(crate) use source::{check_listed, collect_listed};
 
 use crate::database::is_internal;
 use crate::error::{Error, Result};
-use crate::head::trash_of;
+use crate::head::disposal_of;
 use crate::kind::{Kind, WRONG_TYPE};
-use crate::limits::Limits;
-
-/// The value and expiry of a key.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Held {
-    /// The value; empty if the reader did not request it.
-    pub value: Vec<u8>,
-    /// When the key expires, in milliseconds since 1970; `None` if the key never expires.
-    pub expires_at: Option<u64>,
-    /// The type of the value.
-    pub kind: Kind,
-}
-
-impl Held {
-    /// A string.
-    #[must_use]
-    pub fn new(value: Vec<u8>, expires_at: Option<u64>) -> Self {
-        Self::of_kind(Kind::String, value, expires_at)
-    }
-
-    /// A value of any type.
-    #[must_use]
-    pub fn of_kind(kind: Kind, value: Vec<u8>, expires_at: Option<u64>) -> Self {
-        Self { value, expires_at, kind }
-    }
-
-    /// A copy, without the value unless `wants_value` is set.
-    #[must_use]
-    pub fn copy(&self, wants_value: bool) -> Self {
-        Self { value: if wants_value { self.value.clone() } else { Vec::new() }, ..*self }
-    }
-
-    pub(crate) fn is_expired(&self, now: u64) -> bool {
-        self.expires_at.is_some_and(|at| at <= now)
-    }
-}
-
-/// A key and its new value; `None` removes the key.
-pub type Change = (Vec<u8>, Option<Held>);
-
-/// The keys that a draft reads.
-pub trait Source {
-    /// Reads a key, even if it has expired. May leave out the value unless `wants_value` is set.
-    ///
-    /// # Errors
-    /// [`Error::Corruption`] and I/O errors.
-    fn read(&mut self, key: &[u8], wants_value: bool) -> Result<Option<Held>>;
-
-    /// Whether any key may be a collection. If not, a draft replaces a key without reading it.
-    fn may_have_collections(&self) -> bool {
-        true
-    }
-}
-
-impl<F: FnMut(&[u8], bool) -> Result<Option<Held>>> Source for F {
-    fn read(&mut self, key: &[u8], wants_value: bool) -> Result<Option<Held>> {
-        self(key, wants_value)
-    }
-}
-
-/// A source whose owner knows whether it may have collections.
-pub struct KnownSource<F> {
-    /// Reads a key, as [`Source::read`] does.
-    pub read: F,
-    /// See [`Source::may_have_collections`].
-    pub may_have_collections: bool,
-}
-
-impl<F: FnMut(&[u8], bool) -> Result<Option<Held>>> Source for KnownSource<F> {
-    fn read(&mut self, key: &[u8], wants_value: bool) -> Result<Option<Held>> {
-        (self.read)(key, wants_value)
-    }
-
-    fn may_have_collections(&self) -> bool {
-        self.may_have_collections
-    }
-}
+use crate::limits::{Limits, ProgramLimits, check};
 
 /// What an engine must store for a draft.
 #[derive(Debug, Default)]
@@ -115,6 +41,9 @@ pub struct Effects {
     pub messages: Vec<(Vec<u8>, Vec<u8>)>,
     /// Whether a full disk must refuse the changes. Otherwise, they may use the space that is reserved for removals.
     pub needs_space: bool,
+    /// Whether the changes keep running jobs alive. They may use half of the reserve of a full disk.
+    #[doc(hidden)]
+    pub is_upkeep: bool,
 }
 
 /// The changes of one request, on top of a store.
@@ -129,6 +58,7 @@ pub struct Draft<'a> {
     expired: Vec<Vec<u8>>,
     messages: Vec<(Vec<u8>, Vec<u8>)>,
     needs_space: bool,
+    is_upkeep: bool,
     may_use_reserve: bool,
     /// Whether the draft puts the pages of the collections that it removes into the trash.
     adds_trash: bool,
@@ -137,6 +67,9 @@ pub struct Draft<'a> {
     /// Why the changes must not be stored.
     failure: Option<Error>,
     limits: Limits,
+    program_limits: ProgramLimits,
+    /// The memory of the elements that were loaded through this draft, in bytes.
+    result_bytes: usize,
     now: u64,
 }
 
@@ -153,10 +86,13 @@ impl<'a> Draft<'a> {
             expired: Vec::new(),
             messages: Vec::new(),
             needs_space: false,
+            is_upkeep: false,
             may_use_reserve: false,
             adds_trash: true,
             failure: None,
             limits,
+            program_limits: ProgramLimits::default(),
+            result_bytes: 0,
             now,
         }
     }
@@ -170,6 +106,28 @@ impl<'a> Draft<'a> {
     /// don't add data, so that they succeed on a full disk.
     pub fn may_use_reserve(&mut self, may_use_reserve: bool) {
         self.may_use_reserve = may_use_reserve;
+    }
+
+    /// Lets all changes so far use the reserve of a full disk, even if they add data.
+    #[doc(hidden)]
+    pub fn grant_reserve(&mut self) {
+        self.needs_space = false;
+    }
+
+    /// See [`Effects::is_upkeep`].
+    #[doc(hidden)]
+    pub fn mark_as_upkeep(&mut self) {
+        self.is_upkeep = true;
+    }
+
+    pub(crate) fn set_program_limits(&mut self, limits: ProgramLimits) {
+        self.program_limits = limits;
+    }
+
+    /// Counts the memory of an element before it is loaded.
+    pub(crate) fn count_result(&mut self, bytes: usize) -> Result<()> {
+        self.result_bytes = self.result_bytes.saturating_add(bytes);
+        check("reply in memory", self.result_bytes, self.program_limits.result_bytes)
     }
 
     /// The time of the request, in milliseconds since 1970.
@@ -260,12 +218,13 @@ impl<'a> Draft<'a> {
         self.messages.push((channel, payload));
     }
 
-    /// Checks that the changes fit into one batch.
+    /// Checks that the changes are within their limit, which always allows one key and one value.
     ///
     /// # Errors
     /// [`Error::TooLarge`]. The draft's changes are then never stored.
     pub fn check_size(&mut self) -> Result<()> {
-        let checked = self.limits.check_batch(self.outer_bytes + self.changed_bytes);
+        let limit_bytes = self.program_limits.change_bytes.max(self.limits.key_bytes + self.limits.value_bytes);
+        let checked = check("batch", self.outer_bytes + self.changed_bytes, limit_bytes);
         checked.inspect_err(|error| self.failure = Some(error.clone()))
     }
 
@@ -278,10 +237,9 @@ impl<'a> Draft<'a> {
         work: impl FnOnce(&mut Draft<'_>) -> std::result::Result<T, E>,
     ) -> std::result::Result<T, E> {
         let (limits, now, outer_bytes) = (self.limits, self.now, self.outer_bytes + self.changed_bytes);
-        let Self { may_use_reserve, adds_trash, may_have_collections, .. } = *self;
-        let mut source = |key: &[u8], wants_value| self.read(key, wants_value);
-        let empty = Draft::new(&mut source, limits, now);
-        let mut inner = Draft { outer_bytes, may_use_reserve, adds_trash, may_have_collections, ..empty };
+        let Self { may_use_reserve, adds_trash, program_limits, .. } = *self;
+        let empty = Draft::new(self, limits, now);
+        let mut inner = Draft { outer_bytes, may_use_reserve, adds_trash, program_limits, ..empty };
         let result = work(&mut inner);
         let Draft { changes, changed_bytes, may_have_collections, is_changed, messages, needs_space, failure, .. } =
             inner;
@@ -305,10 +263,17 @@ impl<'a> Draft<'a> {
     /// # Errors
     /// The draft has changes or messages, but a read failed or the changes were too large.
     pub fn finish(self) -> Result<Effects> {
-        let Self { changes, is_changed, expired, messages, needs_space, failure, .. } = self;
+        let Self { changes, is_changed, expired, messages, needs_space, is_upkeep, failure, .. } = self;
         match failure {
             Some(failure) if is_changed || !messages.is_empty() => Err(failure),
-            _ => Ok(Effects { changes: changes.into_iter().collect(), is_changed, expired, messages, needs_space }),
+            _ => Ok(Effects {
+                changes: changes.into_iter().collect(),
+                is_changed,
+                expired,
+                messages,
+                needs_space,
+                is_upkeep,
+            }),
         }
     }
 
@@ -362,10 +327,12 @@ impl<'a> Draft<'a> {
         self.change(key, held);
     }
 
-    /// Puts the pages of a collection into the trash. Does nothing for a string.
+    /// Frees the pages of a collection, or puts them into the trash. Does nothing for a string.
     fn discard(&mut self, old: &Held) {
         if self.adds_trash && old.kind != Kind::String {
-            trash_of(&old.value).into_iter().for_each(|(key, value)| self.change(key, Some(Held::new(value, None))));
+            for (key, value) in disposal_of(&old.value) {
+                self.change(key, value.map(|value| Held::new(value, None)));
+            }
         }
     }
 
@@ -375,6 +342,22 @@ impl<'a> Draft<'a> {
         let bytes_of = |held: &Option<Held>| key_bytes + held.as_ref().map_or(0, |held| held.value.len());
         self.changed_bytes += bytes_of(&held);
         self.changed_bytes -= self.changes.insert(key, held).as_ref().map_or(0, bytes_of);
+    }
+}
+
+/// A draft is the source of the drafts inside it.
+impl Source for Draft<'_> {
+    fn read(&mut self, key: &[u8], wants_value: bool) -> Result<Option<Held>> {
+        Draft::read(self, key, wants_value)
+    }
+
+    fn may_have_collections(&self) -> bool {
+        self.may_have_collections
+    }
+
+    fn visit_keys(&mut self, database: u8, visit: &mut dyn FnMut(&[u8])) -> Result<()> {
+        self.changes.iter().filter(|(_, held)| held.is_some()).for_each(|(key, _)| visit(key));
+        self.source.visit_keys(database, visit)
     }
 }
 

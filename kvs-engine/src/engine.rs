@@ -252,6 +252,15 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
         Ok(Vec::new())
     }
 
+    /// The number of [trash](Self::trash) records. An engine that must read them may stop counting at 10,000.
+    ///
+    /// # Errors
+    /// As [`trash`](Self::trash).
+    #[doc(hidden)]
+    fn trash_records(&self) -> Result<u64> {
+        self.trash(MAX_PAGE_KEYS).map(|keys| keys.len() as u64)
+    }
+
     /// The durable changes and messages of the store; `None` if the engine does not report them.
     #[doc(hidden)]
     fn feed(&self) -> Option<Arc<Feed>> {

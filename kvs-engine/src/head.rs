@@ -10,12 +10,15 @@ pub(crate) mod node;
 
 use std::io::Write as _;
 
-use self::entry::{Parser, write_number};
+use self::entry::{Entry, Parser, write_number};
 use self::node::Node;
 use crate::database::{PAGES, TRASH};
 
 /// Room for the fields before the roots, in bytes.
 const FIELDS_BYTES: usize = 96;
+
+/// A removal frees up to this many pages itself, so that jobs and sessions never reach the trash.
+const MAX_PAGES_FREED_AT_ONCE: usize = 16;
 
 /// The value of a collection's key. A trash record is a head too, whose root holds the entries to free.
 #[derive(Debug, Default)]
@@ -73,12 +76,19 @@ impl Head {
     }
 }
 
-/// The trash records, as keys and values, through which all pages of a removed head are freed later. A damaged head has
-/// none; `repair` removes its pages.
-#[must_use]
-pub fn trash_of(value_of_head: &[u8]) -> Vec<(Vec<u8>, Vec<u8>)> {
+/// The changes that free all pages of a removed head: removals of a few pages, or else trash records with their values.
+/// A damaged head has none; `repair` removes its pages.
+pub(crate) fn disposal_of(value_of_head: &[u8]) -> Vec<(Vec<u8>, Option<Vec<u8>>)> {
     let Head { id, next_page, roots, .. } = Head::parse(value_of_head).unwrap_or_default();
-    roots.into_iter().filter_map(|root| trash_record(id, next_page, root)).collect()
+    let pages = || roots.iter().flat_map(Node::entries).flat_map(Entry::owned_pages);
+    if roots.iter().all(Node::is_leaf) && pages().count() <= MAX_PAGES_FREED_AT_ONCE {
+        return pages().map(|page| (page_key(id, page), None)).collect();
+    }
+    roots
+        .into_iter()
+        .filter_map(|root| trash_record(id, next_page, root))
+        .map(|(key, value)| (key, Some(value)))
+        .collect()
 }
 
 /// The trash record for the pages of a node's entries; `None` if they have no pages. The key is unique, because it

@@ -75,7 +75,7 @@ mod threads;
 pub use clock::Clock;
 pub use completion::{Complete, Completion};
 #[doc(hidden)]
-pub use draft::{Change, Draft, Effects, Held, KnownSource, Source, decimal_sum, version_of};
+pub use draft::{Change, Draft, Effects, Held, KnownSource, Listed, Source, decimal_sum, version_of};
 pub use engine::{DiskRead, Entries, KeyIterator, KvsEngine, PlainSet};
 pub use error::{Error, Result};
 #[doc(hidden)]
@@ -87,7 +87,7 @@ pub use memory::MemoryEngine;
 pub use operation::{Action, Condition, Expected, Expiry, ExpiryCondition, Mutation, Operation, Outcome};
 pub use options::{Options, RemoveExpired, SyncPolicy};
 #[doc(hidden)]
-pub use program::{Conversion, Program};
+pub use program::{Conversion, Program, run_within_limits};
 pub use scan::{Cursor, Entry, Page, Scan};
 #[doc(hidden)]
 pub use scheduling::make_thread_patient;

@@ -42,6 +42,27 @@ pub const MAX_PAGE_RECORDS: usize = 20_000;
 /// milliseconds, while it holds the locks of its keys.
 pub const CLEAR_BATCH_KEYS: usize = 1_000;
 
+/// A program can list the keys of a database of at most this many keys, because all other writes wait meanwhile.
+pub(crate) const MAX_LISTED_KEYS: usize = 250_000;
+/// The limit for the names of these keys, in bytes. They are kept in memory until the program ends.
+pub(crate) const MAX_LISTED_BYTES: usize = 32 * 1024 * 1024;
+
+/// The limits of one [`Program`](crate::Program).
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ProgramLimits {
+    /// The size of the changed keys and values, and of the messages, in bytes.
+    pub change_bytes: usize,
+    /// The memory of the elements that one command loads from collections, in bytes.
+    pub result_bytes: usize,
+}
+
+impl Default for ProgramLimits {
+    fn default() -> Self {
+        Self { change_bytes: MAX_BATCH_BYTES, result_bytes: usize::MAX }
+    }
+}
+
 /// The limits of an open engine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {

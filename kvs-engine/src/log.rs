@@ -125,6 +125,7 @@ impl<W: Waiter> Log<W> {
                 Err(error) => failed(error).map(|()| None),
             };
         }
+        let refusal = refusal.or_else(|| self.space.check_reserve(|| self.live_bytes()).err());
         drop(space);
         let state = match refusal {
             None => SpaceState::Available,
@@ -139,6 +140,15 @@ impl<W: Waiter> Log<W> {
             self.space.set_state(state);
         }
         self.supply.prepared(created);
+    }
+
+    fn live_bytes(&self) -> u64 {
+        self.segments.all().iter().map(|segment| segment.estimated_output_bytes()).sum()
+    }
+
+    /// Whether a full disk still has room for changes that [keep running jobs alive](crate::Effects::is_upkeep).
+    pub(crate) fn admits_upkeep(&self) -> bool {
+        self.space.admits_upkeep(self.live_bytes())
     }
 
     /// Fsyncs and seals a segment that takes no more appends.

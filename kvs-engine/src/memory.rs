@@ -7,7 +7,7 @@ use crate::announce::announce;
 use crate::clock::Clock;
 use crate::completion::Completion;
 use crate::database::{DatabaseStats, TRASH, is_internal, split};
-use crate::draft::{Draft, Held, version_of};
+use crate::draft::{Draft, Held, Listed, version_of};
 use crate::engine::KvsEngine;
 use crate::error::{Error, Result};
 use crate::feed::Feed;
@@ -95,7 +95,8 @@ impl MemoryEngine {
         act: impl FnOnce(&mut Draft<'_>) -> Result<Outcome>,
         completion: Completion,
     ) -> (Completion, Result<Outcome>) {
-        let mut source = |key: &[u8], wants_value| Ok(state.entries.get(key).map(|held| held.copy(wants_value)));
+        let read = |key: &[u8], wants_value| Ok(state.entries.get(key).map(|held| held.copy(wants_value)));
+        let mut source = Listed::new(read, |_| Ok(state.entries.keys().cloned().collect()));
         let mut draft = Draft::new(&mut source, self.limits, now);
         let result = act(&mut draft);
         let effects = match draft.finish() {

@@ -336,3 +336,16 @@ pub enum Outcome {
     /// changes are also durable.
     Done,
 }
+
+impl Outcome {
+    /// The size of the values, in bytes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn value_bytes(&self) -> usize {
+        match self {
+            Self::Value(Some(value)) => value.len(),
+            Self::All(results) => results.iter().flatten().map(Self::value_bytes).sum(),
+            _ => 0,
+        }
+    }
+}

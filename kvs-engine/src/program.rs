@@ -7,6 +7,7 @@ use serde_json::value::RawValue;
 
 use crate::draft::Draft;
 use crate::error::Result;
+use crate::limits::ProgramLimits;
 use crate::operation::{Operation, Outcome};
 
 /// Code that runs on a [`Draft`], while no other request can change the keys that it reads. The engine then stores the
@@ -17,6 +18,12 @@ pub trait Program: Send + Sync + 'static {
 
     /// Whether the program never changes a key.
     fn is_read_only(&self) -> bool;
+
+    /// The limits of the program's draft.
+    #[doc(hidden)]
+    fn limits(&self) -> ProgramLimits {
+        ProgramLimits::default()
+    }
 
     /// Computes the result and the changes. A replicated store may discard the draft, and run the program again.
     ///
@@ -31,8 +38,13 @@ pub trait Program: Send + Sync + 'static {
     fn to_operation(&self) -> (Operation, Conversion);
 }
 
-/// Runs a program. If its changes don't fit into one batch, the program fails and changes nothing.
-pub(crate) fn run_within_limits(program: &dyn Program, draft: &mut Draft<'_>) -> Result<Outcome> {
+/// Runs a program. If its changes exceed its limit, the program fails and changes nothing.
+///
+/// # Errors
+/// The error of the program, and [`Error::TooLarge`](crate::Error::TooLarge).
+#[doc(hidden)]
+pub fn run_within_limits(program: &dyn Program, draft: &mut Draft<'_>) -> Result<Outcome> {
+    draft.set_program_limits(program.limits());
     let result = program.run(draft);
     draft.check_size().and(result)
 }

@@ -113,6 +113,12 @@ pub trait Storage: Send + Sync + 'static {
         0
     }
 
+    /// The size of the volume, in bytes; 0 if it is unknown.
+    #[doc(hidden)]
+    fn volume_bytes(&self) -> u64 {
+        0
+    }
+
     /// The full path of a name, for messages only: the directory may have been moved since it was opened.
     fn path(&self, name: &str) -> PathBuf;
 }

@@ -59,6 +59,12 @@ impl<'a, 's> Hash<'a, 's> {
         self.0.range(Order::Hash, ranks, pair_of)
     }
 
+    /// Like [`range`](Self::range), without reading the values.
+    #[doc(hidden)]
+    pub fn fields(&mut self, ranks: Range<u64>) -> Result<Vec<Vec<u8>>> {
+        self.0.names(Order::Hash, ranks)
+    }
+
     /// About `count` fields and values, and the next cursor. A scan starts and ends with the cursor 0. It returns each
     /// field that exists throughout at least once.
     pub fn scan(&mut self, cursor: u64, count: usize) -> Result<(Vec<Pair>, u64)> {

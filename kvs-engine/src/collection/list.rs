@@ -29,6 +29,18 @@ impl<'a, 's> List<'a, 's> {
         self.0.range(Order::Position, indexes, name_of)
     }
 
+    /// Those of the indexes that hold this element, in ascending order.
+    #[doc(hidden)]
+    pub fn find(&mut self, indexes: Range<u64>, element: &[u8]) -> Result<Vec<u64>> {
+        let (mut index, mut found) = (indexes.start, Vec::new());
+        self.0.tree(Order::Position).visit(indexes, &mut |pages, entry| {
+            found.extend(pages.is_equal(entry.name, element)?.then_some(index));
+            index += 1;
+            Ok(true)
+        })?;
+        Ok(found)
+    }
+
     /// Replaces an element.
     pub fn set(&mut self, index: u64, value: &[u8]) -> Result<()> {
         self.0.check_length(value)?;

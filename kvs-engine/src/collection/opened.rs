@@ -18,6 +18,9 @@ const MAX_RESULT_BYTES: usize = 64 * 1024 * 1024;
 /// The bytes that each element adds to a result beside its contents, so that empty elements count too.
 const ELEMENT_BYTES: usize = 6;
 
+/// The memory that a loaded name or value needs beside its contents, in bytes.
+const ITEM_MEMORY_BYTES: usize = 64;
+
 /// A collection in a draft.
 pub(super) struct Opened<'a, 's> {
     pub(super) pages: Pages<'a, 's>,
@@ -64,10 +67,27 @@ impl<'a, 's> Opened<'a, 's> {
         ranks: Range<u64>,
         convert: impl Fn(&mut Pages<'a, 's>, Entry<'_>) -> Result<T>,
     ) -> Result<Vec<T>> {
+        self.range_of(order, ranks, true, convert)
+    }
+
+    /// The names at `ranks` of a tree. Their values don't count towards the limit.
+    pub(super) fn names(&mut self, order: Order, ranks: Range<u64>) -> Result<Vec<Vec<u8>>> {
+        self.range_of(order, ranks, false, name_of)
+    }
+
+    fn range_of<T>(
+        &mut self,
+        order: Order,
+        ranks: Range<u64>,
+        wants_values: bool,
+        convert: impl Fn(&mut Pages<'a, 's>, Entry<'_>) -> Result<T>,
+    ) -> Result<Vec<T>> {
         let (mut elements, mut bytes) = (Vec::new(), 0usize);
         self.tree(order).visit(ranks, &mut |pages, entry| {
+            let entry = Entry { value: entry.value.filter(|_| wants_values), ..entry };
             bytes = bytes.saturating_add(result_bytes(entry));
             check("result", bytes, MAX_RESULT_BYTES.max(pages.draft.limits().value_bytes * 2 + ELEMENT_BYTES))?;
+            pages.draft.count_result(result_bytes(entry) + entry.items().count() * ITEM_MEMORY_BYTES)?;
             elements.push(convert(pages, entry)?);
             Ok(true)
         })?;

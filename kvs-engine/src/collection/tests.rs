@@ -198,7 +198,7 @@ fn a_stream_refuses_ids_below_its_last_entry() {
 
 #[test]
 fn a_sweep_travels_as_json_and_touches_only_trash() {
-    let key = crate::head::trash_of(b"1,1,8,,0[600@7;]").remove(0).0;
+    let key = [crate::database::TRASH, b"00000000000000000000000000000001/7"].concat();
     assert_eq!(Sweep::from_json(&Sweep(key.clone()).to_json()).unwrap().0, key);
 
     let mut store = Store::default();

@@ -16,6 +16,7 @@ use super::location::Location;
 use super::read::{Reader, part_with_hash};
 use super::record::Text;
 use super::response::wait_until_visible;
+use crate::draft::{check_listed, collect_listed};
 use crate::error::{Error, Result};
 use crate::kind::Kind;
 use crate::log::segments::table::View;
@@ -75,6 +76,26 @@ pub(super) fn scan(reader: &Reader, remover: &ExpiryRemover, scan: &Scan, spaces
     wait_until_visible(&reader.log, sequence)?;
     let next = next.map(|hash| (u16::try_from(hash.shard - first_shard).expect("a few thousand shards"), hash.bits));
     Ok(page.finish(next.map(|(shard, bits)| Cursor::at_hash(reader.index.fingerprint(), shard, bits))))
+}
+
+/// All stored keys of a database, even those that have expired or are not durable. Unlike a scan, it takes no key lock.
+pub(super) fn list_keys(reader: &Reader, database: u8) -> Result<Vec<Vec<u8>>> {
+    check_listed(usize::try_from(reader.index.entries_in(database.into())).unwrap_or(usize::MAX))?;
+    let scan = &Scan { values: false, ..Scan::default() };
+    let shards = reader.index.spaces().filter(|space| *space == usize::from(database)).flat_map(shards_of);
+    collect_listed(shards.flat_map(|shard| {
+        let (locked, mut places, mut next_bits) = (reader.index.lock_shard(shard), Vec::new(), Some(0));
+        while let Some(bits) = next_bits {
+            let (slice, next) = locked.slice(bits, SLICE_ENTRIES);
+            places.extend(slice);
+            next_bits = next;
+        }
+        let (view, mut buffer) = (reader.log.segments.view(), Vec::new());
+        places.into_iter().filter_map(move |(bits, place)| {
+            let read = read_entry(reader, KeyHash::at(shard, bits), place, &view, scan, &mut buffer);
+            read.map(|found| found.map(|(_, entry, _)| entry.key)).transpose()
+        })
+    }))
 }
 
 /// The shard and the hash at which a page begins, in a scan of `shards` shards.

@@ -248,6 +248,22 @@ impl KvStore {
         reader.find(reader.index.hash(key), key, wants_value).map(|found| found.held)
     }
 
+    /// Lists the keys of a database for a [`Draft`]; see [`Source::visit_keys`](crate::Source::visit_keys).
+    ///
+    /// # Errors
+    /// As that method.
+    #[doc(hidden)]
+    pub fn list_keys(&self, database: u8) -> Result<Vec<Vec<u8>>> {
+        scan::list_keys(&self.core().reader, database)
+    }
+
+    /// Whether a full disk still has room for changes that [keep running jobs alive](crate::Effects::is_upkeep).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn admits_upkeep(&self) -> bool {
+        self.core().reader.log.admits_upkeep()
+    }
+
     /// Whether the store refuses writes that add data, because the disk is full.
     #[must_use]
     pub fn is_read_only(&self) -> bool {
@@ -431,6 +447,10 @@ impl KvsEngine for KvStore {
     fn trash(&self, max: usize) -> Result<Vec<Vec<u8>>> {
         let scan = Scan { max_keys: max.min(MAX_PAGE_KEYS), values: false, ..Scan::default() };
         Ok(self.scan_spaces(&scan, TRASH_SPACE..TRASH_SPACE + 1)?.into_keys().take(max).collect())
+    }
+
+    fn trash_records(&self) -> Result<u64> {
+        Ok(self.core().reader.index.entries_in(TRASH_SPACE))
     }
 
     fn feed(&self) -> Option<StdArc<Feed>> {

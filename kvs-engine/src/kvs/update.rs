@@ -12,9 +12,10 @@ use super::lookups::Lookups;
 use super::mutate::{PENDING, Writer};
 use super::record::{self, Write};
 use super::response::{PendingResponse, respond_when_visible};
+use super::scan::list_keys;
 use crate::announce::announce;
 use crate::completion::Completion;
-use crate::draft::{Draft, Effects, KnownSource};
+use crate::draft::{Draft, Effects, KnownSource, Listed};
 use crate::error::{Error, Result};
 use crate::limits::Limits;
 use crate::operation::{Operation, Outcome};
@@ -97,10 +98,17 @@ impl Updater {
         let Writer { reader, feed, .. } = &*self.writer;
         let mut lookups = Lookups::new(reader);
         let read = |key: &[u8], wants_value| lookups.read(key, wants_value);
-        let mut source = KnownSource { read, may_have_collections: reader.log.segments.may_have_collections() };
+        // A listing depends on every earlier removal.
+        let mut listed_at = 0;
+        let list =
+            |database| list_keys(reader, database).inspect(|_| listed_at = reader.log.commit.appended_sequence());
+        let source = KnownSource { read, may_have_collections: reader.log.segments.may_have_collections() };
+        let mut source = Listed::new(source, list);
         let mut draft = Draft::new(&mut source, round.limits, round.now);
         let result = act(&mut draft);
         let effects = draft.finish()?;
+        drop(source);
+        completion.as_ref().expect(PENDING).charge(&result);
         let mut result = Some(result);
         if !effects.changes.is_empty() && !self.is_read_only {
             match self.write(&effects, &mut lookups, round.is_announced, &mut result, completion) {
@@ -115,7 +123,7 @@ impl Updater {
                 Err(error) => return Err(error),
             }
         }
-        let sequence = lookups.sequence;
+        let sequence = lookups.sequence.max(listed_at);
         let messages = feed.events_of(&[], &[], &effects.messages);
         let (completion, result) = announce(feed, messages, completion.take().expect(PENDING), result.expect(PENDING));
         drop(round.locks);
@@ -126,7 +134,7 @@ impl Updater {
     /// Appends the changes as one batch. Takes the result and the completion only on success.
     fn write(
         &self,
-        Effects { changes, expired, messages, needs_space, .. }: &Effects,
+        Effects { changes, expired, messages, needs_space, is_upkeep, .. }: &Effects,
         lookups: &mut Lookups<'_>,
         is_announced: bool,
         result: &mut Option<Result<Outcome>>,
@@ -134,7 +142,10 @@ impl Updater {
     ) -> Result<()> {
         let Writer { reader, feed, .. } = &*self.writer;
         changes.iter().try_for_each(|change| self.writer.raise_version_for(change.into()))?;
-        let purpose = purpose_of(changes.iter().map(Write::from), !needs_space);
+        let purpose = purpose_of(
+            changes.iter().map(Write::from),
+            !needs_space || *is_upkeep && reader.log.space.is_read_only() && reader.log.admits_upkeep(),
+        );
         // As on the direct path, the feed is asked under the locks of the shards whether it wants strings.
         let events = || if is_announced { feed.events_of(changes, expired, messages) } else { Vec::new() };
         let mut response = |events| {

@@ -1,6 +1,9 @@
 //! `SpaceManager` decides which writes are accepted as the volume fills up. It also grows, shrinks and deletes the
 //! ballast file, which reserves disk space.
 //!
+//! Growth is refused before the volume is full: when less than the *reserve* is free. Workers of a queue use that space
+//! to finish their jobs, and compactions return it meanwhile.
+//!
 //! Invariants:
 //! * while the ballast file is below its full size, writes that make the data larger are refused;
 //! * ballast space that was released for a compaction is not used for anything else until that compaction has ended.
@@ -11,6 +14,10 @@ use crate::log_throttle::LogThrottle;
 use crate::storage::Storage;
 use crate::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use crate::sync::{Arc, Lock as _, Mutex, MutexGuard};
+
+/// The reserve is this fraction of the volume, up to [`MAX_RESERVE_BYTES`].
+const RESERVE_SHARE: u64 = 8;
+const MAX_RESERVE_BYTES: u64 = 256 * 1024 * 1024;
 
 /// The effect of a record on the size of the data. It decides whether the record is accepted on a full disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,8 +33,8 @@ pub(crate) enum Purpose {
 pub(super) enum SpaceState {
     /// All writes are accepted.
     Available,
-    /// Writes that make the data larger are refused. The log could not create the ballast or the next segment, because
-    /// it ran out of disk space or file descriptors.
+    /// Writes that make the data larger are refused. Less than the reserve is free, or the log could not create the
+    /// ballast or the next segment, because it ran out of disk space or file descriptors.
     GrowthRefused(Error),
     /// All writes are refused, except removals that still fit into the active segment.
     AllRefused(Error),
@@ -45,6 +52,8 @@ pub(crate) struct SpaceManager {
     state: Mutex<SpaceState>,
     /// Whether `state` is `Available`. A write checks this flag to avoid locking `state`. Set while `state` is locked.
     is_available: AtomicBool,
+    /// The live bytes at the first upkeep since growth was refused; `u64::MAX` before that. Last in the lock order.
+    live_when_refused: Mutex<u64>,
     /// Rate-limits the warning that a compaction is using the ballast. On a full disk, every compaction would log this
     /// warning.
     loan_warnings: LogThrottle,
@@ -66,6 +75,7 @@ impl SpaceManager {
             ballast_bytes: AtomicU64::new(ballast_bytes),
             state: Mutex::new(SpaceState::Available),
             is_available: AtomicBool::new(true),
+            live_when_refused: Mutex::new(u64::MAX),
             loan_warnings: LogThrottle::default(),
         }
     }
@@ -88,6 +98,28 @@ impl SpaceManager {
         self.check(Purpose::Grow).is_err()
     }
 
+    fn reserve_bytes(&self) -> u64 {
+        (self.storage.volume_bytes() / RESERVE_SHARE).min(MAX_RESERVE_BYTES)
+    }
+
+    /// Refuses growth if less than the reserve is free. The reserve is never larger than the log's `live_bytes`, so
+    /// that an empty store accepts writes.
+    pub(super) fn check_reserve(&self, live_bytes: impl FnOnce() -> u64) -> Result<()> {
+        let (reserve_bytes, free_bytes) = (self.reserve_bytes(), self.storage.free_bytes());
+        if free_bytes < reserve_bytes && free_bytes < live_bytes() { Err(Error::NoSpace) } else { Ok(()) }
+    }
+
+    /// Whether the data has grown by less than half of the reserve since growth was refused. Free space would be the
+    /// wrong measure, because it drops during each compaction.
+    pub(super) fn admits_upkeep(&self, live_bytes: u64) -> bool {
+        let allowed_bytes = self.reserve_bytes() / 2;
+        let mut before = self.live_when_refused.locked();
+        if *before == u64::MAX {
+            *before = live_bytes;
+        }
+        live_bytes.saturating_sub(*before) < allowed_bytes
+    }
+
     /// Whether even removals are refused.
     pub(crate) fn refuses_removals(&self) -> bool {
         matches!(*self.state.locked(), SpaceState::AllRefused(_))
@@ -98,10 +130,14 @@ impl SpaceManager {
         if let (SpaceState::Available, SpaceState::GrowthRefused(error) | SpaceState::AllRefused(error)) =
             (&*current, &state)
         {
-            tracing::error!(%error, "the next log segment could not be created: writes are refused, reads continue");
+            tracing::error!(%error, "the log has no room to grow: writes are refused, reads continue");
         }
         self.is_available.store(matches!(state, SpaceState::Available), Ordering::Release);
         *current = state;
+        drop(current);
+        if !self.is_read_only() {
+            *self.live_when_refused.locked() = u64::MAX;
+        }
     }
 
     /// Takes the lock that a thread must hold to reserve disk space.
@@ -114,7 +150,7 @@ impl SpaceManager {
         self.ballast_bytes.load(Ordering::Relaxed)
     }
 
-    /// How many bytes must be freed on the volume before more writes are accepted; 0 if all writes are accepted.
+    /// How many bytes a compaction must be able to free to be worth running on a full disk; 0 if all writes are accepted.
     pub(crate) fn missing_bytes(&self) -> u64 {
         match *self.state.locked() {
             SpaceState::Available => return 0,
@@ -128,7 +164,9 @@ impl SpaceManager {
         // Writes need the full ballast and a new segment. Use `for_compactions` as the size of that segment, because it
         // has room for one segment and a new manifest.
         let wanted_bytes = self.sizes.sum().saturating_sub(self.ballast_bytes()) + self.sizes.for_compactions;
-        wanted_bytes.saturating_sub(self.storage.free_bytes())
+        let missing_bytes = wanted_bytes.saturating_sub(self.storage.free_bytes());
+        // Workers use up the reserve unless compactions keep returning their space, even in small amounts.
+        if self.reserve_bytes() > 0 { self.sizes.for_removals } else { missing_bytes }
     }
 
     /// Deletes the ballast file, so that a compaction can use its space. The file is not recreated before

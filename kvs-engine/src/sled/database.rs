@@ -26,7 +26,7 @@ use super::pending::{Locked, PendingKeys};
 use crate::announce::announce;
 use crate::completion::Completion;
 use crate::database::{PAGES, TRASH, is_internal, split, stored_key};
-use crate::draft::{Change, Draft, Effects, Held, KnownSource};
+use crate::draft::{Change, Draft, Effects, Held, KnownSource, Listed, collect_listed};
 use crate::error::{Error, Result};
 use crate::feed::Feed;
 use crate::kind::Kind;
@@ -119,25 +119,38 @@ impl Database {
     /// the other databases.
     pub(super) fn scan(&self, scan: &Scan, begin: Bound<Vec<u8>>, is_database_0: bool) -> Result<TypedPage> {
         self.queue.check()?;
+        let complete = |(key, value): (IVec, IVec)| match self.is_plain() {
+            true => Ok(Some((key, value, None, Kind::String))),
+            false => Ok(self.unexpired(&key)?.map(|held| (key, held.value.into(), held.expires_at, held.kind))),
+        };
+        let entries = self.entries(begin, is_database_0).filter_map(|entry| entry.and_then(complete).transpose());
+        let page = PageBuilder::new(scan).fill_from_sorted(entries)?;
+        // A writer keeps its key's shard locked while it changes the key and queues the result. So lock and unlock each
+        // shard once. All writes that the page depends on are then queued ahead of the caller's marker.
+        self.pending.wait_for_writers();
+        Ok(page)
+    }
+
+    /// The keys and values from `begin` on, without those that a [scan](Self::scan) skips.
+    fn entries(&self, begin: Bound<Vec<u8>>, is_database_0: bool) -> impl Iterator<Item = Result<(IVec, IVec)>> {
         let mut range = self.db.range((begin, Bound::Unbounded));
-        let mut next = || loop {
+        let mut next = move || loop {
             let entry = range.next().transpose()?;
             match entry.as_ref().and_then(|(key, _)| end_of_skipped(key, is_database_0)) {
                 Some(end) => range = self.db.range(end..),
                 None => return Ok(entry),
             }
         };
-        let complete = |(key, value): (IVec, IVec)| match self.is_plain() {
-            true => Ok(Some((key, value, None, Kind::String))),
-            false => Ok(self.unexpired(&key)?.map(|held| (key, held.value.into(), held.expires_at, held.kind))),
-        };
-        let entries = std::iter::from_fn(|| self.guarded(&mut next).transpose());
-        let entries = entries.filter_map(|entry| entry.and_then(complete).transpose());
-        let page = PageBuilder::new(scan).fill_from_sorted(entries)?;
-        // A writer keeps its key's shard locked while it changes the key and queues the result. So lock and unlock each
-        // shard once. All writes that the page depends on are then queued ahead of the caller's marker.
-        self.pending.wait_for_writers();
-        Ok(page)
+        std::iter::from_fn(move || self.guarded(&mut next).transpose())
+    }
+
+    /// All stored keys of a database, even those that have expired.
+    fn list_keys(&self, database: u8) -> Result<Vec<Vec<u8>>> {
+        let prefix = stored_key(database, b"");
+        let keys = self.entries(Bound::Included(prefix.to_vec()), database == 0).map(|entry| Ok(entry?.0.to_vec()));
+        collect_listed(
+            keys.take_while(|key: &Result<Vec<u8>>| key.as_ref().ok().is_none_or(|key| key.starts_with(&prefix))),
+        )
     }
 
     /// See [`KvsEngine::trash`](crate::KvsEngine::trash).
@@ -198,10 +211,16 @@ impl Database {
             }
             self.held(key)
         };
-        let mut source = KnownSource { read, may_have_collections: self.has_types() };
+        let mut has_listed = false;
+        let list = |database| self.list_keys(database).inspect(|_| has_listed = true);
+        let mut source = Listed::new(KnownSource { read, may_have_collections: self.has_types() }, list);
         let mut draft = Draft::new(&mut source, self.options.limits, self.options.clock.now());
         let result = act(&mut draft);
         let Effects { changes: writes, expired, messages, .. } = draft.finish()?;
+        drop(source);
+        completion.as_ref().expect("the result is queued once").charge(&result);
+        // A listing depends on every earlier removal.
+        is_pending |= has_listed;
         if writes.is_empty() && messages.is_empty() {
             return self.finish_read(is_pending, result, completion);
         }

@@ -207,6 +207,10 @@ impl Storage for RealStorage {
         fstatvfs(&self.handle).map_or(0, |volume| volume.f_bavail.saturating_mul(volume.f_frsize))
     }
 
+    fn volume_bytes(&self) -> u64 {
+        fstatvfs(&self.handle).map_or(0, |volume| volume.f_blocks.saturating_mul(volume.f_frsize))
+    }
+
     fn path(&self, name: &str) -> PathBuf {
         self.dir.join(name)
     }

@@ -1,0 +1,146 @@
+//! Defines `Source`, from which a draft reads keys, and `Held`, the content of a key.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+
+use crate::error::{Error, Result};
+use crate::kind::Kind;
+use crate::limits::{MAX_LISTED_BYTES, MAX_LISTED_KEYS, check};
+
+/// The value and expiry of a key.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Held {
+    /// The value; empty if the reader did not request it.
+    pub value: Vec<u8>,
+    /// When the key expires, in milliseconds since 1970; `None` if the key never expires.
+    pub expires_at: Option<u64>,
+    /// The type of the value.
+    pub kind: Kind,
+}
+
+impl Held {
+    /// A string.
+    #[must_use]
+    pub fn new(value: Vec<u8>, expires_at: Option<u64>) -> Self {
+        Self::of_kind(Kind::String, value, expires_at)
+    }
+
+    /// A value of any type.
+    #[must_use]
+    pub fn of_kind(kind: Kind, value: Vec<u8>, expires_at: Option<u64>) -> Self {
+        Self { value, expires_at, kind }
+    }
+
+    /// A copy, without the value unless `wants_value` is set.
+    #[must_use]
+    pub fn copy(&self, wants_value: bool) -> Self {
+        Self { value: if wants_value { self.value.clone() } else { Vec::new() }, ..*self }
+    }
+
+    pub(crate) fn is_expired(&self, now: u64) -> bool {
+        self.expires_at.is_some_and(|at| at <= now)
+    }
+}
+
+/// A key and its new value; `None` removes the key.
+pub type Change = (Vec<u8>, Option<Held>);
+
+/// The keys that a draft reads.
+pub trait Source {
+    /// Reads a key, even if it has expired. May leave out the value unless `wants_value` is set.
+    ///
+    /// # Errors
+    /// [`Error::Corruption`] and I/O errors.
+    fn read(&mut self, key: &[u8], wants_value: bool) -> Result<Option<Held>>;
+
+    /// Whether any key may be a collection. If not, a draft replaces a key without reading it.
+    fn may_have_collections(&self) -> bool {
+        true
+    }
+
+    /// Passes every stored key of a database to `visit`. May also pass missing keys, keys of other databases, and a key
+    /// twice. Only a program that has locked all keys may call it.
+    ///
+    /// # Errors
+    /// [`Error::TooLarge`] if the database has too many keys, and as [`read`](Self::read).
+    #[doc(hidden)]
+    fn visit_keys(&mut self, _database: u8, _visit: &mut dyn FnMut(&[u8])) -> Result<()> {
+        Err(Error::WrongValue { reason: "this store can't list its keys inside a transaction or a script" })
+    }
+}
+
+impl<F: FnMut(&[u8], bool) -> Result<Option<Held>>> Source for F {
+    fn read(&mut self, key: &[u8], wants_value: bool) -> Result<Option<Held>> {
+        self(key, wants_value)
+    }
+}
+
+/// A source whose owner knows whether it may have collections.
+pub struct KnownSource<F> {
+    /// Reads a key, as [`Source::read`] does.
+    pub read: F,
+    /// See [`Source::may_have_collections`].
+    pub may_have_collections: bool,
+}
+
+impl<F: FnMut(&[u8], bool) -> Result<Option<Held>>> Source for KnownSource<F> {
+    fn read(&mut self, key: &[u8], wants_value: bool) -> Result<Option<Held>> {
+        (self.read)(key, wants_value)
+    }
+
+    fn may_have_collections(&self) -> bool {
+        self.may_have_collections
+    }
+}
+
+/// A source that can also list its keys. It lists each database at most once.
+#[doc(hidden)]
+pub struct Listed<S, L> {
+    source: S,
+    list: L,
+    keys: BTreeMap<u8, Vec<Vec<u8>>>,
+}
+
+impl<S, L> Listed<S, L> {
+    /// `list` returns the keys for [`Source::visit_keys`].
+    pub fn new(source: S, list: L) -> Self {
+        Self { source, list, keys: BTreeMap::new() }
+    }
+}
+
+impl<S: Source, L: FnMut(u8) -> Result<Vec<Vec<u8>>>> Source for Listed<S, L> {
+    fn read(&mut self, key: &[u8], wants_value: bool) -> Result<Option<Held>> {
+        self.source.read(key, wants_value)
+    }
+
+    fn may_have_collections(&self) -> bool {
+        self.source.may_have_collections()
+    }
+
+    fn visit_keys(&mut self, database: u8, visit: &mut dyn FnMut(&[u8])) -> Result<()> {
+        let keys = match self.keys.entry(database) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(place) => place.insert((self.list)(database)?),
+        };
+        keys.iter().for_each(|key| visit(key));
+        Ok(())
+    }
+}
+
+/// Refuses to list a database of this many keys.
+pub(crate) fn check_listed(keys: usize) -> Result<()> {
+    check("listed keys", keys, MAX_LISTED_KEYS)
+}
+
+/// Collects the keys of a database, within the limits of a listing.
+pub(crate) fn collect_listed(keys: impl Iterator<Item = Result<Vec<u8>>>) -> Result<Vec<Vec<u8>>> {
+    let (mut listed, mut bytes) = (Vec::new(), 0);
+    for key in keys {
+        let key = key?;
+        bytes += key.len();
+        listed.push(key);
+        check_listed(listed.len()).and(check("list of keys", bytes, MAX_LISTED_BYTES))?;
+    }
+    Ok(listed)
+}
