@@ -1,7 +1,7 @@
 //! `Batch` is the [`Program`] in which the engine runs one command, or the commands between MULTI and EXEC.
 //!
-//! Invariants: a command that fails changes nothing, and the other commands of its transaction still run. A transaction
-//! whose reply exceeds [`MAX_REPLY_BYTES`] changes nothing.
+//! Invariants: a command that fails changes nothing, and the other commands of its transaction still run. If a command
+//! meets a limit that Redis does not have, the whole transaction changes nothing.
 
 mod old_leader;
 mod step;
@@ -10,7 +10,8 @@ mod wire;
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use kvs_engine::{Conversion, Operation, Outcome, Program, version_of};
+use kvs_engine::limits::ProgramLimits;
+use kvs_engine::{Conversion, Error, Operation, Outcome, Program, version_of};
 use kvs_protocol::resp::Version;
 use kvs_protocol::resp::write::write_array;
 use serde_json::value::RawValue;
@@ -23,6 +24,7 @@ use crate::host::Host;
 use crate::limits::MAX_REPLY_BYTES;
 use crate::lua::{Script, Scripts};
 
+use crate::purpose::Purpose;
 use crate::table::scripts::mentioned_scripts;
 use crate::value::{Failure, Result, Value};
 use step::Step;
@@ -67,7 +69,7 @@ impl Batch {
                 return Step::Command(command);
             }
             let mut reply = Vec::new();
-            let result = check_reply(reply_bytes).and_then(|()| command.run(host));
+            let result = check_reply(reply_bytes, &scripts).and_then(|()| command.run(host));
             write_value(&mut reply, &result.unwrap_or_else(Value::Error), version);
             reply_bytes += reply.len();
             Step::Reply(reply)
@@ -123,20 +125,39 @@ impl Batch {
         let mut reply = Vec::new();
         write_array(&mut reply, self.steps.len());
         for step in &self.steps {
-            check_reply(reply.len())?;
+            check_reply(reply.len(), &self.scripts)?;
             match step {
                 Step::Reply(known) => reply.extend_from_slice(known),
-                Step::Command(command) => {
-                    write_value(&mut reply, &command.run_on(draft).unwrap_or_else(Value::Error), self.version);
-                }
+                Step::Command(command) => match run_command(command, draft) {
+                    Err(failure) if failure.is_own_limit() => return Err(failure),
+                    result => write_value(&mut reply, &result.unwrap_or_else(Value::Error), self.version),
+                },
             }
         }
         Ok(reply)
     }
 }
 
-fn check_reply(bytes: usize) -> Result<()> {
-    if bytes > MAX_REPLY_BYTES { Err(Failure::reply_too_large()) } else { Ok(()) }
+/// Runs a command. The error of a limit names the command, unless it names a script.
+fn run_command(command: &Command, draft: &mut Draft) -> Result<Value> {
+    command.run_on(draft).map_err(|failure| match failure.is_own_limit() && !command.row.name.starts_with("eval") {
+        true => failure.undoing(command.row.name.to_ascii_uppercase().replace('|', " ")),
+        false => failure,
+    })
+}
+
+fn discarded(Failure { code, text }: Failure) -> Failure {
+    Failure { code, text: format!("EXECABORT Transaction discarded because of: {}", text.trim_start_matches("ERR ")) }
+}
+
+fn check_reply(bytes: usize, scripts: &Scripts) -> Result<()> {
+    match scripts.program_limits().result_bytes {
+        _ if bytes > MAX_REPLY_BYTES => Err(Failure::reply_too_large()),
+        limit_bytes if bytes > limit_bytes => {
+            Err(Error::TooLarge { what: "reply in memory", bytes, limit_bytes }.into())
+        }
+        _ => Ok(()),
+    }
 }
 
 impl Program for Batch {
@@ -153,19 +174,30 @@ impl Program for Batch {
         !self.commands().any(|command| command.row.is_write())
     }
 
+    fn limits(&self) -> ProgramLimits {
+        self.scripts.program_limits()
+    }
+
     fn run(&self, keys: &mut kvs_engine::Draft<'_>) -> kvs_engine::Result<Outcome> {
         for (key, version) in self.watched.iter().flatten() {
             if version_of(keys.get(key)?.as_ref()) != *version {
                 return Ok(to_outcome(Ok(Value::NilArray), self.version));
             }
         }
+        let purpose = Purpose::default();
         let mut draft = Draft::new(keys, &self.scripts, command::call);
-        draft.channels = self.channels.as_deref();
-        Ok(match (&self.watched, &self.steps[..]) {
-            (None, [Step::Command(command)]) => to_outcome(command.run_on(&mut draft), self.version),
+        (draft.channels, draft.purpose) = (self.channels.as_deref(), Some(&purpose));
+        let outcome = match (&self.watched, &self.steps[..]) {
+            (None, [Step::Command(command)]) => to_outcome(run_command(command, &mut draft), self.version),
             (None, _) => wrap(Err(old_leader::try_again())),
-            (Some(_), _) => wrap(draft.atomically(|draft| self.run_all(draft))),
-        })
+            (Some(_), _) => wrap(draft.atomically(|draft| self.run_all(draft)).map_err(discarded)),
+        };
+        if purpose.is_work() {
+            keys.grant_reserve();
+        } else if purpose.is_upkeep(self.watched.is_some()) {
+            keys.mark_as_upkeep();
+        }
+        Ok(outcome)
     }
 
     fn to_json(&self) -> Box<RawValue> {

@@ -16,6 +16,8 @@ use crate::row::{Control, Pace, Row, Run};
 use crate::table::{self, FAMILIES};
 use crate::value::{Failure, OK, Result, Value};
 
+const NOT_ALLOWED: &str = "This Redis command is not allowed from script";
+
 /// A command whose number of words is valid.
 #[derive(Debug, Clone)]
 pub struct Command {
@@ -95,6 +97,13 @@ impl Command {
         matches!(self.row.run, Run::Draft(_))
     }
 
+    /// Whether the reply can be long, with a size that is known only after the command has run.
+    pub(crate) fn has_open_reply(&self) -> bool {
+        let only_adds = self.row.access.flags.iter().any(|flag| matches!(*flag, "denyoom" | "pubsub"));
+        let is_short = only_adds && self.row.name != "sort" || self.row.is_per_key || self.row.name.contains("expire");
+        self.needs_draft() && !self.row.returns_values && !is_short
+    }
+
     /// The type of the keys for which a blocking command waits. The names of Redis show it by their first letters.
     #[must_use]
     pub fn awaited_kind(&self) -> Kind {
@@ -124,6 +133,7 @@ impl Command {
         let args = args_of(row, self.database, &words)?;
         match row.run {
             Run::Host(run) => run(host, args),
+            Run::Channels(run) => run(host.channels(), args),
             Run::Pure(run) => run(args),
             Run::Table(run) if row.subcommands.is_empty() || words.len() == 1 => run(FAMILIES, args),
             Run::Table(_) | Run::Help => {
@@ -165,12 +175,17 @@ pub(crate) fn call(draft: &mut Draft, caller: &mut Caller, words: &[&[u8]]) -> R
     if words.is_empty() {
         return Err(Failure::invalid("Please specify at least one argument for this redis lib call"));
     }
+    let mut unsupported = |failure: Failure| {
+        caller.unsupported = Some(failure.text.clone());
+        failure
+    };
     let row = table::find(words).map_err(|refusal| match refusal.failure.text.starts_with("ERR wrong number") {
         true => Failure::invalid("Wrong number of args calling Redis command from script"),
         // The text names the command and its alternative.
-        false if refusal.unsupported.is_some() => refusal.failure,
+        false if refusal.unsupported.is_some() => unsupported(refusal.failure),
         false => Failure::invalid("Unknown Redis command called from script"),
     })?;
+    let row = table::listing::atomic_form(row).unwrap_or(row);
     if row.control == Some(Control::Select) {
         caller.database = args_of(row, caller.database, words)?.database_number()?;
         return Ok(OK);
@@ -181,11 +196,17 @@ pub(crate) fn call(draft: &mut Draft, caller: &mut Caller, words: &[&[u8]]) -> R
     match row.run {
         Run::Draft(_) if !row.access.flags.contains(&"noscript") => run_on(draft, row, caller.database, words),
         Run::Pure(run) if row.control.is_none() => run(args_of(row, caller.database, words)?),
-        _ if row.pace == Pace::AllKeys => Err(Failure::invalid(format_args!(
-            "This Redis command is not allowed from script: {} visits all keys, so send it from the client",
+        Run::Channels(run) => {
+            run(draft.channels.unwrap_or(&Channels::default()), args_of(row, caller.database, words)?)
+        }
+        _ if row.pace == Pace::AllKeys => Err(unsupported(Failure::invalid(format_args!(
+            "{NOT_ALLOWED}: {} visits all keys, so send it from the client",
             row.name.to_ascii_uppercase()
-        ))),
-        _ => Err(Failure::invalid("This Redis command is not allowed from script")),
+        )))),
+        _ if matches!(row.name.split('|').next(), Some("info" | "command" | "slowlog" | "wait")) => {
+            Err(unsupported(Failure::invalid(NOT_ALLOWED)))
+        }
+        _ => Err(Failure::invalid(NOT_ALLOWED)),
     }
 }
 
@@ -196,7 +217,9 @@ fn run_on(draft: &mut Draft, row: &'static Row, database: u8, words: &[&[u8]]) -
         draft.check_key(&stored_key(database, words[position]))?;
     }
     draft.may_use_reserve(!row.access.flags.contains(&"denyoom"));
-    draft.atomically(|draft| run(draft, args))
+    let reply = draft.atomically(|draft| run(draft, args))?;
+    draft.purpose.inspect(|purpose| purpose.record(row.name, &reply));
+    Ok(reply)
 }
 
 fn args_of<'a>(row: &'static Row, database: u8, words: &'a [&'a [u8]]) -> Result<Args<'a>> {

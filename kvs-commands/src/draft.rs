@@ -2,11 +2,13 @@
 //! stores the command's changes as one atomic step.
 
 use kvs_engine::collection::{self, Hash, List, Set, SortedSet, Stream};
-use kvs_engine::{Action, Error, Expected, Held, Kind, Operation, Outcome, WRONG_TYPE};
+use kvs_engine::database::{is_internal, split, stored_key};
+use kvs_engine::{Action, Error, Expected, Held, Kind, Operation, Outcome, Source as _, WRONG_TYPE};
 
 use crate::args::Key;
 use crate::channels::Channels;
 use crate::lua::Scripts;
+use crate::purpose::Purpose;
 use crate::value::{Result, Value};
 
 /// Runs a command that a script calls.
@@ -17,6 +19,8 @@ pub(crate) struct Caller {
     /// The selected database. A script's `SELECT` lasts until the script ends.
     pub(crate) database: u8,
     pub(crate) is_read_only: bool,
+    /// The error of the last call that Redis would have run.
+    pub(crate) unsupported: Option<String>,
 }
 
 /// A working copy of the store.
@@ -25,13 +29,15 @@ pub(crate) struct Draft<'a, 's> {
     pub(crate) scripts: &'a Scripts,
     /// The subscriptions that `PUBLISH` counts.
     pub(crate) channels: Option<&'a Channels>,
+    /// Records the commands of a batch.
+    pub(crate) purpose: Option<&'a Purpose>,
     /// A pointer, because the table of commands depends on this module.
     pub(crate) call: Call,
 }
 
 impl<'a, 's> Draft<'a, 's> {
     pub(crate) fn new(keys: &'a mut kvs_engine::Draft<'s>, scripts: &'a Scripts, call: Call) -> Self {
-        Self { keys, scripts, channels: None, call }
+        Self { keys, scripts, channels: None, purpose: None, call }
     }
 
     /// The time of the command, in milliseconds since 1970. It stays the same during a transaction or a script.
@@ -107,6 +113,19 @@ impl<'a, 's> Draft<'a, 's> {
         Ok(self.peek(key)?.map(|held| held.kind))
     }
 
+    /// Passes the name of every key of a database to `visit`. May also pass a missing key, and a key twice.
+    pub(crate) fn visit_names(&mut self, database: u8, mut visit: impl FnMut(&[u8])) -> Result<()> {
+        Ok(self.keys.visit_keys(database, &mut |stored| match split(stored) {
+            (found, name) if found == database && !is_internal(stored) => visit(name),
+            _ => {}
+        })?)
+    }
+
+    /// Like [`kind`](Self::kind), for the name of a key.
+    pub(crate) fn kind_of(&mut self, database: u8, name: &[u8]) -> Result<Option<Kind>> {
+        Ok(self.keys.peek(&stored_key(database, name))?.map(|held| held.kind))
+    }
+
     /// Gives an existing key of any type another name, and replaces a key with that name.
     pub(crate) fn rename(&mut self, from: &Key, to: &Key) -> Result<()> {
         Ok(collection::rename(self.keys, from.stored(), to.stored())?)
@@ -118,8 +137,9 @@ impl<'a, 's> Draft<'a, 's> {
     }
 
     /// Sends a message to the subscribers of a channel, once the draft's changes are durable.
-    pub(crate) fn publish(&mut self, channel: Vec<u8>, payload: Vec<u8>) {
+    pub(crate) fn publish(&mut self, channel: Vec<u8>, payload: Vec<u8>) -> Result<()> {
         self.keys.publish(channel, payload);
+        Ok(self.keys.check_size()?)
     }
 
     /// Sets whether the next changes are possible on a full disk, because they add no data.
@@ -152,8 +172,8 @@ impl<'a, 's> Draft<'a, 's> {
 
     /// Runs `work`, and undoes its changes if it fails.
     pub(crate) fn atomically<T>(&mut self, work: impl FnOnce(&mut Draft) -> Result<T>) -> Result<T> {
-        let (scripts, channels, call) = (self.scripts, self.channels, self.call);
-        self.keys.atomically(|keys| work(&mut Draft { keys, scripts, channels, call }))
+        let Self { scripts, channels, purpose, call, .. } = *self;
+        self.keys.atomically(|keys| work(&mut Draft { keys, scripts, channels, purpose, call }))
     }
 
     /// Refuses a key that is longer than the limit.

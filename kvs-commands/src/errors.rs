@@ -10,7 +10,6 @@ pub const VALUE_LIMIT_ADVICE: &str = "; the server's setting maxValueBytes sets 
 #[must_use]
 pub fn wire_error(error: &Error) -> WireError {
     let mut message = error.to_string();
-    // Only the limit for values is configurable, so errors about keys and batches get no advice.
     if matches!(error, Error::TooLarge { what: "value", .. }) {
         message.push_str(VALUE_LIMIT_ADVICE);
     }

@@ -28,6 +28,7 @@ pub mod json;
 mod label;
 pub mod limits;
 mod lua;
+mod purpose;
 mod replies;
 mod row;
 mod session;

@@ -17,3 +17,6 @@ pub const MAX_NAME_BYTES: usize = 256;
 pub const MAX_LAG_BYTES: usize = 8 * 1024 * 1024;
 /// Maximum memory of the subscriptions of one connection, in bytes. It is enough for 100,000 channels.
 pub const MAX_SUBSCRIBED_BYTES: usize = 48 * 1024 * 1024;
+/// The default time limit of a script. Other writes wait while it runs, and many clients time out after 5 s.
+#[doc(hidden)]
+pub const DEFAULT_SCRIPT_TIME: std::time::Duration = std::time::Duration::from_secs(5);

@@ -30,23 +30,26 @@ mod tests;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use kvs_engine::limits::ProgramLimits;
+
 use self::cache::Cache;
 pub(crate) use self::script::Script;
 use self::state::State;
 use crate::value::{Failure, Value};
 
-/// The cache of scripts and the Lua state of one server.
+/// The cache of scripts and the Lua state of one server, and the limits of its requests.
 pub struct Scripts {
     /// No script is compiled or run under this lock.
     cache: Mutex<Cache>,
     /// The state between two scripts. A running script takes it out, so a panic drops it.
     idle: Mutex<Option<State>>,
     time_limit: Duration,
+    program_limits: ProgramLimits,
 }
 
 impl Default for Scripts {
     fn default() -> Self {
-        Self::with_time_limit(limits::MAX_TIME)
+        Self::with_time_limit(crate::limits::DEFAULT_SCRIPT_TIME)
     }
 }
 
@@ -58,7 +61,18 @@ impl std::fmt::Debug for Scripts {
 
 impl Scripts {
     fn with_time_limit(time_limit: Duration) -> Self {
-        Self { cache: Mutex::default(), idle: Mutex::default(), time_limit }
+        Self::with_limits(time_limit, ProgramLimits::default())
+    }
+
+    /// An empty cache. `program_limits` apply to commands and transactions too.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_limits(time_limit: Duration, program_limits: ProgramLimits) -> Self {
+        Self { cache: Mutex::default(), idle: Mutex::default(), time_limit, program_limits }
+    }
+
+    pub(crate) fn program_limits(&self) -> ProgramLimits {
+        self.program_limits
     }
 
     /// Compiles a script and adds it to the cache, unless it is there.

@@ -3,6 +3,7 @@
 use kvs_protocol::names::Role;
 
 use crate::args::{Args, Keys, NO_KEY};
+use crate::channels::Channels;
 use crate::draft::Draft;
 use crate::host::Host;
 use crate::label::Label;
@@ -79,6 +80,8 @@ pub(crate) enum Run {
     Draft(fn(&mut Draft, Args) -> Result<Value>),
     /// Accesses the connection or the server. Scripts can't call it.
     Host(fn(&dyn Host, Args) -> Result<Value>),
+    /// Reads the subscriptions.
+    Channels(fn(&Channels, Args) -> Result<Value>),
     /// Needs only its arguments.
     Pure(fn(Args) -> Result<Value>),
     /// Describes the commands of the table, which are grouped as in Redis.

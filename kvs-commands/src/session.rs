@@ -25,7 +25,7 @@ use crate::clients::Client;
 use crate::command::Command;
 use crate::replies::{Format, Part};
 use crate::row::{Control, Pace, Row};
-use crate::table::{self, Refusal, messages, scripts};
+use crate::table::{self, Refusal, listing, messages};
 use crate::value::Failure;
 use parts::Parts;
 use queue::Queue;
@@ -183,7 +183,7 @@ impl Session {
         limit_bytes: usize,
     ) -> Result<Request, Refusal> {
         let row = if self.client.only_listens() { messages::row_for_subscriber(row)? } else { row };
-        let row = scripts::replacement(row, words).unwrap_or(row);
+        let row = self.transaction.as_ref().and_then(|_| listing::atomic_form(row)).unwrap_or(row);
         let selected = self.transaction.as_ref().and_then(Queue::selected).or(self.database);
         let command = Command::new(row, selected.unwrap_or(0), words);
         let accesses_keys = command.needs_draft() || matches!(row.pace, Pace::AllKeys | Pace::NeedsLeader);

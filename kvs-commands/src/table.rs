@@ -12,6 +12,7 @@ mod info;
 mod introspection;
 mod keys;
 mod list_pops;
+pub(crate) mod listing;
 mod lists;
 pub(crate) mod messages;
 mod numbers;

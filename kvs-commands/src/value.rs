@@ -145,6 +145,17 @@ impl Failure {
         Self::new(format!("ERR {message}"))
     }
 
+    /// Whether the error reports a limit that Redis does not have. Libraries don't expect such an error in the middle of
+    /// a transaction or a script, so it undoes the whole request.
+    pub(crate) fn is_own_limit(&self) -> bool {
+        matches!(self.code, ErrorCode::TooLarge | ErrorCode::NotSupported) && !self.text.contains("proto-max-bulk-len")
+    }
+
+    /// Adds that the error has undone a request.
+    pub(crate) fn undoing(self, request: impl std::fmt::Display) -> Self {
+        Self { text: format!("{}; {request} changed nothing", self.text), ..self }
+    }
+
     pub(crate) fn syntax() -> Self {
         Self::invalid("syntax error")
     }
@@ -158,9 +169,7 @@ impl Failure {
     }
 
     pub(crate) fn reply_too_large() -> Self {
-        Self::too_large(format_args!(
-            "the reply is larger than the limit of {MAX_REPLY_BYTES} bytes; nothing was changed"
-        ))
+        Self::too_large(format_args!("the reply is larger than the limit of {MAX_REPLY_BYTES} bytes"))
     }
 
     /// The error for an exceeded limit. The text begins with `ERR`, followed by `message`.
@@ -190,6 +199,18 @@ impl From<WireError> for Failure {
 
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
-        wire_error(&error).into()
+        let advice = match error {
+            Error::TooLarge { what: "batch", .. } => "; the server's setting maxChangeBytes sets this limit",
+            Error::TooLarge { what: "reply in memory", .. } => "; read it in parts, or raise the server's memory limit",
+            Error::TooLarge { what: "listed keys", limit_bytes: keys, .. } => {
+                return Self::too_large(format_args!(
+                    "KEYS and SCAN in a script or a transaction need a database of at most {keys} keys; give the \
+                     library a database of its own"
+                ));
+            }
+            _ => "",
+        };
+        let failure = Self::from(wire_error(&error));
+        Self { text: failure.text + advice, ..failure }
     }
 }

@@ -14,7 +14,11 @@ use serde_json::value::{RawValue, to_raw_value};
 use super::step::Step;
 use crate::command::Command;
 use crate::lua::{Script, Scripts};
-use crate::table;
+use crate::table::{self, listing::atomic_form};
+
+/// Precedes the words of KEYS and SCAN. An older leader would fail only these commands, and run the rest of their
+/// transaction. It refuses a whole batch that has an unknown command.
+const ATOMIC: &[u8] = b"ATOMIC";
 
 /// The watched keys of a transaction, each with its version.
 type Watched = Vec<(Vec<u8>, u64)>;
@@ -57,7 +61,8 @@ pub(super) fn encode(
 ) -> Box<RawValue> {
     let steps = steps.iter().map(|step| match step {
         Step::Command(command) => {
-            WireStep::Command { db: command.database, words: command.words().into_iter().map(text).collect() }
+            let words = atomic_form(command.row).map(|_| ATOMIC).into_iter().chain(command.words());
+            WireStep::Command { db: command.database, words: words.map(text).collect() }
         }
         Step::Reply(reply) => WireStep::Reply(text(reply)),
     });
@@ -87,9 +92,10 @@ pub(super) fn decode(json: &RawValue, cache: &Scripts) -> Result<Decoded, String
     let step_of = |step| match step {
         WireStep::Reply(Text(reply)) => Some(Step::Reply(reply.into_owned())),
         WireStep::Command { db, words } => {
-            let words: Vec<&[u8]> = words.iter().map(|Text(word)| &word[..]).collect();
+            let words: Vec<&[u8]> =
+                words.iter().map(|Text(word)| &word[..]).skip_while(|word| *word == ATOMIC).collect();
             let row = (db < DATABASES && !words.is_empty()).then(|| table::find(&words).ok())??;
-            Some(Step::Command(Command::new(row, db, &words)))
+            Some(Step::Command(Command::new(atomic_form(row).unwrap_or(row), db, &words)))
         }
     };
     let steps = steps.into_iter().map(step_of).collect();

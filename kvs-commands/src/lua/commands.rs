@@ -25,7 +25,7 @@ impl Word {
     fn of(value: &LuaValue) -> Option<Self> {
         match value {
             LuaValue::String(text) => Some(Self::Text(text.as_bytes())),
-            other => Some(Self::Number(format_double(numbers::number_of(other)?))),
+            other => Some(Self::Number(word_of(numbers::number_of(other)?))),
         }
     }
 
@@ -35,6 +35,12 @@ impl Word {
             Self::Number(digits) => digits.as_bytes(),
         }
     }
+}
+
+/// A number as an argument. A whole number has neither an exponent nor a negative zero, so that it parses as an integer.
+fn word_of(number: f64) -> String {
+    let whole = numbers::truncate(number);
+    if whole as f64 == number && whole.unsigned_abs() <= 1 << 62 { whole.to_string() } else { format_double(number) }
 }
 
 impl Commands<'_> {
@@ -49,7 +55,10 @@ impl Commands<'_> {
             Some(words) => {
                 let words: Vec<&[u8]> = words.iter().map(Word::bytes).collect();
                 self.guard.check_size(words.iter().map(|word| word.len()).sum())?;
-                (self.call)(&words)
+                match (self.call)(&words) {
+                    Value::Error(failure) if failure.is_own_limit() => return Err(self.guard.abort(failure)),
+                    reply => reply,
+                }
             }
         };
         let failed = matches!(reply, Value::Error(_));

@@ -9,8 +9,6 @@ use std::time::{Duration, Instant};
 
 use crate::value::Failure;
 
-/// Other writes wait while a script runs.
-pub(super) const MAX_TIME: Duration = Duration::from_secs(1);
 /// Applies separately to the Lua heap, the reply, the arguments of a command and the output of a codec.
 pub(super) const MAX_MEMORY_BYTES: usize = 64 << 20;
 /// The nesting of JSON and MessagePack. The codecs recurse, on a stack of 2 MiB.
@@ -26,6 +24,8 @@ pub(super) enum Limit {
     Recursion,
     /// The limit in prelude.lua for a search that can't be interrupted.
     Search,
+    /// [`MAX_CODEC_DEPTH`].
+    Nesting,
 }
 
 pub(super) struct Guard {
@@ -33,7 +33,7 @@ pub(super) struct Guard {
     created: Instant,
     /// Nanoseconds after `created`.
     deadline_ns: AtomicU64,
-    exceeded: OnceLock<Limit>,
+    exceeded: OnceLock<Failure>,
 }
 
 impl Guard {
@@ -69,20 +69,33 @@ impl Guard {
         Ok(())
     }
 
-    /// Records `limit` unless another was exceeded before, and returns an error that unwinds the script.
-    pub(super) fn exceed(&self, limit: Limit) -> mlua::Error {
-        self.exceeded.get_or_init(|| limit);
+    /// Fails if a codec may not go to this depth.
+    pub(super) fn check_depth(&self, depth: usize) -> mlua::Result<()> {
+        if depth > MAX_CODEC_DEPTH { Err(self.exceed(Limit::Nesting)) } else { Ok(()) }
+    }
+
+    /// Records `failure` unless the script has failed before, and returns an error that unwinds the script.
+    pub(super) fn abort(&self, failure: Failure) -> mlua::Error {
+        self.exceeded.get_or_init(|| failure);
         mlua::Error::runtime("the script exceeded a limit")
     }
 
     /// The error for the client, if the script exceeded a limit.
     pub(super) fn failure(&self) -> Option<Failure> {
-        let limit = match self.exceeded.get()? {
+        self.exceeded.get().cloned()
+    }
+
+    /// Like [`abort`](Self::abort), for a limit of the interpreter.
+    pub(super) fn exceed(&self, limit: Limit) -> mlua::Error {
+        let advice =
+            if matches!(limit, Limit::Time) { "; the server's setting maxScriptMs sets this limit" } else { "" };
+        let limit = match limit {
+            Limit::Nesting => format!("nesting limit of {MAX_CODEC_DEPTH} levels in JSON and MessagePack"),
             Limit::Time => format!("time limit of {} ms", self.time_limit.as_millis()),
             Limit::Memory => format!("memory limit of {} MiB", MAX_MEMORY_BYTES >> 20),
             Limit::Recursion => "recursion limit of 20000 calls, or 200 through built-in functions".to_owned(),
             Limit::Search => "search limit of 2^28 for the length of a string times that of its pattern".to_owned(),
         };
-        Some(Failure::too_large(format_args!("the script exceeded the {limit}, and changed nothing")))
+        self.abort(Failure::too_large(format_args!("the script exceeded the {limit}{advice}")))
     }
 }

@@ -19,7 +19,7 @@ local function pick(library, names)
 end
 
 local globals = pick(_G, [[assert error gcinfo getmetatable ipairs next pairs rawequal rawget rawset select
-  setmetatable tonumber type unpack]])
+  setmetatable tonumber type]])
 local string = pick(string, "byte char find format gmatch gsub len lower match rep reverse sub upper")
 local table = pick(table, "concat getn insert maxn remove")
 local coroutine = pick(coroutine, "create running status yield")
@@ -32,6 +32,15 @@ globals._VERSION, globals.loadstring = "Lua 5.1", native.internal.loadstring
 function globals.tostring(...)
   if type((...)) == "number" then return format("%.14g", ...) end
   return tostring(...)
+end
+
+-- Libraries find the limit of `unpack` by trying larger and larger tables. Luau's own limit is a million values.
+local unpack, rawlen, tonumber = unpack, rawlen, tonumber
+function globals.unpack(list, first, last)
+  if type(list) == "table" and (tonumber(last) or rawlen(list)) - (tonumber(first) or 1) + 1 >= 8000 then
+    error("too many results to unpack", 2)
+  end
+  return unpack(list, first, last)
 end
 
 -- The settings of the collector would outlast the script.
@@ -73,6 +82,14 @@ function coroutine.resume(...) return caught(resume(...)) end
 function coroutine.wrap(body)
   local thread = create(body)
   return function(...) return rethrown(caught(resume(thread, ...))) end
+end
+
+-- In a replacement, Lua 5.1 reads `%` before any other character than a digit as that character. Luau refuses it.
+local gsub, find = string.gsub, string.find
+local function unescape(character) return not find(character, "[%d%%]") and character end
+function string.gsub(text, pattern, replacement, count)
+  if type(replacement) == "string" then replacement = gsub(replacement, "%%(.)", unescape) end
+  return gsub(text, pattern, replacement, count)
 end
 
 -- Built-in functions that could run for hours without an interrupt

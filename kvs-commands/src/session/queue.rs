@@ -81,8 +81,7 @@ impl Queue {
 /// The name under which the server logs a command that a transaction can't contain.
 fn logged_name(command: &str) -> &'static str {
     match command {
-        "scan" | "randomkey" => "scan in multi",
-        "keys" => "keys in multi",
+        "randomkey" => "scan in multi",
         "dbsize" => "dbsize in multi",
         "info" => "info in multi",
         _ => "flushdb in multi",

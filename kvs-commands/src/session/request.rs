@@ -152,6 +152,26 @@ impl Request {
         self.key_of_verb().map(Cow::Borrowed).into_iter().chain(self.commands().iter().flat_map(Command::expected_keys))
     }
 
+    /// The stored keys whose strings the reply may contain.
+    #[doc(hidden)]
+    pub fn returned_keys(&self) -> impl Iterator<Item = Cow<'_, [u8]>> {
+        let is_returned =
+            matches!(self, Self::Verb(Verb::Get { .. } | Verb::Take { .. } | Verb::SetIf { old: true, .. }, _));
+        let commands = self.commands().iter().filter(|command| command.accounted_as().returns_values);
+        self.key_of_verb()
+            .filter(|_| is_returned)
+            .map(Cow::Borrowed)
+            .into_iter()
+            .chain(commands.flat_map(Command::keys))
+    }
+
+    /// Whether the reply can be long, with a size that is known only after the request has run.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_open_reply(&self) -> bool {
+        self.commands().iter().any(Command::has_open_reply)
+    }
+
     /// Whether the request is short, and has commands that [`rehearse`](Self::rehearse) would run.
     #[inline]
     #[must_use]

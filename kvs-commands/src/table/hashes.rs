@@ -109,8 +109,9 @@ fn hgetall(draft: &mut Draft, args: Args) -> Result<Value> {
 }
 
 /// `HKEYS key`.
-fn hkeys(draft: &mut Draft, args: Args) -> Result<Value> {
-    Ok(Value::strings(entries(draft, args)?.into_iter().map(|(field, _)| field)))
+fn hkeys(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let mut hash = draft.hash(&args.key())?;
+    Ok(Value::strings(hash.fields(0..hash.len())?))
 }
 
 /// `HVALS key`.
@@ -124,12 +125,12 @@ fn hrandfield(draft: &mut Draft, mut args: Args) -> Result<Value> {
     let options = sample_options(args, "withvalues")?;
     let mut hash = draft.hash(&key)?;
     let count = options.map_or(1, |(count, _)| count);
-    let mut picked = sample(hash.len(), count, |ranks| hash.range(ranks), |(field, value)| field.len() + value.len())?;
-    Ok(match options {
-        None => Value::bytes_or_nil(picked.pop().map(|(field, _)| field)),
-        Some((_, false)) => Value::strings(picked.into_iter().map(|(field, _)| field)),
-        Some((_, true)) => Value::Pairs(picked.into_iter().map(pair).collect()),
-    })
+    if let Some((_, true)) = options {
+        let picked = sample(hash.len(), count, |ranks| hash.range(ranks), |(field, value)| field.len() + value.len())?;
+        return Ok(Value::Pairs(picked.into_iter().map(pair).collect()));
+    }
+    let mut fields = sample(hash.len(), count, |ranks| hash.fields(ranks), Vec::len)?;
+    Ok(if options.is_some() { Value::strings(fields) } else { Value::bytes_or_nil(fields.pop()) })
 }
 
 /// `HSCAN key cursor [MATCH pattern] [COUNT count]`.

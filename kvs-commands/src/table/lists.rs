@@ -136,8 +136,7 @@ fn search(list: &mut List, element: &[u8], is_from_right: bool, length: u64, wan
         let part = end_ranks(SEARCH_ELEMENTS, rest.end - rest.start, is_from_right);
         let part = rest.start + part.start..rest.start + part.end;
         rest = if is_from_right { rest.start..part.start } else { part.end..rest.end };
-        let matches = part.clone().zip(list.range(part)?).filter(|(_, it)| it == element).map(|(index, _)| index);
-        found.extend(reversed_if(is_from_right, matches.collect()));
+        found.extend(reversed_if(is_from_right, list.find(part, element)?));
     }
     found.truncate(wanted.try_into().unwrap_or(usize::MAX));
     Ok(found)

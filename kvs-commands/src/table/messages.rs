@@ -3,6 +3,7 @@
 //! so the functions' own replies are not written.
 
 use crate::args::{Args, NO_KEY};
+use crate::channels::Channels;
 use crate::channels::Topic::{self, Channel, Pattern, Shard};
 use crate::draft::Draft;
 use crate::host::Host;
@@ -22,16 +23,25 @@ pub(super) const ROWS: &[Row] = &[
     subscription("punsubscribe", -1, unsubscribe, "Ends subscriptions to patterns."),
     subscription("sunsubscribe", -1, unsubscribe, "Ends subscriptions to shard channels."),
     parent_row("pubsub", &[
-        host_row("pubsub|channels", -2, INSPECT, channels, "Returns the channels that have subscribers."),
-        host_row("pubsub|numpat", 2, INSPECT, count_patterns, "Counts the patterns that have subscribers."),
-        host_row("pubsub|numsub", -2, INSPECT, count_subscribers, "Counts the subscribers of each channel."),
-        host_row("pubsub|shardchannels", -2, INSPECT, channels, "Returns the shard channels that have subscribers."),
-        host_row("pubsub|shardnumsub", -2, INSPECT, count_subscribers, "Counts the subscribers of shard channels."),
+        inspection("pubsub|channels", -2, channels, "Returns the channels that have subscribers."),
+        inspection("pubsub|numpat", 2, count_patterns, "Counts the patterns that have subscribers."),
+        inspection("pubsub|numsub", -2, count_subscribers, "Counts the subscribers of each channel."),
+        inspection("pubsub|shardchannels", -2, channels, "Returns the shard channels that have subscribers."),
+        inspection("pubsub|shardnumsub", -2, count_subscribers, "Counts the subscribers of shard channels."),
     ], "Describes the subscriptions on all members."),
 ];
 
 /// `PING` of a subscriber in RESP2. Its reply has the shape of a message.
 const SUBSCRIBER_PING: &Row = &Row::new("ping", -1, OPEN, Run::Pure(ping), "Returns pong and the given message.");
+
+const fn inspection(
+    name: &'static str,
+    arity: i64,
+    run: fn(&Channels, Args) -> Result<Value>,
+    summary: &'static str,
+) -> Row {
+    Row::new(name, arity, INSPECT, Run::Channels(run), summary)
+}
 
 const fn subscription(
     name: &'static str,
@@ -69,7 +79,7 @@ fn publish(draft: &mut Draft, mut args: Args) -> Result<Value> {
     let channel = topic_of(args.command).listed(args.word());
     draft.check_key(&channel)?;
     let receivers = draft.channels.map_or(0, |channels| channels.receivers(&channel));
-    draft.publish(channel, args.word().to_vec());
+    draft.publish(channel, args.word().to_vec())?;
     Ok(Value::count(receivers))
 }
 
@@ -91,23 +101,23 @@ fn unsubscribe(host: &dyn Host, args: Args) -> Result<Value> {
 }
 
 /// `PUBSUB CHANNELS [pattern]` and `PUBSUB SHARDCHANNELS`.
-fn channels(host: &dyn Host, mut args: Args) -> Result<Value> {
+fn channels(channels: &Channels, mut args: Args) -> Result<Value> {
     let pattern = if args.rest().is_empty() { None } else { Some(args.pattern()?) };
     args.end()?;
-    let mut names = host.channels().names(topic_of(args.command));
+    let mut names = channels.names(topic_of(args.command));
     names.retain(|name| pattern.as_ref().is_none_or(|pattern| pattern.matches(name)));
     Ok(Value::strings(names))
 }
 
 /// `PUBSUB NUMPAT`.
-fn count_patterns(host: &dyn Host, _: Args) -> Result<Value> {
-    Ok(Value::count(host.channels().names(Pattern).len()))
+fn count_patterns(channels: &Channels, _: Args) -> Result<Value> {
+    Ok(Value::count(channels.names(Pattern).len()))
 }
 
 /// `PUBSUB NUMSUB [channel ...]` and `PUBSUB SHARDNUMSUB`.
-fn count_subscribers(host: &dyn Host, args: Args) -> Result<Value> {
+fn count_subscribers(channels: &Channels, args: Args) -> Result<Value> {
     let topic = topic_of(args.command);
-    let pair = |name: &[u8]| [Value::bytes(name), Value::count(host.channels().subscribers_of(&topic.listed(name)))];
+    let pair = |name: &[u8]| [Value::bytes(name), Value::count(channels.subscribers_of(&topic.listed(name)))];
     Ok(Value::Array(args.flat_map(pair).collect()))
 }
 

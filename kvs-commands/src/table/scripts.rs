@@ -8,9 +8,8 @@ use kvs_protocol::ErrorCode;
 use crate::args::{Args, Keys, NO_KEY};
 use crate::draft::{Caller, Draft};
 use crate::host::Host;
-use crate::label::Label;
 use crate::lua::{Script, Scripts};
-use crate::row::{INSPECT, MANAGE, Pace, READ_SCRIPT, REMOVE, Row, SCRIPT, host_row, parent_row, row};
+use crate::row::{INSPECT, MANAGE, READ_SCRIPT, Row, SCRIPT, host_row, parent_row, row};
 use crate::value::{Failure, OK, Result, Value};
 
 const ANY_KEY: Keys = NO_KEY.and_computed();
@@ -31,15 +30,6 @@ pub(super) const ROWS: &[Row] = &[
         host_row("script|kill", 2, MANAGE, kill, "Fails, because a script ends at its time limit."),
     ], "Manages the cache of scripts."),
 ];
-
-/// The SHA-1 of the script with which the Python package `limits` removes the keys that match a pattern.
-const CLEAR_SCRIPT: &[u8] = b"f2994557f1daca13bfef97c2a31ca4b174e031ca";
-const CLEAR: Row = host_row("evalsha", 4, REMOVE, clear, "Removes keys.").label(Label::Clear).pace(Pace::AllKeys);
-
-/// The row that replaces a script that calls KEYS, which scripts can't call here.
-pub(crate) fn replacement(row: &Row, words: &[&[u8]]) -> Option<&'static Row> {
-    (row.name == "evalsha" && matches!(words, [_, CLEAR_SCRIPT, b"1", _])).then_some(&CLEAR)
-}
 
 /// Does to the cache of this member what a command does to that of the leader. Returns the scripts that the command
 /// names by their SHA-1.
@@ -78,7 +68,8 @@ fn evalsha(draft: &mut Draft, args: Args) -> Result<Value> {
     run(draft, args, |cache, digest| cache.find(digest).ok_or_else(no_script))
 }
 
-/// Runs a script. Its ordinary errors are values, which keep its earlier writes. Exceeding a limit undoes the script.
+/// Runs a script. Its ordinary errors are values, which keep its earlier writes. An error that Redis would not
+/// return undoes the script: a limit, or an unsupported command whose error ends the script.
 fn run(draft: &mut Draft, mut args: Args, find: fn(&Scripts, &[u8]) -> Result<Arc<Script>>) -> Result<Value> {
     let (name, keys) = (args.word(), args.integer()?);
     let keys = usize::try_from(keys).map_err(|_| Failure::invalid("Number of keys can't be negative"))?;
@@ -88,8 +79,16 @@ fn run(draft: &mut Draft, mut args: Args, find: fn(&Scripts, &[u8]) -> Result<Ar
     let (cache, call) = (draft.scripts, draft.call);
     let script = find(cache, name)?;
     let is_read_only = script.is_read_only() || args.command.ends_with("_ro");
-    let mut caller = Caller { database: args.database, is_read_only };
-    cache.run(&script, keys, arguments, &mut |words| call(draft, &mut caller, words).unwrap_or_else(Value::Error))
+    let mut caller = Caller { database: args.database, is_read_only, unsupported: None };
+    let mut call = |words: &[&[u8]]| call(draft, &mut caller, words).unwrap_or_else(Value::Error);
+    let failure = match cache.run(&script, keys, arguments, &mut call) {
+        Ok(Value::Error(Failure { text, .. })) if caller.unsupported.is_some_and(|cause| text.contains(&cause)) => {
+            Failure { code: ErrorCode::NotSupported, text: text.trim_end_matches('.').to_owned() }
+        }
+        Ok(reply) => return Ok(reply),
+        Err(failure) => failure,
+    };
+    Err(failure.undoing(format_args!("the script {}", script.digest())))
 }
 
 /// `SCRIPT LOAD script`.
@@ -114,10 +113,4 @@ fn flush(draft: &mut Draft, mut args: Args) -> Result<Value> {
 /// `SCRIPT KILL`.
 fn kill(_: &dyn Host, _: Args) -> Result<Value> {
     Err(Failure::new("NOTBUSY No scripts in execution right now."))
-}
-
-/// `EVALSHA` of [`CLEAR_SCRIPT`], whose one key is the pattern.
-fn clear(host: &dyn Host, mut args: Args) -> Result<Value> {
-    args.nth(1);
-    Ok(Value::count(host.clear(args.database, &args.pattern()?)?))
 }

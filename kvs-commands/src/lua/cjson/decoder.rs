@@ -4,7 +4,7 @@
 use mlua::{Error, Lua, Result, Value as LuaValue};
 
 use super::settings::Settings;
-use crate::lua::limits::{Guard, MAX_CODEC_DEPTH};
+use crate::lua::limits::Guard;
 
 pub(super) fn decode(lua: &Lua, guard: &Guard, settings: Settings, text: &[u8]) -> Result<LuaValue> {
     if text.len() >= 2 && text[..2].contains(&0) {
@@ -40,9 +40,10 @@ struct Decoder<'a> {
 impl Decoder<'_> {
     fn value(&mut self, token: Token, depth: usize) -> Result<LuaValue> {
         self.guard.check()?;
+        self.guard.check_depth(depth)?;
         match token {
             Token::Scalar(value) => Ok(value),
-            Token::Mark(b'{' | b'[') if depth >= self.settings.decode_depth.min(MAX_CODEC_DEPTH) => {
+            Token::Mark(b'{' | b'[') if depth >= self.settings.decode_depth => {
                 let (depth, place) = (depth + 1, self.place);
                 Err(Error::runtime(format!("Found too many nested data structures ({depth}) at character {place}")))
             }

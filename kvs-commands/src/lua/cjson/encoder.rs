@@ -4,7 +4,7 @@ use mlua::{Error, Result, Table, Value as LuaValue};
 
 use super::settings::{InvalidNumbers, Settings};
 use crate::lua::library::type_name;
-use crate::lua::limits::{Guard, MAX_CODEC_DEPTH};
+use crate::lua::limits::Guard;
 use crate::lua::numbers::{self, number_of};
 
 pub(super) fn encode(guard: &Guard, settings: Settings, value: &LuaValue) -> Result<Vec<u8>> {
@@ -32,9 +32,10 @@ impl Encoder<'_> {
     }
 
     fn table(&mut self, table: &Table, depth: usize) -> Result<()> {
-        if depth > self.settings.encode_depth.min(MAX_CODEC_DEPTH) {
+        if depth > self.settings.encode_depth {
             return Err(Error::runtime(format!("Cannot serialise, excessive nesting ({depth})")));
         }
+        self.guard.check_depth(depth)?;
         let Some(length) = self.array_length(table)? else { return self.object(table, depth) };
         for index in 1..=length {
             self.write(if index == 1 { b"[" } else { b"," })?;

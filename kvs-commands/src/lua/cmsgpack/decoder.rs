@@ -2,7 +2,7 @@
 
 use mlua::{Error, Lua, Result, Value as LuaValue};
 
-use crate::lua::limits::{Guard, MAX_CODEC_DEPTH};
+use crate::lua::limits::Guard;
 
 pub(super) struct Decoder<'a> {
     lua: &'a Lua,
@@ -21,9 +21,7 @@ impl<'a> Decoder<'a> {
 
     pub(super) fn value(&mut self, depth: usize) -> Result<LuaValue> {
         self.guard.check()?;
-        if depth > MAX_CODEC_DEPTH {
-            return Err(Error::runtime(format!("Input is nested more than {MAX_CODEC_DEPTH} levels deep.")));
-        }
+        self.guard.check_depth(depth)?;
         let [marker] = self.fixed()?;
         match marker {
             0xc0 => Ok(LuaValue::Nil),
