@@ -38,6 +38,10 @@ impl Collected {
             }
             self.add_change(key, held);
         }
+        self.add_messages(messages);
+    }
+
+    pub(crate) fn add_messages(&mut self, messages: impl IntoIterator<Item = (Vec<u8>, Vec<u8>)>) {
         for (channel, payload) in messages {
             self.bytes += channel.len() + payload.len();
             self.messages.push(Message { after: self.operations.len(), channel, payload });

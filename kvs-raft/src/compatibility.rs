@@ -20,6 +20,7 @@ const MESSAGES: [&str; LEVEL as usize] = [
     include_str!("../tests/fixtures/messages-2.jsonl"),
     include_str!("../tests/fixtures/messages-3.jsonl"),
     include_str!("../tests/fixtures/messages-4.jsonl"),
+    include_str!("../tests/fixtures/messages-5.jsonl"),
 ];
 
 fn is_kept<T: Serialize + DeserializeOwned>(line: &str) -> bool {

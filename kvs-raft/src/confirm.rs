@@ -18,7 +18,8 @@ use openraft::{Instant as _, RaftMetrics};
 use crate::busy::Counters;
 use crate::node::{Leader, Node};
 use crate::peers::{Request, Response};
-use crate::queue::{DirectRead, Origin};
+use crate::pending::Origin;
+use crate::queue::DirectRead;
 use crate::tasks::{Instant, sleep, timeout};
 use crate::types::{Types, Vote};
 
@@ -37,7 +38,8 @@ pub(crate) async fn confirm_reads(node: Arc<Node>) {
                 completion.complete(result);
             } else if write_count.is_none_or(|count| queue.busy.write_count(&Counters::of(&work)) == count) {
                 // No write of the keys was queued since the read began, so a retry is safe.
-                queue.push(work, Origin::Local, completion);
+                completion.refund();
+                queue.push(work, Origin::Unconfirmed, completion);
             } else {
                 // Fail the read instead of retrying it, because a retry could return the value of a write that the
                 // client sent after this read.

@@ -15,8 +15,8 @@ use openraft::Instant as _;
 
 use crate::node::{Leader, Node};
 use crate::peers::forward::Forwarder;
+use crate::pending::PendingBatch;
 use crate::propose::Proposer;
-use crate::queue::PendingBatch;
 use crate::tasks::{Instant, sleep};
 use crate::timing::allowance;
 
@@ -29,8 +29,7 @@ const TIMEOUT_CHECK: Duration = Duration::from_millis(250);
 pub(crate) async fn dispatch(node: &Arc<Node>) {
     let (queue, patience) = (&node.frontend.queue, node.own.timing.patience());
     let (own, network) = (Arc::clone(&node.own), Arc::clone(&node.network));
-    let limits = node.frontend.store.options.limits;
-    let mut forwarder = Forwarder::new(own, network, Arc::clone(queue), node.raft.metrics(), limits);
+    let mut forwarder = Forwarder::new(own, network, Arc::clone(&node.frontend), node.raft.metrics());
     let mut proposer = Proposer::new(Arc::clone(node));
     // Since when no batch could be sent.
     let mut blocked_since: Option<Instant> = None;
@@ -62,12 +61,16 @@ async fn send(
     mut batch: PendingBatch,
 ) -> Result<(), PendingBatch> {
     let leader = node.leader();
-    batch.refuse_forwarded_before(node.local().term());
+    batch.refuse_forwarded_before(match leader {
+        Leader::Local { term } => term.max(node.local().term()),
+        Leader::Remote { .. } => u64::MAX,
+        Leader::Unknown => node.local().term(),
+    });
     match leader {
         _ if batch.is_empty() => Ok(()),
         _ if node.local().failure().is_some() => Err(batch),
         Leader::Local { term } if node.frontend.leadership.leader_term() == Some(term) => {
-            if forwarder.is_idle() || batch.is_forwarded() { proposer.propose(term, batch).await } else { Err(batch) }
+            if forwarder.close() || batch.is_forwarded() { proposer.propose(term, batch).await } else { Err(batch) }
         }
         Leader::Remote { node: leader, address } => {
             proposer.resign();

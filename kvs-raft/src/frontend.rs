@@ -10,7 +10,8 @@ use tokio::sync::Notify;
 use crate::busy::Counters;
 use crate::keys::POSITION_KEY;
 use crate::leadership::Leadership;
-use crate::queue::{DirectRead, Origin, Queue};
+use crate::pending::Origin;
+use crate::queue::{DirectRead, Queue};
 use crate::state::Position;
 use crate::store::CurrentStore;
 use crate::work::Work;
@@ -33,13 +34,13 @@ impl Frontend {
         Self { store, log, queue, leadership: Arc::default(), stop: Notify::new(), unconfirmed: Arc::default() }
     }
 
-    /// Submits a request. The leader serves a read directly from its store if its keys are idle. All other requests are
-    /// queued.
+    /// Submits a request. The leader serves a read directly from its store if its keys and its lane are idle. All other
+    /// requests are queued.
     pub(crate) fn enqueue(self: &Arc<Self>, work: Work, origin: Origin, completion: Completion) {
         if self.store.local.failure().is_some() {
             return completion.complete(Err(Error::NoLeader));
         }
-        let Some((term, counters, write_count)) = self.may_read_directly(&work) else {
+        let Some((term, counters, write_count)) = self.may_read_directly(&work, &completion) else {
             return self.queue.push(work, origin, completion);
         };
         let unconfirmed = Arc::clone(&self.unconfirmed);
@@ -61,11 +62,14 @@ impl Frontend {
 
     /// If `work` can be a direct read, returns the term, the counters of its keys, and their write count. A read of
     /// `POSITION_KEY` never can, because every write changes that key.
-    fn may_read_directly(&self, work: &Work) -> Option<(u64, Counters, Option<u64>)> {
+    fn may_read_directly(&self, work: &Work, completion: &Completion) -> Option<(u64, Counters, Option<u64>)> {
         if !work.is_read_only() || matches!(work, Work::Operation(Operation::Get { key }) if key == POSITION_KEY) {
             return None;
         }
         let term = self.leadership.leader_term().filter(|term| !self.leadership.has_handed_over(*term))?;
+        if completion.lane().is_some_and(|lane| Arc::strong_count(lane) > 1) || !completion.has_memory() {
+            return None;
+        }
         let counters = Some(Counters::of(work)).filter(|counters| !counters.is_all())?;
         let write_count = self.queue.busy.write_count_if_idle(&counters)?;
         Some((term, counters, Some(write_count)))
@@ -89,10 +93,13 @@ impl Frontend {
             first_expiry = first_expiry.min(held.as_ref().and_then(|held| held.expires_at).unwrap_or(u64::MAX));
             Ok(held)
         };
-        let result = match work.run(read, true, options.limits, options.clock.now()) {
-            Ok((result, effects)) => (effects.changes.is_empty() && effects.messages.is_empty()).then_some(result)?,
-            Err(error) => Err(error),
-        };
+        let result =
+            match work.run(read, |database| store.list_keys(database), true, options.limits, options.clock.now()) {
+                Ok((result, effects)) => {
+                    (effects.changes.is_empty() && effects.messages.is_empty()).then_some(result)?
+                }
+                Err(error) => Err(error),
+            };
         (first_expiry > options.clock.now() && !matches!(result, Err(Error::Corruption { .. }))).then_some(result)
     }
 

@@ -7,8 +7,10 @@
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::time::Duration;
 
 use crate::lock::Lock as _;
+use crate::tasks::sleep;
 use crate::types::EntryId;
 
 /// A member counts as caught up if it is at most this many log entries behind.
@@ -40,9 +42,21 @@ impl Leadership {
         self.applied_term.store(term, Ordering::Release);
     }
 
+    /// The term of the last entry that this member applied.
+    pub(crate) fn applied_term(&self) -> u64 {
+        self.applied_term.load(Ordering::Acquire)
+    }
+
     /// The index of the last entry that this member applied.
     pub(crate) fn applied_index(&self) -> u64 {
         self.applied_index.load(Ordering::Acquire)
+    }
+
+    /// Waits until this member has applied the entry with this index.
+    pub(crate) async fn wait_until_applied(&self, index: u64) {
+        while self.applied_index() < index {
+            sleep(Duration::from_millis(1)).await;
+        }
     }
 
     pub(crate) fn record_used_level(&self, level: Option<u32>) {

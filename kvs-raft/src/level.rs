@@ -6,15 +6,19 @@
 //! | 2 | the optional fields of `Hello`; the member refuses entries and operations that it does not know |
 //! | 3 | forwarded programs; the effect `put`, which stores a key outside of database 0 |
 //! | 4 | `put` with a type, and of the pages of collections; messages and expiries in entries; subscriptions in `Hello` |
+//! | 5 | receipts, and results in parts, if a forwarder asks for them; pages of a scan that began on another member |
 
 use kvs_engine::{Error, Kind, database};
 
 /// The level of this member.
-pub(crate) const LEVEL: u32 = 4;
+pub(crate) const LEVEL: u32 = 5;
 /// The level of a member that reports none.
 pub(crate) const FIRST_LEVEL: u32 = 1;
 /// The level from which a leader runs programs.
 pub(crate) const PROGRAM_LEVEL: u32 = 3;
+
+/// The level from which a member continues its scans for other members.
+pub(crate) const SCAN_LEVEL: u32 = 5;
 
 /// A kind of data that only a `put` can store. Its first `put` needs its level from every member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use kvs_engine::{Error, KvsEngine as _};
@@ -20,13 +20,18 @@ use crate::level::LEVEL;
 use crate::local_state::LocalState;
 use crate::lock::Lock as _;
 use crate::log::RaftLog;
+use crate::outbox::Outbox;
 use crate::peers::client::Peers;
 use crate::peers::hello::{Hello, Time};
 use crate::peers::local_member::LocalMember;
 use crate::peers::network::Network;
 use crate::state::State;
 use crate::tasks::{Instant, sleep};
+use crate::timing::allowance;
 use crate::types::Types;
+
+/// The usual timeouts have room for an entry of this size.
+const LARGE_ENTRY_BYTES: usize = 4 * 1024 * 1024;
 
 /// A member of a group.
 pub(crate) struct Node {
@@ -36,15 +41,15 @@ pub(crate) struct Node {
     pub(crate) network: Arc<Network>,
     /// Counts the forwarded requests that are in progress. Each such request holds a clone of this `Arc`.
     pub(crate) forwarded: Arc<()>,
-    /// For each member, how many connections it has begun for forwarded requests. Only the last one is valid.
-    pub(crate) forwarders: Mutex<BTreeMap<u64, u64>>,
+    /// For each member, the outbox of its last connection for forwarded requests. Only that connection is valid.
+    pub(crate) forwarders: Mutex<BTreeMap<u64, Weak<Outbox>>>,
     pub(crate) started_at: Instant,
     /// The number of new terms since the start.
     pub(crate) elections: AtomicU64,
     /// The highest term for which another member has requested a vote.
     pub(crate) requested_term: AtomicU64,
-    /// How long this member has run rounds outside of the Raft thread.
-    rounds_time: Mutex<Duration>,
+    /// How long this member has run rounds outside of the Raft thread, and when the running round began.
+    rounds_time: Mutex<(Duration, Option<Instant>)>,
     /// Why this member can't found, join or change its group.
     pub(crate) problem: Mutex<Option<String>>,
 }
@@ -122,9 +127,20 @@ impl Node {
         others.try_fold(LEVEL, |level, (_, at)| Some(level.min(level_at(&at.addr)?)))
     }
 
-    /// Records the duration of a round, for [`Hello::rounds_ms`].
-    pub(crate) fn record_round(&self, took: Duration) {
-        *self.rounds_time.locked() += took;
+    /// Starts the time of a round, for [`Hello::rounds_ms`].
+    pub(crate) fn begin_round(&self) {
+        self.rounds_time.locked().1 = Some(Instant::now());
+    }
+
+    /// Ends the time of a round. The other members need time for its entry of `bytes` bytes too.
+    pub(crate) fn end_round(&self, bytes: usize) {
+        let time = self.rounds_time() + if bytes > LARGE_ENTRY_BYTES { allowance(bytes) } else { Duration::ZERO };
+        *self.rounds_time.locked() = (time, None);
+    }
+
+    fn rounds_time(&self) -> Duration {
+        let (ended, running) = *self.rounds_time.locked();
+        ended + running.map_or(Duration::ZERO, |began| began.elapsed())
     }
 
     /// The state that this member reports to other members.
@@ -151,7 +167,8 @@ impl Node {
             level: Some(LEVEL),
             last_entry: leadership.last_entry(),
             lead: self.own.lead(),
-            rounds_ms: u64::try_from(self.rounds_time.locked().as_millis()).ok(),
+            rounds_ms: u64::try_from(self.rounds_time().as_millis()).ok(),
+            receipts_term: None,
             subscriptions: Some(store.feed.subscriptions()).filter(|it| !it.is_empty()),
             time: Some(Time { machine: clock.machine_time(), store: clock.now(), lead_ms: clock.lead_ms() }),
         }

@@ -58,6 +58,11 @@ impl Overlay {
         self.layers.iter().rev().find_map(|layer| layer.changes.get(key))
     }
 
+    /// The keys that the rounds have changed.
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &Vec<u8>> {
+        self.layers.iter().flat_map(|layer| layer.changes.keys())
+    }
+
     /// Whether a round of this term has stored a collection.
     pub(crate) fn has_collections(&self) -> bool {
         self.has_collections

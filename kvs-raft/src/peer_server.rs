@@ -9,12 +9,12 @@
 use std::fmt::Display;
 use std::future::{Future, ready};
 use std::io;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures::FutureExt as _;
+use futures::stream::{BoxStream, once};
+use futures::{FutureExt as _, StreamExt as _};
 use kvs_engine::Error;
 use openraft::EntryPayload;
 use openraft::alias::SnapshotOf;
@@ -27,10 +27,11 @@ use tokio::sync::mpsc;
 use crate::election::may_vote_for;
 use crate::node::Node;
 use crate::peers::connection::halves;
-use crate::peers::hello::Lead;
+use crate::peers::hello::{Hello, Lead};
 use crate::peers::snapshot::receive_files;
 use crate::peers::{Request, Response, VERSION, read_message, write_line};
 use crate::platform::{Listener, Stream};
+use crate::remote_scan;
 use crate::snapshot::Snapshot;
 use crate::submit::{Permit, prepare, submit};
 use crate::tasks::{sleep, spawn, timeout};
@@ -40,7 +41,8 @@ use crate::work::ReadProgram;
 /// Maximum number of pending requests of one connection.
 const REQUESTS_IN_FLIGHT: usize = 64;
 
-type ResponseFuture = Pin<Box<dyn Future<Output = Response> + Send>>;
+/// The responses to one request. Only forwarded requests can have several.
+type Responses = BoxStream<'static, Response>;
 
 /// Accepts connections until the member stops.
 pub(crate) async fn accept(mut listener: Listener, node: Arc<Node>, read_program: ReadProgram) {
@@ -66,11 +68,13 @@ async fn serve(stream: Stream, node: &Arc<Node>, read_program: &ReadProgram) -> 
     let stream = timeout(node.own.timing.outage(), node.own.security.accept(stream)).await??;
     node.network.hurry();
     let ((mut reader, mut writer), mut line, mut permit) = (halves(stream), Vec::new(), Permit::default());
-    let (sender, mut responses) = mpsc::channel::<ResponseFuture>(REQUESTS_IN_FLIGHT);
+    let (sender, mut responses) = mpsc::channel::<Responses>(REQUESTS_IN_FLIGHT);
     spawn(async move {
-        while let Some(response) = responses.recv().await {
-            if write_line(&mut writer, &response.await).await.is_err() {
-                return;
+        while let Some(mut parts) = responses.recv().await {
+            while let Some(response) = parts.next().await {
+                if write_line(&mut writer, &response).await.is_err() {
+                    return;
+                }
             }
         }
     });
@@ -81,12 +85,12 @@ async fn serve(stream: Stream, node: &Arc<Node>, read_program: &ReadProgram) -> 
         None => read_message(&mut reader, &mut line).await?,
     } {
         let raft = node.raft.clone();
-        let response: ResponseFuture = match request {
-            Request::Hello { version: VERSION, lead, forwarder } => {
+        let response: Responses = match request {
+            Request::Hello { version: VERSION, lead, forwarder, receipts } => {
                 if let Some(sender) = forwarder {
-                    permit = Permit::new(node, sender);
+                    permit = Permit::new(node, sender, receipts);
                 }
-                hello(lead.as_ref(), node)
+                hello(lead.as_ref(), receipts.and(permit.term()), node)
             }
             Request::Hello { version, .. } => {
                 refuse(format!("this member supports version {VERSION} of the protocol, not {version}"))
@@ -113,6 +117,7 @@ async fn serve(stream: Stream, node: &Arc<Node>, read_program: &ReadProgram) -> 
                 let snapshot = SnapshotOf::<Types, _> { meta, snapshot };
                 start(async move { raft.install_full_snapshot(vote, snapshot).await.map(Response::Snapshot) })
             }
+            Request::Scan(scan) => start(remote_scan::serve(Arc::clone(node), scan)),
             Request::Submit(texts) => {
                 let mut messages = vec![texts];
                 ahead = add_arrived(&mut reader, &mut line, &mut messages);
@@ -152,18 +157,18 @@ fn add_arrived(
     None
 }
 
-fn refuse(cause: String) -> ResponseFuture {
-    Box::pin(ready(Response::Refused(cause)))
+fn refuse(cause: String) -> Responses {
+    once(ready(Response::Refused(cause))).boxed()
 }
 
 /// Spawns a task for a request, without waiting for earlier responses. The tasks start in the order of the calls.
-fn start<E: Display>(work: impl Future<Output = Result<Response, E>> + Send + 'static) -> ResponseFuture {
+fn start<E: Display>(work: impl Future<Output = Result<Response, E>> + Send + 'static) -> Responses {
     let task = spawn(async move { work.await.unwrap_or_else(|error| Response::Refused(error.to_string())) });
-    Box::pin(async move { task.await.unwrap_or_else(|error| Response::Refused(error.to_string())) })
+    once(async move { task.await.unwrap_or_else(|error| Response::Refused(error.to_string())) }).boxed()
 }
 
 /// Responds to a `Hello` request, which has `lead` if it comes from a leader.
-fn hello(lead: Option<&Lead>, node: &Node) -> ResponseFuture {
+fn hello(lead: Option<&Lead>, receipts_term: Option<u64>, node: &Node) -> Responses {
     let term = node.local().term();
     if let Some(lead) = lead.filter(|lead| lead.term >= term) {
         if lead.shows_loss(*node.raft.node_id(), term, node.frontend.leadership.last_entry()) {
@@ -175,7 +180,7 @@ fn hello(lead: Option<&Lead>, node: &Node) -> ResponseFuture {
             node.own.liveness.record_message(lead.term);
         }
     }
-    Box::pin(ready(Response::Hello(Box::new(node.hello()))))
+    once(ready(Response::Hello(Box::new(Hello { receipts_term, ..node.hello() })))).boxed()
 }
 
 /// Checks that this member can apply the entries of a request. Once stored, an unknown entry would stop every start.

@@ -7,8 +7,11 @@ pub(crate) mod connection;
 pub(crate) mod dial;
 pub(crate) mod forward;
 pub(crate) mod hello;
+mod in_flight;
+mod leader_link;
 pub(crate) mod local_member;
 pub(crate) mod network;
+pub(crate) mod page;
 mod probe;
 mod route;
 pub(crate) mod secure;
@@ -28,6 +31,7 @@ use tokio::io::{AsyncBufRead, AsyncBufReadExt as _, AsyncWrite, AsyncWriteExt as
 use crate::types::{Types, Vote};
 use crate::wire_result::WireResult;
 use hello::{Hello, Lead};
+use page::{WirePage, WireScan};
 
 /// The version of the protocol between members. A member refuses a version that it does not support. Compatible changes
 /// raise the [level](crate::level) instead.
@@ -46,6 +50,9 @@ pub(crate) enum Request {
         /// The node id of the sender, if it forwards requests only on this connection from now on.
         #[serde(skip_serializing_if = "Option::is_none")]
         forwarder: Option<u64>,
+        /// The id of the connection, if the forwarder asks for [receipts](crate::receipts).
+        #[serde(skip_serializing_if = "Option::is_none")]
+        receipts: Option<u64>,
     },
     Append(AppendEntriesRequest<Types>),
     Vote(VoteRequest<Types>),
@@ -59,6 +66,8 @@ pub(crate) enum Request {
     },
     /// The operations and programs that a member forwards to the leader.
     Submit(Vec<Box<RawValue>>),
+    /// The next page of a scan that began on the receiver.
+    Scan(WireScan),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -70,6 +79,9 @@ pub(crate) enum Response {
     Snapshot(SnapshotResponse<Types>),
     Done,
     Submit(Vec<WireResult>),
+    /// The first results of a `Submit` request. Further responses follow for the others.
+    Part(Vec<WireResult>),
+    Page(WirePage),
     /// The member is not the leader, or is stopping.
     Refused(String),
 }

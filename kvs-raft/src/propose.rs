@@ -16,8 +16,9 @@ use openraft::raft::ClientWriteResult;
 
 use crate::node::Node;
 use crate::overlay::Overlay;
+use crate::pending::{MAX_BYTES, PendingBatch};
 use crate::platform;
-use crate::queue::{MAX_BYTES, PendingBatch};
+use crate::proposal::Proposal;
 use crate::round::Round;
 use crate::tasks::Instant;
 use crate::types::{Callback, Types};
@@ -54,6 +55,7 @@ impl Proposer {
         match round {
             Ok(round) => {
                 self.node.frontend.queue.requeue_after(&mut batch, round.results.len());
+                batch.record_round(&round.results, &round.have_effects);
                 if self.needs_entry(term, &batch, &round) {
                     return self.append(term, batch, round).await;
                 }
@@ -81,14 +83,15 @@ impl Proposer {
             _ => false,
         };
         if batch.requests().all(is_quick) {
-            let round = Round::run(&self.node, &self.overlay, batch.requests());
+            let round = Round::run(&self.node, &self.overlay, &batch);
             return (batch, round);
         }
-        let (node, overlay, began) = (Arc::clone(&self.node), take(&mut self.overlay), Instant::now());
+        let (node, overlay) = (Arc::clone(&self.node), take(&mut self.overlay));
+        self.node.begin_round();
         let (round, batch, overlay) =
-            platform::compute(move || (Round::run(&node, &overlay, batch.requests()), batch, overlay)).await;
+            platform::compute(move || (Round::run(&node, &overlay, &batch), batch, overlay)).await;
         self.overlay = overlay;
-        self.node.record_round(began.elapsed());
+        self.node.end_round(round.iter().flat_map(|round| &round.proposal).map(Proposal::bytes).sum());
         (batch, round)
     }
 
@@ -103,13 +106,8 @@ impl Proposer {
     }
 
     /// Proposes the entry of a round. Returns the batch as the error if openraft refuses the entry.
-    async fn append(
-        &mut self,
-        term: u64,
-        mut batch: PendingBatch,
-        round: Round,
-    ) -> std::result::Result<(), PendingBatch> {
-        let (node, Round { results, have_effects, changes, proposal }) = (&*self.node, round);
+    async fn append(&mut self, term: u64, batch: PendingBatch, round: Round) -> std::result::Result<(), PendingBatch> {
+        let (node, Round { results, changes, proposal, .. }) = (&*self.node, round);
         let Some(proposal) = proposal else {
             // A deposed leader may have refused for a reason that its successor does not have.
             if node.frontend.leadership.leader_term() != Some(term) {
@@ -120,7 +118,6 @@ impl Proposer {
         };
         let (bytes, is_applied) = (proposal.bytes(), Arc::new(AtomicBool::new(false)));
         node.own.liveness.record_proposal(bytes);
-        batch.record_effects(&have_effects);
         let (queue, observer) = (Arc::clone(&node.frontend.queue), Arc::clone(&node.frontend.store.options.observer));
         let (sent, began, applied) = (queue.mark_sent(batch, bytes), Instant::now(), Arc::clone(&is_applied));
         let (refuse, mut refused) = tokio::sync::oneshot::channel();

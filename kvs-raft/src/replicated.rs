@@ -23,8 +23,9 @@ use crate::lock::Lock as _;
 use crate::member::{Group, Member};
 use crate::node::Node;
 use crate::panics::fail_on_panic;
+use crate::pending::Origin;
 use crate::platform::Listener;
-use crate::queue::Origin;
+use crate::remote_scan;
 use crate::run::run;
 use crate::state::Position;
 use crate::status::Status;
@@ -43,6 +44,8 @@ pub struct ReplicatedStore {
 struct Shared {
     frontend: Arc<Frontend>,
     node: Arc<Node>,
+    /// Runs tasks on the Raft thread.
+    runtime: tokio::runtime::Handle,
     /// The Raft thread. The lock is held while the store is being closed.
     thread: Mutex<Option<JoinHandle<()>>>,
     closed: OnceLock<Result<()>>,
@@ -98,11 +101,12 @@ impl ReplicatedStore {
             }
         };
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(not_started)?;
+        let handle = runtime.handle().clone();
         let thread = thread::Builder::new().name("kvs-raft".to_owned()).spawn(move || runtime.block_on(serve));
         let thread = Mutex::new(Some(thread.map_err(not_started)?));
         let node = started.recv().map_err(|_| not_started(io::Error::other("its thread ended")))??;
         let frontend = Arc::clone(&node.frontend);
-        Ok(Self { shared: Arc::new(Shared { frontend, node, thread, closed: OnceLock::new() }) })
+        Ok(Self { shared: Arc::new(Shared { frontend, node, runtime: handle, thread, closed: OnceLock::new() }) })
     }
 
     /// This member's view of the group.
@@ -152,6 +156,13 @@ impl ReplicatedStore {
             thread::sleep(CATCH_UP_CHECK);
         }
         Ok(())
+    }
+
+    fn scan_elsewhere(&self, database: u8, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
+        let (sender, receiver) = mpsc::channel();
+        let page = remote_scan::request(Arc::clone(&self.shared.node), database, scan.clone());
+        self.shared.runtime.spawn(async move { drop(sender.send(page.await)) });
+        receiver.recv().map_err(|_| Error::Closed)?
     }
 
     /// Reads the store of this member.
@@ -243,15 +254,17 @@ impl KvsEngine for ReplicatedStore {
     }
 
     fn scan_database(&self, database: u8, scan: &Scan) -> Result<Page> {
-        self.catch_up()?;
-        let mut page = self.read(|store| store.scan_database(database, scan))?;
-        page.entries.retain(|entry| database != 0 || !entry.key.starts_with(RESERVED_PREFIX));
-        Ok(page)
+        let (Page { entries, next }, kinds) = self.scan_kinds(database, scan)?;
+        let entries = entries.into_iter().zip(kinds).filter(|(_, kind)| !scan.values || *kind == Kind::String);
+        Ok(Page { entries: entries.map(|(entry, _)| entry).collect(), next })
     }
 
     fn scan_kinds(&self, database: u8, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
         self.catch_up()?;
-        let page = self.read(|store| store.scan_kinds(database, scan))?;
+        let page = match self.read(|store| store.scan_kinds(database, scan)) {
+            Err(Error::WrongCursor) => self.scan_elsewhere(database, scan)?,
+            page => page?,
+        };
         Ok(if database == 0 { without_group_keys(page) } else { page })
     }
 
@@ -266,6 +279,10 @@ impl KvsEngine for ReplicatedStore {
             Some(_) => self.read(|store| store.trash(max)),
             None => Ok(Vec::new()),
         }
+    }
+
+    fn trash_records(&self) -> Result<u64> {
+        self.read(KvStore::trash_records)
     }
 
     fn feed(&self) -> Option<Arc<Feed>> {

@@ -16,14 +16,17 @@ use crate::keys::POSITION_KEY;
 use crate::level::Feature;
 use crate::node::Node;
 use crate::overlay::Overlay;
+use crate::pending::{MAX_BYTES, PendingBatch};
 use crate::platform;
 use crate::proposal::Proposal;
-use crate::queue::MAX_BYTES;
+use crate::receipts::Issued;
 use crate::work::Work;
 
 /// A round takes no further request after this time, so that a slow script does not delay the results before it by the
 /// scripts behind it.
 const MAX_TIME: Duration = Duration::from_millis(50);
+/// The limit of the log, less a margin. Only over 70 MiB of control characters reach it, through their JSON escapes.
+const MAX_ENTRY_BYTES: usize = kvs_engine::limits::HIGHEST_MAX_PAYLOAD_BYTES - 1024;
 
 /// A round that has run.
 pub(crate) struct Round {
@@ -38,18 +41,20 @@ pub(crate) struct Round {
 }
 
 impl Round {
-    /// Runs the first of `requests`, up to the limits of a round.
+    /// Runs the first requests of a batch, up to the limits of a round.
     ///
     /// # Errors
     /// [`Error::Corruption`] if a request has met damaged data.
-    pub(crate) fn run<'a>(node: &Node, overlay: &Overlay, requests: impl Iterator<Item = &'a Work>) -> Result<Self> {
+    pub(crate) fn run(node: &Node, overlay: &Overlay, batch: &PendingBatch) -> Result<Self> {
         let (store, options) = (node.frontend.store.get(), &node.frontend.store.options);
         let (now, elapsed, has_space) = (options.clock.now(), platform::stopwatch(), node.frontend.has_space());
         let may_use =
             [Feature::Databases, Feature::Collections].map(|it| LazyCell::new(move || check_levels(node, it)));
         let admit_key =
             |key: &[u8], kind| Feature::of(key, kind).map_or(Ok(()), |feature| (*may_use[feature as usize]).clone());
-        let admit = |effects: &Effects| match effects.needs_space && !has_space {
+        let admit = |effects: &Effects| match effects.needs_space
+            && !(has_space || effects.is_upkeep && store.admits_upkeep())
+        {
             true => Err(Error::NoSpace),
             false => effects
                 .changes
@@ -58,12 +63,16 @@ impl Round {
         };
         let had_collections = overlay.has_collections() || store.may_have_collections();
         let (mut results, mut have_effects, mut collected) = (Vec::new(), Vec::new(), Collected::default());
-        let (mut result_bytes, mut refusals) = (0, 0);
-        for work in requests {
+        let (mut result_bytes, mut refusals, mut receipts) = (0, 0, Issued::default());
+        for (work, ticket) in batch.with_tickets() {
             let may_have_collections = had_collections || collected.has_collections;
             let read = |key: &[u8], wants_value| match collected.changes.get(key).or_else(|| overlay.get(key)) {
                 Some(changed) => Ok(changed.as_ref().map(|held| held.copy(wants_value))),
                 None => store.read(key, wants_value),
+            };
+            let list = |database| {
+                let unapplied = overlay.keys().chain(collected.changes.keys()).cloned();
+                Ok(store.list_keys(database)?.into_iter().chain(unapplied).collect())
             };
             let ran = match work {
                 Work::Operation(Operation::Get { key }) if key == POSITION_KEY => Ok((None, false)),
@@ -74,12 +83,14 @@ impl Round {
                         (Some(Ok(Outcome::Done)), true)
                     })
                 }
-                work => work.run(read, may_have_collections, options.limits, now).and_then(|(result, effects)| {
-                    admit(&effects)?;
-                    let has_effect = effects.is_changed || !effects.messages.is_empty();
-                    collected.add(effects);
-                    Ok((Some(result), has_effect))
-                }),
+                work => {
+                    work.run(read, list, may_have_collections, options.limits, now).and_then(|(result, effects)| {
+                        admit(&effects)?;
+                        let has_effect = effects.is_changed || !effects.messages.is_empty();
+                        collected.add(effects);
+                        Ok((Some(result), has_effect))
+                    })
+                }
             };
             let (result, has_effect) = match ran {
                 Ok(ran) => ran,
@@ -89,7 +100,10 @@ impl Round {
                     (Some(Err(refusal)), false)
                 }
             };
-            result_bytes += result.as_ref().map_or(0, bytes_of);
+            result_bytes += result.iter().flatten().map(Outcome::value_bytes).sum::<usize>();
+            if let (Some(ticket), Some(result)) = (ticket, &result) {
+                receipts.add(ticket, result, has_effect);
+            }
             results.push(result);
             have_effects.push(has_effect);
             if result_bytes + collected.bytes >= MAX_BYTES || matches!(work, Work::Program(_)) && elapsed() >= MAX_TIME
@@ -97,8 +111,13 @@ impl Round {
                 break;
             }
         }
+        collected.add_messages(receipts.into_messages());
         let reads_position = results.iter().any(Option::is_none);
         let (proposal, changes) = collected.finish(now, options.limits.value_bytes, reads_position);
+        if let bytes @ MAX_ENTRY_BYTES.. = proposal.bytes() {
+            results.fill(Some(Err(Error::TooLarge { what: "log entry", bytes, limit_bytes: MAX_ENTRY_BYTES })));
+            refusals = results.len();
+        }
         let proposal = (refusals < results.len()).then_some(proposal);
         Ok(Self { results, have_effects, changes, proposal })
     }
@@ -106,15 +125,6 @@ impl Round {
     /// Whether the entry of the round would have no change and no message.
     pub(crate) fn is_empty(&self) -> bool {
         self.changes.is_empty() && !self.have_effects.contains(&true)
-    }
-}
-
-/// The size of the values in a result.
-fn bytes_of(result: &Result<Outcome>) -> usize {
-    match result {
-        Ok(Outcome::Value(Some(value))) => value.len(),
-        Ok(Outcome::All(results)) => results.iter().map(bytes_of).sum(),
-        _ => 0,
     }
 }
 

@@ -7,6 +7,7 @@
 pub(crate) mod bank;
 mod chance;
 mod collections;
+mod exactly_once;
 #[path = "../../kvs-engine/tests/contract/history.rs"]
 #[allow(dead_code, reason = "the engine's tests use the rest")]
 mod history;

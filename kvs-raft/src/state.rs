@@ -95,6 +95,7 @@ fn write(store: &CurrentStore, entry: &Entry, mut position: Position) -> io::Res
             let mut batch = proposal.batch()?;
             (position.at, position.level) = (position.at.max(batch.at), position.level.max(batch.level()));
             limits.value_bytes = batch.max_value_bytes;
+            store.receipts.collect(&mut batch.messages);
             announced = Announced::of(&mut batch, position.at);
             batch.operations.into_iter().map(Element::into_step).collect()
         }
@@ -225,6 +226,7 @@ impl RaftStateMachine<Types> for State {
         platform::blocking(move || store.replace(received).map_err(io::Error::other)).await?;
         (self.meta, self.group) = (meta.clone(), None);
         self.store.feed.gap();
+        self.store.receipts.record_snapshot();
         self.read_position()
     }
 

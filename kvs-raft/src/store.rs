@@ -17,6 +17,7 @@ use kvs_engine::{Error, KvStore, KvsEngine as _, Options, Result};
 use crate::group_id::GroupId;
 use crate::local_state::LocalState;
 use crate::platform::{self, random};
+use crate::receipts::Receipts;
 
 /// The prefix of the directory names of received stores.
 const STORE_PREFIX: &str = "store-";
@@ -56,6 +57,7 @@ pub(crate) struct CurrentStore {
     pub(crate) local: Arc<LocalState>,
     /// The events of the applied entries. It outlasts a store that is replaced.
     pub(crate) feed: Arc<Feed>,
+    pub(crate) receipts: Arc<Receipts>,
 }
 
 impl CurrentStore {
@@ -81,7 +83,16 @@ impl CurrentStore {
             (ArcSwap::from_pointee(store), received.as_deref().and_then(identity_in).into());
         let feed = Arc::new(Feed::default());
         feed.keep_strings();
-        Ok(Self { current, received_identity, data: data.to_owned(), raft: raft.to_owned(), options, local, feed })
+        Ok(Self {
+            current,
+            received_identity,
+            data: data.to_owned(),
+            raft: raft.to_owned(),
+            options,
+            local,
+            feed,
+            receipts: Arc::default(),
+        })
     }
 
     pub(crate) fn get(&self) -> arc_swap::Guard<Arc<KvStore>> {

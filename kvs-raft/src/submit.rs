@@ -1,17 +1,18 @@
-//! Submits the requests that another member has forwarded to this leader, and collects their results.
+//! Submits the requests that another member has forwarded to this leader, and turns their results into responses.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 
-use kvs_engine::{Complete, Completion, KvsEngine as _, Outcome};
+use futures::Stream;
+use kvs_engine::{Complete, Completion, KvsEngine as _};
 use serde_json::value::RawValue;
-use tokio::sync::oneshot;
 
 use crate::lock::Lock as _;
 use crate::node::{Leader, Node};
+use crate::outbox::Outbox;
 use crate::peers::Response;
+use crate::pending::{Forwarding, Origin};
 use crate::platform;
-use crate::queue::{Forwarding, Origin};
 use crate::wire_result::WireResult;
 use crate::work::{ReadProgram, Work};
 
@@ -25,20 +26,24 @@ const MAX_QUICK_PROGRAM_BYTES: usize = 4096;
 pub(crate) struct Permit {
     /// The only term in which the connection may forward.
     term: Option<u64>,
-    /// The sender, and the number of this connection among its connections; `None` if the sender is too old to tell.
-    connection: Option<(u64, u64)>,
+    outbox: Arc<Outbox>,
 }
 
 impl Permit {
-    /// Ends the permits of the earlier connections of `sender`.
-    pub(crate) fn new(node: &Node, sender: u64) -> Self {
-        let number = *node.forwarders.locked().entry(sender).and_modify(|count| *count += 1).or_default();
-        Self { term: Some(node.local().term()), connection: Some((sender, number)) }
+    /// Ends the permit of the earlier connection of `sender`. `receipts` is the id of the new connection.
+    pub(crate) fn new(node: &Node, sender: u64, receipts: Option<u64>) -> Self {
+        let outbox = Arc::new(Outbox::new(receipts));
+        let earlier = node.forwarders.locked().insert(sender, Arc::downgrade(&outbox));
+        earlier.and_then(|earlier| earlier.upgrade()).inspect(|earlier| earlier.end());
+        Self { term: Some(node.local().term()), outbox }
     }
 
-    fn is_valid(&mut self, node: &Node, term: u64) -> bool {
-        let is_last = |(sender, number)| node.forwarders.locked().get(&sender) == Some(&number);
-        *self.term.get_or_insert(term) == term && self.connection.is_none_or(is_last)
+    pub(crate) fn term(&self) -> Option<u64> {
+        self.term
+    }
+
+    fn is_valid(&mut self, term: u64) -> bool {
+        *self.term.get_or_insert(term) == term && !self.outbox.has_ended()
     }
 }
 
@@ -78,38 +83,27 @@ pub(crate) fn submit(
     Prepared { requests, forwarded }: Prepared,
     node: &Node,
     permit: &mut Permit,
-) -> Result<impl Future<Output = Response> + use<>, String> {
+) -> Result<impl Stream<Item = Response> + use<>, String> {
     let forwarding = match node.leader() {
-        Leader::Local { term } if permit.is_valid(node, term) && node.frontend.is_open() => {
-            Arc::new(Forwarding { term, is_too_late: AtomicBool::new(false) })
+        Leader::Local { term } if permit.is_valid(term) && node.frontend.is_open() => {
+            Arc::new(Forwarding { term, outbox: Arc::clone(&permit.outbox), is_too_late: AtomicBool::new(false) })
         }
         _ => return Err(NOT_LEADER.to_owned()),
     };
-    let (sender, receiver) = oneshot::channel();
-    let count = requests.len();
     let are_harmless: Vec<bool> =
         requests.iter().map(|work| work.as_ref().ok().is_none_or(Work::is_read_only)).collect();
-    let results = Mutex::new(vec![WireResult::OutcomeUnknown; count]);
-    let collector = Arc::new(ResultCollector { results, sender: Some(sender) });
-    for (number, work) in (0..).zip(requests) {
-        let completion = Completion::new(Arc::clone(&collector) as Arc<dyn Complete>, number);
+    for work in requests {
+        let number = permit.outbox.add();
+        let completion = Completion::new(Arc::clone(&permit.outbox) as Arc<dyn Complete>, number);
         match work {
-            Ok(work) => node.frontend.enqueue(work, Origin::Forwarded(Arc::clone(&forwarding)), completion),
+            Ok(work) => node.frontend.enqueue(work, Origin::Forwarded(Arc::clone(&forwarding), number), completion),
             Err(error) => completion.complete(Err(error)),
         }
     }
     node.frontend.queue.wake();
     node.frontend.store.get().kick();
-    Ok(async move {
-        let results = receiver.await.unwrap_or_else(|_| vec![WireResult::OutcomeUnknown; count]);
-        drop(forwarded);
-        let has_no_effect =
-            || results.iter().zip(are_harmless).all(|(result, harmless)| harmless || *result == WireResult::NoLeader);
-        if forwarding.is_too_late.load(Ordering::Acquire) && has_no_effect() {
-            return Response::Refused(NOT_LEADER.to_owned());
-        }
-        Response::Submit(results)
-    })
+    let responder = Responder { forwarding, are_harmless, _forwarded: forwarded };
+    Ok(futures::stream::unfold(Some(responder), |responder| async { Some(responder?.respond().await) }))
 }
 
 async fn decode(
@@ -121,23 +115,33 @@ async fn decode(
     if is_slow { platform::compute(decode_all).await } else { decode_all() }
 }
 
-/// Collects the results of forwarded operations. Each completion holds a reference to the collector. When the last
-/// reference is dropped, the collector sends all results.
-struct ResultCollector {
-    results: Mutex<Vec<WireResult>>,
-    sender: Option<oneshot::Sender<Vec<WireResult>>>,
+/// Produces the responses to one message.
+struct Responder {
+    forwarding: Arc<Forwarding>,
+    /// For each request without a response, whether it can have no effect.
+    are_harmless: Vec<bool>,
+    _forwarded: Arc<()>,
 }
 
-impl Complete for ResultCollector {
-    fn complete(&self, token: u64, result: kvs_engine::Result<Outcome>) {
-        let index = usize::try_from(token).expect("the token is an index into the results");
-        self.results.locked()[index] = result.into();
+impl Responder {
+    /// The next response, and the responder if more responses follow.
+    async fn respond(mut self) -> (Response, Option<Self>) {
+        let results = self.forwarding.outbox.take(self.are_harmless.len()).await;
+        let has_no_effect = (self.are_harmless.drain(..results.len()).zip(&results))
+            .all(|(is_harmless, result)| is_harmless || *result == WireResult::NoLeader);
+        if !self.are_harmless.is_empty() {
+            return (Response::Part(results), Some(self));
+        }
+        let is_refused = has_no_effect && self.forwarding.is_too_late.load(Ordering::Acquire);
+        (if is_refused { Response::Refused(NOT_LEADER.to_owned()) } else { Response::Submit(results) }, None)
     }
 }
 
-impl Drop for ResultCollector {
+impl Drop for Responder {
     fn drop(&mut self) {
-        // The other member may have disconnected.
-        let _ = self.sender.take().map(|sender| sender.send(std::mem::take(&mut *self.results.locked())));
+        // Results remain only if the connection has broken.
+        if !self.are_harmless.is_empty() {
+            self.forwarding.outbox.end();
+        }
     }
 }

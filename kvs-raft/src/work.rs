@@ -4,7 +4,9 @@ use std::borrow::Cow;
 use std::io;
 use std::sync::Arc;
 
-use kvs_engine::{Draft, Effects, Error, Held, KnownSource, Limits, Operation, Outcome, Program, Result};
+use kvs_engine::{
+    Draft, Effects, Error, Held, KnownSource, Limits, Listed, Operation, Outcome, Program, Result, run_within_limits,
+};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
@@ -45,13 +47,14 @@ impl Work {
         }
     }
 
-    /// Runs the work on a draft of its own, which reads through `read`. The reserved keys are out of its reach.
+    /// Runs the work on a draft of its own, which reads through `read` and `list`. The reserved keys are out of its reach.
     ///
     /// # Errors
     /// The work is undone: it has met damaged data, has panicked, or has changes that can't be stored.
     pub(crate) fn run(
         &self,
         mut read: impl FnMut(&[u8], bool) -> Result<Option<Held>>,
+        list: impl Fn(u8) -> Result<Vec<Vec<u8>>>,
         may_have_collections: bool,
         limits: Limits,
         now: u64,
@@ -66,16 +69,15 @@ impl Work {
                 }
             })
         };
-        let mut source = KnownSource { read, may_have_collections };
+        let list = |database| Ok(list(database)?.into_iter().filter(|key| keys::check_key(key).is_ok()).collect());
+        let mut source = Listed::new(KnownSource { read, may_have_collections }, list);
         let mut draft = Draft::new(&mut source, limits, now);
         let result = match self {
             Self::Operation(operation) => draft.apply(operation.clone()),
-            Self::Program(program) => {
-                let result = panics::catch(|| program.run(&mut draft))?;
-                draft.check_size().and(result)
-            }
+            Self::Program(program) => panics::catch(|| run_within_limits(&**program, &mut draft))?,
         };
         let effects = draft.finish();
+        drop(source);
         let effects = damage.map_or(effects, Err)?;
         effects.changes.iter().try_for_each(|(key, _)| keys::check_key(key))?;
         Ok((result, effects))

@@ -60,17 +60,18 @@ impl Connection {
     }
 
     pub(crate) async fn request_hello(&mut self, own: &LocalMember) -> io::Result<Hello> {
-        match self.call(&Request::Hello { version: VERSION, lead: own.lead(), forwarder: None }).await? {
+        match self.call(&Request::Hello { version: VERSION, lead: own.lead(), forwarder: None, receipts: None }).await?
+        {
             Response::Hello(hello) => Ok(*hello),
             other => Err(unexpected(other)),
         }
     }
 
     /// Makes the other member refuse what the member `node` has forwarded on other connections. An older version only
-    /// responds.
-    pub(super) async fn begin_forwarding(&mut self, node: u64) -> io::Result<()> {
-        match self.call(&Request::Hello { version: VERSION, lead: None, forwarder: Some(node) }).await? {
-            Response::Hello(_) => Ok(()),
+    /// responds. Returns [`Hello::receipts_term`].
+    pub(super) async fn begin_forwarding(&mut self, node: u64, receipts: Option<u64>) -> io::Result<Option<u64>> {
+        match self.call(&Request::Hello { version: VERSION, lead: None, forwarder: Some(node), receipts }).await? {
+            Response::Hello(hello) => Ok(hello.receipts_term),
             other => Err(unexpected(other)),
         }
     }

@@ -1,44 +1,37 @@
 //! Forwards the requests of this member's clients to the leader, and completes them with the leader's responses.
 //!
 //! Invariants:
-//! * if the response to a batch is lost, the forwarder resends only its reads, and only those that can't see a later
-//!   write;
-//! * no batch goes to a new leader while the former leader may still respond to an earlier one;
+//! * if a response is lost, the forwarder resends only the requests that have had no effect, and keeps their order;
+//! * no batch goes to a new leader until the outcome of the earlier ones is known, or they have timed out;
 //! * no batch uses a new connection until the leader has agreed to refuse the unread batches of the old ones.
 
-use std::collections::VecDeque;
 use std::io;
-use std::pin::pin;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
-use kvs_engine::{Conversion, Limits};
+use kvs_engine::Limits;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use tokio::io::AsyncWriteExt as _;
 
-use super::Response;
-use super::connection::{Connection, Reader, Writer, receive};
+use super::connection::{Connection, Writer};
+use super::in_flight::{Conversions, InFlight};
+use super::leader_link::{LEADER_CHECK, LeaderLink};
 use super::local_member::LocalMember;
 use super::network::Network;
-use crate::busy::WrittenKeys;
+use crate::frontend::Frontend;
 use crate::level::PROGRAM_LEVEL;
 use crate::lock::Lock as _;
-use crate::old_leader;
-use crate::queue::{MAX_BYTES, PendingBatch, Queue, SentBatch};
-use crate::tasks::{Task, sleep, timeout};
+use crate::pending::{MAX_BYTES, PendingBatch};
+use crate::tasks::{Task, sleep};
 use crate::types::Metrics;
 use crate::work::Work;
-
-/// How often the forwarder checks whether its leader is still the leader.
-const LEADER_CHECK: Duration = Duration::from_millis(25);
+use crate::{old_leader, platform};
 
 /// Sends batches to the current leader, and reconnects when the leader changes.
 pub(crate) struct Forwarder {
     own: Arc<LocalMember>,
     network: Arc<Network>,
-    queue: Arc<Queue>,
+    frontend: Arc<Frontend>,
     metrics: Metrics,
-    limits: Limits,
     connection: Option<LeaderConnection>,
 }
 
@@ -52,55 +45,26 @@ struct LeaderConnection {
 
 impl Drop for LeaderConnection {
     fn drop(&mut self) {
-        self.in_flight.locked().abort(false);
-    }
-}
-
-/// For each request of a batch, the conversion of its result if the request was adapted to an old leader.
-type Conversions = Vec<Option<Conversion>>;
-
-/// The batches that wait for their responses.
-struct InFlight {
-    batches: VecDeque<(SentBatch, Conversions)>,
-    queue: Arc<Queue>,
-    is_broken: bool,
-}
-
-impl InFlight {
-    /// Marks the connection as broken, and requeues the requests in flight that are safe to send again. Fails the others.
-    fn abort(&mut self, were_refused: bool) {
-        self.is_broken = true;
-        let mut later_writes = WrittenKeys::default();
-        for mut batch in self.batches.drain(..).rev().filter_map(|(sent, _)| sent.take()) {
-            if were_refused {
-                self.queue.requeue(batch);
-                continue;
-            }
-            let reads = batch.split_off_repeatable(&mut later_writes);
-            if !reads.is_empty() {
-                self.queue.requeue(reads);
-            }
-            if !batch.is_empty() {
-                self.queue.give_up(batch);
-            }
-        }
+        self.in_flight.locked().settle(false);
     }
 }
 
 impl Forwarder {
-    pub(crate) fn new(
-        own: Arc<LocalMember>,
-        network: Arc<Network>,
-        queue: Arc<Queue>,
-        metrics: Metrics,
-        limits: Limits,
-    ) -> Self {
-        Self { own, network, queue, metrics, limits, connection: None }
+    pub(crate) fn new(own: Arc<LocalMember>, network: Arc<Network>, frontend: Arc<Frontend>, metrics: Metrics) -> Self {
+        Self { own, network, frontend, metrics, connection: None }
     }
 
     /// Whether all forwarded batches have ended.
-    pub(crate) fn is_idle(&self) -> bool {
-        self.connection.as_ref().is_none_or(|connection| connection.in_flight.locked().batches.is_empty())
+    fn is_idle(&self) -> bool {
+        self.connection.as_ref().is_none_or(|connection| connection.in_flight.locked().is_empty())
+    }
+
+    /// Closes the connection, because this member is the leader. Returns `false` if forwarded batches remain.
+    pub(crate) fn close(&mut self) -> bool {
+        if self.is_idle() {
+            self.connection = None;
+        }
+        self.connection.is_none()
     }
 
     /// Sends a batch to the leader. Returns the batch as the error if it can't be sent.
@@ -124,19 +88,17 @@ impl Forwarder {
                 connected.inspect_err(|error| tracing::debug!(%error, leader, "the leader can't be reached")).ok();
         }
         let Some(connection) = &mut self.connection else { return Err(batch) };
-        let (line, conversions) = encode(&batch, connection.level, self.limits);
-        self.queue.requeue_after(&mut batch, conversions.len());
+        let (line, conversions) = encode(&batch, connection.level, self.frontend.store.options.limits);
+        self.frontend.queue.requeue_after(&mut batch, conversions.len());
         let sent = {
             let mut in_flight = connection.in_flight.locked();
             if in_flight.is_broken {
                 return Err(batch);
             }
-            let sent = self.queue.mark_sent(batch, line.len());
-            in_flight.batches.push_back((sent.clone(), conversions));
-            sent
+            in_flight.push(batch, conversions, line.len())
         };
-        let timed_out = async {
-            while sent.is_pending() {
+        let lost = async {
+            while sent.is_pending() && !connection.in_flight.locked().is_broken {
                 sleep(LEADER_CHECK).await;
             }
         };
@@ -147,34 +109,26 @@ impl Forwarder {
         let is_written = tokio::select! {
             biased;
             written = writing => written.is_ok(),
-            () = timed_out => false,
-            () = replaced(leader, &self.own, &self.metrics) => false,
+            () = lost => false,
         };
-        if !is_written {
-            self.connection = None;
-        }
+        connection.in_flight.locked().is_broken |= !is_written;
         Ok(())
     }
 
     async fn connect(&self, leader: u64, address: &str) -> io::Result<LeaderConnection> {
-        let mut metrics = self.metrics.clone();
-        let node = metrics.borrow_watched().id;
-        let opening = async {
-            let mut connection = self.network.take(address, leader).await?.keep().await?;
-            timeout(self.own.timing.patience(), connection.begin_forwarding(node)).await??;
-            io::Result::Ok(connection)
-        };
-        let Connection { reader, writer, level, .. } = tokio::select! {
+        let (own, network, frontend) = (Arc::clone(&self.own), Arc::clone(&self.network), Arc::clone(&self.frontend));
+        let (mut metrics, id) = (self.metrics.clone(), platform::random());
+        let link = LeaderLink { own, network, frontend, metrics: metrics.clone(), leader, address: address.to_owned() };
+        let (Connection { reader, writer, level, .. }, receipts_term) = tokio::select! {
             biased;
-            opened = opening => opened?,
+            opened = link.open(Some(id)) => opened?,
             _ = metrics.wait_until(|metrics| metrics.current_leader != Some(leader)) => {
                 return Err(io::Error::other("the leader has changed"));
             }
         };
-        let in_flight = InFlight { batches: VecDeque::new(), queue: Arc::clone(&self.queue), is_broken: false };
-        let (in_flight, own) = (Arc::new(Mutex::new(in_flight)), Arc::clone(&self.own));
-        let replaced = async move { replaced(leader, &own, &metrics).await };
-        let receiving = Task::spawn(receive_all(reader, replaced, Arc::clone(&in_flight)));
+        let (queue, receipts) = (Arc::clone(&self.frontend.queue), Arc::clone(&self.frontend.store.receipts));
+        let in_flight = Arc::new(Mutex::new(InFlight::new(queue, receipts, id)));
+        let receiving = Task::spawn(link.receive_all(reader, receipts_term, Arc::clone(&in_flight)));
         Ok(LeaderConnection { leader, level, writer, in_flight, _receiving: receiving })
     }
 }
@@ -199,44 +153,6 @@ fn encode(batch: &PendingBatch, level: u32, limits: Limits) -> (Vec<u8>, Convers
     (line, conversions)
 }
 
-/// Waits until no more responses can be expected from `leader`: it has become silent, or has had a successor for a
-/// while. A leader that has handed over still responds to the batches in progress.
-async fn replaced(leader: u64, own: &LocalMember, metrics: &Metrics) {
-    let (silences, mut replaced_for) = (own.liveness.silences(), Duration::ZERO);
-    while own.liveness.silences() == silences && replaced_for < own.timing.silence() {
-        sleep(LEADER_CHECK).await;
-        if metrics.borrow_watched().current_leader.is_some_and(|current| current != leader) {
-            replaced_for += LEADER_CHECK;
-        }
-    }
-}
-
-/// Receives responses until the connection breaks or the future `replaced` signals a leader change.
-async fn receive_all(mut reader: Reader, replaced: impl Future<Output = ()>, in_flight: Arc<Mutex<InFlight>>) {
-    let mut line = Vec::new();
-    let mut replaced = pin!(replaced);
-    loop {
-        let response = tokio::select! {
-            biased;
-            response = receive(&mut reader, &mut line) => response,
-            () = &mut replaced => Err(io::ErrorKind::TimedOut.into()),
-        };
-        let Ok(Response::Submit(results)) = response else {
-            // A response other than `Submit` is a refusal: the peer has not applied this batch or any later batch.
-            // After an I/O error, the outcome of the batches is unknown.
-            in_flight.locked().abort(response.is_ok());
-            return;
-        };
-        let sent = in_flight.locked().batches.pop_front();
-        if let Some((batch, conversions)) = sent.and_then(|(sent, conversions)| Some((sent.take()?, conversions))) {
-            batch.complete(results.into_iter().zip(conversions).map(|(result, conversion)| match conversion {
-                Some(convert) => convert(result.into()),
-                None => result.into(),
-            }));
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use futures::FutureExt as _;
@@ -244,8 +160,9 @@ mod tests {
 
     use super::*;
     use crate::level::{Feature, LEVEL};
+    use crate::pending::Origin;
     use crate::platform::simulate;
-    use crate::queue::Origin;
+    use crate::queue::Queue;
     use crate::simulation::bank::Script;
 
     fn queue_of(requests: impl IntoIterator<Item = Work>) -> Queue {

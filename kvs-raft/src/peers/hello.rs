@@ -44,6 +44,9 @@ pub(crate) struct Hello {
     /// How long the member has run rounds since it started, in milliseconds. Forwarded requests wait meanwhile.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) rounds_ms: Option<u64>,
+    /// Only for a forwarder that has asked for receipts: the one term in which its requests can reach the log.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) receipts_term: Option<u64>,
     /// The subscriptions of the member's clients; `None` if it has no subscriber.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) subscriptions: Option<Subscriptions>,

@@ -56,6 +56,8 @@ struct World {
     conditions: Conditions,
     attempts: Attempts,
     random: fastrand::Rng,
+    /// Whether the next response to forwarded requests breaks its connection instead of arriving.
+    loses_results: bool,
     /// The time that all computations have spent.
     spent: Duration,
     /// The process of the running task.
@@ -304,6 +306,11 @@ pub(crate) fn cut(pairs: BTreeSet<(String, String)>) {
     WORLD.with_borrow_mut(|world| world.cuts = pairs);
 }
 
+/// Breaks the connection that carries the next results of forwarded requests. Returns whether the last call has done so.
+pub(crate) fn lose_next_results() -> bool {
+    WORLD.with_borrow_mut(|world| !std::mem::replace(&mut world.loses_results, true))
+}
+
 fn is_cut(route: &(String, String)) -> bool {
     WORLD.with_borrow(|world| world.cuts.contains(route))
 }
@@ -347,7 +354,10 @@ async fn relay(
         loop {
             let (arrival, packet): (_, Vec<u8>) = packets.recv().await.unwrap();
             wait_for_delivery(route, arrival).await;
-            if packet.is_empty() {
+            let has_results = !is_client && packet.starts_with(br#"{"submit""#);
+            if packet.is_empty()
+                || has_results && WORLD.with_borrow_mut(|world| std::mem::take(&mut world.loses_results))
+            {
                 return Ok(());
             }
             to.write_all(&packet).await?;

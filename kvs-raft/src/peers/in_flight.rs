@@ -1,0 +1,91 @@
+//! `InFlight` holds the forwarded batches of one connection until they have their results.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use kvs_engine::Conversion;
+
+use crate::pending::{PendingBatch, SentBatch};
+use crate::queue::Queue;
+use crate::receipts::{Fate, Receipts};
+use crate::wire_result::WireResult;
+
+/// For each request of a batch, the conversion of its result if the request was adapted to an old leader.
+pub(super) type Conversions = Vec<Option<Conversion>>;
+
+pub(super) struct InFlight {
+    /// The batches, oldest first, with one conversion for each request that has no result yet.
+    batches: VecDeque<(SentBatch, Conversions)>,
+    queue: Arc<Queue>,
+    receipts: Arc<Receipts>,
+    /// Whether the connection takes no further batch.
+    pub(super) is_broken: bool,
+}
+
+impl InFlight {
+    pub(super) fn new(queue: Arc<Queue>, receipts: Arc<Receipts>, connection: u64) -> Self {
+        receipts.begin(connection);
+        Self { batches: VecDeque::new(), queue, receipts, is_broken: false }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.batches.is_empty()
+    }
+
+    /// Whether any batch has not timed out yet.
+    pub(super) fn is_awaited(&self) -> bool {
+        self.batches.iter().any(|(sent, _)| sent.is_pending())
+    }
+
+    /// Whether there is memory for the next results.
+    pub(super) fn has_memory(&self) -> bool {
+        self.batches.front().is_none_or(|(sent, _)| sent.has_memory())
+    }
+
+    /// Adds a batch that is about to be sent in `bytes` bytes.
+    pub(super) fn push(&mut self, batch: PendingBatch, conversions: Conversions, bytes: usize) -> SentBatch {
+        let sent = self.queue.mark_sent(batch, bytes);
+        self.receipts.record_sent(conversions.len());
+        self.batches.push_back((sent.clone(), conversions));
+        sent
+    }
+
+    /// Completes the first requests of the oldest batch.
+    pub(super) fn complete(&mut self, results: Vec<WireResult>) {
+        let Some((sent, conversions)) = self.batches.front_mut() else { return };
+        let count = results.len().min(conversions.len());
+        self.receipts.record_answered(count);
+        let results =
+            results.into_iter().zip(conversions.drain(..count)).map(|(result, conversion)| match conversion {
+                Some(convert) => convert(result.into()),
+                None => result.into(),
+            });
+        match sent.take_first(count) {
+            Some(batch) => batch.complete(results),
+            None => drop(results),
+        }
+        self.batches.pop_front_if(|(_, conversions)| conversions.is_empty());
+    }
+
+    /// Returns all requests to the queue, because the leader has refused them.
+    pub(super) fn requeue_all(&mut self) {
+        self.is_broken = true;
+        self.batches.drain(..).rev().filter_map(|(sent, _)| sent.take()).for_each(|batch| self.queue.requeue(batch));
+    }
+
+    /// Ends the requests whose responses are lost, or returns them to the queue; see [`Receipts::end`].
+    pub(super) fn settle(&mut self, is_settled: bool) {
+        self.is_broken = true;
+        let (mut all_fates, mut later) = (self.receipts.end(is_settled), BTreeMap::new());
+        for (sent, conversions) in self.batches.drain(..).rev() {
+            let fates: Vec<Fate> = all_fates.split_off(all_fates.len() - conversions.len());
+            let Some(mut batch) = sent.take() else { continue };
+            if batch.settle(fates, &mut later) {
+                self.queue.count_failure();
+            }
+            if !batch.is_empty() {
+                self.queue.requeue(batch);
+            }
+        }
+    }
+}
