@@ -121,7 +121,7 @@ fn an_interrupted_import_keeps_the_old_list_and_resumes_at_its_first_line() {
 fn a_refused_element_names_its_line_and_keeps_the_old_key() {
     let (server, _directory) = server();
     import(&server, &[], &queue_line("old", ""));
-    let outcome = with_input(&server, &["import", "-"], queue_line(&"v".repeat(1024 * 1024 + 1), "").as_bytes());
+    let outcome = with_input(&server, &["import", "-"], queue_line(&"v".repeat(5 * 1024 * 1024 + 1), "").as_bytes());
     assert!(outcome.code == Some(7) && outcome.errors.contains("input:1: "), "{}", outcome.errors);
     assert_eq!(exported(&server), queue_line("old", ""));
 }

@@ -146,7 +146,7 @@ fn pauses_of_the_input_do_not_time_out() {
 #[test]
 fn a_rejected_line_is_reported_while_the_pipe_is_open() {
     let (server, _data_dir) = server();
-    let too_long = "v".repeat(1024 * 1024 + 1);
+    let too_long = "v".repeat(5 * 1024 * 1024 + 1);
     let outcome = import_slowly(&server, &["import", "-"], |input| {
         writeln!(input, r#"{{"key":"a","value":"b"}}"#).unwrap();
         writeln!(input, r#"{{"key":"long","value":"{too_long}"}}"#).unwrap();
@@ -198,13 +198,13 @@ fn an_invalid_line_is_reported_and_earlier_lines_are_stored() {
 fn an_oversized_line_is_reported_with_the_limit() {
     let (server, directory) = server();
     let file = directory.path().join("keys.jsonl");
-    let too_long = "v".repeat(1024 * 1024 + 1);
+    let too_long = "v".repeat(5 * 1024 * 1024 + 1);
     fs::write(&file, format!("{{\"key\":\"a\",\"value\":\"b\"}}\n{{\"key\":\"long\",\"value\":\"{too_long}\"}}\n"))
         .unwrap();
     let outcome = server.run(["import".as_ref(), file.as_os_str()]);
     let last = outcome.errors.lines().last().unwrap();
     assert_eq!(outcome.code, Some(7), "{last}");
-    assert!(last.contains("keys.jsonl:2: ") && last.contains("1048576") && last.contains("; 1 keys"), "{last}");
+    assert!(last.contains("keys.jsonl:2: ") && last.contains("5242880") && last.contains("; 1 keys"), "{last}");
 }
 
 #[test]

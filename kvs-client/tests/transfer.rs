@@ -425,7 +425,7 @@ fn a_stale_cursor_restarts_a_file_export_and_fails_a_pipe_export() {
 fn the_checkpoint_never_passes_a_rejected_line() {
     let (server, directory) = server();
     let file = directory.path().join("keys.jsonl");
-    let too_long = "v".repeat(1024 * 1024 + 1);
+    let too_long = "v".repeat(5 * 1024 * 1024 + 1);
     let line = |key: &str, value: &str| format!("{{\"key\":\"{key}\",\"value\":\"{value}\"}}\n");
     let lines = [line("a", "1"), line("long", &too_long), line("b", "2"), line("c", "3")].concat();
     fs::write(&file, lines).unwrap();

@@ -57,9 +57,15 @@ pub struct ServerConfig {
     /// Size of the sled engine's page cache, in bytes. Other engines ignore this setting.
     #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
     pub sled_cache_bytes: Option<u64>,
-    /// Maximum size of a value in bytes, up to 64 MiB; default 1 MiB.
+    /// Maximum size of a value in bytes, up to 64 MiB; default 5 MiB.
     #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
     pub max_value_bytes: Option<u64>,
+    /// Maximum size of the changes of one Redis request in bytes, 1 to 128 MiB; the default depends on the memory limit.
+    #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
+    pub max_change_bytes: Option<u64>,
+    /// Maximum time of a script in milliseconds, 100 to 60,000; default 5,000.
+    #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
+    pub max_script_ms: Option<u64>,
     /// `namespace/name` of the store that this server belongs to. The server saves this name in the data directory, and
     /// refuses to start with the data directory of another store.
     #[serde(skip_serializing_if = "Option::is_none")]

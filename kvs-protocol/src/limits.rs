@@ -7,7 +7,7 @@
 pub const MAX_KEY_BYTES: usize = 64 * 1024;
 /// The number of databases. They are numbered from 0, and each has its own keys.
 pub const DATABASES: u8 = 16;
-/// The longest value by default, in bytes.
+/// The longest value that every version of the server accepts by default, in bytes.
 pub const DEFAULT_MAX_VALUE_BYTES: usize = 1024 * 1024;
 /// The longest value that a server can be configured to accept, in bytes.
 pub const HIGHEST_MAX_VALUE_BYTES: usize = 64 * 1024 * 1024;
@@ -45,7 +45,7 @@ pub const fn max_frame_bytes(key_bytes: usize, value_bytes: usize) -> usize {
     (key_bytes + value_bytes) * ESCAPE_GROWTH + ENVELOPE_BYTES
 }
 
-/// The longest line that a server with default limits accepts, in bytes without its line end.
+/// The longest line that every version of the server accepts by default, in bytes without its line end.
 pub const DEFAULT_MAX_FRAME_BYTES: usize = max_frame_bytes(MAX_KEY_BYTES, DEFAULT_MAX_VALUE_BYTES);
 /// The longest line that any server sends, in bytes without its line end. Clients must accept it.
 pub const HIGHEST_MAX_FRAME_BYTES: usize = max_frame_bytes(MAX_KEY_BYTES, HIGHEST_MAX_VALUE_BYTES);

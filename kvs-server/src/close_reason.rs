@@ -29,6 +29,8 @@ pub(crate) enum CloseReason {
     /// The replicated store lost its leader during a write of a Redis client, so the outcome of the write is
     /// unknown.
     OutcomeUnknown,
+    /// This member has been without a leader for some seconds, so a Redis client should connect to another one.
+    NoLeader,
     /// Reading or writing failed.
     Error,
 }

@@ -100,8 +100,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 now = clock::now();
                 turn_began = Some(now);
             }
-            if self.client.shared.connections.is_draining() {
-                self.intake.stop(CloseReason::Drain);
+            if let Some(reason) = self.reason_to_leave() {
+                self.intake.stop(reason);
             }
             if self.client.session.is_locked_out() {
                 self.intake.stop(CloseReason::Unauthenticated);
@@ -234,10 +234,19 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         Poll::Ready(Ok(Event::Timer))
     }
 
+    /// Why the server wants the client to connect to another server.
+    fn reason_to_leave(&self) -> Option<CloseReason> {
+        let connections = &self.client.shared.connections;
+        if connections.is_draining() {
+            return Some(CloseReason::Drain);
+        }
+        (connections.is_dismissed(self.client.number) && self.buffers.is_resp()).then_some(CloseReason::NoLeader)
+    }
+
     /// Whether work arrived between the last pass and the registration of the waker.
     fn has_work(&self) -> bool {
         let pipeline = &self.buffers.pipeline;
-        let must_drain = self.client.shared.connections.is_draining() && self.intake.close_reason().is_none();
+        let must_drain = self.reason_to_leave().is_some() && self.intake.close_reason().is_none();
         pipeline.has_work(self.buffers.output_room_bytes() > 0, self.dispatcher.may_start_job())
             || must_drain
             || self.deadlines.has_authentication_changed()

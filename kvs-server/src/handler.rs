@@ -13,6 +13,7 @@ mod cursors;
 mod disk_queue;
 mod host;
 pub(crate) mod key_types;
+mod own_reply;
 mod redis_info;
 pub(crate) mod server_info;
 pub(crate) mod write_coalescer;
@@ -29,7 +30,7 @@ use tokio::sync::Semaphore;
 
 use crate::access::Session;
 use crate::diagnostics::slowlog::SlowLog;
-use crate::limits::{MAX_BACKUPS, SLOW_QUEUE_JOBS, SLOW_THREADS};
+use crate::limits::{FULL_POOL_BATCH_BYTES, MAX_BACKUPS, SLOW_QUEUE_JOBS, SLOW_THREADS, TURN_BYTES};
 use crate::memory::too_many_bytes;
 use crate::pool::{Pool as _, PoolError, PoolOptions, SharedQueuePool};
 use crate::responses::ResponseQueue;
@@ -42,6 +43,7 @@ use all_keys::AllKeys;
 use disk_queue::DiskQueue;
 use host::ConnectionHost;
 use key_types::KeyTypes;
+use own_reply::with_reply;
 use server_info::ServerInfo;
 
 /// Maximum number of requests whose keys are prefetched together.
@@ -201,6 +203,28 @@ impl Handler {
         request.is_slow(self.is_replicated)
     }
 
+    /// Whether a request may begin now. A Redis command waits until there is memory for its reply. In a group, a slow
+    /// request waits for the earlier requests of its connection, because it does not queue behind them.
+    #[inline]
+    pub(crate) fn may_begin(&self, (pending, work): &WaitingRequest, responses: &ResponseQueue) -> bool {
+        let Ok(request) = work else { return true };
+        if self.is_replicated && self.is_slow(request) && responses.has_running() {
+            return false;
+        }
+        if !responses.pool().is_short() || responses.resp_client.get().is_none() {
+            return true;
+        }
+        let is_open = pending.has_open_reply || self.is_slow(request);
+        let bytes = self.reply_bytes(request, is_open, responses);
+        !is_open && bytes <= FULL_POOL_BATCH_BYTES || responses.pool().admits_reply(bytes)
+    }
+
+    /// The expected size of the reply to a Redis command.
+    fn reply_bytes(&self, request: &Request, is_open: bool, responses: &ResponseQueue) -> usize {
+        let string_bytes: usize = request.returned_keys().map(|key| self.value_bytes(&key)).sum();
+        string_bytes + if is_open { responses.estimate_bytes() } else { 0 }
+    }
+
     /// An upper bound for the size of a key's value, in bytes.
     pub(crate) fn value_bytes(&self, key: &[u8]) -> usize {
         self.store.value_bytes_at_most(key)
@@ -266,7 +290,15 @@ impl Handler {
     fn submit(&self, verb: Verb, number: u64, responses: &Arc<ResponseQueue>) -> Option<Reply> {
         // Reserve memory before reading the value, because it is too late to refuse the request afterwards. The engine
         // may hold the value until a commit, and a `take` has already removed the key by then.
-        let is_reserved = |key: &[u8]| responses.reserve(number, self.value_bytes(key));
+        let is_reserved = |key: &[u8]| {
+            let bytes = self.value_bytes(key);
+            if responses.resp_client.get().is_none() {
+                return responses.reserve(number, bytes);
+            }
+            // A Redis command has waited for memory. A single server reads the value at once.
+            responses.expect(number, bytes, !self.is_replicated);
+            true
+        };
         match &verb {
             Verb::Get { key } | Verb::Take { key } | Verb::SetIf { key, old: true, .. } if !is_reserved(key) => {
                 return Some(Reply::Refused(too_many_bytes()));
@@ -332,6 +364,11 @@ impl Handler {
             watched: &responses.watched,
         };
         let scripts = || Arc::clone(scripts);
+        // A member learns the size of a reply late, so an estimate limits how many requests run at once.
+        if self.is_replicated {
+            let bytes = self.reply_bytes(&request, request.has_open_reply(), responses);
+            responses.expect(number, bytes.min(TURN_BYTES), false);
+        }
         // The leader's count of this member's subscribers lags, so a member counts the receivers of `PUBLISH` itself.
         let mut receivers = None;
         let batch = match request {
@@ -348,18 +385,14 @@ impl Handler {
             }
         };
         let mut batch = batch.with_channels(&waiting.channels);
-        if !responses.reserve(number, batch.returned_keys().map(|key| self.value_bytes(&key)).sum()) {
-            return Some(Reply::Refused(too_many_bytes()));
-        }
         if self.is_replicated {
             batch.attach_scripts();
         }
         // Even a read may write, because it removes an expired key.
         write_coalescer::begin_write();
-        let completion = responses.completion(number);
         let completion = match receivers {
-            Some(count) => replace_reply(completion, to_outcome(Ok(Value::count(count)), client.version())),
-            None => completion,
+            Some(count) => with_reply(responses, number, to_outcome(Ok(Value::count(count)), client.version())),
+            None => responses.completion(number),
         };
         self.store.run(Box::new(batch), completion);
         None
@@ -374,12 +407,6 @@ impl Handler {
     pub(crate) fn commit_if_due(&self, now: impl FnOnce() -> Instant) {
         write_coalescer::commit_if_due(&*self.store, now);
     }
-}
-
-/// Returns a completion that passes on `reply` if the command succeeds.
-fn replace_reply(completion: Completion, reply: Outcome) -> Completion {
-    let replace = |outcome| if matches!(outcome, Outcome::Value(_)) { reply } else { outcome };
-    Completion::call(move |result| completion.complete(result.map(replace)))
 }
 
 /// Collects up to [`PREFETCHED_REQUESTS`] keys without an allocation. Returns the keys and their number.

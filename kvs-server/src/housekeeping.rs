@@ -1,66 +1,37 @@
-//! Runs the periodic work of a server. It sweeps the trash, which frees the pages of removed collections. On a member
-//! that has lost its group, it also ends the waits of clients, because no change would ever reach them.
-//!
-//! Invariant: the sweep pauses after each step for as long as the step took, so clients get at least half of the time.
+//! Runs the periodic work of a server: the sweep of the trash, and the care for the clients of a member that has lost its
+//! group.
+
+mod sweep;
 
 use std::sync::{Arc, Weak};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use kvs_engine::collection::Sweep;
-use kvs_engine::{Completion, Error, LogThrottle};
-use tokio::sync::mpsc;
-
-use crate::handler::Handler;
+use crate::shared::Shared;
 use crate::store::Store;
 
-/// The interval of the checks while there is no trash.
+/// The interval of the checks of the group.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// The number of trash keys in one step. They share an fsync, and each frees at most 256 pages.
-const STEP_KEYS: usize = 8;
+/// A member that is cut off closes its connections at every so many checks. A new client can inspect it meanwhile.
+const CHECKS_PER_DISMISSAL: u32 = 5;
 
 /// Runs until the task is aborted.
-pub(crate) async fn run(handler: Arc<Handler>, store: Weak<dyn Store>) {
-    let failures = LogThrottle::default();
-    let mut pause = INTERVAL;
-    loop {
-        tokio::time::sleep(pause).await;
-        let waiting = handler.waiting();
-        if waiting.figures().clients() > 0 && handler.server_info().has_lost_group() {
-            waiting.interrupt();
-        }
-        let began = Instant::now();
-        let (sender, mut results) = mpsc::unbounded_channel();
-        let (of_job, store) = (Arc::downgrade(&handler), store.clone());
-        handler.spawn_slow(move || {
-            let may_sweep = || of_job.upgrade().is_some_and(|handler| handler.server_info().may_write());
-            store.upgrade().inspect(|store| sweep(&**store, may_sweep, &sender));
-        });
-        pause = INTERVAL;
-        while let Some(result) = results.recv().await {
-            match result {
-                Ok(()) => pause = began.elapsed().min(INTERVAL),
-                Err(Error::NoLeader | Error::OutcomeUnknown | Error::Closed) => {}
-                Err(error) => {
-                    if let Some(times) = failures.count() {
-                        tracing::warn!(times, %error, "cannot free the space of removed collections; will retry");
-                    }
-                }
-            }
-        }
-    }
+pub(crate) async fn run(shared: Arc<Shared>, store: Weak<dyn Store>) {
+    tokio::join!(sweep::run(&shared, store), watch_group(&shared));
 }
 
-/// Begins one step, and sends the result for each of its keys.
-fn sweep(store: &dyn Store, may_sweep: impl Fn() -> bool, results: &mpsc::UnboundedSender<Result<(), Error>>) {
-    // A send fails only after the task was aborted.
-    match store.trash(STEP_KEYS) {
-        Ok(keys) if keys.is_empty() || !may_sweep() => {}
-        Ok(keys) => {
-            for (key, results) in keys.into_iter().zip(std::iter::repeat(results.clone())) {
-                store.run(Box::new(Sweep(key)), Completion::call(move |result| drop(results.send(result.map(drop)))));
-            }
-            store.kick();
+/// Ends the waits that no change would ever reach. Also closes the connections of Redis clients, whose libraries would
+/// retry on them for ever instead of reaching a ready member through the Service.
+async fn watch_group(shared: &Shared) {
+    let (waiting, server, mut cut_off_checks) = (shared.handler.waiting(), shared.handler.server_info(), 0);
+    loop {
+        tokio::time::sleep(INTERVAL).await;
+        if waiting.figures().clients() > 0 && server.has_lost_group() {
+            waiting.interrupt();
         }
-        Err(error) => drop(results.send(Err(error))),
+        cut_off_checks = if server.is_cut_off() { cut_off_checks + 1 } else { 0 };
+        // The interrupted waits have one interval to queue their last try, which gets an error.
+        if cut_off_checks % CHECKS_PER_DISMISSAL == 2 {
+            shared.connections.dismiss();
+        }
     }
 }

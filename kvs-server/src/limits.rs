@@ -122,6 +122,8 @@ pub const WRITE_DEADLINE: Duration = Duration::from_secs(300);
 pub const UNTAKEN_DEADLINE: Duration = Duration::from_secs(10);
 /// How often a connection with unread responses checks how full the memory pool is.
 pub const UNTAKEN_RETRY: Duration = Duration::from_secs(1);
+/// While the memory pool is full, a subscriber that reads nothing for this long is disconnected.
+pub(crate) const STALLED_SUBSCRIBER: Duration = Duration::from_secs(3);
 /// An alias of [`UNTAKEN_RETRY`].
 #[doc(hidden)]
 pub const READ_AHEAD_RETRY: Duration = UNTAKEN_RETRY;
@@ -145,6 +147,9 @@ pub const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(20);
 pub const KEEPALIVE_PROBES: u32 = 3;
 /// How long a connection waits for memory from the memory pool before it gets the error `busy`.
 pub const IN_FLIGHT_DEADLINE: Duration = Duration::from_secs(1);
+/// Replaces [`IN_FLIGHT_DEADLINE`] for the input of a Redis client, because its library does not retry. The wait
+/// outlasts [`UNTAKEN_DEADLINE`], after which stalled readers have lost their memory.
+pub(crate) const RESP_MEMORY_DEADLINE: Duration = Duration::from_secs(60);
 /// How often a connection retries to reserve memory until [`IN_FLIGHT_DEADLINE`].
 pub const IN_FLIGHT_RETRY: Duration = Duration::from_millis(20);
 /// How long a connection waits for room in the thread pool's queue before its requests fail with the error `busy`. An

@@ -1,10 +1,14 @@
 //! Limits the total memory of all connections with a `MemoryPool`. A `MemoryReservation` is the share of one
 //! connection.
 //!
+//! The size of most Redis replies is known only after the command has run. So a command waits before it starts while
+//! replies hold too much memory, and its own reply is always kept. Only replies count for that wait, because their memory
+//! always returns: a client reads them, or is disconnected.
+//!
 //! Invariants: the pool counts the sum of all reservations; a reservation returns its bytes when it is dropped.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use kvs_protocol::{ErrorCode, WireError};
 
@@ -17,12 +21,21 @@ const STEP_BYTES: usize = 16 * 1024;
 #[derive(Debug)]
 pub(crate) struct MemoryPool {
     used: AtomicUsize,
+    /// The part of `used` that holds replies.
+    replies: AtomicUsize,
+    /// Whether a connection holds the [overdraft](MemoryReservation::try_overdraw).
+    has_overdraft: AtomicBool,
     limit_bytes: AtomicUsize,
 }
 
 impl MemoryPool {
     pub(crate) fn new(limit_bytes: usize) -> Arc<Self> {
-        Arc::new(Self { used: AtomicUsize::new(0), limit_bytes: AtomicUsize::new(limit_bytes) })
+        Arc::new(Self {
+            used: AtomicUsize::new(0),
+            replies: AtomicUsize::new(0),
+            has_overdraft: AtomicBool::new(false),
+            limit_bytes: AtomicUsize::new(limit_bytes),
+        })
     }
 
     /// Changes the limit. Existing reservations stay valid, even if their total exceeds the new limit.
@@ -49,6 +62,18 @@ impl MemoryPool {
         self.used_bytes() >= self.limit_bytes()
     }
 
+    /// Whether a request may start whose reply is expected to have this size. Short replies wait last, so that a few
+    /// stalled readers don't stop them.
+    pub(crate) fn admits_reply(&self, bytes: usize) -> bool {
+        let halves = if bytes > SMALL_SHARE_BYTES { 1 } else { 3 };
+        !self.is_short() || self.replies.load(Ordering::Relaxed) < self.limit_bytes() / 2 * halves
+    }
+
+    /// Whether requests alone hold 150 % of the limit. Only open transactions keep that much for long.
+    pub(crate) fn is_overrun_by_requests(&self) -> bool {
+        self.used_bytes().saturating_sub(self.replies.load(Ordering::Relaxed)) >= self.limit_bytes() / 2 * 3
+    }
+
     /// Reserves `bytes` for an item of size `item_bytes`, if there is room. As an exception, small items may take the
     /// pool 25% over its limit. Otherwise, a few stalled readers could block all other clients.
     fn try_take(&self, bytes: usize, item_bytes: usize) -> bool {
@@ -67,11 +92,13 @@ impl MemoryPool {
 pub(crate) struct MemoryReservation {
     pool: Arc<MemoryPool>,
     bytes: usize,
+    reply_bytes: usize,
+    has_overdraft: bool,
 }
 
 impl MemoryReservation {
     pub(crate) fn new(pool: Arc<MemoryPool>) -> Self {
-        Self { pool, bytes: 0 }
+        Self { pool, bytes: 0, reply_bytes: 0, has_overdraft: false }
     }
 
     pub(crate) fn pool(&self) -> &MemoryPool {
@@ -86,13 +113,32 @@ impl MemoryReservation {
     /// Adjusts the reservation to the total memory that the connection uses. The reservation may exceed the pool's
     /// limit, because the memory is already in use.
     pub(crate) fn set(&mut self, used_bytes: usize) {
-        let bytes = beyond_allowance(used_bytes);
-        if bytes > self.bytes {
-            self.pool.used.fetch_add(bytes - self.bytes, Ordering::Relaxed);
-        } else if bytes < self.bytes {
-            self.pool.used.fetch_sub(self.bytes - bytes, Ordering::Relaxed);
+        adjust(&self.pool.used, &mut self.bytes, used_bytes);
+    }
+
+    /// Records how much of the used memory holds replies.
+    pub(crate) fn set_replies(&mut self, reply_bytes: usize) {
+        adjust(&self.pool.replies, &mut self.reply_bytes, reply_bytes);
+    }
+
+    /// Lets one connection at a time exceed the limit, to receive the rest of a request. Otherwise, connections with
+    /// incomplete requests could fill the pool and wait for each other.
+    pub(crate) fn try_overdraw(&mut self, used_bytes: usize) -> bool {
+        let pool = &self.pool;
+        self.has_overdraft = self.has_overdraft
+            || pool.admits_reply(0)
+                && !pool.is_overrun_by_requests()
+                && !pool.has_overdraft.swap(true, Ordering::Relaxed);
+        if self.has_overdraft {
+            self.set(used_bytes);
         }
-        self.bytes = bytes;
+        self.has_overdraft
+    }
+
+    pub(crate) fn end_overdraft(&mut self) {
+        if std::mem::take(&mut self.has_overdraft) {
+            self.pool.has_overdraft.store(false, Ordering::Relaxed);
+        }
     }
 
     /// Grows the reservation to cover `used_bytes`, which includes a new item of size `item_bytes`. Returns `false` if
@@ -110,12 +156,22 @@ impl MemoryReservation {
 impl Drop for MemoryReservation {
     fn drop(&mut self) {
         self.set(0);
+        self.set_replies(0);
+        self.end_overdraft();
     }
 }
 
 /// The error for a request whose value does not fit into the memory pool.
 pub(crate) fn too_many_bytes() -> WireError {
     WireError::new(ErrorCode::Busy, "too many bytes in flight; try again later")
+}
+
+/// Changes one connection's `share` of a `total`.
+fn adjust(total: &AtomicUsize, share: &mut usize, used_bytes: usize) {
+    let bytes = beyond_allowance(used_bytes);
+    if bytes != *share {
+        total.fetch_add(bytes.wrapping_sub(std::mem::replace(share, bytes)), Ordering::Relaxed);
+    }
 }
 
 fn beyond_allowance(used_bytes: usize) -> usize {

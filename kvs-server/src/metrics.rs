@@ -52,6 +52,7 @@ pub(crate) struct Metrics {
     pub(crate) pool: PoolMetrics,
     /// How late timers fire on the threads that serve clients.
     pub(crate) timer_delay: Histogram,
+    pub(crate) trash_records: IntGauge,
     pub(crate) engine: EngineMetrics,
     pub(crate) tls: TlsMetrics,
     /// Failed attempts to authenticate.
@@ -142,6 +143,7 @@ impl Metrics {
             sent_bytes: builder.counters(&catalogue::SENT_BYTES).with_label_values(&["client"]),
             pool: PoolMetrics::new(&builder, labels.pool),
             timer_delay: builder.histogram(&catalogue::TIMER_DELAY),
+            trash_records: builder.gauge(&catalogue::TRASH_RECORDS),
             engine: EngineMetrics::new(&builder, labels.engine),
             tls: TlsMetrics::new(&builder),
             auth_failures: builder.counter(&catalogue::AUTH_FAILURES),

@@ -74,7 +74,7 @@ pub(crate) fn open(
     options: Options,
 ) -> Result<(Arc<dyn Store>, Opened), ServerError> {
     let (path, began) = (&data_dir.path, Instant::now());
-    let (scripts, channels) = (Arc::<Scripts>::default(), Arc::<Channels>::default());
+    let (scripts, channels) = (settings.scripts(), Arc::<Channels>::default());
     let (store, replication): (Arc<dyn Store>, _) = match (data_dir.engine, &settings.replication) {
         (EngineName::Sled, _) => (open_sled(path, options)?, None),
         (EngineName::Kvs, Some(group)) => {

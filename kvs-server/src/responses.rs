@@ -5,7 +5,8 @@
 //! * requests begin, and responses are sent, in the order in which the requests were read;
 //! * the connection is woken when the request at the front of the queue completes, and when a job ends;
 //! * the lock is held only for a push or a pop, never while waiting for the engine, a socket or another lock;
-//! * values that exceed `CONNECTION_ALLOWANCE_BYTES` are buffered only if the memory pool has room for them.
+//! * the memory pool counts a reply from the moment at which it exists, even while it waits for its commit;
+//! * for a JSON client, values that exceed `CONNECTION_ALLOWANCE_BYTES` are buffered only if the pool has room.
 
 pub(crate) mod activity;
 mod atomic_instant;
@@ -15,6 +16,7 @@ pub(crate) mod reply;
 pub(crate) mod watched;
 
 use std::collections::VecDeque;
+use std::mem::replace;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::task::Waker;
 use std::time::Instant;
@@ -24,7 +26,7 @@ use kvs_engine::{Complete, Completion, Error, Outcome};
 use kvs_protocol::WireError;
 
 use crate::diagnostics::slowlog::Times;
-use crate::limits::{FULL_POOL_BATCH_BYTES, TURN_BYTES};
+use crate::limits::{FULL_POOL_BATCH_BYTES, SMALL_SHARE_BYTES, TURN_BYTES};
 use crate::memory::{MemoryPool, MemoryReservation, too_many_bytes};
 use kvs_commands::{Client, Label};
 
@@ -36,6 +38,8 @@ use watched::Watched;
 
 /// A reply of at most this many bytes, such as `+QUEUED`, is never refused for lack of memory.
 const STATUS_BYTES: usize = 16;
+/// The least estimate for a reply of unknown size. In a group, at most 32 such requests of a connection run at once.
+const MIN_ESTIMATE_BYTES: usize = TURN_BYTES / 32;
 
 /// The running and completed requests of one connection.
 pub(crate) struct ResponseQueue {
@@ -44,6 +48,8 @@ pub(crate) struct ResponseQueue {
     /// No further request begins while the values in the queue exceed this size, in bytes.
     max_value_bytes: usize,
     commit_groups: Arc<CommitGroups>,
+    pool: Arc<MemoryPool>,
+    lane: Arc<()>,
     /// Wakes the connection while it is idle.
     connection: AtomicWaker,
     pub(crate) activity: ClientActivity,
@@ -58,6 +64,10 @@ struct State {
     returned: Option<WaitingRequests>,
     /// Bytes of values in completed replies, plus bytes reserved for running requests.
     value_bytes: usize,
+    /// The part of `value_bytes` that exists already.
+    reply_bytes: usize,
+    /// The expected size of the next reply of unknown size. A long reply raises it at once, and each short one halves it.
+    estimate_bytes: usize,
     memory: MemoryReservation,
 }
 
@@ -66,17 +76,28 @@ enum Progress {
         began: Instant,
         /// The memory that is reserved for the request's value, in bytes.
         value_bytes: usize,
+        /// Whether the value exists already.
+        is_charged: bool,
     },
     Done(Reply, Times),
 }
 
 impl ResponseQueue {
     pub(crate) fn new(pool: Arc<MemoryPool>, output_bytes: usize, commit_groups: Arc<CommitGroups>) -> Arc<Self> {
-        let memory = MemoryReservation::new(pool);
+        let memory = MemoryReservation::new(Arc::clone(&pool));
         Arc::new(Self {
-            state: Mutex::new(State { requests: VecDeque::new(), returned: None, value_bytes: 0, memory }),
+            state: Mutex::new(State {
+                requests: VecDeque::new(),
+                returned: None,
+                value_bytes: 0,
+                reply_bytes: 0,
+                estimate_bytes: SMALL_SHARE_BYTES,
+                memory,
+            }),
             max_value_bytes: output_bytes.min(TURN_BYTES),
             commit_groups,
+            pool,
+            lane: Arc::default(),
             connection: AtomicWaker::default(),
             activity: ClientActivity::default(),
             watched: Watched::default(),
@@ -86,7 +107,7 @@ impl ResponseQueue {
 
     /// Adds a request that begins to run.
     pub(crate) fn begin(&self, request: PendingRequest, now: Instant) {
-        self.lock().requests.push_back((request, Progress::Running { began: now, value_bytes: 0 }));
+        self.lock().requests.push_back((request, Progress::Running { began: now, value_bytes: 0, is_charged: false }));
     }
 
     /// Adds a request and completes it with an error.
@@ -107,6 +128,7 @@ impl ResponseQueue {
         let (request, Progress::Done(reply, times)) = state.requests.pop_front_if(|(_, first)| first.is_done())? else {
             return None;
         };
+        state.reply_bytes -= reply.value_bytes();
         state.set_value_bytes(|bytes| bytes - reply.value_bytes());
         Some((request, reply, times))
     }
@@ -146,6 +168,40 @@ impl ResponseQueue {
         true
     }
 
+    /// Reserves memory for the reply to a Redis command, even beyond the limit. `is_charged` means that the reply exists.
+    pub(crate) fn expect(&self, number: u64, bytes: usize, is_charged: bool) {
+        let mut state = self.lock();
+        let Some((_, Progress::Running { value_bytes, is_charged: was_charged, .. })) = state.request(number) else {
+            return;
+        };
+        let (before, was_charged) = (replace(value_bytes, bytes), replace(was_charged, is_charged));
+        state.reply_bytes = state.reply_bytes + bytes * usize::from(is_charged) - before * usize::from(was_charged);
+        state.set_value_bytes(|all| all + bytes - before);
+    }
+
+    /// The expected size of a reply whose size is unknown.
+    pub(crate) fn estimate_bytes(&self) -> usize {
+        self.lock().estimate_bytes
+    }
+
+    pub(crate) fn pool(&self) -> &MemoryPool {
+        &self.pool
+    }
+
+    /// Whether a request has begun, and has no reply yet.
+    pub(crate) fn has_running(&self) -> bool {
+        self.lock().requests.iter().any(|(_, progress)| !progress.is_done())
+    }
+
+    /// Drops all replies, because the connection has ended. Its queued requests may wait for their memory.
+    pub(crate) fn close(&self) {
+        let mut state = self.lock();
+        let requests = std::mem::take(&mut state.requests);
+        state.reply_bytes = 0;
+        state.set_value_bytes(|_| 0);
+        drop((state, requests));
+    }
+
     /// The callback with which the engine completes a request.
     pub(crate) fn completion(self: &Arc<Self>, number: u64) -> Completion {
         Completion::new(Arc::clone(self) as Arc<dyn Complete>, number)
@@ -160,23 +216,30 @@ impl ResponseQueue {
     /// already complete.
     fn finish_after(&self, number: u64, reply: Reply, group: Option<CommitTimes>) {
         let mut state = self.lock();
-        let Some((request, Progress::Running { began, value_bytes })) = state.request(number) else { return };
+        let Some((request, Progress::Running { began, value_bytes, is_charged })) = state.request(number) else {
+            return;
+        };
         let (is_write, began, reserved_bytes) = (request.is_write, *began, *value_bytes);
+        let (charged_bytes, has_open_reply) = (reserved_bytes * usize::from(*is_charged), request.has_open_reply);
+        let is_resp = matches!(request.format, ResponseFormat::Resp(_));
         let mut reply = match (&request.format, reply) {
             (ResponseFormat::Json(_, shape), Reply::Engine(result)) => Reply::Engine(shape.apply(result)),
             (_, reply) => reply,
         };
         let bytes = reply.value_bytes();
         // The value can exceed its reservation if another client has replaced it meanwhile. Without memory for the
-        // larger value, the request fails. The reply to a write is always kept, because the write has taken effect,
+        // larger value, a JSON request fails. The reply to a write is always kept, because the write has taken effect,
         // and the client may be unable to read the value again.
         let all_bytes = state.value_bytes - reserved_bytes + bytes;
-        let is_kept = bytes <= reserved_bytes.max(STATUS_BYTES) || is_write;
-        if is_kept || state.memory.try_set(all_bytes, bytes) {
-            state.set_value_bytes(|_| all_bytes);
-        } else {
+        let is_kept = bytes <= reserved_bytes.max(STATUS_BYTES) || is_write || is_resp;
+        if !is_kept && !state.memory.try_set(all_bytes, bytes) {
             reply = Reply::Refused(too_many_bytes());
-            state.set_value_bytes(|_| all_bytes - bytes);
+        }
+        let kept_bytes = reply.value_bytes();
+        state.reply_bytes = state.reply_bytes + kept_bytes - charged_bytes;
+        state.set_value_bytes(|_| all_bytes - bytes + kept_bytes);
+        if has_open_reply {
+            state.estimate_bytes = bytes.max(state.estimate_bytes / 2).clamp(MIN_ESTIMATE_BYTES, TURN_BYTES);
         }
         let group = group.filter(|_| is_write);
         let ended = group.map_or_else(Instant::now, |group| group.ended);
@@ -247,6 +310,7 @@ impl State {
     fn set_value_bytes(&mut self, change: impl FnOnce(usize) -> usize) {
         self.value_bytes = change(self.value_bytes);
         self.memory.set(self.value_bytes);
+        self.memory.set_replies(self.reply_bytes);
     }
 }
 
@@ -262,5 +326,17 @@ impl Complete for ResponseQueue {
         // client, so report an internal error instead.
         let reply = if std::thread::panicking() { Reply::Refused(internal_error()) } else { Reply::Engine(result) };
         self.finish_after(number, reply, self.commit_groups.times());
+    }
+
+    fn lane(&self) -> Option<&Arc<()>> {
+        Some(&self.lane)
+    }
+
+    fn has_memory(&self) -> bool {
+        self.pool.admits_reply(0)
+    }
+
+    fn charge(&self, number: u64, bytes: usize) {
+        self.expect(number, bytes, true);
     }
 }

@@ -183,7 +183,8 @@ impl Server {
     /// # Errors
     /// [`ServerError::Pool`], and [`ServerError::Engine`] if the engine failed or could not close.
     pub fn serve<E: KvsEngine>(self, engine: E, stop: &Stop) -> Result<(), ServerError> {
-        self.serve_store(Arc::new(engine), Opened::default(), stop)
+        let opened = Opened { scripts: self.settings.scripts(), ..Opened::default() };
+        self.serve_store(Arc::new(engine), opened, stop)
     }
 
     /// Serves clients until the server is asked to stop or the engine fails, and then shuts down.
@@ -198,7 +199,7 @@ impl Server {
         let accepting = runtime.spawn(accept_clients(listener, checks, Arc::clone(&shared), stop.clone()));
         runtime.spawn(scheduler_delay::measure(shared.metrics.timer_delay.clone()));
         let reloading = runtime.spawn(reloader.run(Arc::clone(&shared)));
-        let housekeeping = runtime.spawn(housekeeping::run(Arc::clone(&shared.handler), Arc::downgrade(&store)));
+        let housekeeping = runtime.spawn(housekeeping::run(Arc::clone(&shared), Arc::downgrade(&store)));
         let failure = runtime.block_on(async {
             let failure = tokio::select! {
                 () = stop.requested(Urgency::Drain) => None,

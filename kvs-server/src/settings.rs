@@ -5,6 +5,7 @@ mod config;
 pub(crate) mod fields;
 pub(crate) mod files;
 mod limits;
+mod programs;
 mod replication;
 mod tls;
 pub(crate) mod yaml;
@@ -14,11 +15,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvs_commands::Scripts;
+use kvs_commands::limits::DEFAULT_SCRIPT_TIME;
+use kvs_engine::limits::ProgramLimits;
 use kvs_engine::{Observer, Options, SyncPolicy};
 use kvs_protocol::config::{
     CLIENT_PORT, LimitsConfig, LogConfig, MemberList, ReplicationConfig, ServerConfig, TlsConfig,
 };
-use kvs_protocol::limits::DEFAULT_MAX_VALUE_BYTES;
 use kvs_protocol::names::{ClientCertificates, EngineName, PoolStrategy, SyncMode};
 
 use crate::error::ServerError;
@@ -67,6 +70,10 @@ pub struct Settings {
     pub sled_cache_bytes: Option<u64>,
     /// Maximum size of a value, in bytes.
     pub max_value_bytes: usize,
+    /// Maximum size of the changes of one Redis request, in bytes; `None` derives it from the memory limit.
+    pub max_change_bytes: Option<u64>,
+    /// Maximum time of a script, in milliseconds; `None` is 5,000.
+    pub max_script_ms: Option<u64>,
     /// `namespace/name` of the `KvsStore` that this server belongs to.
     pub store: Option<String>,
     /// The file in which the server records why it exited with an error.
@@ -92,8 +99,10 @@ impl Settings {
     /// [`ServerError::Configuration`] names the setting, its bounds and the rejected value.
     pub fn from_config(config: ServerConfig) -> Result<Self, ServerError> {
         let cores = std::thread::available_parallelism().map_or(1, |cores| u32::try_from(cores.get()).unwrap_or(1));
-        let max_value_bytes =
-            config.max_value_bytes.and_then(|bytes| usize::try_from(bytes).ok()).unwrap_or(DEFAULT_MAX_VALUE_BYTES);
+        let max_value_bytes = config
+            .max_value_bytes
+            .and_then(|bytes| usize::try_from(bytes).ok())
+            .unwrap_or_else(|| limits::default_value_bytes(config.limits.as_ref()));
         fields::check_bounds(&config, max_value_bytes)?;
         let settings = Self {
             addr: config.addr.unwrap_or_else(|| (Ipv4Addr::LOCALHOST, CLIENT_PORT).into()),
@@ -111,6 +120,8 @@ impl Settings {
                 .unwrap_or(DEFAULT_COMPACTION_DEAD_PERCENT),
             sled_cache_bytes: config.sled_cache_bytes,
             max_value_bytes,
+            max_change_bytes: config.max_change_bytes,
+            max_script_ms: config.max_script_ms,
             // If `store` is set, the server runs in a pod, and the operator restricts access to the pod's address. So
             // unauthenticated clients are allowed by default. The operator cannot set `allowUnauthenticated`
             // explicitly, because older servers reject unknown settings.
@@ -189,6 +200,8 @@ impl Settings {
             compaction_dead_percent: Some(self.compaction_dead_percent.into()),
             sled_cache_bytes: Some(self.sled_cache_bytes.unwrap_or(Options::default().sled_cache_bytes)),
             max_value_bytes: count(self.max_value_bytes),
+            max_change_bytes: count(self.program_limits().change_bytes),
+            max_script_ms: time_ms(self.script_time()),
             store: self.store.clone(),
             termination_log: self.termination_log.as_ref().map(name),
             allow_unauthenticated: Some(self.allow_unauthenticated),
@@ -233,6 +246,19 @@ impl Settings {
         }
     }
 
+    fn program_limits(&self) -> ProgramLimits {
+        programs::limits(self.max_change_bytes, programs::memory_limit(), self.replication.is_some())
+    }
+
+    fn script_time(&self) -> Duration {
+        self.max_script_ms.map_or(DEFAULT_SCRIPT_TIME, Duration::from_millis)
+    }
+
+    /// An empty cache of scripts, with the limits of Redis requests.
+    pub(crate) fn scripts(&self) -> Arc<Scripts> {
+        Arc::new(Scripts::with_limits(self.script_time(), self.program_limits()))
+    }
+
     /// The options to open the engine with.
     #[must_use]
     pub fn engine_options(&self, observer: Arc<dyn Observer>) -> Options {
@@ -271,7 +297,7 @@ mod tests {
         let settings = Settings::from_config(ServerConfig::default()).unwrap();
         assert_eq!(settings.addr.to_string(), "127.0.0.1:4000");
         assert_eq!((settings.pool, settings.sync), (PoolStrategy::default(), SyncMode::Always));
-        assert_eq!(settings.max_value_bytes, 1024 * 1024);
+        assert_eq!(settings.max_value_bytes, 5 * 1024 * 1024);
         assert!(settings.threads >= 1 && settings.admin_addr.is_none());
     }
 

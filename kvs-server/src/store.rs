@@ -69,6 +69,7 @@ store! {
     fn scan_database(&self, database: u8, scan: &Scan) -> Result<Page>;
     fn scan_kinds(&self, database: u8, scan: &Scan) -> Result<(Page, Vec<Kind>)>;
     fn trash(&self, max: usize) -> Result<Vec<Vec<u8>>>;
+    fn trash_records(&self) -> Result<u64>;
     fn feed(&self) -> Option<Arc<Feed>>;
     fn count_database(&self, database: u8) -> Result<u64>;
     fn database_stats(&self) -> Option<Vec<DatabaseStats>>;

@@ -85,7 +85,7 @@ fn other_protocols_get_one_error_and_are_disconnected() {
 #[test]
 fn an_oversized_line_is_refused_with_bounded_memory() {
     let here = tempdir().unwrap();
-    let server = Process::start(here.path(), &[]);
+    let server = Process::start(here.path(), &["--max-value-bytes", "1048576"]);
     let before = server.resident_bytes();
     thread::scope(|scope| {
         for _ in 0..8 {

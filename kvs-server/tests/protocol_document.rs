@@ -8,7 +8,7 @@ use std::collections::HashSet;
 use kvs_protocol::{ErrorCode, Response, limits as wire};
 use kvs_server::limits;
 use support::document::{DOCUMENT, IN_TROUBLE, blocks, fits, shown_by_others};
-use support::{Process, Wire};
+use support::{FRAME_BYTES, Process, VALUE_BYTES, Wire};
 use tempfile::tempdir;
 
 #[test]
@@ -49,8 +49,8 @@ fn every_documented_exchange_matches_the_server() {
     assert!(exchanges.len() >= 15);
     play(&server, exchanges, "…", "\n");
     play(&server, blocks("resp"), "…", "\r\n");
-    play(&server, blocks("exchange value-limit"), &"x".repeat(wire::DEFAULT_MAX_VALUE_BYTES + 1), "\n");
-    play(&server, blocks("exchange frame-limit"), &"x".repeat(wire::DEFAULT_MAX_FRAME_BYTES + 1), "\n");
+    play(&server, blocks("exchange value-limit"), &"x".repeat(VALUE_BYTES + 1), "\n");
+    play(&server, blocks("exchange frame-limit"), &"x".repeat(FRAME_BYTES + 1), "\n");
     // An incomplete line.
     play(&server, blocks("exchange slow"), "", "");
 }
@@ -115,16 +115,16 @@ fn documented_limits_match_the_code() {
     let table = DOCUMENT.split_once("## Limits").unwrap().1;
     for (row, numbers) in [
         ("| key |", vec![wire::MAX_KEY_BYTES]),
-        ("| value |", vec![wire::DEFAULT_MAX_VALUE_BYTES, wire::HIGHEST_MAX_VALUE_BYTES]),
+        ("| value |", vec![VALUE_BYTES, wire::HIGHEST_MAX_VALUE_BYTES]),
         ("| batch |", vec![wire::MAX_BATCH_CHANGES]),
-        ("| line |", vec![wire::DEFAULT_MAX_FRAME_BYTES, wire::MAX_KEY_BYTES]),
+        ("| line |", vec![FRAME_BYTES, wire::MAX_KEY_BYTES]),
         ("| connections |", vec![limits::MAX_CONNECTIONS]),
         ("| requests of one connection", vec![limits::MAX_PIPELINE_REQUESTS, limits::MAX_PIPELINE_BYTES]),
         ("| responses of one connection", vec![limits::MAX_OUTPUT_BYTES]),
         ("| requests that wait for unread responses", vec![limits::READ_AHEAD_BYTES]),
         (
             "| responses of one connection while",
-            vec![limits::Limits::for_values(wire::DEFAULT_MAX_VALUE_BYTES).in_flight_bytes / limits::UNREAD_SHARE],
+            vec![limits::Limits::for_values(VALUE_BYTES).in_flight_bytes / limits::UNREAD_SHARE],
         ),
         ("| time to read responses |", vec![usize::try_from(limits::WRITE_DEADLINE.as_secs()).unwrap()]),
         ("| time to read responses while 7/8", vec![usize::try_from(limits::UNTAKEN_DEADLINE.as_secs()).unwrap()]),
@@ -143,10 +143,7 @@ fn documented_limits_match_the_code() {
             ],
         ),
         ("| TLS handshake |", vec![usize::try_from(limits::HANDSHAKE_DEADLINE.as_secs()).unwrap()]),
-        (
-            "| large lines and responses",
-            vec![limits::Limits::for_values(wire::DEFAULT_MAX_VALUE_BYTES).in_flight_bytes],
-        ),
+        ("| large lines and responses", vec![limits::Limits::for_values(VALUE_BYTES).in_flight_bytes]),
     ] {
         let line = table.lines().find(|line| line.starts_with(row)).unwrap_or_else(|| panic!("no row {row}"));
         for number in numbers {

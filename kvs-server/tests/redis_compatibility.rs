@@ -5,11 +5,11 @@ use crate::support;
 
 use kvs_commands::limits::{MAX_ATOMIC_KEYS, MAX_NAME_BYTES};
 use kvs_commands::rows;
-use kvs_protocol::limits::{DEFAULT_MAX_FRAME_BYTES, DEFAULT_MAX_VALUE_BYTES, MAX_BATCH_CHANGES, MAX_PAGE_ENTRIES};
+use kvs_protocol::limits::{MAX_BATCH_CHANGES, MAX_PAGE_ENTRIES};
 use kvs_protocol::resp::{COMMANDS, MAX_ARGUMENTS, MAX_PATTERN_BYTES};
 use kvs_server::limits::{Limits, MAX_NUMBERED_CURSORS, MAX_PIPELINE_REQUESTS, UNREAD_SHARE};
-use support::Process;
 use support::resp::{Client, error, is_error};
+use support::{FRAME_BYTES, Process, VALUE_BYTES};
 use tempfile::tempdir;
 
 const DOCUMENT: &str = include_str!("../../docs/redis-compatibility.md");
@@ -84,10 +84,10 @@ fn documented_limits_match_the_code() {
         (MAX_NAME_BYTES, "256 bytes"),
         (MAX_NUMBERED_CURSORS, "1,024 newer ones"),
         (MAX_PIPELINE_REQUESTS, "1,024 of a connection"),
-        (Limits::for_values(DEFAULT_MAX_VALUE_BYTES).in_flight_bytes / UNREAD_SHARE, "16,777,216 bytes of responses"),
+        (Limits::for_values(VALUE_BYTES).in_flight_bytes / UNREAD_SHARE, "16,777,216 bytes of responses"),
         (MAX_ARGUMENTS, "1,048,576 words"),
-        (DEFAULT_MAX_FRAME_BYTES, "6,685,696 bytes in all"),
-        (DEFAULT_MAX_FRAME_BYTES, "a line of JSON, 6,685,696 bytes"),
+        (FRAME_BYTES, "31,851,520 bytes in all"),
+        (FRAME_BYTES, "a line of JSON, 31,851,520 bytes"),
     ] {
         assert!(DOCUMENT.contains(what), "{what}");
         let digits: String = what.chars().filter(char::is_ascii_digit).collect();

@@ -29,6 +29,8 @@ pub(super) struct Buffers {
     pub(super) blocking: Option<Box<Blocking>>,
     pub(super) writer: ResponseWriter,
     pub(super) memory: MemoryReservation,
+    /// Whether the messages of a subscriber stay in its inbox, where subscribers share them, until there is memory.
+    pub(super) are_messages_held: bool,
 }
 
 impl Buffers {
@@ -37,6 +39,7 @@ impl Buffers {
             reader: RequestReader::new(client.limits.frame_bytes),
             pipeline: Pipeline::new(responses),
             blocking: None,
+            are_messages_held: false,
             writer: ResponseWriter::new(Arc::clone(&client), now),
             memory: MemoryReservation::new(Arc::clone(&client.shared.memory)),
             client,
@@ -51,6 +54,10 @@ impl Buffers {
     /// The subscriptions of a Redis client, if it has ever sent a command about them.
     pub(super) fn subscriber(&self) -> Option<&Subscriber> {
         self.pipeline.responses.resp_client.get()?.subscriber()
+    }
+
+    pub(super) fn is_resp(&self) -> bool {
+        self.pipeline.responses.resp_client.get().is_some()
     }
 
     /// Whether the client waits in a blocking command.
@@ -78,6 +85,7 @@ impl Buffers {
     /// Updates the connection's memory reservation to the amount that it currently uses.
     pub(super) fn record_memory(&mut self) {
         self.memory.set(self.used_bytes());
+        self.memory.set_replies(self.writer.output.held_bytes());
     }
 
     /// Whether the memory pool of all connections is nearly used up.
@@ -113,18 +121,22 @@ impl Buffers {
 
     /// Reserves the additional memory that the input buffer needs for the next read. Returns `false` if the memory pool
     /// has no room.
-    pub(super) fn reserve_input(&mut self) -> bool {
+    pub(super) fn reserve_input(&mut self, may_overdraw: bool) -> bool {
         let (held_bytes, needed_bytes) = (self.reader.capacity_bytes(), self.reader.buffer().capacity_needed_bytes());
         let used_bytes = self.used_bytes() - held_bytes + needed_bytes;
-        needed_bytes <= held_bytes || self.memory.try_set(used_bytes, used_bytes)
+        needed_bytes <= held_bytes
+            || self.memory.try_set(used_bytes, used_bytes)
+            || may_overdraw && self.memory.try_overdraw(used_bytes)
     }
 
     /// Frees spare buffers and discards a large queued transaction, if other connections need the memory.
     pub(super) fn shrink_if_memory_is_short(&mut self) {
         if self.is_memory_short() {
             self.reader.buffer().shrink_fully();
-            self.reader.abandon_large_transaction();
             self.writer.output.shrink();
+        }
+        if self.memory.pool().is_overrun_by_requests() {
+            self.reader.abandon_large_transaction();
         }
     }
 

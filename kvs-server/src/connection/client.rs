@@ -8,7 +8,7 @@ use kvs_commands::Label;
 use kvs_protocol::ErrorCode;
 
 use crate::access::Session;
-use crate::diagnostics::failed_requests::RequestName;
+use crate::diagnostics::failed_requests::{RequestName, exceeds_limit};
 use crate::diagnostics::slowlog::{Latency, SlowRequest, Times};
 use crate::limits::Limits;
 use crate::metrics::Reads;
@@ -45,6 +45,9 @@ impl Client {
         let code = error.map(|(code, _)| code);
         self.shared.metrics.requests.ended(request.operation, request.weight, code, server_time);
         if let Some((code, message)) = error {
+            if exceeds_limit(code) {
+                self.shared.metrics.requests.exceeded_limit(message);
+            }
             self.shared.failed_requests.note(request.operation, code, message, || self.name_of(request));
         }
         if took >= self.limits.slow_request {

@@ -18,7 +18,9 @@ use super::clock;
 use super::intake::Intake;
 use super::stalled_reader;
 use crate::close_reason::CloseReason;
-use crate::limits::{IN_FLIGHT_DEADLINE, IN_FLIGHT_RETRY, NO_IDLE_DEADLINE, UNTAKEN_RETRY, transfer_time};
+use crate::limits::{
+    IN_FLIGHT_DEADLINE, IN_FLIGHT_RETRY, NO_IDLE_DEADLINE, RESP_MEMORY_DEADLINE, UNTAKEN_RETRY, transfer_time,
+};
 
 /// Idle time after which a connection frees the spare memory that a burst of requests has left.
 const TRIM_AFTER: Duration = Duration::from_secs(1);
@@ -76,7 +78,8 @@ impl Deadlines {
         // connection, so the connection polls the pool.
         let depends_on_pool = is_unread && (buffers.memory.is_beyond_allowance() || buffers.is_memory_short());
         let check_pool_at = depends_on_pool.then(|| clock::now() + UNTAKEN_RETRY);
-        let retry_read_at = intake.starved_since().map(|_| clock::now() + IN_FLIGHT_RETRY);
+        let waits_for_memory = intake.starved_since().is_some() || buffers.are_messages_held;
+        let retry_read_at = waits_for_memory.then(|| clock::now() + IN_FLIGHT_RETRY);
         let unblock_at = buffers.blocking.as_ref().and_then(|blocking| blocking.deadline());
         // Reset the timer only if the new deadline is earlier. A reset for each request would cost more than an
         // occasional early wake-up.
@@ -126,7 +129,7 @@ impl Deadlines {
         self.timer.as_mut().reset(deadline.max(now + IN_FLIGHT_RETRY).into());
         let client = &*self.client;
         if let Some(since) = intake.starved_since() {
-            if now.duration_since(since) > IN_FLIGHT_DEADLINE {
+            if now.duration_since(since) > if buffers.is_resp() { RESP_MEMORY_DEADLINE } else { IN_FLIGHT_DEADLINE } {
                 let message = "too many bytes in flight for a line of this length; the connection is closed";
                 intake.fail(buffers, CloseReason::Busy, WireError::new(ErrorCode::Busy, message), now);
             }

@@ -1,4 +1,5 @@
-//! Passes the waiting requests of a connection to the thread pool as one job, and retries while the pool is full.
+//! Passes the waiting requests of a connection to the thread pool as one job, and retries while the pool is full or
+//! the first request may not begin.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -8,33 +9,36 @@ use super::client::Client;
 use super::fast_path::{self, Rest};
 use super::job::{Job, queue_is_full};
 use super::pipeline::Pipeline;
-use crate::limits::{QUEUE_DEADLINE, QUEUE_RETRY};
+use crate::limits::{IN_FLIGHT_RETRY, QUEUE_DEADLINE, QUEUE_RETRY};
 
 /// Starts the jobs of one connection.
 pub(super) struct Dispatcher {
     client: Arc<Client>,
     /// The time at which the pool first refused the job, and the time of the next retry.
     backoff: Option<(Instant, Instant)>,
+    /// When to check again whether the first request [may begin](crate::handler::Handler::may_begin).
+    recheck_at: Option<Instant>,
 }
 
 impl Dispatcher {
     pub(super) fn new(client: Arc<Client>) -> Self {
-        Self { client, backoff: None }
+        Self { client, backoff: None, recheck_at: None }
     }
 
-    /// When to retry a job that the pool has refused.
+    /// When to retry a job that could not start.
     pub(super) fn retry_at(&self) -> Option<Instant> {
-        self.backoff.map(|(_, retry_at)| retry_at)
+        self.backoff.map(|(_, retry_at)| retry_at).or(self.recheck_at)
     }
 
     pub(super) fn may_start_job(&self) -> bool {
-        self.retry_at().is_none_or(|retry_at| Instant::now() >= retry_at)
+        self.recheck_at.is_none() && self.backoff.is_none_or(|(_, retry_at)| Instant::now() >= retry_at)
     }
 
     /// Runs the waiting requests, on the fast path if possible and otherwise in a job. Returns `true` if requests may
     /// have run during the call.
     pub(super) fn run_requests(&mut self, buffers: &mut Buffers, now: Instant) -> bool {
         buffers.pipeline.reclaim();
+        self.recheck_at = None;
         match fast_path::serve_gets(&self.client, buffers, now) {
             Rest::WaitsForTurn => return true,
             Rest::WaitsForDisk(read) if buffers.pipeline.needs_job() => {
@@ -46,6 +50,10 @@ impl Dispatcher {
         let (shared, pipeline) = (&self.client.shared, &mut buffers.pipeline);
         pipeline.complete_refused(now);
         if !pipeline.needs_job() || !self.may_start_job() {
+            return false;
+        }
+        if !shared.handler.may_begin(&pipeline.waiting[0], &pipeline.responses) {
+            (self.backoff, self.recheck_at) = (None, Some(now + IN_FLIGHT_RETRY));
             return false;
         }
         let job = self.job(pipeline);

@@ -115,6 +115,7 @@ impl Intake {
         let accepts_requests =
             may_read && buffers.may_accept_request() && buffers.output_room_bytes() > 0 && buffers.pipeline.has_room();
         if !accepts_requests {
+            buffers.memory.end_overdraft();
             self.starved_since = None;
             // The client can't complete a request while the server does not read, so the request's deadline is
             // cancelled.
@@ -129,8 +130,11 @@ impl Intake {
             }
             buffers.reader.read_ahead();
         }
-        if buffers.reserve_input() {
-            self.starved_since = None;
+        if buffers.reserve_input(accepts_requests && buffers.is_resp()) {
+            // The wait for memory does not count against the client.
+            if let (Some(since), Some(began)) = (self.starved_since.take(), &mut self.request_began) {
+                *began += clock::now() - since;
+            }
             return Input::Buffer;
         }
         if accepts_requests {
@@ -180,6 +184,7 @@ impl Intake {
         buffers.reader.buffer().shrink();
         let received = std::mem::take(&mut buffers.reader.received);
         if received > 0 {
+            buffers.memory.end_overdraft();
             self.client.shared.metrics.requests.received(protocol, received);
         }
         has_more

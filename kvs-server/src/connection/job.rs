@@ -50,7 +50,8 @@ impl Job {
                 }
                 self.handler.prefetch(self.waiting.iter().take(PREFETCHED_REQUESTS).flat_map(|(_, work)| work));
             }
-            let (request, work) = match self.waiting.pop_front() {
+            let (request, work) = match self.waiting.pop_front_if(|next| self.handler.may_begin(next, &self.responses))
+            {
                 Some((request, Ok(work))) => (request, work),
                 Some((request, Err(error))) => {
                     self.responses.refuse(request, error, now);

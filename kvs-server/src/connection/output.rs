@@ -51,6 +51,11 @@ impl Output {
         self.unread().is_empty()
     }
 
+    /// The size of the responses in the buffer, including the part that the client has read.
+    pub(super) fn held_bytes(&self) -> usize {
+        self.bytes.len()
+    }
+
     /// The memory that the output takes, in bytes.
     pub(super) fn capacity_bytes(&self) -> usize {
         self.bytes.capacity()

@@ -68,6 +68,7 @@ impl Pipeline {
             operation,
             weight,
             is_write,
+            has_open_reply: work.as_ref().is_ok_and(Request::has_open_reply),
             has_waited_for_disk: false,
             page_waits_left: MAX_PAGE_WAITS,
             format,
@@ -90,6 +91,7 @@ impl Pipeline {
             operation: Label::Set,
             weight: count,
             is_write: true,
+            has_open_reply: false,
             has_waited_for_disk: false,
             page_waits_left: 0,
             format: ResponseFormat::Resp(format),
@@ -221,5 +223,11 @@ impl Pipeline {
     pub(super) fn trim(&mut self) {
         self.waiting.shrink_to_fit();
         self.responses.trim();
+    }
+}
+
+impl Drop for Pipeline {
+    fn drop(&mut self) {
+        self.responses.close();
     }
 }

@@ -22,6 +22,7 @@ use super::client::Client;
 use super::intake::Intake;
 use super::stalled_reader::address;
 use crate::close_reason::CloseReason;
+use crate::limits::{SMALL_SHARE_BYTES, STALLED_SUBSCRIBER};
 use crate::responses::pending::PendingRequest;
 
 /// Continues the waits before the connection runs its requests. Returns the reason if it must be closed at once.
@@ -42,8 +43,20 @@ pub(super) fn resume(
     if client.session.is_unauthenticated() {
         return Some(CloseReason::Unauthenticated);
     }
-    report_loss(client, subscriber.inbox().loss()?, socket);
+    report_loss(
+        client,
+        subscriber.inbox().loss().or_else(|| blocks_others(buffers, now).then_some(Loss::Lag))?,
+        socket,
+    );
     Some(CloseReason::Lagged)
+}
+
+/// Whether a subscriber has stopped reading, and holds memory of a full pool.
+fn blocks_others(buffers: &Buffers, now: Instant) -> bool {
+    let output = &buffers.writer.output;
+    buffers.memory.pool().is_full()
+        && output.unread().len() > SMALL_SHARE_BYTES
+        && output.unread_since().is_some_and(|since| now.duration_since(since) >= STALLED_SUBSCRIBER)
 }
 
 /// Updates the waits after the connection has written its responses. `blocked` is a request that has found nothing.
@@ -84,6 +97,10 @@ pub(super) fn update(
 
 /// Moves the messages of a subscriber to its output.
 pub(super) fn write_messages(buffers: &mut Buffers) {
+    // The inbox also has the confirmations of subscriptions, which must precede the replies to later commands.
+    let only_listens = || buffers.pipeline.is_empty() && !buffers.reader.has_input();
+    buffers.are_messages_held =
+        buffers.subscriber().is_some() && !buffers.memory.pool().admits_reply(0) && only_listens();
     if let Some(client) = buffers.pipeline.responses.resp_client.get()
         && let Some(subscriber) = client.subscriber()
         && may_write_messages(buffers)
@@ -105,7 +122,9 @@ pub(super) fn poll(context: &mut Context<'_>, intake: &mut Intake, buffers: &mut
 }
 
 fn may_write_messages(buffers: &Buffers) -> bool {
-    (buffers.blocking.is_some() || !buffers.pipeline.ends_with_barrier()) && buffers.writer.is_between_replies()
+    !buffers.are_messages_held
+        && (buffers.blocking.is_some() || !buffers.pipeline.ends_with_barrier())
+        && buffers.writer.is_between_replies()
 }
 
 /// Whether the client has closed its side, even if the connection has not read that far.

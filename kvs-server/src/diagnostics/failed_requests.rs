@@ -1,5 +1,5 @@
-//! Logs requests that failed because of a server error. Each log line has the connection number, the request number and
-//! the id that the client sent, so that an administrator can find the same request in a client's log.
+//! Logs requests that failed because of a server error or a limit. Each log line has the connection number, the request
+//! number and the id that the client sent, so that an administrator can find the request in a client's log.
 //!
 //! Invariants: no line contains a key or a value; each error code is logged at most once in ten seconds.
 
@@ -25,17 +25,23 @@ pub(crate) struct RequestName {
 #[derive(Debug, Default)]
 pub(crate) struct FailedRequests([LogThrottle; ErrorCode::ALL.len()]);
 
+/// Whether a request is valid, and has failed only because of a limit of this server.
+pub(crate) const fn exceeds_limit(code: ErrorCode) -> bool {
+    matches!(code, ErrorCode::TooLarge | ErrorCode::NotSupported)
+}
+
 impl FailedRequests {
-    /// Logs a failed request, if the server caused the failure and is not shutting down. Further failures with the same
+    /// Logs a failed request, unless the request is invalid or the server is shutting down. Further failures with the same
     /// error code are counted, and logged at most once in ten seconds.
     pub(crate) fn note(&self, operation: Label, code: ErrorCode, error: &str, name: impl FnOnce() -> RequestName) {
-        if !is_failure(code) || code == ErrorCode::ShuttingDown {
+        if !(is_failure(code) || code == ErrorCode::TooLarge) || code == ErrorCode::ShuttingDown {
             return;
         }
         let Some(failed) = self.0.get(code as usize).and_then(LogThrottle::count) else { return };
         let RequestName { connection, request, id } = name();
-        // These errors end when the load decreases or space is freed.
-        let is_temporary = matches!(code, ErrorCode::Busy | ErrorCode::NoSpace | ErrorCode::NoLeader);
+        // These errors end when the load decreases, space is freed or a limit is raised.
+        let is_temporary =
+            matches!(code, ErrorCode::Busy | ErrorCode::NoSpace | ErrorCode::NoLeader | ErrorCode::TooLarge);
         let (op, code, id) = (operation.into_str(), code.as_str(), id.as_ref().map(tracing::field::display));
         if is_temporary {
             tracing::warn!(

@@ -68,6 +68,11 @@ impl ServerInfo {
         (self.replication)().is_some_and(|status| !status["notReady"].is_null())
     }
 
+    /// Whether this member has [lost its group](Self::has_lost_group), and can't forward requests either.
+    pub(crate) fn is_cut_off(&self) -> bool {
+        (self.replication)().is_some_and(|status| !status["notReady"].is_null() && status["leader"].is_null())
+    }
+
     pub(super) fn server_section(&self) -> Value {
         let Labels { engine, pool, sync } = self.metrics.labels;
         let mut server = json!({

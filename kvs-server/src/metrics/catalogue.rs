@@ -66,6 +66,9 @@ catalogue! {
     READS = counter("kvs_reads_total", Count, &["result"],
         "Completed get requests, by hit (the key has a value) or miss.",
         "How many reads find a value?");
+    LIMIT_REFUSALS = counter("kvs_limit_refusals_total", Count, &["limit"],
+        "Requests that exceeded a limit, by the setting that raises it: maxValueBytes, maxChangeBytes, maxScriptMs or other.",
+        "Which limit stops an application?");
     SLOW_REQUESTS = counter("kvs_slow_requests_total", Count, &[],
         "Requests that took longer than limits.slowRequestMs. The request info slowlog lists the latest ones.",
         "Are there slow requests to look up in the slow log?");
@@ -111,7 +114,7 @@ catalogue! {
         "Memory reserved for large requests and responses, beyond the small buffer of each connection.",
         "How much memory do large requests take?");
     IN_FLIGHT_LIMIT = gauge("kvs_in_flight_limit_bytes", Bytes, &[],
-        "Maximum of kvs_in_flight_bytes. Beyond it, requests fail with the error busy.", "How much memory is left for large requests?");
+        "Limit of kvs_in_flight_bytes. Beyond it, Redis commands wait, and JSON requests fail with the error busy.", "How much memory is left for large requests?");
 
     BLOCKED_CLIENTS = gauge("kvs_blocked_clients", Count, &[],
         "Clients that wait in a blocking command, such as BLPOP.", "How many workers wait for a job?");
@@ -170,6 +173,9 @@ catalogue! {
     ENGINE_KEYS_BY_TYPE = gauge("kvs_engine_keys_by_type", Count, &["type"],
         "Keys in all databases, by type. In a large database, the numbers are estimates from a sample of 256 keys. Not available with the engine sled.",
         "Which types of keys does the store have?");
+    TRASH_RECORDS = gauge("kvs_trash_records", Count, &[],
+        "Removed collections, and parts of them, whose pages wait to be freed. With the engine sled, the count stops at 10,000.",
+        "Does the space of removed collections return?");
     EXPIRED_KEYS = counter("kvs_expired_keys_total", Count, &[],
         "Keys that were removed because they had expired.", "How many keys expire?");
     ENGINE_LOG_BYTES = gauge("kvs_engine_log_bytes", Bytes, &["kind"],

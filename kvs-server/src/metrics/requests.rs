@@ -14,12 +14,17 @@ use super::registry::Builder;
 use crate::protocol::Protocol;
 use kvs_commands::Label;
 
+/// The values of the label `limit`. An error names the setting that raises its limit, even if it comes from the leader.
+const LIMITS: [&str; 4] = ["maxValueBytes", "maxChangeBytes", "maxScriptMs", "other"];
+
 /// The metrics of requests.
 pub(crate) struct RequestMetrics {
     /// The metrics of each operation, in the order of [`Label::VARIANTS`].
     operations: Vec<OperationMetrics>,
     /// One counter for each error code, in the order of [`ErrorCode::ALL`].
     errors: Vec<IntCounter>,
+    /// One counter for each of [`LIMITS`].
+    refusals: [IntCounter; LIMITS.len()],
     hits: IntCounter,
     misses: IntCounter,
     slow: IntCounter,
@@ -93,17 +98,24 @@ impl RequestMetrics {
                 duration: durations.with_label_values(&[name.duration_label()]),
             })
             .collect();
+        let refusals = builder.counters(&catalogue::LIMIT_REFUSALS);
         let reads = builder.counters(&catalogue::READS);
         let frames = builder.counters(&catalogue::FRAMES);
         Self {
             operations,
             errors,
+            refusals: LIMITS.map(|limit| refusals.with_label_values(&[limit])),
             hits: reads.with_label_values(&["hit"]),
             misses: reads.with_label_values(&["miss"]),
             slow: builder.counter(&catalogue::SLOW_REQUESTS),
             json_frames: frames.with_label_values(&["json"]),
             resp_frames: frames.with_label_values(&["resp"]),
         }
+    }
+
+    /// Records a request that has exceeded a limit, with this error.
+    pub(crate) fn exceeded_limit(&self, error: &str) {
+        self.refusals[LIMITS.iter().position(|limit| error.contains(limit)).unwrap_or(LIMITS.len() - 1)].inc();
     }
 
     /// Records the values that a completed read has found and missed.

@@ -18,6 +18,8 @@ pub(crate) struct PendingRequest {
     pub(crate) weight: u32,
     /// Whether the request may change keys.
     pub(crate) is_write: bool,
+    /// See [`Request::has_open_reply`].
+    pub(crate) has_open_reply: bool,
     /// Whether the request has waited for its records to be read from the disk. It waits only once, because the records
     /// may not fit into memory together.
     pub(crate) has_waited_for_disk: bool,

@@ -71,7 +71,14 @@ pub const FIELDS: &[Field] = &[
         "67108864",
         "page cache of the engine sled, 1048576 to 1099511627776 bytes",
     ).within(1 << 20, 1 << 40),
-    fixed("maxValueBytes", "BYTES", "1048576", "maximum size of a value in bytes, up to 67108864").within(1, HIGHEST_MAX_VALUE_BYTES as u64),
+    fixed("maxValueBytes", "BYTES", "5242880", "maximum size of a value in bytes, up to 67108864. A limits.inFlightBytes below 31 MiB lowers the default").within(1, HIGHEST_MAX_VALUE_BYTES as u64),
+    fixed(
+        "maxChangeBytes",
+        "BYTES",
+        "an eighth of the memory limit, in a group a sixteenth; 16 to 64 MiB",
+        "maximum size of the changes and messages of one Redis command, transaction or script, 1048576 to 134217728 bytes",
+    ).within(1 << 20, 128 << 20),
+    fixed("maxScriptMs", "MS", "5000", "maximum time of a script, 100 to 60000 milliseconds; other writes wait meanwhile").within(100, 60_000),
     fixed(
         "store",
         "NAMESPACE/NAME",
@@ -160,8 +167,8 @@ pub const FIELDS: &[Field] = &[
         "limits.inFlightBytes",
         "BYTES",
         "67108864, or more if two of the largest frames need it",
-        "memory for large requests and responses of all connections, in bytes; beyond it, requests fail with the error busy. One \
-         connection can hold a quarter of it in unread responses",
+        "memory for large requests and responses of all connections, in bytes; beyond it, Redis commands wait, and JSON requests \
+         fail with the error busy. One connection can hold a quarter of it in unread responses",
     ).within(1, 1 << 40),
     fixed("limits.queueJobs", "N", "4096", "maximum number of jobs that wait for a worker of the pool; beyond it, requests fail with the error busy").within(1, 1 << 20),
     reloads(

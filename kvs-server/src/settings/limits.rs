@@ -7,6 +7,14 @@ use kvs_protocol::config::LimitsConfig;
 
 use crate::limits::Limits;
 
+/// The default of `maxValueBytes`: 5 MiB, of which two escaped frames fit into the default of `limits.inFlightBytes`. With
+/// a lower `limits.inFlightBytes`, it is the highest number of MiB whose frame fits, and at least 1 MiB.
+pub(super) fn default_value_bytes(config: Option<&LimitsConfig>) -> usize {
+    let budget = config.and_then(|limits| limits.in_flight_bytes).unwrap_or(u64::MAX);
+    let fits = |bytes: &usize| Limits::for_values(*bytes).frame_bytes as u64 <= budget;
+    (2..=5).rev().map(|mebibytes| mebibytes << 20).find(fits).unwrap_or(1 << 20)
+}
+
 /// Converts the configured limits, whose bounds have been checked.
 pub(super) fn limit_settings(config: &LimitsConfig, max_value_bytes: usize) -> Limits {
     let usual = Limits::for_values(max_value_bytes);

@@ -4,7 +4,7 @@
 //! Invariant: a client is evicted only after a minimum idle time.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -22,6 +22,8 @@ pub(crate) struct Connections {
     open: Mutex<Open>,
     /// Whether the server is shutting down.
     draining: AtomicBool,
+    /// The Redis clients with lower connection numbers must leave.
+    dismissed_below: AtomicU64,
     /// Notified when the last connection is removed.
     emptied: Notify,
     /// Throttles the log message about evicting an idle client.
@@ -107,6 +109,16 @@ impl Connections {
 
     pub(crate) fn is_draining(&self) -> bool {
         self.draining.load(Ordering::SeqCst)
+    }
+
+    /// Makes the open connections of Redis clients close after their pending responses.
+    pub(crate) fn dismiss(&self) {
+        self.dismissed_below.store(self.lock().next, Ordering::SeqCst);
+        self.wake_all();
+    }
+
+    pub(crate) fn is_dismissed(&self, number: u64) -> bool {
+        number < self.dismissed_below.load(Ordering::SeqCst)
     }
 
     /// Wakes every connection, so that it checks for a shutdown and for a revoked token.

@@ -6,12 +6,14 @@ mod clients;
 mod clocks;
 mod counting;
 mod disks;
+mod failovers;
 mod group;
 #[path = "../../../kvs-engine/tests/contract/history.rs"]
 #[allow(dead_code, reason = "the engine's tests use the rest")]
 mod history;
 mod identity;
 mod impairments;
+mod large_requests;
 mod latency;
 mod members;
 mod native;
@@ -20,7 +22,9 @@ mod partitions;
 mod pipelines;
 mod queues;
 mod random_faults;
+mod resources;
 mod sizes;
+mod stores;
 #[path = "../support/mod.rs"]
 mod support;
 mod transfers;

@@ -28,6 +28,10 @@ use rustix::process::{Pid, Signal, kill_process};
 
 pub use kvs_testing::{ServerProcess as Process, TIMEOUT as PATIENCE, http_get, is_full, say, try_http_get, until};
 
+/// The longest value and the longest line that a server accepts by default.
+pub const VALUE_BYTES: usize = 5 * 1024 * 1024;
+pub const FRAME_BYTES: usize = kvs_protocol::limits::max_frame_bytes(kvs_protocol::limits::MAX_KEY_BYTES, VALUE_BYTES);
+
 /// Sets a stop flag on drop. Without it, a failing test would leave its other threads running forever.
 pub struct Over<'a>(pub &'a AtomicBool);
 

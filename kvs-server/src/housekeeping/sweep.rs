@@ -1,0 +1,82 @@
+//! Sweeps the trash, which frees the pages of large collections after their removal.
+//!
+//! Invariant: while the trash grows, each step takes twice as many records as the one before, without a pause. Otherwise,
+//! the sweep pauses after each step for as long as the step took, so clients get at least half of the time.
+
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+use kvs_engine::collection::Sweep;
+use kvs_engine::{Completion, Error, LogThrottle};
+use tokio::sync::mpsc;
+
+use crate::shared::Shared;
+use crate::store::Store;
+
+/// The interval of the checks while there is no trash.
+const INTERVAL: Duration = Duration::from_secs(1);
+/// The range of the number of trash records in one step. They share an fsync, and each frees at most 256 pages.
+const MIN_STEP_RECORDS: usize = 64;
+const MAX_STEP_RECORDS: usize = 2048;
+
+/// What a step reports.
+enum Report {
+    /// The number of trash records before the step.
+    Backlog(u64),
+    Swept,
+}
+
+type Reports = mpsc::UnboundedSender<Result<Report, Error>>;
+
+/// Runs until the task is aborted.
+pub(super) async fn run(shared: &Shared, store: Weak<dyn Store>) {
+    let failures = LogThrottle::default();
+    let (mut pause, mut step_records, mut backlog, mut is_growing) = (INTERVAL, MIN_STEP_RECORDS, 0, false);
+    loop {
+        tokio::time::sleep(pause).await;
+        let began = Instant::now();
+        let (sender, mut reports) = mpsc::unbounded_channel();
+        let (handler, store) = (Arc::downgrade(&shared.handler), store.clone());
+        shared.handler.spawn_slow(move || {
+            let may_sweep = || handler.upgrade().is_some_and(|handler| handler.server_info().may_write());
+            if let Some(Err(error)) = store.upgrade().map(|store| begin_step(&*store, step_records, may_sweep, &sender))
+            {
+                drop(sender.send(Err(error)));
+            }
+        });
+        pause = INTERVAL;
+        while let Some(report) = reports.recv().await {
+            match report {
+                Ok(Report::Backlog(records)) => {
+                    (is_growing, backlog) = (records >= backlog && records > step_records as u64, records);
+                    shared.metrics.trash_records.set(records.cast_signed());
+                }
+                Ok(Report::Swept) => pause = if is_growing { Duration::ZERO } else { began.elapsed().min(INTERVAL) },
+                Err(Error::NoLeader | Error::OutcomeUnknown | Error::Closed) => {}
+                Err(error) => {
+                    if let Some(times) = failures.count() {
+                        tracing::warn!(times, %error, "cannot free the space of removed collections; will retry");
+                    }
+                }
+            }
+        }
+        // Steps shrink more slowly than they grow, so that the trash of a steady load decreases.
+        step_records = (if is_growing { step_records * 2 } else { step_records / 8 * 7 })
+            .clamp(MIN_STEP_RECORDS, MAX_STEP_RECORDS);
+    }
+}
+
+/// Begins to sweep up to `records` trash records.
+fn begin_step(store: &dyn Store, records: usize, may_sweep: impl Fn() -> bool, reports: &Reports) -> Result<(), Error> {
+    let backlog = store.trash_records()?;
+    // A send fails only after the task was aborted.
+    drop(reports.send(Ok(Report::Backlog(backlog))));
+    if backlog > 0 && may_sweep() {
+        for (key, reports) in store.trash(records)?.into_iter().zip(std::iter::repeat(reports.clone())) {
+            let completion = Completion::call(move |result| drop(reports.send(result.map(|_| Report::Swept))));
+            store.run(Box::new(Sweep(key)), completion);
+        }
+        store.kick();
+    }
+    Ok(())
+}

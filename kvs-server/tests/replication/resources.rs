@@ -1,0 +1,91 @@
+//! Tests a single server and a group under a real memory limit, and on real full volumes.
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
+
+use kvs_load::ControlGroup;
+use kvs_torture::{FileSystem, LoopMount};
+
+use crate::group::{MEMBERS, poll};
+use crate::stores::{follower, store_of};
+use crate::support::resp::Reply::{Array, Number};
+use crate::support::resp::{self, Client, is_error, ok};
+
+/// Long timeouts between members, because the unoptimized server needs much time for large messages.
+fn arguments(count: usize) -> &'static [&'static str] {
+    if count == 1 { &[] } else { &["--replication-round-trip-ms", "500"] }
+}
+
+#[test]
+#[ignore = "needs root, for cgroups"]
+fn large_replies_wait_for_memory_instead_of_failing_or_exceeding_the_limit() {
+    for count in [1, MEMBERS] {
+        let limit = |number| ControlGroup::new(&format!("kvs-replies-{number}"), Some(64 << 20)).unwrap();
+        let groups: Vec<ControlGroup> = (0..count).map(limit).collect();
+        let members = store_of(count, &[arguments(count), &["--limits-in-flight-bytes", "8000000"]].concat());
+        members.start_all();
+        for (number, group) in groups.iter().enumerate() {
+            std::fs::write(group.procs_file(), members.with(number, |server| server.pid().to_string())).unwrap();
+        }
+        let (addr, element) = (members.addrs[follower(&members)], "x".repeat(500_000));
+        assert_eq!(Client::connect(addr).ask(&["RPUSH", "list", &element, &element]), Number(2));
+        let read = resp::command(&["LRANGE", "list", "0", "-1"]);
+        let script = resp::command(&["EVAL", "return redis.call('LRANGE', 'list', 0, -1)", "0"]);
+        for (request, clients, depth) in [(&read, 1, 80), (&script, 80, 1)] {
+            let ask = || {
+                let mut client = Client::connect(addr);
+                client.send(request.repeat(depth));
+                (0..depth).for_each(|_| assert!(matches!(client.reply(), Some(Array(items)) if items.len() == 2)));
+            };
+            std::thread::scope(|scope| (0..clients).for_each(|_| drop(scope.spawn(ask))));
+        }
+        assert!(groups.iter().all(|group| group.kills().unwrap() == 0));
+    }
+}
+
+#[test]
+fn large_requests_of_many_clients_wait_for_memory() {
+    let store = store_of(1, &["--limits-in-flight-bytes", "8000000"]);
+    store.start_all();
+    let (request, connected) = (resp::command(&["SET", "key", &"x".repeat(1_000_000)]), std::sync::Barrier::new(24));
+    let send = || {
+        let mut client = Client::connect(store.addrs[0]);
+        connected.wait();
+        client.send(&request[..500_000]);
+        std::thread::sleep(std::time::Duration::from_millis(1_500));
+        client.send(&request[500_000..]);
+        assert_eq!(client.reply(), Some(ok()));
+    };
+    std::thread::scope(|scope| (0..24).for_each(|_| drop(scope.spawn(send))));
+}
+
+#[test]
+#[ignore = "needs root, to mount file systems"]
+fn workers_finish_their_jobs_on_a_full_volume_while_producers_are_refused() {
+    let add = "redis.call('XADD', 'events', 'MAXLEN', 10, '*', 'job', 'added') return redis.call('LPUSH', 'waiting', string.rep('x', 2e5))";
+    let take = "redis.call('SET', 'lock', 1) redis.call('LMOVE', 'waiting', 'active', 'RIGHT', 'LEFT') return 1";
+    let renew = "redis.call('SET', 'lock', 2) return 1";
+    let finish = "redis.call('RPOP', 'active') redis.call('XADD', 'events', 'MAXLEN', 10, '*', 'job', 'done') return 1";
+    for (count, mebibytes) in [(1, 64), (MEMBERS, 128)] {
+        let disks: Vec<_> = (0..count).map(|_| LoopMount::new(FileSystem::Ext4Ordered, mebibytes).unwrap()).collect();
+        let members = store_of(count, arguments(count));
+        for (number, disk) in disks.iter().enumerate() {
+            std::fs::create_dir(disk.directory().join("data")).unwrap();
+            std::os::unix::fs::symlink(disk.directory().join("data"), members.data(number)).unwrap();
+        }
+        members.start_all();
+        let mut client = Client::connect(members.addrs[follower(&members)]);
+        let (mut eval, mut jobs) = (|script| client.ask(&["EVAL", script, "0"]), 0);
+        let refusal = loop {
+            match eval(add) {
+                Number(length) => jobs = length,
+                reply => break reply,
+            }
+        };
+        assert!(jobs > 50 && is_error(&refusal, "MISCONF"), "{jobs} jobs, then {refusal:?}");
+        for job in 0..jobs {
+            [take, renew, finish]
+                .into_iter()
+                .for_each(|script| assert_eq!(eval(script), Number(1), "{job} of {jobs}: {script}"));
+        }
+        poll("producers are served again", || (eval(add) == Number(1)).then_some(()));
+    }
+}
