@@ -53,7 +53,8 @@ update: {}
 monitoring: {}
 # Log of the server: {level: info, format: auto}.
 logging: {}
-# These fields have no default here: maxValueBytes, userIds (Fixed|Platform), readyWhenHibernated,
+# These fields have no default here: maxValueBytes, maxChangeBytes, maxScriptMs,
+# userIds (Fixed|Platform), readyWhenHibernated,
 # image, imagePullPolicy, imagePullSecrets, desiredState (Running|Hibernated),
 # reconcilePolicy (Managed|Paused), and bootstrap ({backupRef: {name: monday}} or {persistentVolumeClaim: {claimName: backups,
 # path: orders/monday-1a2b3c4d}}), which is only for the first installation.

@@ -16,7 +16,7 @@ const RUNBOOKS: &str = include_str!("../../docs/runbooks.md");
 /// The parts that the runbook of each alert must have.
 const SECTIONS: [&str; 4] = ["Meaning", "Impact", "Diagnosis", "Mitigation"];
 /// Metrics that are meant only for manual queries, and so need no panel or alert.
-const FOR_MANUAL_QUERIES: [&str; 9] = [
+const FOR_MANUAL_QUERIES: [&str; 10] = [
     "kvs_blocked_clients",
     "kvs_config_last_reload_success_timestamp_seconds",
     "kvs_engine_keys_by_type",
@@ -25,6 +25,7 @@ const FOR_MANUAL_QUERIES: [&str; 9] = [
     "kvs_messages_total",
     "kvs_server_info",
     "kvs_subscribers",
+    "kvs_trash_records",
     "kvs_watchers",
 ];
 

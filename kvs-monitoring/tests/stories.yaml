@@ -481,6 +481,14 @@ KvsLargeRequestsFillMemory:
   series:
     'kvs_in_flight_bytes{S}': '85x60'
     'kvs_in_flight_limit_bytes{S}': '100x60'
+KvsLimitRefusesRequests:
+- at: 20m
+  fires: {instance: '10.0.0.1:9090', kvsstore: orders, namespace: shop, pod: orders-0}
+  series:
+    'kvs_limit_refusals_total{S}': 0+1x60
+- at: 20m
+  series:
+    'kvs_limit_refusals_total{S}': 0x17 50x40
 KvsAuthFailures:
 - at: 20m
   fires: {instance: '10.0.0.1:9090', kvsstore: orders, namespace: shop, pod: orders-0}

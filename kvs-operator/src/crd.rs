@@ -152,10 +152,21 @@ pub struct KvsStoreSpec {
     #[serde(default)]
     pub thread_pool: ThreadPool,
 
-    /// Maximum size of a value, up to 64Mi. Defaults to 1Mi. A change restarts the server.
+    /// Maximum size of a value, up to 64Mi. Defaults to 5Mi. A change restarts the server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "limits::max_value_bytes_schema")]
     pub max_value_bytes: Option<Quantity>,
+
+    /// Maximum size of the changes of one Redis command, transaction or script, 1Mi to 128Mi. Defaults to an eighth of
+    /// the memory limit, or a sixteenth with several replicas, from 16Mi to 64Mi. A change restarts the server.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "limits::max_change_bytes_schema")]
+    pub max_change_bytes: Option<Quantity>,
+
+    /// Maximum time of a script, in milliseconds. Defaults to 5000. A change restarts the server.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 100, max = 60_000))]
+    pub max_script_ms: Option<i32>,
 
     /// Limits for clients. Unset fields have the server's defaults. A change restarts the server.
     #[serde(default, skip_serializing_if = "Option::is_none")]

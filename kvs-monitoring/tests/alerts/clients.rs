@@ -65,6 +65,13 @@ pub const CLIENTS: &[Fault] = &[
         begin: |server| Box::new((0..60).map(|_| TcpStream::connect(server.addr).unwrap()).collect::<Vec<_>>()),
     },
     Fault {
+        name: "large-values",
+        alerts: &["KvsLimitRefusesRequests"],
+        end: heal,
+        server: |scene| plain(scene, "large-values", &["--max-value-bytes", "1024"]),
+        begin: |server| Box::new(Insisting::start(server.addr, "SETRANGE k 2000 v\r\n", 1, Duration::from_millis(200))),
+    },
+    Fault {
         name: "without-a-right",
         alerts: &["KvsRequestsForbidden"],
         end: heal,

@@ -82,6 +82,10 @@ pub(super) fn max_value_bytes_schema(_generator: &mut SchemaGenerator) -> Schema
     bounded_bytes_schema("maxValueBytes", "1", "64Mi", "8Mi")
 }
 
+pub(super) fn max_change_bytes_schema(_generator: &mut SchemaGenerator) -> Schema {
+    bounded_bytes_schema("maxChangeBytes", "1Mi", "128Mi", "64Mi")
+}
+
 fn pipeline_bytes_schema(_generator: &mut SchemaGenerator) -> Schema {
     bounded_bytes_schema("limits.pipelineBytes", "4Ki", "1Gi", "4Mi")
 }

@@ -14,7 +14,7 @@ const OPERATOR_CHART: &str = include_str!("../../../charts/kvs-operator/values.s
 
 /// Fields for which the chart uses a shared definition, because the CRD's schema does not check their format. Each
 /// entry pairs a suffix of the field's path with the name of the definition.
-const SHAPES: [(&str, &str); 31] = [
+const SHAPES: [(&str, &str); 32] = [
     ("affinity", "affinity"),
     ("tolerations", "tolerations"),
     ("nodeSelector", "labels"),
@@ -30,6 +30,7 @@ const SHAPES: [(&str, &str); 31] = [
     ("compactionThreshold", "bytes"),
     ("cacheCapacity", "bytes"),
     ("maxValueBytes", "bytes"),
+    ("maxChangeBytes", "bytes"),
     ("pipelineBytes", "bytes"),
     ("outputBytes", "bytes"),
     ("inFlightBytes", "bytes"),

@@ -21,6 +21,7 @@ use crate::pod_layout::{
     DATA_VOLUME, FOUNDED_KEY, PEER_PORT_NAME, PEERS_KEY, PEERS_MOUNT, PEERS_VOLUME, PRIVATE_KEY_KEY, SERVER_BINARY,
     SERVER_CONTAINER, mount, mount_read_only,
 };
+use crate::quantity::Amount;
 use crate::store::members::{self, MEMBERS_FLAG};
 use crate::store::validate::ValidStore;
 
@@ -68,10 +69,13 @@ pub(super) fn build(
 }
 
 fn container(store: &ValidStore) -> Container {
+    let mut env = Vec::new();
+    if store.group.is_some() {
+        env.extend([pod_name(), founded(store)].into_iter().chain(round_trip(store)).chain(short_names(store)));
+    }
+    env.extend(request_limits(store));
     Container {
-        env: store.group.map(|_| {
-            [pod_name(), founded(store)].into_iter().chain(round_trip(store)).chain(short_names(store)).collect()
-        }),
+        env: (!env.is_empty()).then_some(env),
         ports: Some(vec![
             port(CLIENT_PORT_NAME, CLIENT_PORT),
             port(PEER_PORT_NAME, PEER_PORT),
@@ -133,6 +137,16 @@ fn round_trip(store: &ValidStore) -> Option<EnvVar> {
     let milliseconds = store.spec.replication.as_ref()?.round_trip_milliseconds?;
     let name = "KVS_REPLICATION_ROUND_TRIP_MS".to_owned();
     Some(EnvVar { name, value: Some(milliseconds.to_string()), value_from: None })
+}
+
+/// The limits of a Redis request. They are environment variables for the same reason as the [`round_trip`].
+fn request_limits(store: &ValidStore) -> impl Iterator<Item = EnvVar> {
+    let change_bytes =
+        store.spec.max_change_bytes.as_ref().and_then(|bytes| Amount::parse(&bytes.0).ok()).map(Amount::ceiling);
+    let script_ms = store.spec.max_script_ms.and_then(|time| u64::try_from(time).ok());
+    [("KVS_MAX_CHANGE_BYTES", change_bytes), ("KVS_MAX_SCRIPT_MS", script_ms)].into_iter().filter_map(
+        |(name, value)| Some(EnvVar { name: name.to_owned(), value: Some(value?.to_string()), value_from: None }),
+    )
 }
 
 /// The environment variable with which the members look each other up by short names, if their addresses are too long.
