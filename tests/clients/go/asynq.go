@@ -5,6 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"os/exec"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -34,6 +37,15 @@ func handlers(orders *atomic.Int32) asynq.Handler {
 	return mux
 }
 
+// A worker process that dies during its first task.
+func dyingAsynqWorker(client *redis.Client) {
+	server := asynq.NewServerFromRedisClient(client, asynq.Config{Concurrency: 1, LogLevel: asynq.ErrorLevel})
+	succeeds(server.Run(asynq.HandlerFunc(func(context.Context, *asynq.Task) error {
+		os.Exit(0)
+		return nil
+	})))
+}
+
 func checkAsynq(client *redis.Client) {
 	tasks, inspector := asynq.NewClientFromRedisClient(client), asynq.NewInspectorFromRedisClient(client)
 	enqueue := func(kind, id string, options ...asynq.Option) error {
@@ -44,6 +56,9 @@ func checkAsynq(client *redis.Client) {
 	for number := range 100 {
 		succeeds(enqueue("order", fmt.Sprint(number)))
 	}
+	succeeds(exec.Command(os.Args[0], os.Args[1], os.Args[2], "dying-asynq-worker").Run())
+	// Backdating the lease of the dead worker's task saves a minute.
+	succeeds(client.ZAddXX(background, "asynq:{default}:lease", redis.Z{Score: 1, Member: "0"}).Err())
 	must(errors.Is(enqueue("order", "7"), asynq.ErrTaskIDConflict), "a task with a used id is accepted", "")
 	succeeds(enqueue("order", "later", asynq.ProcessIn(time.Second)))
 	succeeds(enqueue("failing", "failing", asynq.MaxRetry(2)))
@@ -65,9 +80,16 @@ func checkAsynq(client *redis.Client) {
 		queue := value(inspector.GetQueueInfo("default"))
 		return queue.Completed == 101 && queue.Archived == 2
 	})
-	must(len(value(inspector.Servers())) == 1, "the server does not report itself", "")
+	must(info("0").LastErr == asynq.ErrLeaseExpired.Error(), "the dead worker's task", info("0"))
+	isOurs := func(server *asynq.ServerInfo) bool { return server.PID == os.Getpid() }
+	must(slices.ContainsFunc(value(inspector.Servers()), isOurs), "the server does not report itself", "")
 	server.Shutdown()
 	must(orders.Load() == 101 && string(info("later").Result) == "later packed", "orders", orders.Load())
 	must(info("failing").Retried == 2 && info("failing").LastErr == "out of stock", "the failing task", info("failing"))
 	must(value(inspector.DeleteAllCompletedTasks("default")) == 101, "DeleteAllCompletedTasks", "")
+	must(value(inspector.DeleteAllArchivedTasks("default")) == 2, "DeleteAllArchivedTasks", "")
+	succeeds(enqueue("order", "unwanted"))
+	succeeds(inspector.DeleteQueue("default", true))
+	left := value(client.Keys(background, "asynq:{default}:t:*").Result())
+	must(len(left) == 0, "DeleteQueue leaves tasks", left)
 }

@@ -17,6 +17,7 @@ import (
 
 var libraries = map[string]func(*redis.Client){
 	"redislock": checkRedislock, "redsync": checkRedsync, "limiter": checkLimiter, "asynq": checkAsynq,
+	"dying-asynq-worker": dyingAsynqWorker,
 }
 
 func succeeds(err error) {

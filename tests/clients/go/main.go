@@ -63,7 +63,7 @@ func commands(client *redis.Client) {
 	must(value(client.Exists(background, "a", "b", "nobody").Result()) == 2, "EXISTS", "")
 	must(value(client.Del(background, "a", "b", "nobody").Result()) == 2, "DEL", "")
 	must(value(client.DBSize(background).Result()) == 1, "DBSIZE", "")
-	refused(client.Set(background, "larger", strings.Repeat("x", 1_048_577), 0).Err(), "larger than the limit")
+	refused(client.Set(background, "larger", strings.Repeat("x", 5_242_881), 0).Err(), "larger than the limit")
 	refused(client.PFAdd(background, "k", "v").Err(), "unknown command 'pfadd'")
 	refused(client.Do(background, "get").Err(), "wrong number of arguments")
 	must(strings.Contains(value(client.Info(background, "server").Result()), "engine:kvs"), "INFO", "")
@@ -134,6 +134,10 @@ func main() {
 	parts, name := []func(*redis.Client){commands, pipelines, scans, winners}, "go-redis "+redis.Version()
 	if len(os.Args) > 3 {
 		name = os.Args[3]
+		if name == "timeouts" {
+			checkTimeouts(os.Args[1], password)
+			return
+		}
 		must(libraries[name] != nil, "unknown library", name)
 		parts = []func(*redis.Client){libraries[name]}
 	}

@@ -30,7 +30,7 @@ async function commands(redis) {
   const large = Buffer.alloc(1_000_000, "x");
   await redis.set("large", large);
   assert.deepEqual(await redis.getBuffer("large"), large);
-  await assert.rejects(redis.set("larger", Buffer.alloc(1_048_577)), /larger than the limit/);
+  await assert.rejects(redis.set("larger", Buffer.alloc(5_242_881)), /larger than the limit/);
   await assert.rejects(redis.pfadd("k", "v"), /unknown command 'pfadd'/i);
   await assert.rejects(redis.set("k", "v", "PX", 10, "KEEPTTL"), /syntax error/);
   await assert.rejects(redis.select(16), /DB index is out of range/);

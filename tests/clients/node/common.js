@@ -18,6 +18,12 @@ async function expires(remains, began, ms) {
   assert.ok(took > ms - 10, `the key expired after ${took} ms instead of ${ms} ms`);
 }
 
+async function eventually(what, holds) {
+  for (const began = performance.now(); !(await holds()); await sleep(20)) {
+    assert.ok(performance.now() - began < 60_000, `not within a minute: ${what}`);
+  }
+}
+
 // Starts an Express application on a free port and returns its address.
 async function listen(app) {
   const server = app.listen(0, "127.0.0.1");
@@ -38,4 +44,4 @@ function run(main, name) {
   );
 }
 
-module.exports = { host, port, password, url, expires, listen, run };
+module.exports = { host, port, password, url, expires, eventually, listen, run };

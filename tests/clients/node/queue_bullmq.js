@@ -62,10 +62,33 @@ async function bulk() {
   assert.deepEqual(await queue.getJobCounts("completed", "failed", "active"), { completed: 109, failed: 1, active: 0 });
 }
 
-run(async () => {
-  const worker = new Worker("orders", work, { connection });
-  for (const part of [priorities, delaysAndRetries, flow, bulk]) await part();
+// A worker takes a job and never renews its lock.
+async function stalled() {
+  const job = await queue.add("stalled", { number: 21 });
+  const dead = new Worker("orders", null, { connection, lockDuration: 100 });
+  assert.equal((await dead.getNextJob("token")).id, job.id);
+  await dead.close(true);
+  const worker = new Worker("orders", work, { connection, stalledInterval: 100 });
+  assert.equal(await result(job), 42);
+  assert.equal((await queue.getJob(job.id)).stalledCounter, 1);
   await worker.close();
+}
+
+async function cleanUp() {
+  for (const options of [{}, { priority: 1 }, { delay: 3_600_000 }]) await queue.add("unwanted", {}, options);
+  await queue.drain(true);
+  assert.equal(await queue.count(), 0, "drain leaves jobs");
+  assert.equal((await queue.clean(0, 60, "completed")).length, 60);
+  assert.equal(await queue.getCompletedCount(), 50);
   await queue.obliterate();
   assert.equal(await queue.getCompletedCount(), 0, "obliterate leaves jobs");
+}
+
+run(async () => {
+  // A check for stalled jobs by this worker would block the next check for 30 s.
+  const worker = new Worker("orders", work, { connection, skipStalledCheck: true });
+  for (const part of [priorities, delaysAndRetries, flow, bulk]) await part();
+  await worker.close();
+  await stalled();
+  await cleanUp();
 }, "bullmq");

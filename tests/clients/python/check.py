@@ -56,7 +56,7 @@ def commands(r):
     assert r.dbsize() == 2
     assert r.set("large", b"x" * 1_000_000) is True
     assert r.strlen("large") == 1_000_000 and r.get("large") == b"x" * 1_000_000
-    refused(lambda: r.set("larger", b"x" * 1_048_577), "larger than the limit")
+    refused(lambda: r.set("larger", b"x" * 5_242_881), "larger than the limit")
     refused(lambda: r.pfadd("k", "v"), "unknown command 'PFADD")
     refused(lambda: r.execute_command("SET", "k", "v", "PX", 10, "KEEPTTL"), "syntax error")
     refused(lambda: r.execute_command("GET"), "wrong number of arguments")

@@ -3,7 +3,7 @@
 import time
 from importlib.metadata import version
 
-from common import URL, expires
+from common import URL, connect, expires
 from flask import Flask, request
 from flask_limiter import Limiter
 
@@ -15,6 +15,12 @@ limiter = Limiter(lambda: request.headers["User"], app=app, storage_uri=URL, hea
 @limiter.limit("5 per 3 seconds")
 def search():
     return "found"
+
+
+@app.get("/export")
+@limiter.limit("1 per day")
+def export():
+    return "exported"
 
 
 def main():
@@ -30,7 +36,9 @@ def main():
     assert search_as("bob").status_code == 200, "two users share a limit"
     expires(lambda: search_as("alice").status_code == 429, began, 3)
     assert search_as("alice").headers["X-RateLimit-Remaining"] == "3"
-    assert limiter.storage.reset() > 0
+    assert [browser.get("/export", headers={"User": "bob"}).status_code for _ in range(2)] == [200, 429]
+    limiter.reset()
+    assert connect().dbsize() == 0, "reset leaves counters"
     assert search_as("alice").headers["X-RateLimit-Remaining"] == "4"
 
 

@@ -7,7 +7,7 @@ from importlib.metadata import version
 from channels.exceptions import ChannelFull
 from channels_redis.core import RedisChannelLayer
 from channels_redis.pubsub import RedisPubSubChannelLayer
-from common import URL
+from common import URL, connect
 
 
 async def chat(layer_class):
@@ -37,8 +37,8 @@ async def chat(layer_class):
     await east.send(bob, {"type": "chat", "text": b"\0\xff"})
     assert await receive(east, alice) == "to the room" and await receive(west, bob) == b"\0\xff"
     for layer in (east, west):
-        # The script of the other layer's `flush` calls KEYS, which scripts can't call here.
-        await (layer.flush() if layer_class is RedisPubSubChannelLayer else layer.close_pools())
+        await layer.flush()
+    assert connect().keys("asgi*") == [], "flush leaves keys"
 
 
 async def capacity():

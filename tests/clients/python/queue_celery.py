@@ -2,6 +2,7 @@
 a check fails."""
 
 import logging
+import os
 import time
 
 import celery
@@ -38,10 +39,19 @@ def flaky(task, failures):
 
 
 client = connect()
+abandoned = add.delay(20, 22)
+# A worker takes the task and dies. Backdating the delivery saves the visibility timeout of an hour.
+if os.fork() == 0:
+    app.connection().channel().basic_get("celery")
+    os._exit(0)
+os.wait()
+[delivery] = client.zrange("unacked_index", 0, -1)
+client.zadd("unacked_index", {delivery: 1})
 early = add.delay(1, 2)
 assert client.llen("celery") == 1, "the task does not wait in the queue"
 with start_worker(app, perform_ping_check=False, shutdown_timeout=PATIENCE_S):
     assert early.get(PATIENCE_S) == 3
+    assert abandoned.get(PATIENCE_S) == 42
     assert (add.s(1, 2) | add.s(3) | add.s(4))().get(PATIENCE_S) == 10
     assert celery.chord(add.s(number, number) for number in range(30))(total.s()).get(PATIENCE_S) == 870
     assert flaky.delay(2).get(PATIENCE_S) == 2
@@ -52,4 +62,11 @@ with start_worker(app, perform_ping_check=False, shutdown_timeout=PATIENCE_S):
     # Remote control uses pub/sub for the request, and a list for the response.
     assert [list(reply.values()) for reply in app.control.ping(timeout=PATIENCE_S, limit=1)] == [[{"ok": "pong"}]]
 assert client.exists("celery", "unacked", "unacked_index") == 0, "tasks are left"
+# The stopped worker's last BRPOP may still wait on the default queue.
+for priority in (0, 9):
+    add.apply_async((1, 2), queue="unwanted", priority=priority)
+app.select_queues("unwanted")
+assert app.control.purge() == 2 and client.keys("unwanted*") == [], "purge leaves tasks"
+early.forget()
+assert app.AsyncResult(early.id).state == "PENDING", "forget leaves the result"
 print(f"Celery {celery.__version__}: all well")

@@ -21,6 +21,16 @@ class Order
   end
 end
 
+# Runs until its worker stops.
+class Endless
+  include Sidekiq::Worker
+
+  def perform
+    Sidekiq.redis { |redis| redis.set("started", 1) }
+    sleep
+  end
+end
+
 def eventually(what)
   1200.times { yield ? return : sleep(0.05) }
   abort "not within a minute: #{what}"
@@ -40,6 +50,34 @@ def check_jobs
   eventually("the other job is dead") { Sidekiq::DeadSet.new.map(&:args) == [[103, 2]] }
 end
 
+def with_worker(*options)
+  worker = spawn("sidekiq", "--require", File.expand_path(__FILE__), *options, out: File::NULL)
+  begin
+    yield
+  ensure
+    Process.kill("TERM", worker)
+    Process.wait(worker)
+  end
+end
+
+# Sidekiq returns unfinished jobs at shutdown. It does not recover the jobs of a killed process.
+def check_recovery
+  id = Endless.perform_async
+  with_worker("--concurrency", "1", "--timeout", "1") do
+    eventually("the endless job starts") { Sidekiq.redis { |redis| redis.get("started") } }
+  end
+  abort "the unfinished job does not return" unless Sidekiq::Queue.new.map(&:jid) == [id]
+end
+
+def check_clean_up
+  Order.perform_in(3600, 104)
+  [Sidekiq::Queue, Sidekiq::ScheduledSet, Sidekiq::DeadSet].each do |kind|
+    abort "#{kind} does not have one job" unless kind.new.size == 1
+    kind.new.clear
+    abort "clear leaves jobs in #{kind}" unless kind.new.size.zero?
+  end
+end
+
 if $PROGRAM_NAME == __FILE__
   host, port, password = ARGV
   ENV["REDIS_URL"] = "redis://#{":#{password}@" unless password.to_s.empty?}#{host}:#{port}/0"
@@ -48,15 +86,11 @@ if $PROGRAM_NAME == __FILE__
   Order.perform_async(102, 1)
   Order.perform_async(103, 2)
   abort "the jobs do not wait" unless [Sidekiq::Queue.new.size, Sidekiq::ScheduledSet.new.size] == [102, 1]
-  worker = spawn("sidekiq", "--require", File.expand_path(__FILE__), "--concurrency", "4", out: File::NULL)
-  begin
-    check_jobs
-  ensure
-    Process.kill("TERM", worker)
-    Process.wait(worker)
-  end
+  with_worker("--concurrency", "4") { check_jobs }
   stats = Sidekiq::Stats.new
   counts = [stats.processed, stats.failed, stats.enqueued, stats.processes_size]
   abort "processed, failed and enqueued jobs, and processes: #{counts}" unless counts == [105, 3, 0, 0]
+  check_recovery
+  check_clean_up
   puts "Sidekiq #{Sidekiq::VERSION}: all well"
 end
