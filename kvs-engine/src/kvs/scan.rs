@@ -10,7 +10,6 @@
 use std::borrow::Cow;
 use std::ops::Range;
 
-use super::expiry::ExpiryRemover;
 use super::index::{Index, KeyHash, SHARDS, shards_of};
 use super::location::Location;
 use super::read::{Reader, part_with_hash};
@@ -30,7 +29,12 @@ const SLICE_ENTRIES: usize = 256;
 const COUNTED_BYTES: u64 = 1024;
 
 /// Reads one page from the index's spaces with these numbers.
-pub(super) fn scan(reader: &Reader, remover: &ExpiryRemover, scan: &Scan, spaces: Range<usize>) -> Result<TypedPage> {
+pub(super) fn scan(
+    reader: &Reader,
+    remove_expired: &dyn Fn(Vec<Vec<u8>>),
+    scan: &Scan,
+    spaces: Range<usize>,
+) -> Result<TypedPage> {
     // A cursor counts the shards from here, so that it is short enough for a number in a scan of one space.
     let first_shard = spaces.start * SHARDS;
     let (skipped_shards, mut bits) = begin_of(&reader.index, scan, spaces.len() * SHARDS)?;
@@ -70,7 +74,7 @@ pub(super) fn scan(reader: &Reader, remover: &ExpiryRemover, scan: &Scan, spaces
         bits = next_bits.unwrap_or(0);
     };
     if !expired.is_empty() {
-        remover.remove_if_expired(expired);
+        remove_expired(expired);
         sequence = reader.log.commit.appended_sequence();
     }
     wait_until_visible(&reader.log, sequence)?;

@@ -235,7 +235,7 @@ impl KvStore {
     fn scan_spaces(&self, scan: &Scan, spaces: Range<usize>) -> Result<TypedPage> {
         let core = self.core();
         core.background.check_open()?;
-        scan::scan(&core.reader, &core.remover, scan, spaces)
+        scan::scan(&core.reader, &|keys| core.remover.remove_if_expired(keys), scan, spaces)
     }
 
     /// Reads a key for a [`Draft`], even if it has expired or is not durable yet.

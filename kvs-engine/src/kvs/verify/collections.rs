@@ -89,7 +89,7 @@ fn read(core: &Core, key: &[u8], wants_value: bool) -> Result<Option<Held>> {
 fn for_each_key(core: &Core, spaces: Range<usize>, mut visit: impl FnMut(Vec<u8>, Kind) -> Result<()>) -> Result<()> {
     let mut request = Scan { values: false, ..Scan::default() };
     loop {
-        let page = scan::scan(&core.reader, &core.remover, &request, spaces.clone())?;
+        let page = scan::scan(&core.reader, &|keys| core.remover.remove_if_expired(keys), &request, spaces.clone())?;
         page.entries.into_iter().try_for_each(|(entry, kind)| visit(entry.key, kind))?;
         let Some(next) = page.next else { return Ok(()) };
         request.after = Some(next);
