@@ -33,6 +33,7 @@ operator_faults() {
   hint="the test's own message says what it waited for; make torture-operator is its long form"
   step "operator under faults" nsenter --net=/run/netns/kvs-test "$(program faults)"
 }
+# shellcheck disable=SC2120 # without arguments, it runs all tests
 end_to_end() { # parts of test names
   hint="the test's own message says what it waited for; $state/logs has the cluster's side"
   step "end-to-end tests" "$(program stories)" "$@"
