@@ -218,7 +218,7 @@ fn run_on(draft: &mut Draft, row: &'static Row, database: u8, words: &[&[u8]]) -
     }
     draft.may_use_reserve(!row.access.flags.contains(&"denyoom"));
     let reply = draft.atomically(|draft| run(draft, args))?;
-    draft.purpose.inspect(|purpose| purpose.record(row.name, &reply));
+    draft.purpose.inspect(|purpose| purpose.record(row.name, words, &reply));
     Ok(reply)
 }
 

@@ -13,11 +13,13 @@ pub(crate) struct Purpose {
     has_pushed: Cell<bool>,
     has_scored: Cell<bool>,
     has_script: Cell<bool>,
+    /// It has taken a lock, or has written to a hash or a set, where workers keep their state and their results.
+    has_noted: Cell<bool>,
 }
 
 impl Purpose {
     /// Records a command that has succeeded.
-    pub(crate) fn record(&self, command: &str, reply: &Value) {
+    pub(crate) fn record(&self, command: &str, words: &[&[u8]], reply: &Value) {
         let has_found = || match reply {
             Value::Nil | Value::NilArray | Value::Integer(0) | Value::Blocked(_) => false,
             Value::Array(items) | Value::Set(items) => !items.is_empty(),
@@ -33,6 +35,8 @@ impl Purpose {
             "lpush" | "rpush" | "lpushx" | "rpushx" | "linsert" => &self.has_pushed,
             "zadd" if has_found() => &self.has_scored,
             "eval" | "evalsha" => &self.has_script,
+            "hset" | "hmset" | "hsetnx" | "hincrby" | "hincrbyfloat" | "sadd" => &self.has_noted,
+            "set" if words.iter().skip(3).any(|word| word.eq_ignore_ascii_case(b"nx")) => &self.has_noted,
             _ => return,
         };
         flag.set(true);
@@ -44,9 +48,15 @@ impl Purpose {
         self.has_taken.get() || self.has_trimmed.get() && self.has_pushed.get()
     }
 
-    /// Whether the request has added no job, as when a worker renews a lock. A transaction may add to a sorted set,
-    /// because Celery records its running jobs there.
+    /// Whether the request has added no job, as when a worker renews a lock. A transaction that writes a hash may add to
+    /// a sorted set, because Celery records its running jobs like that.
     pub(crate) fn is_upkeep(&self, is_transaction: bool) -> bool {
-        !self.has_pushed.get() && if self.has_script.get() { !self.has_scored.get() } else { is_transaction }
+        if self.has_pushed.get() {
+            false
+        } else if self.has_script.get() {
+            !self.has_scored.get()
+        } else {
+            self.has_noted.get() || is_transaction && !self.has_scored.get()
+        }
     }
 }

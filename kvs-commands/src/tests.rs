@@ -7,7 +7,6 @@ mod transcripts;
 use std::sync::Arc;
 
 use kvs_engine::{Clock, Program as _};
-use kvs_protocol::resp::Version;
 
 use crate::encoding::{format_double, unwrap};
 use crate::testing::connection::{Connection, Route, run_batch};
@@ -89,11 +88,7 @@ fn a_script_that_exceeds_a_limit_changes_nothing() {
     let write_17_mib = "local mib = string.rep('x', 2^20) for key = 1, 17 do redis.pcall('set', key, mib) end";
     let store = Store::new();
     let mut connection = Connection::new(&store, Route::Direct);
-    let Request::Command(command) = connection.accept_line(&format!("EVAL \"{write_17_mib}\" 0")).request else {
-        panic!()
-    };
-    let batch = Batch::of_command(command, Version::Two, Arc::default());
-    assert!(run_batch(&store.engine, batch).is_err_and(|error| error.to_string().starts_with("batch of")));
+    connection.check(&[(&format!("EVAL \"{write_17_mib}\" 0"), "-ERR batch of ...")]);
     connection.check(&[("EVAL \"redis.call('set', 'k', 1) while true do end\" 0", "-ERR ..."), ("EXISTS k 1", ":0")]);
 }
 

@@ -69,9 +69,9 @@ impl Guard {
         Ok(())
     }
 
-    /// Fails if a codec may not go to this depth.
+    /// Like [`check`](Self::check), and also fails if a codec may not go to this depth.
     pub(super) fn check_depth(&self, depth: usize) -> mlua::Result<()> {
-        if depth > MAX_CODEC_DEPTH { Err(self.exceed(Limit::Nesting)) } else { Ok(()) }
+        if depth > MAX_CODEC_DEPTH { Err(self.exceed(Limit::Nesting)) } else { self.check() }
     }
 
     /// Records `failure` unless the script has failed before, and returns an error that unwinds the script.

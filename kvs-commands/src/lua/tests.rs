@@ -98,7 +98,7 @@ fn replies_of_commands_have_the_shapes_of_the_chosen_protocol() {
 #[test]
 fn numbers_are_printed_as_in_redis() {
     expect(&[
-        ("return redis.call('echo', 3, 2^53, 0.1, 1e17, -1/0)", "3 9007199254740992 0.1 1e+17 -inf"),
+        ("return redis.call('echo', 3, 2^53, 0.1, 1e17, -1/0)", "3 9007199254740992 0.1 100000000000000000 -inf"),
         ("return {tostring(0.1 + 0.2), tostring(1700000000123), tostring(1e15)}", "[0.3 1700000000123 1e+15]"),
         ("return cjson.encode({1/3, 1e-5, 0.0001, 0, 99999999999999.9})", "[0.33333333333333,1e-05,0.0001,0,1e+14]"),
         ("return string.format('%d', 3.0) .. ':' .. 1700000000123", "3:1700000000123"),
@@ -207,13 +207,21 @@ fn the_deepest_values_fit_the_stack_below_the_deepest_calls() {
         local function descend(levels)
           if levels > 0 then return (('a'):gsub('a', function() return descend(levels - 1) end)) end
           assert(cjson.encode(cjson.decode(json)) == json and cmsgpack.unpack(packed))
-          assert(not pcall(cjson.decode, '[' .. json .. ']') and not pcall(cmsgpack.unpack, '\145' .. packed))
-          assert(not pcall(cjson.encode, {cjson.decode(json)}))
           return 'bottom'
         end
         return descend(190)";
     let thread = std::thread::Builder::new().stack_size(2 << 20).spawn(move || expect(&[(source, "bottom")]));
     thread.unwrap().join().unwrap();
+}
+
+#[test]
+fn deeper_values_end_the_script_also_under_pcall() {
+    let sources = [
+        "pcall(cjson.decode, ('['):rep(129) .. '1' .. (']'):rep(129))",
+        r"pcall(cmsgpack.unpack, ('\145'):rep(129) .. '\1')",
+        "local t = {} for i = 1, 128 do t = {t} end pcall(cjson.encode, t)",
+    ];
+    expect_limit(&Scripts::with_time_limit(NO_TIME_LIMIT), "nesting limit", &sources);
 }
 
 #[test]

@@ -41,7 +41,8 @@ fn keys(draft: &mut Draft, mut args: Args) -> Result<Value> {
 fn scan(draft: &mut Draft, mut args: Args) -> Result<Value> {
     let (cursor, database) = (cursor(&mut args)?, args.database);
     if cursor != 0 && cursor / FIRST_CURSOR != 1 {
-        return Err(Failure::invalid("invalid cursor: it must come from a SCAN in a script or a transaction"));
+        let failure = Failure::invalid("invalid cursor: it must come from a SCAN in a script or a transaction");
+        return Err(Failure { code: kvs_protocol::ErrorCode::NotSupported, ..failure });
     }
     let ScanOptions { pattern, count, kind } = ScanOptions::parse(args)?;
     let (matcher, mut names, mut end) = (pattern.matcher(), BTreeSet::new(), u64::MAX);

@@ -39,7 +39,6 @@ struct Decoder<'a> {
 
 impl Decoder<'_> {
     fn value(&mut self, token: Token, depth: usize) -> Result<LuaValue> {
-        self.guard.check()?;
         self.guard.check_depth(depth)?;
         match token {
             Token::Scalar(value) => Ok(value),

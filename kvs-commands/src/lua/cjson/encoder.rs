@@ -21,22 +21,35 @@ struct Encoder<'a> {
 
 impl Encoder<'_> {
     fn value(&mut self, value: &LuaValue, depth: usize) -> Result<()> {
+        if let LuaValue::Table(table) = value { self.table(table, depth + 1) } else { self.scalar(value) }
+    }
+
+    fn scalar(&mut self, value: &LuaValue) -> Result<()> {
         self.guard.check()?;
         match value {
             LuaValue::Nil | LuaValue::LightUserData(_) => self.write(b"null"),
             LuaValue::Boolean(truth) => self.write(if *truth { b"true" } else { b"false" }),
             LuaValue::String(text) => self.string(&text.as_bytes()),
-            LuaValue::Table(table) => self.table(table, depth + 1),
             other => self.number(number_of(other).ok_or_else(|| refusal(type_name(other), "type not supported"))?),
         }
     }
 
-    fn table(&mut self, table: &Table, depth: usize) -> Result<()> {
+    fn check_depth(&self, depth: usize) -> Result<()> {
         if depth > self.settings.encode_depth {
             return Err(Error::runtime(format!("Cannot serialise, excessive nesting ({depth})")));
         }
-        self.guard.check_depth(depth)?;
-        let Some(length) = self.array_length(table)? else { return self.object(table, depth) };
+        self.guard.check_depth(depth)
+    }
+
+    /// The recursive functions are short, so that the deepest value fits the stack of an unoptimized build.
+    fn table(&mut self, table: &Table, depth: usize) -> Result<()> {
+        match self.check_depth(depth).and_then(|()| self.array_length(table))? {
+            Some(length) => self.array(table, length, depth),
+            None => self.object(table, depth),
+        }
+    }
+
+    fn array(&mut self, table: &Table, length: usize, depth: usize) -> Result<()> {
         for index in 1..=length {
             self.write(if index == 1 { b"[" } else { b"," })?;
             self.value(&table.raw_get(index)?, depth)?;

@@ -20,7 +20,6 @@ impl<'a> Decoder<'a> {
     }
 
     pub(super) fn value(&mut self, depth: usize) -> Result<LuaValue> {
-        self.guard.check()?;
         self.guard.check_depth(depth)?;
         let [marker] = self.fixed()?;
         match marker {
