@@ -159,7 +159,8 @@ fn an_oversized_pipeline_fails_with_an_error_that_names_the_setting() {
         assert!(error.starts_with(dialect.error) && error.contains("limits.inFlightBytes"), "{last:?}");
         assert_eq!(error.lines().count(), 1, "{last:?}");
         let log = server.stop();
-        let lines: Vec<&str> = log.lines().filter(|line| line.contains("limits.inFlightBytes")).collect();
+        let lines: Vec<&str> =
+            log.lines().filter(|line| line.contains("beyond a quarter of limits.inFlightBytes")).collect();
         assert_eq!(lines.len(), 1, "expected one log line for the connection: {log}");
         assert!(lines[0].contains("\"client\":\"127.0.0.1:"), "{lines:?}");
     };

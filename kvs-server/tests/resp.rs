@@ -138,12 +138,12 @@ fn binary_keys_and_values_round_trip() {
         assert_eq!(client.ask(&[b"SET".as_slice(), &key, &all]), ok());
         assert_eq!(client.ask(&[b"GET".as_slice(), &key]), bulk(&all));
     }
-    let large = vec![b'x'; support::VALUE_BYTES];
+    let large = vec![b'x'; 1024 * 1024];
     assert_eq!(client.ask(&[b"SET".as_slice(), b"large", &large]), ok());
     assert_eq!(client.ask(&["GET", "large"]), bulk(&large));
     let reply = client.ask(&[b"SET".as_slice(), b"large", &[&large[..], b"x"].concat()]);
-    assert!(is_error(&reply, "ERR value of 5242881 bytes is larger than the limit of 5242880"), "{reply:?}");
-    assert_eq!(client.ask(&["STRLEN", "large"]), Reply::Number(5_242_880), "the connection stays open");
+    assert!(is_error(&reply, "ERR value of 1048577 bytes is larger than the limit of 1048576"), "{reply:?}");
+    assert_eq!(client.ask(&["STRLEN", "large"]), Reply::Number(1_048_576), "the connection stays open");
     server.stop().unwrap();
 }
 

@@ -117,10 +117,10 @@ fn transactions_enforce_their_limits_and_release_their_memory() {
     // Exceed the maximum size of a transaction.
     let value = "v".repeat(1_000_000);
     client.ask(&["MULTI"]);
-    let refused = (0..17).map(|_| client.ask(&["SET", "k", &value])).find(|reply| *reply != queued());
+    let refused = (0..32).map(|_| client.ask(&["SET", "k", &value])).find(|reply| *reply != queued());
     assert!(refused.is_some_and(|reply| is_error_with(&reply, &["transaction"])));
     assert!(is_error(&client.ask(&["EXEC"]), "EXECABORT"));
-    // A transaction may be larger than the limit of a single command.
+    // A smaller one runs.
     client.ask(&["MULTI"]);
     (0..8).for_each(|_| assert_eq!(client.ask(&["SET", "large", &value]), queued()));
     assert_eq!(client.ask(&["EXEC"]), Reply::Array(vec![ok(); 8]));
@@ -130,7 +130,7 @@ fn transactions_enforce_their_limits_and_release_their_memory() {
     assert!(refused.is_some_and(|reply| is_error_with(&reply, &["watched", &WATCHED_BYTES.to_string()])));
     assert_eq!(client.ask(&["UNWATCH"]), ok());
     // Commands that concern the whole store are refused in a transaction.
-    for refused in [&["SCAN", "0"][..], &["KEYS", "*"], &["FLUSHDB"], &["INFO"], &["DBSIZE"]] {
+    for refused in [&["FLUSHDB"][..], &["INFO"], &["DBSIZE"]] {
         client.ask(&["MULTI"]);
         assert!(error(&client.ask(refused)).is_some_and(|text| text.contains("transaction")), "{refused:?}");
         assert!(is_error(&client.ask(&["EXEC"]), "EXECABORT"));

@@ -103,7 +103,8 @@ fn a_replaced_or_expired_collection_leaves_no_page_on_any_member() {
         assert_eq!(servers.run(leader, push(0)).await, Some(Err(WRONG_TYPE)));
         servers.execute(leader, Operation::Remove { key: b"list".into() }).await;
 
-        assert_eq!(servers.run(leader, push(0)).await, number(1));
+        // The one page of that list was freed at once. A longer list leaves its pages to the trash.
+        assert_eq!(join_all((0..17).map(|_| servers.run(leader, push(0)))).await.pop(), Some(number(17)));
         assert_eq!(servers.execute(leader, expire(10)).await, Some(Ok(Outcome::Stored(true))));
         let get = || servers.execute(leader, Operation::Get { key: b"list".into() });
         assert_eq!(get().await, Some(Err(WRONG_TYPE)));
@@ -112,15 +113,15 @@ fn a_replaced_or_expired_collection_leaves_no_page_on_any_member() {
         servers.compare_stores().await;
 
         let trash: BTreeSet<_> = store(leader).trash(10).unwrap().into_iter().collect();
-        assert_eq!(trash.len(), 2);
+        assert_eq!(trash.len(), 1);
         for machine in 0..3 {
             assert_eq!(store(machine).trash(10).unwrap().into_iter().collect::<BTreeSet<_>>(), trash);
         }
-        // A trash record has the name of one of its pages, and each list had only one page.
+        // A trash record has the name of one of its pages.
         let pages: Vec<_> = trash.iter().map(|key| [PAGES, &key[TRASH.len()..]].concat()).collect();
         let count_pages =
             |machine| pages.iter().filter(|page| store(machine).read(page, false).unwrap().is_some()).count();
-        assert_eq!([0, 1, 2].map(count_pages), [2; 3]);
+        assert_eq!([0, 1, 2].map(count_pages), [1; 3]);
         join_all(trash.into_iter().map(|key| servers.run(leader, Script::Sweep(String::from_utf8(key).unwrap()))))
             .await;
         servers.compare_stores().await;

@@ -154,14 +154,14 @@ fn only_the_first_write_outside_of_database_0_needs_the_level_of_every_member() 
 }
 
 #[test]
-fn a_forwarded_read_outlives_the_leader_unless_a_lost_write_may_have_changed_its_key() {
+fn forwarded_requests_outlive_the_leader_in_their_order() {
     with_group(3, 1, async |servers, leader| {
         servers.client_timeout.set(ms(60_000));
         let follower = (leader + 1) % 3;
         assert_eq!(servers.run(follower, write("a")).await, number(1));
         isolate(leader);
         let results = join_all([read("a"), read("b"), write("b")].map(|script| servers.run(follower, script))).await;
-        assert_eq!(results, [number(1), Some(Err(Error::NoLeader)), Some(Err(Error::OutcomeUnknown))]);
+        assert_eq!(results, [number(1), number(0), number(1)]);
         platform::cut(BTreeSet::new());
     });
 }

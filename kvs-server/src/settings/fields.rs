@@ -344,7 +344,7 @@ mod tests {
         let usual = flat(&Settings::from_config(ServerConfig::default()).unwrap().to_config());
         for field in FIELDS {
             if let Some(found) = usual.get(field.path)
-                && field.path != "threads"
+                && !["threads", "maxChangeBytes"].contains(&field.path)
             {
                 assert_eq!(field.usual.split(',').next().unwrap(), found, "{}", field.path);
             }

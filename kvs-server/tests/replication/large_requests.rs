@@ -31,7 +31,10 @@ fn a_limit_undoes_the_whole_request_and_names_its_setting() {
             let script = format!("redis.call('SADD', 'done', 'job') {cause}");
             let reply = eval(client, &script);
             assert!(is_error_with(&reply, &[named, "changed nothing"]), "{cause}: {reply:?}");
-            assert!(is_error(&transaction(client, &[&["SET", "job", "v"], &["EVAL", &script, "0"]]), "EXECABORT"));
+            assert!(is_error(
+                &transaction(client, &[&["HSET", "job", "a", "v"], &["EVAL", &script, "0"]]),
+                "EXECABORT"
+            ));
             assert_eq!(client.ask(&["EXISTS", "done", "job"]), Number(0), "{cause}");
         }
         assert!(is_error(&transaction(client, &[&["SADD", "done", "job"], &["RPUSH", "job", &long]]), "EXECABORT"));

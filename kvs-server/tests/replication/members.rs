@@ -74,8 +74,11 @@ fn a_member_without_a_leader_returns_outcome_unknown_or_no_leader() {
         // No metric shows that the member has forwarded the set. If the member is slower than this sleep, or the leader
         // has changed, the set has a known outcome and the attempt is repeated.
         std::thread::sleep(Duration::from_millis(100));
+        // With a new leader, the member would learn the outcome.
+        members.with(other, |server| server.signal(Signal::STOP));
         process.kill();
         let response = client.line().unwrap();
+        members.with(other, |server| server.signal(Signal::CONT));
         if response == "{\"ok\":null}" || code_of(&response) == "no_leader" {
             members.start_one(leader);
             members.wait_until_ready();

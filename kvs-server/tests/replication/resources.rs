@@ -81,6 +81,9 @@ fn workers_finish_their_jobs_on_a_full_volume_while_producers_are_refused() {
             }
         };
         assert!(jobs > 50 && is_error(&refusal, "MISCONF"), "{jobs} jobs, then {refusal:?}");
+        let mut worker = Client::connect(members.addrs[follower(&members)]);
+        assert_eq!(worker.ask(&["HSET", "worker", "state", "busy"]), Number(1));
+        assert_eq!(worker.ask(&["SET", "mutex", "1", "NX", "PX", "9000"]), ok());
         for job in 0..jobs {
             [take, renew, finish]
                 .into_iter()
