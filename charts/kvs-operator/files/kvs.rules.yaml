@@ -343,9 +343,18 @@ groups:
     labels:
       severity: warning
     annotations:
-      description: Large requests and responses of {{ if $labels.pod }}{{ $labels.namespace }}/{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} use more than 90 % of their memory limit. Beyond the limit, requests fail with the error busy.
+      description: Large requests and responses of {{ if $labels.pod }}{{ $labels.namespace }}/{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} use more than 90 % of their memory limit. Beyond the limit, Redis commands wait, and JSON requests fail with the error busy.
       runbook_url: docs/runbooks.md#kvslargerequestsfillmemory
       summary: Large requests use nearly all the memory reserved for them.
+  - alert: KvsLimitRefusesRequests
+    expr: sum by (cluster, namespace, kvsstore, pod, instance) (rate(kvs_limit_refusals_total[5m])) > 0
+    for: 10m
+    labels:
+      severity: warning
+    annotations:
+      description: '{{ if $labels.pod }}{{ $labels.namespace }}/{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} has refused requests above a limit for 10 minutes. A queue whose script is refused may be stuck.'
+      runbook_url: docs/runbooks.md#kvslimitrefusesrequests
+      summary: Requests keep exceeding a limit.
   - alert: KvsAuthFailures
     expr: sum by (cluster, namespace, kvsstore, pod, instance) (rate(kvs_auth_failures_total[5m])) > 0.2
     for: 10m

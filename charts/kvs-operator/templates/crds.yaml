@@ -463,8 +463,23 @@ spec:
                     - trace
                     type: string
                 type: object
+              maxChangeBytes:
+                description: |-
+                  Maximum size of the changes of one Redis command, transaction or script, 1Mi to 128Mi. Defaults to an eighth of
+                  the memory limit, or a sixteenth with several replicas, from 16Mi to 64Mi. A change restarts the server.
+                maxLength: 20
+                x-kubernetes-int-or-string: true
+                x-kubernetes-validations:
+                - message: maxChangeBytes must be a quantity of 1Mi to 128Mi, such as 64Mi
+                  rule: '(self != string(self) || isQuantity(self)) && (self == string(self) ? quantity(self) : quantity(''0'').add(self)).compareTo(quantity(''1Mi'')) >= 0 && (self == string(self) ? quantity(self) : quantity(''0'').add(self)).compareTo(quantity(''128Mi'')) <= 0'
+              maxScriptMs:
+                description: Maximum time of a script, in milliseconds. Defaults to 5000. A change restarts the server.
+                format: int32
+                maximum: 60000
+                minimum: 100
+                type: integer
               maxValueBytes:
-                description: Maximum size of a value, up to 64Mi. Defaults to 1Mi. A change restarts the server.
+                description: Maximum size of a value, up to 64Mi. Defaults to 5Mi. A change restarts the server.
                 maxLength: 20
                 x-kubernetes-int-or-string: true
                 x-kubernetes-validations:
