@@ -13,8 +13,9 @@ pub(crate) struct Purpose {
     has_pushed: Cell<bool>,
     has_scored: Cell<bool>,
     has_script: Cell<bool>,
-    /// It has taken a lock, or has written to a hash or a set, where workers keep their state and their results.
-    has_noted: Cell<bool>,
+    has_hashed: Cell<bool>,
+    /// It has taken a lock or joined a set, as a worker does when it starts.
+    has_joined: Cell<bool>,
 }
 
 impl Purpose {
@@ -35,8 +36,9 @@ impl Purpose {
             "lpush" | "rpush" | "lpushx" | "rpushx" | "linsert" => &self.has_pushed,
             "zadd" if has_found() => &self.has_scored,
             "eval" | "evalsha" => &self.has_script,
-            "hset" | "hmset" | "hsetnx" | "hincrby" | "hincrbyfloat" | "sadd" => &self.has_noted,
-            "set" if words.iter().skip(3).any(|word| word.eq_ignore_ascii_case(b"nx")) => &self.has_noted,
+            "hset" | "hmset" | "hsetnx" | "hincrby" | "hincrbyfloat" => &self.has_hashed,
+            "sadd" => &self.has_joined,
+            "set" if words.iter().skip(3).any(|word| word.eq_ignore_ascii_case(b"nx")) => &self.has_joined,
             _ => return,
         };
         flag.set(true);
@@ -48,15 +50,38 @@ impl Purpose {
         self.has_taken.get() || self.has_trimmed.get() && self.has_pushed.get()
     }
 
-    /// Whether the request has added no job, as when a worker renews a lock. A transaction that writes a hash may add to
-    /// a sorted set, because Celery records its running jobs like that.
+    /// Whether the request has added no job, as when a worker renews a lock. An addition to a sorted set is usually a
+    /// delayed job. But Celery records its running jobs there (a transaction that also writes a hash), and the deadlines
+    /// of its workers (a script that writes no hash).
     pub(crate) fn is_upkeep(&self, is_transaction: bool) -> bool {
-        if self.has_pushed.get() {
-            false
-        } else if self.has_script.get() {
-            !self.has_scored.get()
-        } else {
-            self.has_noted.get() || is_transaction && !self.has_scored.get()
+        let (has_hashed, has_joined) = (self.has_hashed.get(), self.has_joined.get());
+        match (self.has_scored.get(), self.has_script.get()) {
+            _ if self.has_pushed.get() => false,
+            (true, true) => has_joined && !has_hashed,
+            (true, false) => has_hashed,
+            (false, has_script) => has_script || is_transaction || has_hashed || has_joined,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn delayed_jobs_are_told_from_the_records_of_workers() {
+        for (commands, is_upkeep) in [
+            ("hset", true),
+            ("multi zadd hset", true),
+            ("eval sadd zadd", true),
+            ("set", false),
+            ("multi zadd", false),
+            ("multi sadd lpush", false),
+            ("eval hmset sadd zadd", false),
+        ] {
+            let purpose = Purpose::default();
+            commands.split(' ').for_each(|command| purpose.record(command, &[], &Value::Integer(1)));
+            assert_eq!(purpose.is_upkeep(commands.starts_with("multi")), is_upkeep, "{commands}");
         }
     }
 }
