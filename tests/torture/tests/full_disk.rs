@@ -66,8 +66,9 @@ fn fill(store: &KvStore, from: u64) -> u64 {
     unreachable!("every disk fills up")
 }
 
-/// Waits until a write is accepted.
-fn wait_until_writable(store: &KvStore, number: u64) -> Duration {
+/// Waits until a write is accepted. btrfs reports freed space only after its next commit, which can be 30 s away.
+fn wait_until_writable(mount: &LoopMount, store: &KvStore, number: u64) -> Duration {
+    rustix::fs::syncfs(std::fs::File::open(mount.directory()).unwrap()).unwrap();
     let began = Instant::now();
     loop {
         match store.set(key(number), value(number)) {
@@ -111,7 +112,7 @@ fn full_disk_refuses_sets_but_allows_reads_removals_and_compaction() {
             store.remove(key(number)).unwrap_or_else(|error| panic!("removal {number} on a full disk: {error}"));
         }
         store.compact().expect("a compaction must succeed with the space of the ballast file");
-        let after_compaction = wait_until_writable(&store, full_at);
+        let after_compaction = wait_until_writable(&mount, &store, full_at);
         check(&store, 0..full_at, &removed);
 
         // Fill the disk again, now with live data only. Then another program frees space.
@@ -120,7 +121,7 @@ fn full_disk_refuses_sets_but_allows_reads_removals_and_compaction() {
         assert!(matches!(store.set(key(full_again), value(0)), Err(Error::NoSpace)));
         check(&store, 0..full_again, &|number| number < full_at && removed(number));
         std::fs::remove_file(&filler).unwrap();
-        let after_room = wait_until_writable(&store, full_again);
+        let after_room = wait_until_writable(&mount, &store, full_again);
         // `read_only` is cleared when the store creates the next segment, shortly after the first accepted write.
         let deadline = Instant::now() + RESUME;
         while store.stats().read_only {
@@ -165,7 +166,7 @@ fn copied_store_on_a_full_btrfs_refuses_only_sets() {
         store.remove(key(number)).unwrap_or_else(|error| panic!("removal {number} on a full disk: {error}"));
     }
     std::fs::remove_file(&filler).unwrap();
-    wait_until_writable(&store, full_at);
+    wait_until_writable(&mount, &store, full_at);
     store.close().unwrap();
     say(&format!("btrfs, copied: full after {full_at} writes"));
 }
