@@ -41,6 +41,13 @@ pub(super) async fn backup_is_restored(namespace: Namespace) -> TestResult {
     create_backup_pvc(&namespace).await?;
     orders.apply(&format!("{{{BACKUP_VOLUME_MOUNT}}}")).await?;
     orders.ready().await?;
+    wait_for_backup_reason(&namespace, "early", "Complete").await?;
+    corrupt_backup(&orders, "early").await?;
+    // A restore copies the pod template, and the kubelet of 1.34 can't mount one claim twice in a pod.
+    let pod = orders.pod().await?.uid().unwrap_or_default();
+    orders.apply("{}").await?;
+    orders.replacement_pod(&pod).await?;
+    orders.ready().await?;
     for number in 1..=KEYS {
         orders.set(&format!("order/{number}"), &format!("value <{number}>")).await?;
     }
@@ -48,7 +55,6 @@ pub(super) async fn backup_is_restored(namespace: Namespace) -> TestResult {
     let result = json_of(&backup.args(["--output=json"]).limit(BACKUP_LIMIT).succeed().await?)?;
     assert_eq!(result["done"], true, "{result}");
     let full = wait_for_backup_reason(&namespace, "full", "Complete").await?;
-    wait_for_backup_reason(&namespace, "early", "Complete").await?;
     let status = &full.data["status"];
     assert!(status["sizeBytes"].as_i64().is_some_and(|bytes| bytes > 0), "{status}");
     assert!(status["sequence"].as_i64().is_some_and(|sequence| sequence >= i64::from(KEYS)), "{status}");
@@ -89,7 +95,6 @@ pub(super) async fn backup_is_restored(namespace: Namespace) -> TestResult {
     direct.ready().await?;
     assert_eq!(direct.get("order/1").await?, "value <1>");
 
-    corrupt_backup(&orders, "early").await?;
     let broken = namespace.store("broken");
     broken.apply("{bootstrap: {backupRef: {name: early}}}").await?;
     until("the condition reports the damaged backup", READY_LIMIT, async || {
