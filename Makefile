@@ -12,9 +12,11 @@ down: ## deletes everything that `up` created
 	@scripts/down
 test: ## runs the tests that need only Rust and a C++ compiler, and no root
 	@tests/bin/test
-test-all: test ## adds lints, Redis clients, S3, Prometheus and Kubernetes; needs Debian, root, Go and micromamba
+test-all: ## adds lints, Redis clients, S3, Prometheus and Kubernetes; needs Debian, root, Go and micromamba
+	@scripts/tools test
+	@tests/bin/test
 	@tests/bin/test-with-tools
-test-long: ## runs the long suites; SUITE=name runs one of them
+test-long: ## runs the long suites; SUITE=name runs one of them; needs the same as test-all
 	@tests/bin/test-long $(SUITE)
 torture: torture-engine torture-server torture-alerts torture-operator ## runs the stress tests of the engine, server, alerts and operator
 torture-engine: ## runs the long versions of the engine's safety tests

@@ -18,6 +18,7 @@ cd "$root"
 script=$(basename "$0")
 # The command for users, relative to the top of the checkout.
 if [ -e "scripts/$script" ]; then self=scripts/$script; else self=tests/bin/$script; fi
+self+=${*:+ $*}
 home=${HOME:-/root}
 # A new root shell does not have the installation directories of the two toolchains in its path.
 PATH="$PATH:$home/.cargo/bin:/usr/local/go/bin:/usr/local/sbin:/usr/sbin:/sbin"
@@ -45,6 +46,10 @@ up_lock=/run/lock/aryavarth-kvs-up
 test_lock=/run/lock/aryavarth-kvs-test
 
 logs=.cluster/logs/$script
+if [ -e .cluster/logs ] && [ ! -w .cluster/logs ]; then
+  echo "root has run in this checkout; take its files back with: sudo chown -R $(id -u) $root ~/.cargo" >&2
+  exit 1
+fi
 mkdir -p "$logs"
 # Both users and tests/bin/report.sh read the logs.
 export CARGO_TERM_COLOR=never
