@@ -69,6 +69,8 @@ pub use server::reload::Source;
 pub use server::{Server, run};
 pub use settings::arguments::Arguments;
 pub use settings::fields::{FIELDS, Field};
+#[doc(hidden)]
+pub use settings::programs::memory_limit;
 pub use settings::{ReplicationSettings, Settings, TlsSettings};
 pub use stop::Stop;
 #[cfg(fuzzing)]

@@ -10,8 +10,11 @@ use std::process::ExitCode;
 use kvs_protocol::version::set_commit;
 use kvs_server::{
     Arguments, Command, CommandLine, EXIT_DAMAGED, EXIT_USAGE, Source, Stop, Verdict, WrittenLog, exit_on_signals,
-    keep_secrets_out_of_core_dumps, last_word, one_line, raise_limit, run, start_logging, verb_logging,
+    keep_secrets_out_of_core_dumps, last_word, memory_limit, one_line, raise_limit, run, start_logging, verb_logging,
 };
+
+/// Up to this memory limit, freed buffers are worth less than the memory that they hold.
+const SMALL_MEMORY_BYTES: usize = 1 << 30;
 
 fn main() -> ExitCode {
     set_commit(option_env!("KVS_COMMIT"));
@@ -49,6 +52,9 @@ fn serve(arguments: Arguments) -> ExitCode {
         start_logging(&settings.log)?;
         raise_limit();
         keep_secrets_out_of_core_dumps(&settings);
+        if memory_limit() <= SMALL_MEMORY_BYTES {
+            return_large_buffers();
+        }
         run(settings, source, &Stop::default())
     });
     let Err(error) = result else { return ExitCode::SUCCESS };
@@ -57,6 +63,24 @@ fn serve(arguments: Arguments) -> ExitCode {
         error.write_termination_log(&path);
     }
     ExitCode::from(error.exit_code())
+}
+
+/// Makes the allocator return large buffers to the kernel when they are freed. By default, glibc raises its thresholds
+/// to the largest buffer so far, and then each thread keeps tens of MiB.
+fn return_large_buffers() {
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    #[expect(unsafe_code, reason = "no crate has a safe wrapper for this function of glibc")]
+    {
+        use std::ffi::c_int;
+        const M_TRIM_THRESHOLD: c_int = -1;
+        const M_MMAP_THRESHOLD: c_int = -3;
+        // SAFETY: the declaration and the constants match <malloc.h>, and the function checks its arguments.
+        unsafe extern "C" {
+            safe fn mallopt(parameter: c_int, value: c_int) -> c_int;
+        }
+        mallopt(M_MMAP_THRESHOLD, 256 << 10);
+        mallopt(M_TRIM_THRESHOLD, 2 << 20);
+    }
 }
 
 fn run_command(command: Command) -> ExitCode {

@@ -5,7 +5,7 @@ mod config;
 pub(crate) mod fields;
 pub(crate) mod files;
 mod limits;
-mod programs;
+pub(crate) mod programs;
 mod replication;
 mod tls;
 pub(crate) mod yaml;

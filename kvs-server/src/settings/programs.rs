@@ -17,7 +17,8 @@ pub(super) fn limits(change_bytes: Option<u64>, memory_bytes: usize, is_replicat
 }
 
 /// The lowest memory limit of this process's cgroup and its parents, in bytes; very high if there is none.
-pub(super) fn memory_limit() -> usize {
+#[must_use]
+pub fn memory_limit() -> usize {
     lowest_limit(&read_to_string("/proc/self/cgroup").unwrap_or_default(), Path::new("/sys/fs/cgroup"))
 }
 
