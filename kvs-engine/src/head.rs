@@ -76,6 +76,14 @@ impl Head {
     }
 }
 
+/// The trash records, as keys and values, through which all pages of a removed head are freed later. A damaged head has
+/// none; `repair` removes its pages.
+#[must_use]
+pub fn trash_of(value_of_head: &[u8]) -> Vec<(Vec<u8>, Vec<u8>)> {
+    let Head { id, next_page, roots, .. } = Head::parse(value_of_head).unwrap_or_default();
+    roots.into_iter().filter_map(|root| trash_record(id, next_page, root)).collect()
+}
+
 /// The changes that free all pages of a removed head: removals of a few pages, or else trash records with their values.
 /// A damaged head has none; `repair` removes its pages.
 pub(crate) fn disposal_of(value_of_head: &[u8]) -> Vec<(Vec<u8>, Option<Vec<u8>>)> {
