@@ -8,12 +8,12 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::collect::Collected;
-use crate::entry;
-use crate::level::LEVEL;
-use crate::local_state::{METADATA_FILE, Metadata};
+use crate::base::level::LEVEL;
+use crate::execution::collect::Collected;
 use crate::peers::{Request, Response};
-use crate::types::Vote;
+use crate::storage::entry;
+use crate::storage::local_state::{METADATA_FILE, Metadata};
+use crate::storage::types::Vote;
 
 const MESSAGES: [&str; LEVEL as usize] = [
     include_str!("../tests/fixtures/messages-1.jsonl"),

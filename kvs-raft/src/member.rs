@@ -17,20 +17,20 @@ use kvs_engine::storage::RealStorage;
 use kvs_engine::{Error, Observer, Options, Result, SyncPolicy};
 use tokio::sync::Notify;
 
-use crate::frontend::Frontend;
-use crate::liveness::Liveness;
-use crate::local_state::{DIRECTORY, LOG_DIRECTORY, LocalState, Metadata};
+use crate::base::platform::{Listener, may_queue};
+use crate::base::timing::Timing;
+use crate::group::rebuild::{self, Inspection};
+use crate::group::recover::{self, leave_if_requested};
+use crate::peers::liveness::Liveness;
 use crate::peers::local_member::LocalMember;
 use crate::peers::network::Network;
 use crate::peers::secure::Security;
-use crate::pending::Origin;
-use crate::platform::{Listener, may_queue};
-use crate::queue::Queue;
-use crate::rebuild::{self, Inspection};
-use crate::recover::{self, leave_if_requested};
-use crate::store::CurrentStore;
-use crate::timing::Timing;
-use crate::work::Work;
+use crate::requests::frontend::Frontend;
+use crate::requests::pending::Origin;
+use crate::requests::queue::Queue;
+use crate::requests::work::Work;
+use crate::storage::local_state::{DIRECTORY, LOG_DIRECTORY, LocalState, Metadata};
+use crate::storage::store::CurrentStore;
 
 /// The replication settings: the members of the group, and how they authenticate each other.
 #[derive(Clone, PartialEq, Eq)]

@@ -14,21 +14,21 @@ use kvs_engine::{Error, KvsEngine as _};
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::{Instant as _, Raft, RaftMetrics};
 
-use crate::frontend::Frontend;
-use crate::leadership::MAX_LAG_ENTRIES;
-use crate::level::LEVEL;
-use crate::local_state::LocalState;
-use crate::lock::Lock as _;
-use crate::log::RaftLog;
-use crate::outbox::Outbox;
+use crate::base::level::LEVEL;
+use crate::base::lock::Lock as _;
+use crate::base::tasks::{Instant, sleep};
+use crate::base::timing::allowance;
 use crate::peers::client::Peers;
 use crate::peers::hello::{Hello, Time};
 use crate::peers::local_member::LocalMember;
 use crate::peers::network::Network;
-use crate::state::State;
-use crate::tasks::{Instant, sleep};
-use crate::timing::allowance;
-use crate::types::Types;
+use crate::requests::frontend::Frontend;
+use crate::requests::outbox::Outbox;
+use crate::storage::leadership::MAX_LAG_ENTRIES;
+use crate::storage::local_state::LocalState;
+use crate::storage::log::RaftLog;
+use crate::storage::state::State;
+use crate::storage::types::Types;
 
 /// The usual timeouts have room for an entry of this size.
 const LARGE_ENTRY_BYTES: usize = 4 * 1024 * 1024;
@@ -201,7 +201,8 @@ impl Node {
         self.raft.trigger().transfer_leader(next).await.map_err(|error| error.to_string())
     }
 
-    /// Keeps [`Leadership`](crate::leadership::Leadership) up to date, and sets the fatal error if openraft fails.
+    /// Keeps [`Leadership`](crate::storage::leadership::Leadership) up to date, and sets the fatal error if openraft
+    /// fails.
     pub(crate) async fn watch_leader(self: Arc<Self>) {
         let mut metrics = self.raft.metrics();
         let (mut term, mut leader) = (metrics.borrow_watched().current_term, None);

@@ -10,8 +10,8 @@ use std::thread::{self, ThreadId};
 
 use kvs_engine::{Error, Result};
 
-use crate::local_state::LocalState;
-use crate::lock::Lock as _;
+use crate::base::lock::Lock as _;
+use crate::storage::local_state::LocalState;
 
 /// The member of each Raft thread of this process.
 static MEMBERS: Mutex<Vec<(ThreadId, Weak<LocalState>)>> = Mutex::new(Vec::new());

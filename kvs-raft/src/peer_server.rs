@@ -24,19 +24,19 @@ use serde_json::value::RawValue;
 use tokio::io::AsyncBufRead;
 use tokio::sync::mpsc;
 
-use crate::election::may_vote_for;
+use crate::base::platform::{Listener, Stream};
+use crate::base::tasks::{sleep, spawn, timeout};
+use crate::execution::remote_scan;
+use crate::execution::submit::{Permit, prepare, submit};
+use crate::group::election::may_vote_for;
 use crate::node::Node;
 use crate::peers::connection::halves;
 use crate::peers::hello::{Hello, Lead};
 use crate::peers::snapshot::receive_files;
 use crate::peers::{Request, Response, VERSION, read_message, write_line};
-use crate::platform::{Listener, Stream};
-use crate::remote_scan;
-use crate::snapshot::Snapshot;
-use crate::submit::{Permit, prepare, submit};
-use crate::tasks::{sleep, spawn, timeout};
-use crate::types::{Entry, Types, entry_id};
-use crate::work::ReadProgram;
+use crate::requests::work::ReadProgram;
+use crate::storage::snapshot::Snapshot;
+use crate::storage::types::{Entry, Types, entry_id};
 
 /// Maximum number of pending requests of one connection.
 const REQUESTS_IN_FLIGHT: usize = 64;

@@ -9,6 +9,7 @@ pub(crate) mod forward;
 pub(crate) mod hello;
 mod in_flight;
 mod leader_link;
+pub(crate) mod liveness;
 pub(crate) mod local_member;
 pub(crate) mod network;
 pub(crate) mod page;
@@ -28,13 +29,13 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
-use crate::types::{Types, Vote};
-use crate::wire_result::WireResult;
+use crate::storage::types::{Types, Vote};
+use crate::storage::wire_result::WireResult;
 use hello::{Hello, Lead};
 use page::{WirePage, WireScan};
 
 /// The version of the protocol between members. A member refuses a version that it does not support. Compatible changes
-/// raise the [level](crate::level) instead.
+/// raise the [level](crate::base::level) instead.
 pub(crate) const VERSION: u32 = 1;
 /// A connection keeps at most this many bytes of its buffer between two messages.
 const BUFFER_BYTES: usize = 2 * 1024 * 1024;
@@ -50,7 +51,7 @@ pub(crate) enum Request {
         /// The node id of the sender, if it forwards requests only on this connection from now on.
         #[serde(skip_serializing_if = "Option::is_none")]
         forwarder: Option<u64>,
-        /// The id of the connection, if the forwarder asks for [receipts](crate::receipts).
+        /// The id of the connection, if the forwarder asks for [receipts](crate::storage::receipts).
         #[serde(skip_serializing_if = "Option::is_none")]
         receipts: Option<u64>,
     },

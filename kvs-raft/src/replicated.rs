@@ -16,21 +16,21 @@ use kvs_engine::{
     Program, Result, Scan, Stats,
 };
 
-use crate::frontend::Frontend;
-use crate::health::{Health, not_ready};
-use crate::keys::{POSITION_KEY, RESERVED_PREFIX, check_operation};
-use crate::lock::Lock as _;
+use crate::base::keys::{POSITION_KEY, RESERVED_PREFIX, check_operation};
+use crate::base::lock::Lock as _;
+use crate::base::platform::Listener;
+use crate::base::timing::{DEFAULT_ROUND_TRIP, Timing};
+use crate::execution::remote_scan;
+use crate::group::health::{Health, not_ready};
+use crate::group::status::Status;
 use crate::member::{Group, Member};
 use crate::node::Node;
 use crate::panics::fail_on_panic;
-use crate::pending::Origin;
-use crate::platform::Listener;
-use crate::remote_scan;
+use crate::requests::frontend::Frontend;
+use crate::requests::pending::Origin;
+use crate::requests::work::{ReadProgram, Work};
 use crate::run::run;
-use crate::state::Position;
-use crate::status::Status;
-use crate::timing::{DEFAULT_ROUND_TRIP, Timing};
-use crate::work::{ReadProgram, Work};
+use crate::storage::state::Position;
 
 /// How often a scan checks whether this member has applied the newest entries.
 const CATCH_UP_CHECK: Duration = Duration::from_micros(200);

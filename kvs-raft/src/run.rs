@@ -3,11 +3,13 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use crate::base::platform::Listener;
+use crate::base::tasks::Task;
+use crate::execution::{confirm, dispatch};
+use crate::group::{election, hand_over, health, log_compaction, membership, subscribers};
 use crate::node::Node;
-use crate::platform::Listener;
-use crate::tasks::Task;
-use crate::work::ReadProgram;
-use crate::{confirm, dispatch, election, hand_over, health, log_compaction, membership, peer_server, subscribers};
+use crate::peer_server;
+use crate::requests::work::ReadProgram;
 
 /// Serves clients and other members until the member is asked to stop.
 pub(crate) async fn run(node: Arc<Node>, listener: Listener, read_program: ReadProgram) {

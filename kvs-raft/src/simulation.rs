@@ -27,9 +27,9 @@ use std::time::Duration;
 use futures::future::{join, join_all, join4};
 use kvs_engine::{Condition, Error, Expected, Operation, Outcome};
 
-use crate::health::not_ready;
-use crate::platform::{self, Conditions, random, simulate};
-use crate::tasks::sleep;
+use crate::base::platform::{self, Conditions, random, simulate};
+use crate::base::tasks::sleep;
+use crate::group::health::not_ready;
 use chance::{random_below, wait_up_to};
 use history::{Action, Event, is_explained};
 use pipeline::Pipelines;

@@ -24,10 +24,10 @@ use super::network::Network;
 use super::route::Lease;
 use super::snapshot::send_snapshot;
 use super::{Request, Response, commit_notices};
-use crate::snapshot::Snapshot;
-use crate::tasks::{sleep, timeout};
-use crate::timing::{Timing, allowance};
-use crate::types::{LogId, Types, Vote, proposed_bytes};
+use crate::base::tasks::{sleep, timeout};
+use crate::base::timing::{Timing, allowance};
+use crate::storage::snapshot::Snapshot;
+use crate::storage::types::{LogId, Types, Vote, proposed_bytes};
 
 /// Maximum number of append requests in flight to one member.
 const APPENDS_IN_FLIGHT: usize = 16;

@@ -12,8 +12,8 @@ use futures::{Stream, StreamExt as _, stream};
 use openraft::Instant as _;
 use openraft::raft::AppendEntriesRequest;
 
-use crate::tasks::{Instant, timeout};
-use crate::types::Types;
+use crate::base::tasks::{Instant, timeout};
+use crate::storage::types::Types;
 
 /// How long a notice waits for the next request. Subscribers and blocked clients of the follower wait with it.
 const MAX_DELAY: Duration = Duration::from_millis(2);
@@ -56,9 +56,9 @@ mod tests {
     use openraft::EntryPayload;
 
     use super::*;
-    use crate::platform::simulate;
-    use crate::tasks::{sleep, spawn};
-    use crate::types::{Entry, LogId, Vote};
+    use crate::base::platform::simulate;
+    use crate::base::tasks::{sleep, spawn};
+    use crate::storage::types::{Entry, LogId, Vote};
 
     /// Merges a timeline with one character for each millisecond: `E` for entries, and `n` for a notice.
     fn merged(timeline: &'static str) -> String {

@@ -14,9 +14,9 @@ use super::hello::Hello;
 use super::local_member::LocalMember;
 use super::secure::Link;
 use super::{Request, Response, VERSION, read_message, write_line};
-use crate::level::FIRST_LEVEL;
-use crate::platform::{self, Endpoint};
-use crate::tasks::{Instant, timeout};
+use crate::base::level::FIRST_LEVEL;
+use crate::base::platform::{self, Endpoint};
+use crate::base::tasks::{Instant, timeout};
 
 /// The size of one read from the socket, in bytes. The entry for 256 short writes fits.
 const READ_BYTES: usize = 64 * 1024;

@@ -12,8 +12,8 @@ use serde::Serialize;
 use super::connection::Connection;
 use super::hello::Hello;
 use super::local_member::LocalMember;
-use crate::platform::{self, Endpoint};
-use crate::tasks::timeout;
+use crate::base::platform::{self, Endpoint};
+use crate::base::tasks::timeout;
 
 /// A member that this member can't reach.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]

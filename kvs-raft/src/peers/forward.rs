@@ -17,14 +17,15 @@ use super::in_flight::{Conversions, InFlight};
 use super::leader_link::{LEADER_CHECK, LeaderLink};
 use super::local_member::LocalMember;
 use super::network::Network;
-use crate::frontend::Frontend;
-use crate::level::PROGRAM_LEVEL;
-use crate::lock::Lock as _;
-use crate::pending::{MAX_BYTES, PendingBatch};
-use crate::tasks::{Task, sleep};
-use crate::types::Metrics;
-use crate::work::Work;
-use crate::{old_leader, platform};
+use crate::base::level::PROGRAM_LEVEL;
+use crate::base::lock::Lock as _;
+use crate::base::platform;
+use crate::base::tasks::{Task, sleep};
+use crate::requests::frontend::Frontend;
+use crate::requests::old_leader;
+use crate::requests::pending::{MAX_BYTES, PendingBatch};
+use crate::requests::work::Work;
+use crate::storage::types::Metrics;
 
 /// Sends batches to the current leader, and reconnects when the leader changes.
 pub(crate) struct Forwarder {
@@ -159,10 +160,10 @@ mod tests {
     use kvs_engine::{Completion, Operation, Outcome};
 
     use super::*;
-    use crate::level::{Feature, LEVEL};
-    use crate::pending::Origin;
-    use crate::platform::simulate;
-    use crate::queue::Queue;
+    use crate::base::level::{Feature, LEVEL};
+    use crate::base::platform::simulate;
+    use crate::requests::pending::Origin;
+    use crate::requests::queue::Queue;
     use crate::simulation::bank::Script;
 
     fn queue_of(requests: impl IntoIterator<Item = Work>) -> Queue {

@@ -9,9 +9,9 @@ use std::collections::BTreeMap;
 use kvs_engine::feed::Subscriptions;
 use serde::{Deserialize, Serialize};
 
-use crate::group_id::GroupId;
-use crate::level::FIRST_LEVEL;
-use crate::types::EntryId;
+use crate::base::group_id::GroupId;
+use crate::base::level::FIRST_LEVEL;
+use crate::storage::types::EntryId;
 
 /// The state that a member reports.
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use kvs_engine::Conversion;
 
-use crate::pending::{PendingBatch, SentBatch};
-use crate::queue::Queue;
-use crate::receipts::{Fate, Receipts};
-use crate::wire_result::WireResult;
+use crate::requests::pending::{PendingBatch, SentBatch};
+use crate::requests::queue::Queue;
+use crate::storage::receipts::{Fate, Receipts};
+use crate::storage::wire_result::WireResult;
 
 /// For each request of a batch, the conversion of its result if the request was adapted to an old leader.
 pub(super) type Conversions = Vec<Option<Conversion>>;

@@ -14,13 +14,13 @@ use super::in_flight::InFlight;
 use super::local_member::LocalMember;
 use super::network::Network;
 use super::{Request, Response};
-use crate::frontend::Frontend;
-use crate::keys::POSITION_KEY;
-use crate::lock::Lock as _;
-use crate::state::Position;
-use crate::tasks::{sleep, timeout};
-use crate::types::Metrics;
-use crate::wire_result::WireResult;
+use crate::base::keys::POSITION_KEY;
+use crate::base::lock::Lock as _;
+use crate::base::tasks::{sleep, timeout};
+use crate::requests::frontend::Frontend;
+use crate::storage::state::Position;
+use crate::storage::types::Metrics;
+use crate::storage::wire_result::WireResult;
 
 /// How often the forwarder checks whether its leader is still the leader.
 pub(super) const LEADER_CHECK: Duration = Duration::from_millis(25);

@@ -8,10 +8,10 @@ use openraft::async_runtime::watch::WatchReceiver as _;
 use tokio::sync::Notify;
 
 use super::hello::Lead;
+use super::liveness::Liveness;
 use super::secure::Security;
-use crate::liveness::Liveness;
-use crate::timing::Timing;
-use crate::types::{Metrics, entry_id};
+use crate::base::timing::Timing;
+use crate::storage::types::{Metrics, entry_id};
 
 pub(crate) struct LocalMember {
     pub(crate) address: String,

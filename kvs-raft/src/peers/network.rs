@@ -13,7 +13,7 @@ use super::hello::Hello;
 use super::local_member::LocalMember;
 use super::probe::Contact;
 use super::route::{Lease, Route};
-use crate::lock::Lock as _;
+use crate::base::lock::Lock as _;
 
 pub(crate) struct Network {
     own: Arc<LocalMember>,

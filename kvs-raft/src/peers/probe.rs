@@ -20,9 +20,9 @@ use super::connection::Connection;
 use super::dial::{Dialer, Unreachable};
 use super::hello::Hello;
 use super::local_member::LocalMember;
-use crate::platform::Endpoint;
-use crate::tasks::{Instant, sleep, timeout};
-use crate::types::Types;
+use crate::base::platform::Endpoint;
+use crate::base::tasks::{Instant, sleep, timeout};
+use crate::storage::types::Types;
 
 /// The time between two probes.
 const INTERVAL: Duration = Duration::from_millis(125);

@@ -19,9 +19,9 @@ use super::connection::Connection;
 use super::dial::Unreachable;
 use super::local_member::LocalMember;
 use super::probe::{Contact, FIRST_BACKOFF, MAX_BACKOFF, Probe, Report};
-use crate::lock::Lock as _;
-use crate::tasks::{Instant, Task, sleep, timeout};
-use crate::types::Types;
+use crate::base::lock::Lock as _;
+use crate::base::tasks::{Instant, Task, sleep, timeout};
+use crate::storage::types::Types;
 
 /// The number of idle connections that the pool opens in advance. A new leader needs two at once: for its heartbeats
 /// and for its entries.

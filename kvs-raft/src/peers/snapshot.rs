@@ -17,11 +17,11 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::connection::{Connection, unexpected};
 use super::{Request, Response};
-use crate::platform::blocking;
-use crate::snapshot::Snapshot;
-use crate::store::{CurrentStore, TemporaryDirectory};
-use crate::tasks::timeout;
-use crate::types::{Types, Vote};
+use crate::base::platform::blocking;
+use crate::base::tasks::timeout;
+use crate::storage::snapshot::Snapshot;
+use crate::storage::store::{CurrentStore, TemporaryDirectory};
+use crate::storage::types::{Types, Vote};
 
 /// Timeout for sending or receiving one chunk of a file.
 const TIMEOUT: Duration = Duration::from_secs(10);

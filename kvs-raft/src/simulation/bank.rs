@@ -12,7 +12,7 @@ use serde_json::value::{RawValue, to_raw_value};
 
 use super::chance::{random_below, wait_up_to};
 use super::servers::Servers;
-use crate::platform::spend;
+use crate::base::platform::spend;
 
 pub(super) const ELEMENT_BYTES: u16 = 3_000;
 const ACCOUNTS: [&str; 3] = ["account a", "account b", "account c"];

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use crate::platform::random;
-use crate::tasks::sleep;
+use crate::base::platform::random;
+use crate::base::tasks::sleep;
 
 pub(super) fn random_below(limit: usize) -> usize {
     usize::try_from(random()).unwrap() % limit

@@ -16,9 +16,9 @@ use super::bank::{ELEMENT_BYTES, Script};
 use super::rounds::{applied, number};
 use super::scenarios::{isolate, ms, with_group};
 use super::servers::Servers;
-use crate::lock::Lock as _;
-use crate::platform::{self, Conditions};
-use crate::tasks::sleep;
+use crate::base::lock::Lock as _;
+use crate::base::platform::{self, Conditions};
+use crate::base::tasks::sleep;
 
 /// A subscriber that records each event as a short text.
 #[derive(Default)]

@@ -8,8 +8,8 @@ use super::bank::{ELEMENT_BYTES, Script};
 use super::chance::wait_up_to;
 use super::scenarios::{ms, with_group};
 use super::servers::{Servers, address};
-use crate::platform::{self, Conditions};
-use crate::tasks::sleep;
+use crate::base::platform::{self, Conditions};
+use crate::base::tasks::sleep;
 
 const STEPS: i64 = 40;
 

@@ -8,9 +8,9 @@ use serde_json::value::to_raw_value;
 
 use super::scenarios::{ms, with_group};
 use super::servers::address;
+use crate::base::platform::{self, Conditions};
+use crate::base::tasks::{Instant, sleep};
 use crate::peers::{Request, Response, VERSION};
-use crate::platform::{self, Conditions};
-use crate::tasks::{Instant, sleep};
 
 fn set(key: &str, value: &str) -> Operation {
     Operation::Set { key: key.into(), value: value.into() }

@@ -10,9 +10,9 @@ use kvs_engine::{Error, Operation, Outcome, Result};
 use super::bank::Script;
 use super::scenarios::{isolate, ms, term, with_group};
 use super::servers::Servers;
-use crate::level::Feature;
-use crate::platform::{self, Conditions};
-use crate::tasks::sleep;
+use crate::base::level::Feature;
+use crate::base::platform::{self, Conditions};
+use crate::base::tasks::sleep;
 
 #[allow(clippy::unnecessary_wraps, reason = "the type of a result in the simulation")]
 pub(super) fn number(number: i64) -> Option<Result<Outcome>> {

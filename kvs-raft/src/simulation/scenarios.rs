@@ -13,10 +13,10 @@ use super::Seed;
 use super::chance::wait_up_to;
 use super::pipeline::Pipelines;
 use super::servers::{MACHINES, Servers, address};
-use crate::health::{Health, not_ready};
-use crate::platform::{self, Attempts, Conditions, simulate};
-use crate::status::Status;
-use crate::tasks::{Instant, sleep};
+use crate::base::platform::{self, Attempts, Conditions, simulate};
+use crate::base::tasks::{Instant, sleep};
+use crate::group::health::{Health, not_ready};
+use crate::group::status::Status;
 
 pub(super) const fn ms(milliseconds: u64) -> Duration {
     Duration::from_millis(milliseconds)

@@ -16,17 +16,17 @@ use tempfile::TempDir;
 use tokio::sync::{Notify, oneshot};
 
 use super::bank::Script;
-use crate::health::not_ready;
-use crate::local_state::DIRECTORY;
-use crate::log_compaction::purge_first_entries;
+use crate::base::platform::{self, Process, random};
+use crate::base::tasks::{sleep, spawn, timeout};
+use crate::base::timing::{DEFAULT_ROUND_TRIP, Timing};
+use crate::group::health::not_ready;
+use crate::group::log_compaction::purge_first_entries;
 use crate::member::{Group, Member};
 use crate::node::{Leader, Node};
-use crate::pending::Origin;
-use crate::platform::{self, Process, random};
+use crate::requests::pending::Origin;
+use crate::requests::work::Work;
 use crate::run::run;
-use crate::tasks::{sleep, spawn, timeout};
-use crate::timing::{DEFAULT_ROUND_TRIP, Timing};
-use crate::work::Work;
+use crate::storage::local_state::DIRECTORY;
 
 pub(super) const MACHINES: usize = 5;
 /// How long to wait for the members to recover from the faults, in virtual time.

@@ -1,0 +1,82 @@
+//! Defines `Overlay`, which holds the effects of the rounds that the leader has appended to its log, but has not applied
+//! yet. The next round reads the overlay before the store, so it does not wait for a commit.
+//!
+//! Invariant: a round leaves the overlay only after the store has its effects. A request that times out changes nothing
+//! here, because its entry may still be committed.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use kvs_engine::{Held, Kind};
+
+use crate::execution::collect::Changes;
+
+/// The leader begins no round while the overlay has this many bytes, which limits its memory, or this many rounds,
+/// which limits the time of a read.
+const MAX_BYTES: usize = 32 * 1024 * 1024;
+const MAX_ROUNDS: usize = 1024;
+
+/// The unapplied rounds of one term, oldest first.
+#[derive(Default)]
+pub(crate) struct Overlay {
+    term: u64,
+    layers: VecDeque<Layer>,
+    bytes: usize,
+    has_collections: bool,
+}
+
+struct Layer {
+    changes: Changes,
+    bytes: usize,
+    is_applied: Arc<AtomicBool>,
+}
+
+impl Overlay {
+    /// Prepares for a round of `term`: drops the applied rounds, and all rounds of other terms.
+    pub(crate) fn trim(&mut self, term: u64) {
+        if self.term != term {
+            *self = Self { term, ..Self::default() };
+        }
+        while let Some(layer) = self.layers.front().filter(|layer| layer.is_applied.load(Ordering::Acquire)) {
+            self.bytes -= layer.bytes;
+            self.layers.pop_front();
+        }
+    }
+
+    /// Adds the effects of a round whose entry has `bytes` bytes. Set `is_applied` when the entry is applied.
+    pub(crate) fn push(&mut self, changes: Changes, bytes: usize, is_applied: Arc<AtomicBool>) {
+        if !changes.is_empty() {
+            self.bytes += bytes;
+            self.has_collections |= changes.values().flatten().any(|held| held.kind != Kind::String);
+            self.layers.push_back(Layer { changes, bytes, is_applied });
+        }
+    }
+
+    /// The newest change of a key.
+    pub(crate) fn get(&self, key: &[u8]) -> Option<&Option<Held>> {
+        self.layers.iter().rev().find_map(|layer| layer.changes.get(key))
+    }
+
+    /// The keys that the rounds have changed.
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &Vec<u8>> {
+        self.layers.iter().flat_map(|layer| layer.changes.keys())
+    }
+
+    /// Whether a round of this term has stored a collection.
+    pub(crate) fn has_collections(&self) -> bool {
+        self.has_collections
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.layers.is_empty()
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub(crate) fn is_full(&self) -> bool {
+        self.bytes >= MAX_BYTES || self.layers.len() >= MAX_ROUNDS
+    }
+}

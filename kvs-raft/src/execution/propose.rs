@@ -1,0 +1,157 @@
+//! Defines `Proposer`, which turns the batches of the leader into rounds, and appends their effects to the log.
+//!
+//! Invariants:
+//! * an entry is appended only in the term in which its round began. Raft commits a prefix of the entries of a term, so
+//!   no round takes effect without the rounds whose effects it has read;
+//! * the next round begins only when openraft has appended or refused the entry. It never reads a refused effect.
+
+use std::mem::take;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use kvs_engine::{Error, Operation, Result};
+use openraft::Instant as _;
+use openraft::errors::ClientWriteError;
+use openraft::raft::ClientWriteResult;
+
+use crate::base::platform;
+use crate::base::tasks::Instant;
+use crate::execution::overlay::Overlay;
+use crate::execution::round::Round;
+use crate::node::Node;
+use crate::requests::pending::{MAX_BYTES, PendingBatch};
+use crate::requests::work::Work;
+use crate::storage::proposal::Proposal;
+use crate::storage::types::{Callback, Types};
+
+pub(crate) struct Proposer {
+    node: Arc<Node>,
+    overlay: Overlay,
+}
+
+impl Proposer {
+    pub(crate) fn new(node: Arc<Node>) -> Self {
+        Self { node, overlay: Overlay::default() }
+    }
+
+    /// The size of the entries that wait to be applied, as of the last round.
+    pub(crate) fn unapplied_bytes(&self) -> usize {
+        self.overlay.bytes()
+    }
+
+    /// Frees the overlay, because another member is the leader.
+    pub(crate) fn resign(&mut self) {
+        self.overlay = Overlay::default();
+    }
+
+    /// Runs one round, and returns the requests that don't fit into it to the queue. The requests of the round complete
+    /// when this member has applied its entry. Returns them as the error if the round is not possible now.
+    pub(crate) async fn propose(&mut self, term: u64, batch: PendingBatch) -> std::result::Result<(), PendingBatch> {
+        self.overlay.trim(term);
+        if self.overlay.is_full() {
+            return Err(batch);
+        }
+        let (mut batch, round) = self.run(batch).await;
+        match round {
+            Ok(round) => {
+                self.node.frontend.queue.requeue_after(&mut batch, round.results.len());
+                batch.record_round(&round.results, &round.have_effects);
+                if self.needs_entry(term, &batch, &round) {
+                    return self.append(term, batch, round).await;
+                }
+                self.node.frontend.confirm_term(term, |confirmed| match confirmed {
+                    Ok(()) => batch.complete(round.results.into_iter().flatten()),
+                    Err(error) => batch.fail(&error),
+                });
+                Ok(())
+            }
+            Err(damage) => {
+                // The store of a deposed leader may have changed, or may have been replaced, during the round.
+                if self.node.frontend.leadership.leader_term() == Some(term) {
+                    self.node.local().fail(damage);
+                }
+                Err(batch)
+            }
+        }
+    }
+
+    /// Runs short gets and sets on the Raft thread, and everything else on another thread, so that heartbeats continue.
+    async fn run(&mut self, batch: PendingBatch) -> (PendingBatch, Result<Round>) {
+        let is_quick = |work: &Work| match work {
+            Work::Operation(Operation::Get { .. }) => true,
+            Work::Operation(Operation::Set { value, .. }) => value.len() <= MAX_BYTES,
+            _ => false,
+        };
+        if batch.requests().all(is_quick) {
+            let round = Round::run(&self.node, &self.overlay, &batch);
+            return (batch, round);
+        }
+        let (node, overlay) = (Arc::clone(&self.node), take(&mut self.overlay));
+        self.node.begin_round();
+        let (round, batch, overlay) =
+            platform::compute(move || (Round::run(&node, &overlay, &batch), batch, overlay)).await;
+        self.overlay = overlay;
+        self.node.end_round(round.iter().flat_map(|round| &round.proposal).map(Proposal::bytes).sum());
+        (batch, round)
+    }
+
+    /// Whether the results of a round must wait for a log entry. Writes that change nothing, such as pops from an empty
+    /// list, need only a confirmation of the leader, unless they may have read unapplied effects. A queued read uses
+    /// the log, because its confirmation may have failed already.
+    fn needs_entry(&self, term: u64, batch: &PendingBatch, round: &Round) -> bool {
+        let is_like_direct_read = round.proposal.is_some() && round.is_empty() && self.overlay.is_empty();
+        !is_like_direct_read
+            || self.node.frontend.leadership.has_handed_over(term)
+            || batch.requests().any(Work::is_read_only)
+    }
+
+    /// Proposes the entry of a round. Returns the batch as the error if openraft refuses the entry.
+    async fn append(&mut self, term: u64, batch: PendingBatch, round: Round) -> std::result::Result<(), PendingBatch> {
+        let (node, Round { results, changes, proposal, .. }) = (&*self.node, round);
+        let Some(proposal) = proposal else {
+            // A deposed leader may have refused for a reason that its successor does not have.
+            if node.frontend.leadership.leader_term() != Some(term) {
+                return Err(batch);
+            }
+            batch.complete(results.into_iter().flatten());
+            return Ok(());
+        };
+        let (bytes, is_applied) = (proposal.bytes(), Arc::new(AtomicBool::new(false)));
+        node.own.liveness.record_proposal(bytes);
+        let (queue, observer) = (Arc::clone(&node.frontend.queue), Arc::clone(&node.frontend.store.options.observer));
+        let (sent, began, applied) = (queue.mark_sent(batch, bytes), Instant::now(), Arc::clone(&is_applied));
+        let (refuse, mut refused) = tokio::sync::oneshot::channel();
+        let callback = Callback(Box::new(move |result: ClientWriteResult<Types>| {
+            applied.store(result.is_ok(), Ordering::Release);
+            match (result, sent.take()) {
+                // The entry was not appended, because the term is over or the lease has lapsed.
+                (Err(ClientWriteError::ForwardToLeader(_)), batch) => {
+                    if let Err(Some(batch)) = refuse.send(batch) {
+                        queue.refuse(batch);
+                    }
+                }
+                (Ok(response), Some(batch)) => {
+                    observer.replicated(began.elapsed());
+                    let position = || response.data.of_operations.first().cloned().unwrap_or(Err(Error::NoLeader));
+                    batch.complete(results.into_iter().map(|result| result.unwrap_or_else(position)));
+                }
+                (Err(_), Some(batch)) => queue.give_up(batch),
+                // The batch has timed out.
+                (_, None) => {}
+            }
+        }));
+        let decided = async {
+            node.raft.write(proposal).with_leader(term).responder(callback).await?;
+            // This request queues behind the proposal.
+            node.raft.with_raft_state(|_| ()).await
+        };
+        if let Err(error) = decided.await {
+            tracing::error!(%error, "the replication has stopped");
+        }
+        if let Ok(batch) = refused.try_recv() {
+            return batch.map_or(Ok(()), Err);
+        }
+        self.overlay.push(changes, bytes, is_applied);
+        Ok(())
+    }
+}

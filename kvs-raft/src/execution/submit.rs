@@ -1,0 +1,147 @@
+//! Submits the requests that another member has forwarded to this leader, and turns their results into responses.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use futures::Stream;
+use kvs_engine::{Complete, Completion, KvsEngine as _};
+use serde_json::value::RawValue;
+
+use crate::base::lock::Lock as _;
+use crate::base::platform;
+use crate::node::{Leader, Node};
+use crate::peers::Response;
+use crate::requests::outbox::Outbox;
+use crate::requests::pending::{Forwarding, Origin};
+use crate::requests::work::{ReadProgram, Work};
+use crate::storage::wire_result::WireResult;
+
+const NOT_LEADER: &str = "this member is not the leader";
+/// A longer program is read on another thread, because reading may compile a script.
+const MAX_QUICK_PROGRAM_BYTES: usize = 4096;
+
+/// Decides until when a connection may forward requests. Its sender may give up on requests that are still unread, and
+/// send later ones by another way. The unread ones must then never run, or they would overwrite the later ones.
+#[derive(Default)]
+pub(crate) struct Permit {
+    /// The only term in which the connection may forward.
+    term: Option<u64>,
+    outbox: Arc<Outbox>,
+}
+
+impl Permit {
+    /// Ends the permit of the earlier connection of `sender`. `receipts` is the id of the new connection.
+    pub(crate) fn new(node: &Node, sender: u64, receipts: Option<u64>) -> Self {
+        let outbox = Arc::new(Outbox::new(receipts));
+        let earlier = node.forwarders.locked().insert(sender, Arc::downgrade(&outbox));
+        earlier.and_then(|earlier| earlier.upgrade()).inspect(|earlier| earlier.end());
+        Self { term: Some(node.local().term()), outbox }
+    }
+
+    pub(crate) fn term(&self) -> Option<u64> {
+        self.term
+    }
+
+    fn is_valid(&mut self, term: u64) -> bool {
+        *self.term.get_or_insert(term) == term && !self.outbox.has_ended()
+    }
+}
+
+/// The requests of one message, ready to be submitted.
+pub(crate) struct Prepared {
+    requests: Vec<kvs_engine::Result<Work>>,
+    /// The message counts as in progress from its decoding on, so that a leader that stops still responds to it.
+    forwarded: Arc<()>,
+}
+
+/// Decodes messages, and reads the records of all their requests from the disk side by side, so that the Raft thread
+/// does not wait for the disk.
+pub(crate) async fn prepare(
+    messages: Vec<Vec<Box<RawValue>>>,
+    node: &Node,
+    read_program: &ReadProgram,
+) -> Vec<Result<Prepared, String>> {
+    let mut prepared = Vec::with_capacity(messages.len());
+    for texts in messages {
+        let forwarded = Arc::clone(&node.forwarded);
+        let requests = decode(texts, Arc::clone(read_program)).await.map_err(|error| error.to_string());
+        prepared.push(requests.map(|requests| Prepared { requests, forwarded }));
+    }
+    let read = {
+        let requests = prepared.iter().flatten().flat_map(|message| message.requests.iter().flatten());
+        node.frontend.store.get().disk_read_for(&mut requests.flat_map(Work::keys))
+    };
+    if let Some(read) = read {
+        platform::compute(move || read.run()).await;
+    }
+    prepared
+}
+
+/// Submits forwarded requests in the same way as requests of local clients. An error means that none of the requests
+/// was submitted.
+pub(crate) fn submit(
+    Prepared { requests, forwarded }: Prepared,
+    node: &Node,
+    permit: &mut Permit,
+) -> Result<impl Stream<Item = Response> + use<>, String> {
+    let forwarding = match node.leader() {
+        Leader::Local { term } if permit.is_valid(term) && node.frontend.is_open() => {
+            Arc::new(Forwarding { term, outbox: Arc::clone(&permit.outbox), is_too_late: AtomicBool::new(false) })
+        }
+        _ => return Err(NOT_LEADER.to_owned()),
+    };
+    let are_harmless: Vec<bool> =
+        requests.iter().map(|work| work.as_ref().ok().is_none_or(Work::is_read_only)).collect();
+    for work in requests {
+        let number = permit.outbox.add();
+        let completion = Completion::new(Arc::clone(&permit.outbox) as Arc<dyn Complete>, number);
+        match work {
+            Ok(work) => node.frontend.enqueue(work, Origin::Forwarded(Arc::clone(&forwarding), number), completion),
+            Err(error) => completion.complete(Err(error)),
+        }
+    }
+    node.frontend.queue.wake();
+    node.frontend.store.get().kick();
+    let responder = Responder { forwarding, are_harmless, _forwarded: forwarded };
+    Ok(futures::stream::unfold(Some(responder), |responder| async { Some(responder?.respond().await) }))
+}
+
+async fn decode(
+    texts: Vec<Box<RawValue>>,
+    read_program: ReadProgram,
+) -> serde_json::Result<Vec<kvs_engine::Result<Work>>> {
+    let is_slow = texts.iter().any(|text| text.get().len() > MAX_QUICK_PROGRAM_BYTES && Work::is_program(text));
+    let decode_all = move || texts.iter().map(|text| Work::decode(text, &read_program)).collect();
+    if is_slow { platform::compute(decode_all).await } else { decode_all() }
+}
+
+/// Produces the responses to one message.
+struct Responder {
+    forwarding: Arc<Forwarding>,
+    /// For each request without a response, whether it can have no effect.
+    are_harmless: Vec<bool>,
+    _forwarded: Arc<()>,
+}
+
+impl Responder {
+    /// The next response, and the responder if more responses follow.
+    async fn respond(mut self) -> (Response, Option<Self>) {
+        let results = self.forwarding.outbox.take(self.are_harmless.len()).await;
+        let has_no_effect = (self.are_harmless.drain(..results.len()).zip(&results))
+            .all(|(is_harmless, result)| is_harmless || *result == WireResult::NoLeader);
+        if !self.are_harmless.is_empty() {
+            return (Response::Part(results), Some(self));
+        }
+        let is_refused = has_no_effect && self.forwarding.is_too_late.load(Ordering::Acquire);
+        (if is_refused { Response::Refused(NOT_LEADER.to_owned()) } else { Response::Submit(results) }, None)
+    }
+}
+
+impl Drop for Responder {
+    fn drop(&mut self) {
+        // Results remain only if the connection has broken.
+        if !self.are_harmless.is_empty() {
+            self.forwarding.outbox.end();
+        }
+    }
+}

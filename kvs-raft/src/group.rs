@@ -1,0 +1,12 @@
+//! Manages the group: its founding, its membership, its elections, and the repair of a member. Also reports its state.
+
+pub(crate) mod election;
+pub(crate) mod founding;
+pub(crate) mod hand_over;
+pub(crate) mod health;
+pub(crate) mod log_compaction;
+pub(crate) mod membership;
+pub(crate) mod rebuild;
+pub(crate) mod recover;
+pub(crate) mod status;
+pub(crate) mod subscribers;

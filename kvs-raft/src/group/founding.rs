@@ -1,0 +1,62 @@
+//! Founds (bootstraps) the group. The founder is the member that has data, or the first member if no member has data.
+//! This module queries all members over the network. On the founder, it writes a new group id to the store and starts
+//! Raft with the founder as the only voter. `membership.rs` then adds the other members.
+//!
+//! Invariant: a group is founded only when every configured member responds, has the same member list, and belongs to
+//! no group.
+
+use std::collections::BTreeMap;
+use std::io;
+
+use kvs_engine::{Error, KvsEngine as _};
+use openraft::BasicNode;
+
+use crate::base::group_id::GroupId;
+use crate::base::platform;
+use crate::node::Node;
+use crate::storage::store::GROUP_KEY;
+
+/// Founds the group if this member is the founder. On failure, returns a message that tells the user what to fix. If
+/// all members are empty although `is_founded` is set, the founder stops with a fatal error.
+pub(crate) async fn found(node: &Node) -> Result<(), String> {
+    let mut with_data = Vec::new();
+    for address in &node.own.members {
+        let hello = node.request_hello(address).await?;
+        if hello.has_group {
+            // A group already exists. Its leader will add this member, unless the group has lost its majority.
+            if node.hello().has_data {
+                return Err(format!(
+                    "{address} belongs to another group; if that group is lost, empty its data directory"
+                ));
+            }
+            return Ok(());
+        }
+        if hello.members != node.own.members {
+            return Err(format!("{address} has another list of members; all must have the same one"));
+        }
+        with_data.extend(hello.has_data.then_some(address));
+    }
+    if let [first, second, ..] = with_data[..] {
+        return Err(format!("{first} and {second} have data; empty the data directory of all members but one"));
+    }
+    if with_data.first().copied().or(node.own.members.first()) != Some(&node.own.address) {
+        return Ok(());
+    }
+    if with_data.is_empty() && node.own.is_founded {
+        let advice =
+            "restore a backup; for an empty store, recreate the KvsStore, or remove the setting replication.founded";
+        node.local().fail(Error::io("all members have lost their data", io::Error::other(advice)));
+        return Ok(());
+    }
+    found_as_only_voter(node).await.map_err(|error| format!("can't found the group: {error}"))
+}
+
+async fn found_as_only_voter(node: &Node) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
+    let metadata = node.local().metadata();
+    let store = node.frontend.store.get();
+    store.set(GROUP_KEY, GroupId::new(metadata.former_group.as_ref()).0)?;
+    // Fsync the store first. Otherwise a power failure could undo the removal of a previous group's log position from
+    // the store.
+    platform::sync_store(&store)?;
+    Ok(node.raft.initialize(BTreeMap::from([(metadata.node, BasicNode::new(&node.own.address))])).await?)
+}

@@ -1,0 +1,125 @@
+//! Builds `Health`, which says whether this member can serve, and what it measures of the other members. Logs a warning
+//! when their clocks or their distance are a risk.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use openraft::async_runtime::watch::WatchReceiver as _;
+use serde::Serialize;
+
+use crate::base::level::FIRST_LEVEL;
+use crate::base::lock::Lock as _;
+use crate::base::tasks::sleep;
+use crate::group::status::is_voter;
+use crate::node::Node;
+use crate::peers::dial::Unreachable;
+
+/// A larger difference between the clocks of two machines causes a warning, in milliseconds.
+const MAX_CLOCK_OFFSET_MS: u64 = 1_000;
+/// How often the measurements are checked.
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The fields of `/status` that complement [`Status`](crate::Status).
+#[derive(Debug, Clone, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Health {
+    /// Why clients should not use this member; `None` if they can.
+    pub not_ready: Option<&'static str>,
+    /// On a follower, the committed entries that it has not applied. On the leader, the entries that the slowest member
+    /// lacks.
+    lag: u64,
+    /// The lowest level of all members. A member that does not respond counts with the first level.
+    level: u32,
+    problem: Option<String>,
+    unreachable: Vec<Unreachable>,
+    peers: Vec<Peer>,
+    elections: u64,
+    failed_proposals: u64,
+}
+
+/// Another member that responds.
+#[derive(Debug, Clone, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Peer {
+    address: String,
+    level: u32,
+    round_trip_seconds: f64,
+    clock_offset_seconds: Option<f64>,
+}
+
+impl Health {
+    pub(crate) fn of(node: &Node) -> Self {
+        let (contacts, metrics) = (node.network.contacts(), node.raft.metrics().borrow_watched().clone());
+        let slowest = metrics.replication.iter().flatten().map(|(_, last)| last.map_or(0, |last| last.index())).min();
+        let peers = contacts.iter().map(|(address, contact)| Peer {
+            address: address.clone(),
+            level: contact.hello.level(),
+            round_trip_seconds: contact.round_trip.as_secs_f64(),
+            clock_offset_seconds: contact.clock_offset_ms.map(|offset_ms| offset_ms as f64 / 1e3),
+        });
+        Self {
+            not_ready: not_ready(node),
+            lag: match slowest {
+                Some(index) => metrics.last_log_index.unwrap_or(0).saturating_sub(index),
+                None => node.frontend.leadership.lag(),
+            },
+            level: Node::lowest_level(&metrics, |at| Some(node.network.contact(at)?.hello.level()))
+                .unwrap_or(FIRST_LEVEL),
+            problem: node.problem.locked().clone(),
+            unreachable: node.network.unreachable(),
+            peers: peers.collect(),
+            elections: node.elections.load(Ordering::Relaxed),
+            failed_proposals: node.frontend.queue.failures(),
+        }
+    }
+}
+
+/// Why clients should not use this member; `None` if they can.
+pub(crate) fn not_ready(node: &Node) -> Option<&'static str> {
+    let is_voter = is_voter(node.raft.metrics().borrow_watched().membership_config.membership(), *node.raft.node_id());
+    let is_member = is_voter && node.own.members.contains(&node.own.address) && node.local().failure().is_none();
+    if is_member && node.own.liveness.is_outage() {
+        return Some("no leader");
+    }
+    (!is_member || !node.frontend.leadership.has_joined()).then_some("not in the group")
+}
+
+/// What a warning is about.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Risk {
+    Clock,
+    Distance,
+}
+
+/// Logs each warning once, when its cause appears. Runs until the member stops.
+pub(crate) async fn log_warnings(node: Arc<Node>) {
+    let (mut logged, mut was_outage) = (BTreeSet::new(), true);
+    loop {
+        sleep(CHECK_INTERVAL).await;
+        let is_outage = node.own.liveness.is_outage();
+        if is_outage && !was_outage {
+            let causes: Vec<String> = node.network.unreachable().into_iter().map(|member| member.message).collect();
+            let cause = (!causes.is_empty()).then(|| causes.join(". "));
+            tracing::warn!(cause, "this member has no leader, and is not ready");
+        }
+        was_outage = is_outage;
+        for (address, contact) in node.network.contacts() {
+            let mut is_new = |risk: Risk, is_present: bool| {
+                let warning = (address.clone(), risk);
+                let was_present = if is_present { !logged.insert(warning) } else { logged.remove(&warning) };
+                is_present && !was_present
+            };
+            let offset_ms = contact.clock_offset_ms.unwrap_or(0);
+            if is_new(Risk::Clock, offset_ms.unsigned_abs() > MAX_CLOCK_OFFSET_MS) {
+                tracing::warn!(address, offset_ms, "the clock of another member differs; synchronize the clocks");
+            }
+            // Heartbeats fail if the round trip is longer than their interval.
+            if is_new(Risk::Distance, 2 * contact.round_trip > node.own.timing.heartbeat()) {
+                let round_trip_ms = contact.round_trip.as_millis();
+                tracing::warn!(address, round_trip_ms, "another member is far away; raise replication.roundTripMs");
+            }
+        }
+    }
+}

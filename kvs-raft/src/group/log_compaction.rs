@@ -1,0 +1,66 @@
+//! Compacts the Raft log by purging the entries that the store has applied and fsynced.
+//!
+//! Each compaction keeps the entries that were appended after the previous compaction. A member with a short outage can
+//! therefore catch up from the log.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use openraft::async_runtime::watch::WatchReceiver as _;
+
+use crate::base::tasks::sleep;
+use crate::node::Node;
+
+/// Number of bytes that are appended between two compactions. The entries take at most twice this size.
+const LOG_BYTES: u64 = 120 * 1024 * 1024;
+/// Replaces `LOG_BYTES` as the number of bytes between two compactions while a member receives a snapshot.
+const MAX_LOG_BYTES: u64 = 16 * LOG_BYTES;
+/// How often the size of the log is checked. The log can grow by several MiB in this time.
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Compacts the log periodically. Runs until the member stops.
+pub(crate) async fn compact_log(node: Arc<Node>) {
+    let (initial_bytes, mut appended_at_last_compaction) = (node.frontend.log.stats().disk_bytes, 0);
+    loop {
+        sleep(CHECK_INTERVAL).await;
+        let appended = initial_bytes + node.frontend.log.stats().appended_bytes;
+        // Keep more entries while a member receives a snapshot, because that member needs all entries after the
+        // snapshot. Cap the limit at `free space / 4` bytes, so that the store has space to grow.
+        let limit = if is_sending_snapshot(&node) { MAX_LOG_BYTES } else { LOG_BYTES };
+        let limit = limit.min(node.local().free_bytes() / 4).max(1);
+        if appended - appended_at_last_compaction < limit {
+            continue;
+        }
+        appended_at_last_compaction = appended;
+        let previous = node.raft.metrics().borrow_watched().snapshot;
+        let compacted = async {
+            if let Some(previous) = previous {
+                node.raft.trigger().purge_log(previous.index()).await?;
+            }
+            node.raft.trigger().snapshot().await
+        };
+        if let Err(error) = compacted.await {
+            tracing::warn!(%error, "can't compact the Raft log");
+        }
+    }
+}
+
+/// Deletes the log entries up to the last snapshot. If there is no snapshot, starts building one, so that the next call
+/// can purge.
+pub(crate) async fn purge_first_entries(node: &Node) -> Result<(), String> {
+    let snapshot = node.raft.metrics().borrow_watched().snapshot;
+    let done = match snapshot {
+        None => node.raft.trigger().snapshot().await,
+        Some(last) => node.raft.trigger().purge_log(last.index()).await,
+    };
+    done.map_err(|error| error.to_string())
+}
+
+/// Whether a member that responds lacks entries that the leader has purged. A member that is down does not count,
+/// because it will get a newer snapshot when it returns.
+fn is_sending_snapshot(node: &Node) -> bool {
+    let (contacts, metrics) = (node.network.contacts(), node.raft.metrics());
+    let metrics = metrics.borrow_watched();
+    let lacks_entries = |member| metrics.replication.as_ref()?.get(member).map(|last| *last < metrics.purged);
+    contacts.values().any(|contact| lacks_entries(&contact.hello.node) == Some(true))
+}

@@ -1,0 +1,153 @@
+//! Accepts requests from client threads. The leader serves most reads directly from its local store. All other requests
+//! are queued for the Raft thread.
+
+use std::sync::Arc;
+
+use kvs_engine::log::FramedLog;
+use kvs_engine::{Completion, Error, KvsEngine as _, Operation, Outcome, Result};
+use tokio::sync::Notify;
+
+use crate::base::keys::POSITION_KEY;
+use crate::requests::busy::Counters;
+use crate::requests::pending::Origin;
+use crate::requests::queue::{DirectRead, Queue};
+use crate::requests::work::Work;
+use crate::storage::leadership::Leadership;
+use crate::storage::state::Position;
+use crate::storage::store::CurrentStore;
+
+/// The state that client threads share with the Raft thread.
+pub(crate) struct Frontend {
+    pub(crate) store: Arc<CurrentStore>,
+    pub(crate) log: FramedLog,
+    pub(crate) queue: Arc<Queue>,
+    pub(crate) leadership: Arc<Leadership>,
+    /// Signals the member to stop.
+    pub(crate) stop: Notify,
+    /// Counts the direct reads (see `DirectRead`) that wait for a leadership confirmation. Each of them holds a clone
+    /// of this `Arc`.
+    unconfirmed: Arc<()>,
+}
+
+impl Frontend {
+    pub(crate) fn new(store: Arc<CurrentStore>, log: FramedLog, queue: Arc<Queue>) -> Self {
+        Self { store, log, queue, leadership: Arc::default(), stop: Notify::new(), unconfirmed: Arc::default() }
+    }
+
+    /// Submits a request. The leader serves a read directly from its store if its keys and its lane are idle. All other
+    /// requests are queued.
+    pub(crate) fn enqueue(self: &Arc<Self>, work: Work, origin: Origin, completion: Completion) {
+        if self.store.local.failure().is_some() {
+            return completion.complete(Err(Error::NoLeader));
+        }
+        let Some((term, counters, write_count)) = self.may_read_directly(&work, &completion) else {
+            return self.queue.push(work, origin, completion);
+        };
+        let unconfirmed = Arc::clone(&self.unconfirmed);
+        if let Some(value) = self.cached_value(&work) {
+            let result = Ok(Outcome::Value(value));
+            return self.queue.push_read(DirectRead { term, work, write_count, result, completion, unconfirmed });
+        }
+        if let Work::Operation(get) = &work {
+            let (frontend, get) = (Arc::clone(self), get.clone());
+            let read = move |result| DirectRead { term, work, write_count, result, completion, unconfirmed };
+            return self.store.get().submit(get, Completion::call(move |result| frontend.confirm_later(read(result))));
+        }
+        // A write that began during the program may have changed some of its keys, and not yet the others.
+        match self.run_directly(&work).filter(|_| Some(self.queue.busy.write_count(&counters)) == write_count) {
+            Some(result) => self.confirm_later(DirectRead { term, work, write_count, result, completion, unconfirmed }),
+            None => self.queue.push(work, origin, completion),
+        }
+    }
+
+    /// If `work` can be a direct read, returns the term, the counters of its keys, and their write count. A read of
+    /// `POSITION_KEY` never can, because every write changes that key.
+    fn may_read_directly(&self, work: &Work, completion: &Completion) -> Option<(u64, Counters, Option<u64>)> {
+        if !work.is_read_only() || matches!(work, Work::Operation(Operation::Get { key }) if key == POSITION_KEY) {
+            return None;
+        }
+        let term = self.leadership.leader_term().filter(|term| !self.leadership.has_handed_over(*term))?;
+        if completion.lane().is_some_and(|lane| Arc::strong_count(lane) > 1) || !completion.has_memory() {
+            return None;
+        }
+        let counters = Some(Counters::of(work)).filter(|counters| !counters.is_all())?;
+        let write_count = self.queue.busy.write_count_if_idle(&counters)?;
+        Some((term, counters, Some(write_count)))
+    }
+
+    /// The result of a get, if the store has it at once.
+    fn cached_value(&self, work: &Work) -> Option<Option<Vec<u8>>> {
+        let (Work::Operation(Operation::Get { key }), mut shown) = (work, None) else { return None };
+        self.store.get().show_values(&[key], &mut |value| shown.replace(value.map(<[u8]>::to_vec)).is_some());
+        shown
+    }
+
+    /// Runs a read-only program on the store. Returns `None` if the program needs a round:
+    /// * one of its keys has expired by the end. Only a round can remove that key, and its pages may be gone already;
+    /// * it has an effect, such as a message;
+    /// * it has met damage, which may only be a page that a newer leader has changed.
+    fn run_directly(&self, work: &Work) -> Option<Result<Outcome>> {
+        let (store, options, mut first_expiry) = (self.store.get(), &self.store.options, u64::MAX);
+        let read = |key: &[u8], wants_value| {
+            let held = store.read(key, wants_value)?;
+            first_expiry = first_expiry.min(held.as_ref().and_then(|held| held.expires_at).unwrap_or(u64::MAX));
+            Ok(held)
+        };
+        let result =
+            match work.run(read, |database| store.list_keys(database), true, options.limits, options.clock.now()) {
+                Ok((result, effects)) => {
+                    (effects.changes.is_empty() && effects.messages.is_empty()).then_some(result)?
+                }
+                Err(error) => Err(error),
+            };
+        (first_expiry > options.clock.now() && !matches!(result, Err(Error::Corruption { .. }))).then_some(result)
+    }
+
+    /// Checks, after this call, that this member is still the leader of `term`. This needs a log entry only if the
+    /// heartbeats fail.
+    pub(crate) fn confirm_term(&self, term: u64, report: impl FnOnce(Result<()>) + Send + 'static) {
+        let is_in_term =
+            move |position: &[u8]| serde_json::from_slice(position).is_ok_and(|it: Position| it.term == term);
+        let completion = Completion::call(move |result| match result {
+            Ok(Outcome::Done) => report(Ok(())),
+            Ok(Outcome::Value(Some(position))) if is_in_term(&position) => report(Ok(())),
+            result => report(result.and(Err(Error::NoLeader))),
+        });
+        let (work, unconfirmed) =
+            (Work::Operation(Operation::Get { key: POSITION_KEY.to_vec() }), Arc::clone(&self.unconfirmed));
+        self.queue.push_read(DirectRead {
+            term,
+            work,
+            write_count: None,
+            result: Ok(Outcome::Done),
+            completion,
+            unconfirmed,
+        });
+        self.queue.wake();
+    }
+
+    /// Queues the result of a direct read until a majority has confirmed the leader.
+    fn confirm_later(&self, read: DirectRead) {
+        if let Err(error @ Error::Corruption { .. }) = read.result {
+            // The local value is damaged, so this member exits. The client can retry on the next leader.
+            self.store.local.fail(error);
+            return read.completion.complete(Err(Error::NoLeader));
+        }
+        self.queue.push_read(read);
+        self.queue.wake();
+    }
+
+    pub(crate) fn has_unconfirmed_reads(&self) -> bool {
+        Arc::strong_count(&self.unconfirmed) > 1
+    }
+
+    /// Whether the disk of this member has space for writes.
+    pub(crate) fn has_space(&self) -> bool {
+        !self.store.get().is_read_only() && !self.log.is_read_only()
+    }
+
+    /// Whether this member accepts operations.
+    pub(crate) fn is_open(&self) -> bool {
+        !self.queue.is_closed() && self.store.local.failure().is_none()
+    }
+}

@@ -1,0 +1,249 @@
+//! Queues the requests of clients for the Raft thread, and groups them into batches. The leader runs a batch as a round,
+//! or as several rounds if it is large or slow.
+//!
+//! A batch is first *queued*. It is *sent* once this member has proposed it or has forwarded it to the leader. A sent
+//! batch completes, times out, or is requeued. The queue also holds the results of direct reads, which bypass the log,
+//! until a majority has confirmed the leader.
+//!
+//! Invariant: the requests of a lane leave the queue in the order of their arrival. They stay in it while the lane
+//! has no memory for their results.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::mem::take;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use kvs_engine::{Completion, Error, Outcome, Result};
+use openraft::Instant as _;
+use tokio::sync::Notify;
+
+use crate::base::lock::Lock as _;
+use crate::base::tasks::{Instant, timeout};
+use crate::base::timing::allowance;
+use crate::requests::busy::BusyKeys;
+use crate::requests::pending::{Origin, PendingBatch, SentBatch};
+use crate::requests::work::Work;
+
+/// How often the requests that wait for memory are checked again.
+const MEMORY_CHECK: Duration = Duration::from_millis(2);
+
+/// The result of a read that bypassed the log and used the leader's store. The client must not get the result until a
+/// majority confirms that this member is still the leader of `term`.
+pub(crate) struct DirectRead {
+    pub(crate) term: u64,
+    pub(crate) work: Work,
+    /// The write count of the keys before the read; see [`BusyKeys::write_count`]. `None` if a retry is always safe.
+    pub(crate) write_count: Option<u64>,
+    pub(crate) result: Result<Outcome>,
+    pub(crate) completion: Completion,
+    /// The read counts as unconfirmed until this `Arc` is dropped.
+    pub(crate) unconfirmed: Arc<()>,
+}
+
+#[derive(Default)]
+struct State {
+    batches: VecDeque<PendingBatch>,
+    reads: Vec<DirectRead>,
+    /// The batches that were proposed or forwarded, oldest first, each with the start of its timeout.
+    sent: VecDeque<(Instant, SentBatch)>,
+    /// No timeout starts before this time.
+    timeouts_from: Option<Instant>,
+    next_number: u64,
+    is_closed: bool,
+}
+
+impl State {
+    /// The first requests whose lanes have memory for results.
+    fn take_runnable(&mut self) -> Option<PendingBatch> {
+        if self.batches.front()?.has_memory() {
+            return self.batches.pop_front();
+        }
+        let mut lanes = BTreeMap::new();
+        let runnable = self.batches.iter_mut().find_map(|batch| batch.split_off_runnable(&mut lanes));
+        self.batches.retain(|batch| !batch.is_empty());
+        runnable
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct Queue {
+    state: Mutex<State>,
+    pub(crate) busy: BusyKeys,
+    batch_arrived: Notify,
+    read_arrived: Notify,
+    /// The number of batches that were refused or given up.
+    failures: AtomicU64,
+}
+
+impl Queue {
+    /// Adds a request. Call [`wake`](Self::wake) afterwards.
+    pub(crate) fn push(&self, work: Work, origin: Origin, completion: Completion) {
+        let busy = self.busy.begin(&work);
+        let mut state = self.state.locked();
+        if state.is_closed {
+            drop(state);
+            return completion.complete(Err(Error::Closed));
+        }
+        state.next_number += 1;
+        if state.batches.back().is_none_or(PendingBatch::is_full) {
+            let batch = PendingBatch::new(state.next_number);
+            state.batches.push_back(batch);
+        }
+        state.batches.back_mut().expect("a batch was added above").push(work, origin, completion, busy);
+    }
+
+    /// Leaves the first `count` requests in a batch, and puts the others back.
+    pub(crate) fn requeue_after(&self, batch: &mut PendingBatch, count: usize) {
+        batch.split_off(count).into_iter().for_each(|rest| self.requeue(rest));
+    }
+
+    /// Puts a batch back at its original position.
+    pub(crate) fn requeue(&self, mut batch: PendingBatch) {
+        batch.reset();
+        let mut state = self.state.locked();
+        if state.is_closed {
+            drop(state);
+            return batch.fail(&Error::Closed);
+        }
+        let index = state.batches.partition_point(|other| other.number() < batch.number());
+        state.batches.insert(index, batch);
+        drop(state);
+        self.wake();
+    }
+
+    /// Moves the forwarded operations before those of this member. Both keep their own order.
+    pub(crate) fn prefer_forwarded(&self) {
+        let batches = &mut self.state.locked().batches;
+        let forwarded: Vec<_> = batches.iter_mut().filter_map(|batch| batch.split_off_forwarded(|_| true)).collect();
+        batches.retain(|batch| !batch.is_empty());
+        forwarded.into_iter().rev().for_each(|batch| batches.push_front(batch));
+    }
+
+    /// Fails a batch that has had no effect.
+    pub(crate) fn refuse(&self, batch: PendingBatch) {
+        self.count_failure();
+        batch.fail(&Error::NoLeader);
+    }
+
+    /// Fails a sent batch whose results will not arrive.
+    pub(crate) fn give_up(&self, batch: PendingBatch) {
+        self.count_failure();
+        batch.fail(&Error::OutcomeUnknown);
+    }
+
+    pub(crate) fn count_failure(&self) {
+        self.failures.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// The number of batches that were refused or given up.
+    pub(crate) fn failures(&self) -> u64 {
+        self.failures.load(Ordering::Relaxed)
+    }
+
+    /// Wakes the Raft thread, which then takes the queued batches and reads.
+    pub(crate) fn wake(&self) {
+        self.batch_arrived.notify_one();
+        self.read_arrived.notify_one();
+    }
+
+    /// Waits for the next batch; `None` once the queue is closed.
+    pub(crate) async fn next_batch(&self) -> Option<PendingBatch> {
+        loop {
+            let is_empty = {
+                let mut state = self.state.locked();
+                let batch = state.take_runnable();
+                if batch.is_some() || state.is_closed {
+                    return batch;
+                }
+                state.batches.is_empty()
+            };
+            match is_empty {
+                true => self.batch_arrived.notified().await,
+                false => drop(timeout(MEMORY_CHECK, self.batch_arrived.notified()).await),
+            }
+        }
+    }
+
+    /// Starts the timeout of a batch that the caller is about to propose or forward, in `bytes` bytes.
+    pub(crate) fn mark_sent(&self, batch: PendingBatch, bytes: usize) -> SentBatch {
+        let timed_from = Instant::now() + allowance(bytes);
+        let sent = SentBatch::new(batch);
+        self.state.locked().sent.push_back((timed_from, sent.clone()));
+        sent
+    }
+
+    /// Gives all sent batches more time.
+    pub(crate) fn extend_timeouts(&self, by: Duration) {
+        self.state.locked().sent.iter_mut().for_each(|(from, _)| *from += by);
+    }
+
+    /// Starts the timeouts of all sent batches again, `after` this time.
+    pub(crate) fn restart_timeouts(&self, after: Duration) {
+        self.state.locked().timeouts_from = Some(Instant::now() + after);
+    }
+
+    /// Fails the batches that were sent more than `time_limit` ago. This happens if the majority is lost or the leader
+    /// hangs. A large batch gets more time, and so do the batches behind it.
+    pub(crate) fn fail_timed_out(&self, time_limit: Duration) {
+        let mut expired = Vec::new();
+        {
+            let (mut state, now) = (self.state.locked(), Instant::now());
+            let is_due = state.timeouts_from.is_none_or(|from| from + time_limit < now);
+            let has_ended =
+                |(from, sent): &(Instant, SentBatch)| is_due && *from + time_limit < now || !sent.is_pending();
+            while state.sent.front().is_some_and(has_ended) {
+                expired.extend(state.sent.pop_front().and_then(|(_, sent)| sent.take_timed_out()));
+            }
+        }
+        expired.into_iter().for_each(|batch| self.give_up(batch));
+    }
+
+    /// Holds a direct read until [`next_reads`](Self::next_reads) takes it for confirmation. Call
+    /// [`wake`](Self::wake) afterwards.
+    pub(crate) fn push_read(&self, read: DirectRead) {
+        read.completion.charge(&read.result);
+        let mut state = self.state.locked();
+        if state.is_closed {
+            drop(state);
+            return read.completion.complete(Err(Error::Closed));
+        }
+        state.reads.push(read);
+    }
+
+    /// Waits for reads and takes all of them; `None` once the queue is closed.
+    pub(crate) async fn next_reads(&self) -> Option<Vec<DirectRead>> {
+        loop {
+            {
+                let mut state = self.state.locked();
+                if !state.reads.is_empty() || state.is_closed {
+                    return Some(take(&mut state.reads)).filter(|reads| !reads.is_empty());
+                }
+            }
+            self.read_arrived.notified().await;
+        }
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        self.state.locked().is_closed
+    }
+
+    /// Fails all sent batches with `OutcomeUnknown`. Call this after the member has stopped.
+    pub(crate) fn fail_sent(&self) {
+        let batches = take(&mut self.state.locked().sent);
+        batches.into_iter().filter_map(|(_, sent)| sent.take()).for_each(|batch| batch.fail(&Error::OutcomeUnknown));
+    }
+
+    /// Fails all queued and all future operations with `Closed`. Sent batches can still complete.
+    pub(crate) fn close(&self) {
+        let (batches, reads) = {
+            let mut state = self.state.locked();
+            state.is_closed = true;
+            (take(&mut state.batches), take(&mut state.reads))
+        };
+        batches.into_iter().for_each(|batch| batch.fail(&Error::Closed));
+        reads.into_iter().for_each(|read| read.completion.complete(Err(Error::Closed)));
+        self.batch_arrived.notify_one();
+        self.read_arrived.notify_one();
+    }
+}

@@ -1,0 +1,17 @@
+//! The log and the state of a member: the form of an entry, the Raft log, the vote, the state machine, the store and its
+//! snapshots. Nothing here uses the network.
+
+pub(crate) mod element;
+pub(crate) mod entry;
+pub(crate) mod events;
+pub(crate) mod leadership;
+pub(crate) mod local_state;
+pub(crate) mod log;
+pub(crate) mod proposal;
+pub(crate) mod receipts;
+pub(crate) mod snapshot;
+pub(crate) mod state;
+pub(crate) mod store;
+pub(crate) mod types;
+pub(crate) mod verify;
+pub(crate) mod wire_result;

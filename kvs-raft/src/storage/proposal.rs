@@ -1,0 +1,113 @@
+//! Defines `Proposal`, the payload of a log entry.
+//!
+//! Invariant: `expired` and `messages` change no data. A member of level 1 ignores these fields, so they need no level.
+
+use std::fmt;
+use std::io;
+use std::sync::{Arc, Mutex};
+
+use kvs_engine::text;
+use serde::{Deserialize, Serialize};
+use serde_json::value::{RawValue, to_raw_value};
+
+use crate::base::lock::Lock as _;
+use crate::storage::element::Element;
+
+/// The JSON text of a [`Batch`]. The leader encodes the batch once, and all members store that text in their logs.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(transparent)]
+pub(crate) struct Proposal {
+    text: Arc<RawValue>,
+    /// The decoded text, until the entry is applied.
+    #[serde(skip)]
+    decoded: Arc<Mutex<Option<Batch<Element>>>>,
+}
+
+/// Operations that are applied together.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(crate) struct Batch<O> {
+    /// The leader's time in milliseconds since 1970. All members use this time for expiry.
+    pub(crate) at: u64,
+    /// The maximum value size in the leader's configuration, in bytes.
+    pub(crate) max_value_bytes: usize,
+    pub(crate) operations: Vec<O>,
+    /// The ascending indexes of the operations that remove or replace an expired key.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) expired: Vec<usize>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) messages: Vec<Message>,
+}
+
+/// A published message.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Message {
+    /// The number of operations that precede the message.
+    pub(crate) after: usize,
+    #[serde(with = "text")]
+    pub(crate) channel: Vec<u8>,
+    #[serde(with = "text")]
+    pub(crate) payload: Vec<u8>,
+}
+
+impl<O> Batch<O> {
+    fn convert(self, convert: impl FnMut(O) -> serde_json::Result<Element>) -> serde_json::Result<Batch<Element>> {
+        let Self { at, max_value_bytes, operations, expired, messages } = self;
+        let operations = operations.into_iter().map(convert).collect::<serde_json::Result<_>>()?;
+        Ok(Batch { at, max_value_bytes, operations, expired, messages })
+    }
+}
+
+impl Batch<Element> {
+    /// The level that a member needs for the entry; `None` if every member can apply it.
+    pub(crate) fn level(&self) -> Option<u32> {
+        self.operations.iter().filter_map(Element::level).max()
+    }
+}
+
+impl Proposal {
+    pub(crate) fn new(batch: Batch<Element>) -> Self {
+        let text = to_raw_value(&batch).expect("keys, values and numbers can be written as JSON").into();
+        Self { text, decoded: Arc::new(Mutex::new(Some(batch))) }
+    }
+
+    /// # Errors
+    /// `InvalidData` if the entry can't be decoded, for example because a newer server version wrote it.
+    pub(crate) fn batch(&self) -> io::Result<Batch<Element>> {
+        let decoded = self.decoded.locked().take();
+        Ok(decoded.map_or_else(|| self.decode(), Ok)?)
+    }
+
+    fn decode(&self) -> serde_json::Result<Batch<Element>> {
+        match serde_json::from_str::<Batch<_>>(self.text.get()) {
+            // An entry that has only operations needs only one pass.
+            Ok(batch) => batch.convert(|operation| Ok(Element::Operation(operation))),
+            Err(_) => serde_json::from_str::<Batch<_>>(self.text.get())?.convert(Element::decode),
+        }
+    }
+
+    /// Decodes the batch in advance.
+    ///
+    /// # Errors
+    /// As [`batch`](Self::batch).
+    pub(crate) fn check(&self) -> io::Result<()> {
+        self.batch().map(|batch| *self.decoded.locked() = Some(batch))
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.text.get().len()
+    }
+}
+
+impl fmt::Display for Proposal {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{} bytes", self.bytes())
+    }
+}
+
+impl fmt::Debug for Proposal {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, formatter)
+    }
+}

@@ -1,0 +1,62 @@
+//! Builds snapshots. A snapshot is a copy of the store. A member needs a snapshot if the leader has already purged log
+//! entries that the member lacks.
+//!
+//! Building a snapshot only fsyncs the store and records the last applied entry as the snapshot's metadata. The store
+//! is copied later, into a temporary directory, when the snapshot is sent. The copy may therefore be newer than the
+//! metadata. The receiver skips the entries that the copy already contains.
+
+use std::io;
+use std::sync::Arc;
+
+use kvs_engine::KvStore;
+use openraft::RaftSnapshotBuilder;
+use openraft::alias::{SnapshotMetaOf, SnapshotOf};
+
+use crate::base::platform;
+use crate::storage::store::{CurrentStore, IDENTITY, TemporaryDirectory};
+use crate::storage::types::Types;
+
+/// The data of a snapshot.
+pub(crate) enum Snapshot {
+    /// The live store of this member. It is copied when the snapshot is sent.
+    Local(Arc<CurrentStore>),
+    /// A store that another member sent.
+    Received(TemporaryDirectory),
+}
+
+impl Snapshot {
+    /// A directory with the files of the snapshot. A local copy uses hard links if the file system supports them.
+    ///
+    /// # Errors
+    /// As [`KvStore::backup_linked`].
+    pub(crate) async fn into_directory(self) -> io::Result<TemporaryDirectory> {
+        let store = match self {
+            Self::Received(directory) => return Ok(directory),
+            Self::Local(store) => store,
+        };
+        platform::blocking(move || {
+            let directory = store.new_directory()?;
+            // `backup_linked` verifies the copy, so corruption never spreads to another member.
+            let copied = KvStore::clone(&store.get()).backup_linked(directory.path(), &[IDENTITY]);
+            store.local.fail_on_corruption(copied).map_err(io::Error::other)?;
+            Ok(directory)
+        })
+        .await
+    }
+}
+
+/// Builds a snapshot without copying data. It only fsyncs the store, so that the log can then be purged safely.
+pub(crate) struct Builder {
+    pub(crate) store: Arc<CurrentStore>,
+    pub(crate) meta: SnapshotMetaOf<Types>,
+}
+
+impl RaftSnapshotBuilder<Types> for Builder {
+    type SnapshotData = Snapshot;
+
+    async fn build_snapshot(&mut self) -> io::Result<SnapshotOf<Types, Snapshot>> {
+        let store = Arc::clone(&self.store);
+        platform::blocking(move || platform::sync_store(&store.get()).map_err(io::Error::other)).await?;
+        Ok(SnapshotOf::<Types, _> { meta: self.meta.clone(), snapshot: Snapshot::Local(Arc::clone(&self.store)) })
+    }
+}

@@ -1,0 +1,239 @@
+//! Implements the Raft state machine, which applies committed entries to the store, and reports them to the feed.
+//! Installing a snapshot replaces the store and deletes the old one.
+//!
+//! Invariants:
+//! * the changes of an entry and the new `Position` are written to the store atomically, so no entry is applied twice
+//!   or skipped;
+//! * the effect of an entry depends only on the earlier entries, so all members have the same data;
+//! * a full disk delays an entry, but never fails it.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{Stream, StreamExt as _};
+use kvs_engine::feed::Event;
+use kvs_engine::{Error, KvsEngine as _, Limits, Operation, Outcome, Step};
+use openraft::alias::{SnapshotMetaOf, SnapshotOf};
+use openraft::storage::{EntryResponder, RaftStateMachine};
+use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder as _};
+use serde::{Deserialize, Serialize};
+
+use crate::base::group_id::GroupId;
+use crate::base::keys::{MEMBERS_KEY, POSITION_KEY};
+use crate::base::platform;
+use crate::base::tasks::sleep;
+use crate::storage::element::Element;
+use crate::storage::entry::Members;
+use crate::storage::events::Announced;
+use crate::storage::leadership::Leadership;
+use crate::storage::snapshot::{Builder, Snapshot};
+use crate::storage::store::CurrentStore;
+use crate::storage::types::{Entry, LogId, Membership, Results, StoredMembership, Types, proposed_bytes};
+
+/// A larger entry is applied on another thread, so that it does not delay heartbeats.
+const MAX_QUICK_BYTES: usize = 512 * 1024;
+/// Time between two attempts to apply an entry while the disk is full.
+const DISK_FULL_RETRY: Duration = Duration::from_millis(200);
+
+/// The last entry that the store contains.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub(crate) struct Position {
+    pub(crate) term: u64,
+    pub(crate) index: u64,
+    /// The highest timestamp of all applied entries, in milliseconds since 1970. Expiry uses this time, so it must
+    /// never decrease.
+    at: u64,
+    /// The highest level that an applied entry has needed; `None` if all members could apply all entries.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    level: Option<u32>,
+}
+
+/// The membership, with the id of the entry that set it.
+#[derive(Debug, Serialize, Deserialize)]
+struct StoredMembers {
+    term: u64,
+    index: u64,
+    members: Members,
+}
+
+/// The Raft state machine: the store, and the last log entry that was applied to it.
+pub(crate) struct State {
+    store: Arc<CurrentStore>,
+    position: Option<Position>,
+    /// The last entry that openraft passed to this state machine, and the membership at that entry. The data of a
+    /// snapshot can be newer than its metadata, so `position` can be ahead of this entry after a snapshot is installed.
+    meta: SnapshotMetaOf<Types>,
+    leadership: Arc<Leadership>,
+    /// The group, as of the last change of the membership; `None` if it must be read again.
+    group: Option<GroupId>,
+}
+
+/// An entry that the store contains.
+struct Written {
+    position: Position,
+    results: Vec<kvs_engine::Result<Outcome>>,
+    events: Vec<Event>,
+}
+
+fn read<T: for<'a> Deserialize<'a>>(store: &CurrentStore, key: &[u8]) -> io::Result<Option<T>> {
+    let value = store.local.fail_on_corruption(store.get().get(key)).map_err(io::Error::other)?;
+    Ok(value.map(|value| serde_json::from_slice(&value)).transpose()?)
+}
+
+fn set(key: &[u8], value: &impl Serialize) -> Step {
+    let value = serde_json::to_vec(value).expect("numbers and texts can be written as JSON");
+    Step::Operation(Operation::Set { key: key.to_vec(), value })
+}
+
+/// Writes the changes of an entry to the store, together with the new position. `position` has the id of the entry,
+/// and otherwise describes the entries before it. Returns `None` if the disk is full.
+fn write(store: &CurrentStore, entry: &Entry, mut position: Position) -> io::Result<Option<Written>> {
+    let (Position { term, index, .. }, mut limits, mut announced) = (position, Limits::default(), Announced::default());
+    let mut steps = match &entry.payload {
+        EntryPayload::Normal(proposal) => {
+            let mut batch = proposal.batch()?;
+            (position.at, position.level) = (position.at.max(batch.at), position.level.max(batch.level()));
+            limits.value_bytes = batch.max_value_bytes;
+            store.receipts.collect(&mut batch.messages);
+            announced = Announced::of(&mut batch, position.at);
+            batch.operations.into_iter().map(Element::into_step).collect()
+        }
+        EntryPayload::Membership(members) => {
+            vec![set(MEMBERS_KEY, &StoredMembers { term, index, members: members.into() })]
+        }
+        EntryPayload::Blank => Vec::new(),
+    };
+    steps.push(set(POSITION_KEY, &position));
+    let (results, effects) = match store.get().apply_steps(steps, position.at, limits) {
+        Err(Error::NoSpace | Error::TooManyFiles) => return Ok(None),
+        applied => store.local.fail_on_corruption(applied).map_err(io::Error::other)?,
+    };
+    let events = announced.into_events(&store.feed, &results, effects);
+    Ok(Some(Written { position, results, events }))
+}
+
+impl State {
+    /// # Errors
+    /// I/O errors of the store.
+    pub(crate) fn open(store: Arc<CurrentStore>, leadership: Arc<Leadership>) -> io::Result<Self> {
+        let last_membership = match read(&store, MEMBERS_KEY)? {
+            Some(StoredMembers { term, index, members }) => {
+                StoredMembership::new(Some(LogId::new_term_index(term, index)), members.try_into()?)
+            }
+            None => StoredMembership::default(),
+        };
+        let meta = SnapshotMetaOf::<Types> { last_log_id: None, last_membership };
+        let mut state = Self { store, position: None, meta, leadership, group: None };
+        state.read_position()?;
+        state.meta.last_log_id = state.applied();
+        Ok(state)
+    }
+
+    fn read_position(&mut self) -> io::Result<()> {
+        self.position = read(&self.store, POSITION_KEY)?;
+        if let Some(position) = self.position {
+            self.record(position);
+        }
+        Ok(())
+    }
+
+    /// Publishes the position of the store.
+    fn record(&self, Position { term, index, at, level }: Position) {
+        // Advance the local clock to the group's time. Otherwise a member with a slow clock could give a new key an
+        // expiry time that has already passed for the group.
+        self.store.options.clock.advance_to(at);
+        self.leadership.record_used_level(level);
+        self.leadership.record_applied(term, index);
+    }
+
+    pub(crate) fn applied(&self) -> Option<LogId> {
+        self.position.map(|Position { term, index, .. }| LogId::new_term_index(term, index))
+    }
+
+    /// The membership as of the last applied entry.
+    pub(crate) fn membership(&self) -> &Membership {
+        self.meta.last_membership.membership()
+    }
+
+    /// Applies one entry, unless the store already contains it. Retries while the disk is full.
+    pub(crate) async fn apply_one(&mut self, entry: &Entry) -> io::Result<Results> {
+        let (term, index) = (**entry.log_id.committed_leader_id(), entry.log_id.index());
+        self.meta.last_log_id = Some(entry.log_id);
+        if let EntryPayload::Membership(members) = &entry.payload {
+            self.meta.last_membership = StoredMembership::new(Some(entry.log_id), members.clone());
+            self.group = None;
+        }
+        if self.position.is_some_and(|position| index <= position.index) {
+            // The store already contains this entry. The store came from a snapshot whose data was newer than its
+            // metadata.
+            self.leadership.record_applied(term, index);
+            return Ok(Results::default());
+        }
+        let position = Position { term, index, ..self.position.unwrap_or_default() };
+        let Written { position, mut results, events } = loop {
+            let written = if proposed_bytes(entry) > MAX_QUICK_BYTES {
+                let (store, entry) = (Arc::clone(&self.store), entry.clone());
+                platform::blocking(move || write(&store, &entry, position)).await?
+            } else {
+                write(&self.store, entry, position)?
+            };
+            match written {
+                Some(written) => break written,
+                None => sleep(DISK_FULL_RETRY).await,
+            }
+        };
+        self.position = Some(position);
+        self.group = self.group.take().or_else(|| self.store.group());
+        self.store.feed.append_entry(self.group.as_ref().map_or("", GroupId::own_number), index, events);
+        self.record(position);
+        // The last result belongs to the write of `POSITION_KEY`.
+        results.pop();
+        Ok(Results { of_operations: results })
+    }
+}
+
+impl RaftStateMachine<Types> for State {
+    type SnapshotData = Snapshot;
+    type SnapshotBuilder = Builder;
+
+    async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
+        Ok((self.meta.last_log_id, self.meta.last_membership.clone()))
+    }
+
+    async fn apply<S>(&mut self, mut entries: S) -> io::Result<()>
+    where
+        S: Stream<Item = io::Result<EntryResponder<Types>>> + Unpin + OptionalSend,
+    {
+        while let Some(entry) = entries.next().await {
+            let (entry, responder) = entry?;
+            let results = self.apply_one(&entry).await?;
+            if let Some(responder) = responder {
+                responder.send(results);
+            }
+        }
+        platform::write_store(&self.store.get());
+        Ok(())
+    }
+
+    async fn get_snapshot_builder(&mut self) -> Builder {
+        Builder { store: Arc::clone(&self.store), meta: self.meta.clone() }
+    }
+
+    async fn install_snapshot(&mut self, meta: &SnapshotMetaOf<Types>, snapshot: Snapshot) -> io::Result<()> {
+        let received = snapshot.into_directory().await?;
+        let store = Arc::clone(&self.store);
+        platform::blocking(move || store.replace(received).map_err(io::Error::other)).await?;
+        (self.meta, self.group) = (meta.clone(), None);
+        self.store.feed.gap();
+        self.store.receipts.record_snapshot();
+        self.read_position()
+    }
+
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<SnapshotOf<Types, Snapshot>>> {
+        if self.position.is_none() {
+            return Ok(None);
+        }
+        self.get_snapshot_builder().await.build_snapshot().await.map(Some)
+    }
+}

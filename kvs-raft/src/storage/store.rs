@@ -1,0 +1,203 @@
+//! Opens a member's store, and replaces it when the member receives a snapshot from the leader. The original store is
+//! in the data directory, and a received store is in `raft/store-*`. `member.json` names the current store, and this
+//! module deletes all others.
+//!
+//! Invariant: the old store stays until the new one is complete on the disk.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use arc_swap::{ArcSwap, ArcSwapOption};
+use kvs_engine::backup::GROUP_KEYS;
+use kvs_engine::feed::Feed;
+use kvs_engine::{Error, KvStore, KvsEngine as _, Options, Result};
+
+use crate::base::group_id::GroupId;
+use crate::base::platform::{self, random};
+use crate::storage::local_state::LocalState;
+use crate::storage::receipts::Receipts;
+
+/// The prefix of the directory names of received stores.
+const STORE_PREFIX: &str = "store-";
+/// The key of the [`GroupId`]. The founder writes it, and the other members receive it in their first snapshot.
+pub(crate) const GROUP_KEY: &[u8] = GROUP_KEYS[2];
+/// The file that identifies the store. Snapshots include it, so that all members report the same store id.
+pub(crate) const IDENTITY: &str = "identity.json";
+
+/// A random directory name for a new store.
+pub(crate) fn random_store_name() -> String {
+    format!("{STORE_PREFIX}{:013x}", random())
+}
+
+/// The stores on the disk of a member, each as the value of `store` in `member.json` that names it.
+pub(crate) fn stores_on_disk(data: &Path, raft: &Path) -> Vec<Option<String>> {
+    let names =
+        fs::read_dir(raft).into_iter().flatten().flatten().filter_map(|entry| entry.file_name().into_string().ok());
+    let received = names.filter(|name| name.starts_with(STORE_PREFIX) && KvStore::is_in(&raft.join(name)));
+    received.map(Some).chain(KvStore::is_in(data).then_some(None)).collect()
+}
+
+/// The id of the group to which a store belongs.
+pub(crate) fn group_of(store: &KvStore) -> Result<Option<GroupId>> {
+    Ok(store.get(GROUP_KEY)?.map(|id| GroupId(String::from_utf8_lossy(&id).into_owned())))
+}
+
+/// The open store, with the paths and options that are needed to open a received snapshot in its place.
+pub(crate) struct CurrentStore {
+    current: ArcSwap<KvStore>,
+    /// The content of the file `IDENTITY` that came with a received store.
+    pub(crate) received_identity: ArcSwapOption<Vec<u8>>,
+    /// The data directory, which contains the original store.
+    pub(crate) data: PathBuf,
+    /// The subdirectory `raft` of the data directory, which contains the stores that were received as snapshots.
+    raft: PathBuf,
+    pub(crate) options: Options,
+    pub(crate) local: Arc<LocalState>,
+    /// The events of the applied entries. It outlasts a store that is replaced.
+    pub(crate) feed: Arc<Feed>,
+    pub(crate) receipts: Arc<Receipts>,
+}
+
+impl CurrentStore {
+    /// Deletes every store except the one that `member.json` names, and opens that store. Creates it if it is missing.
+    ///
+    /// # Errors
+    /// As [`KvStore::open_with`].
+    pub(crate) fn open(data: &Path, raft: &Path, options: Options, local: Arc<LocalState>) -> Result<Self> {
+        let current = local.metadata().store;
+        let failed = |error| Error::io(format!("reading {}", raft.display()), error);
+        for entry in fs::read_dir(raft).map_err(failed)? {
+            let name = entry.map_err(failed)?.file_name().to_string_lossy().into_owned();
+            if name.starts_with(STORE_PREFIX) && Some(&name) != current.as_ref() {
+                fs::remove_dir_all(raft.join(name)).map_err(failed)?;
+            }
+        }
+        if current.is_some() {
+            KvStore::remove_from(data)?;
+        }
+        let received = current.map(|name| raft.join(name));
+        let store = KvStore::open_with(received.as_deref().unwrap_or(data), options.clone())?;
+        let (current, received_identity) =
+            (ArcSwap::from_pointee(store), received.as_deref().and_then(identity_in).into());
+        let feed = Arc::new(Feed::default());
+        feed.keep_strings();
+        Ok(Self {
+            current,
+            received_identity,
+            data: data.to_owned(),
+            raft: raft.to_owned(),
+            options,
+            local,
+            feed,
+            receipts: Arc::default(),
+        })
+    }
+
+    pub(crate) fn get(&self) -> arc_swap::Guard<Arc<KvStore>> {
+        self.current.load()
+    }
+
+    /// Reads the group id from the store; `None` if the id is missing or can't be read.
+    pub(crate) fn group(&self) -> Option<GroupId> {
+        self.local.fail_on_corruption(group_of(&self.get())).ok()?
+    }
+
+    /// Creates an empty directory for an incoming or outgoing snapshot.
+    ///
+    /// # Errors
+    /// I/O errors.
+    pub(crate) fn new_directory(&self) -> io::Result<TemporaryDirectory> {
+        let directory = self.raft.join(random_store_name());
+        kvs_engine::storage::create_directory(&directory, &self.raft)?;
+        Ok(TemporaryDirectory(Some(directory)))
+    }
+
+    /// Replaces the store by a received one, and deletes the old store.
+    ///
+    /// # Errors
+    /// As [`KvStore::open_with`]. After an error, the member keeps the old store.
+    pub(crate) fn replace(&self, received: TemporaryDirectory) -> Result<()> {
+        let directory = received.path().to_owned();
+        let failed = |error| Error::io(format!("replacing the store by {}", directory.display()), error);
+        let store = KvStore::open_with(&directory, self.options.clone())?;
+        File::open(&self.raft).and_then(|directory| directory.sync_all()).map_err(failed)?;
+        let name = directory.file_name().map(|name| name.to_string_lossy().into_owned());
+        let old_name = self.local.metadata().store;
+        // Even after an error, `member.json` may name the new store. The next start deletes the store that is not named.
+        received.keep();
+        self.local.change(|metadata| (metadata.store, metadata.needs_rebuild) = (name, false)).map_err(failed)?;
+        self.received_identity.store(identity_in(&directory));
+        let old = self.current.swap(Arc::new(store));
+        // Ignore an error from closing, because the old store is deleted next. The next start removes any remaining
+        // files.
+        let _ = old.close();
+        let removed = match old_name {
+            None => KvStore::remove_from(&self.data),
+            Some(name) => fs::remove_dir_all(self.raft.join(name)).map_err(failed),
+        };
+        if let Err(error) = removed {
+            tracing::warn!(%error, "can't remove the old store yet");
+        }
+        Ok(())
+    }
+}
+
+fn identity_in(directory: &Path) -> Option<Arc<Vec<u8>>> {
+    fs::read(directory.join(IDENTITY)).ok().map(Arc::new)
+}
+
+/// A directory that is deleted on drop.
+#[derive(Debug)]
+pub(crate) struct TemporaryDirectory(Option<PathBuf>);
+
+impl TemporaryDirectory {
+    pub(crate) fn path(&self) -> &Path {
+        self.0.as_deref().expect("only `keep` and `drop` take the path")
+    }
+
+    fn keep(mut self) {
+        self.0 = None;
+    }
+}
+
+impl Drop for TemporaryDirectory {
+    fn drop(&mut self) {
+        if let Some(directory) = self.0.take() {
+            // Deleting thousands of files on this thread would delay heartbeats. The next start removes any remaining
+            // files.
+            platform::in_background(move || drop(fs::remove_dir_all(directory)));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::storage::local_state::{METADATA_FILE, Metadata};
+
+    /// The write of `member.json` can fail after it has taken effect, so the file may name either store.
+    #[test]
+    fn both_stores_stay_until_the_next_start_if_the_metadata_cannot_be_written() {
+        let data = tempfile::tempdir().unwrap();
+        let raft = data.path().join("raft");
+        fs::create_dir(&raft).unwrap();
+        let open = || {
+            let local = Arc::new(LocalState::new(raft.clone(), Metadata::read(&raft).unwrap()));
+            CurrentStore::open(data.path(), &raft, Options::default(), local).unwrap()
+        };
+        let store = open();
+        store.get().set("key", "old").unwrap();
+        let received = store.new_directory().unwrap();
+        let (path, obstacle) = (received.path().to_owned(), raft.join(format!("{METADATA_FILE}.new")));
+        fs::create_dir(&obstacle).unwrap();
+        store.replace(received).unwrap_err();
+        assert!(KvStore::is_in(&path));
+
+        drop(store);
+        fs::remove_dir(&obstacle).unwrap();
+        assert_eq!(open().get().get("key").unwrap(), Some(b"old".to_vec()));
+        assert!(!path.exists());
+    }
+}
