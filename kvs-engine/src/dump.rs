@@ -73,7 +73,7 @@ pub fn write_lines(engine: &impl KvsEngine, prefix: &[u8], out: &mut dyn Write) 
 /// As [`KvsEngine::scan`], and errors of `write`.
 #[doc(hidden)]
 pub fn for_each_line<E: From<Error>>(
-    engine: &impl KvsEngine,
+    engine: &dyn crate::engine::Store,
     mut scan: Scan,
     is_wanted: &dyn Fn(&[u8]) -> bool,
     max_keys: u64,

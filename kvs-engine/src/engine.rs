@@ -1,4 +1,4 @@
-//! Defines `KvsEngine`, the trait that every engine implements.
+//! Defines `KvsEngine`, the trait that every engine implements, and `Store`, its form as a trait object.
 //!
 //! Invariants of every engine:
 //! * the operations of one thread take effect in the order of their `submit` calls;
@@ -7,6 +7,8 @@
 //!   sync policy;
 //! * `submit` never waits for its own fsync. It may wait for a read from the disk. If writes arrive faster than the
 //!   disk stores them, it also waits for room in a bounded queue.
+
+mod dynamic;
 
 use std::borrow::Cow;
 use std::num::NonZeroU64;
@@ -76,6 +78,7 @@ pub struct PlainSet<'a> {
     pub lifetime_ms: Option<NonZeroU64>,
 }
 
+dynamic::with_store! {
 /// A key-value engine: a handle that is cheap to clone and can be used from any thread.
 pub trait KvsEngine: Clone + Send + Sync + 'static {
     /// The engine's name in the setting `--engine`.
@@ -501,6 +504,7 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     fn write_batch(&self, mutations: Vec<Mutation>) -> Result<()> {
         self.execute(Operation::Batch(mutations)).map(|_| ())
     }
+}
 }
 
 /// All entries of a scan, page by page. Ends after the first error.

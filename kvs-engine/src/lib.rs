@@ -37,6 +37,11 @@ pub mod database;
 mod directory;
 mod draft;
 pub mod dump;
+// `Store` has its own module, because `use kvs_engine::*` would otherwise make each call of an engine ambiguous.
+#[doc(hidden)]
+pub mod dynamic {
+    pub use crate::engine::Store;
+}
 mod engine;
 mod error;
 #[doc(hidden)]

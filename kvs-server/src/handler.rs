@@ -23,6 +23,7 @@ use std::time::Instant;
 
 use kvs_commands::json::{self, operation_of};
 use kvs_commands::{Batch, Channels, Request, Scripts, Value, to_outcome};
+use kvs_engine::dynamic::Store;
 use kvs_engine::{Action, Completion, DiskRead, Operation, Outcome, PlainSet};
 use kvs_protocol::watch::Watch;
 use kvs_protocol::{Answer, ErrorCode, Verb, WireError};
@@ -36,7 +37,6 @@ use crate::pool::{Pool as _, PoolError, PoolOptions, SharedQueuePool};
 use crate::responses::ResponseQueue;
 use crate::responses::pending::WaitingRequest;
 use crate::responses::reply::{Reply, internal_error};
-use crate::store::Store;
 use crate::waiting::Waiting;
 use crate::waiting::watcher::Watcher;
 use all_keys::AllKeys;

@@ -6,8 +6,9 @@ mod sweep;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use kvs_engine::dynamic::Store;
+
 use crate::shared::Shared;
-use crate::store::Store;
 
 /// The interval of the checks of the group.
 const INTERVAL: Duration = Duration::from_secs(1);

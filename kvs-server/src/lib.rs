@@ -46,7 +46,6 @@ mod settings;
 mod shared;
 mod socket;
 mod stop;
-mod store;
 #[cfg(fuzzing)]
 mod testing {
     pub mod fuzzing;

@@ -12,6 +12,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use kvs_commands::{Channels, Scripts};
+use kvs_engine::dynamic::Store;
 use kvs_engine::{KvStore, Options};
 use kvs_protocol::names::EngineName;
 use serde_json::Value;
@@ -24,7 +25,6 @@ use crate::data_dir::last_failure::LastFailure;
 use crate::error::ServerError;
 use crate::settings::{ReplicationSettings, Settings};
 use crate::stop::{Stop, Urgency};
-use crate::store::{Store, open_sled};
 
 /// Information about how the store was opened. `Server::serve` receives an already open engine, and uses the defaults.
 #[derive(Default)]
@@ -95,6 +95,17 @@ pub(crate) fn open(
     // Writing the identity is safe here, because the open engine holds the lock on the directory.
     let identity = Some(Identity::establish(path, data_dir.engine, settings.store.as_deref())?);
     Ok((store, Opened { identity, took, last_failure_s, replication, scripts, channels }))
+}
+
+/// Opens a store with the sled engine.
+#[cfg(feature = "sled")]
+pub(crate) fn open_sled(path: &Path, options: Options) -> Result<Arc<dyn Store>, ServerError> {
+    Ok(Arc::new(kvs_engine::SledEngine::open_with(path, options)?))
+}
+
+#[cfg(not(feature = "sled"))]
+pub(crate) fn open_sled(_path: &Path, _options: Options) -> Result<Arc<dyn Store>, ServerError> {
+    Err(ServerError::Configuration("this server was built without the sled engine; use --engine kvs".into()))
 }
 
 /// An open member of a replicated store.

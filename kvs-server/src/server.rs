@@ -23,6 +23,7 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
+use kvs_engine::dynamic::Store;
 use kvs_engine::{KvsEngine, Observer};
 use kvs_protocol::names::EngineName;
 use kvs_protocol::version::commit;
@@ -53,7 +54,6 @@ use crate::settings::Settings;
 use crate::shared::Shared;
 use crate::socket::{address_in_pod, listen};
 use crate::stop::{Stop, Urgency};
-use crate::store::Store;
 
 use observers::Observers;
 use reload::{Reloader, Source};

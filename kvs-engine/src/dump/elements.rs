@@ -13,7 +13,7 @@ use super::fields::{begin_line, end_line};
 use crate::collection::{Hash, List, Set, SortedSet, Stream};
 use crate::completion::Completion;
 use crate::draft::Draft;
-use crate::engine::KvsEngine;
+use crate::engine::Store;
 use crate::error::{Error, Result};
 use crate::head::stream_id_label;
 use crate::kind::{Kind, WRONG_TYPE};
@@ -131,7 +131,7 @@ fn score_text(score: f64) -> String {
 }
 
 /// Like [`collection_line`], for a key of an engine.
-pub(super) fn read_line(engine: &impl KvsEngine, key: &[u8], first: u64) -> Result<Option<Line>> {
+pub(super) fn read_line(engine: &dyn Store, key: &[u8], first: u64) -> Result<Option<Line>> {
     let (completion, waiter) = Completion::awaited();
     engine.run(Box::new(ReadLine { key: key.to_vec(), first }), completion);
     engine.kick();

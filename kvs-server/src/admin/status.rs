@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Instant;
 
+use kvs_engine::dynamic::Store;
 use kvs_protocol::version::commit;
 use serde_json::{Value, json};
 
@@ -14,7 +15,6 @@ use crate::health::{Health, State};
 use crate::metrics::{Figures, Metrics};
 use crate::opening::Opened;
 use crate::shared::Shared;
-use crate::store::Store;
 
 /// The data that the admin port serves.
 pub(crate) struct AdminState {

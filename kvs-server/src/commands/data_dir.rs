@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
+use kvs_engine::dynamic::Store;
 use kvs_engine::limits::HIGHEST_MAX_VALUE_BYTES;
 use kvs_engine::{Error, KvStore, Limits, Options};
 use kvs_protocol::config::ServerConfig;
@@ -14,8 +15,8 @@ use kvs_protocol::names::EngineName;
 
 use crate::data_dir::DataDir;
 use crate::error::ServerError;
+use crate::opening::open_sled;
 use crate::settings::Settings;
-use crate::store::{Store, open_sled};
 
 /// The remedy for a member of a replicated store whose data is damaged.
 pub(super) const MEMBER_REMEDY: &str = "if the other members are intact, move this member's data directory away and start \

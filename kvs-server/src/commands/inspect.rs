@@ -71,7 +71,7 @@ impl Scan {
         // The backup of a replicated store has keys that belong to the replication.
         let is_wanted = |key: &[u8]| has_prefix(key) && !GROUP_KEYS.contains(&key);
         let mut write = |line: &[u8]| out.write_all(line).map_err(stdout_error);
-        store.for_each_line(scan, &is_wanted, self.limit.unwrap_or(u64::MAX), &mut write)?;
+        kvs_engine::dump::for_each_line(&*store, scan, &is_wanted, self.limit.unwrap_or(u64::MAX), &mut write)?;
         store.close()?;
         Ok(Verdict::Sound)
     }

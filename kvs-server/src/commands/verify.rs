@@ -5,13 +5,13 @@ use std::io::Write;
 
 use clap::Args;
 use kvs_engine::Scan;
+use kvs_engine::dynamic::Store;
 use kvs_engine::verify::{FindingKind, Report};
 use kvs_protocol::names::EngineName;
 
 use super::data_dir::{DataDirArguments, MEMBER_REMEDY, Mode};
 use super::result::{Verdict, stdout_error, succeed, to_json};
 use crate::error::ServerError;
-use crate::store::Store;
 
 /// See [`Command::Verify`](super::Command::Verify).
 #[derive(Debug, Args)]
@@ -75,7 +75,8 @@ fn print_report(out: &mut dyn Write, report: &Report, is_member: bool) -> std::i
 
 /// Checks a sled store by reading all its entries and elements, because sled has no verification of its own.
 fn read_all(store: &dyn Store, is_json: bool, out: &mut dyn Write) -> Result<Verdict, ServerError> {
-    let entries = store.for_each_line(Scan::default(), &|_| true, u64::MAX, &mut |_| Ok(()))?;
+    let entries =
+        kvs_engine::dump::for_each_line::<ServerError>(store, Scan::default(), &|_| true, u64::MAX, &mut |_| Ok(()))?;
     store.close()?;
     if is_json {
         return succeed(out, &to_json(&serde_json::json!({ "readable": true, "entries": entries })));

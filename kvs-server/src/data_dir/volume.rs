@@ -15,13 +15,13 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::thread;
 use std::time::Duration;
 
+use kvs_engine::dynamic::Store;
 use kvs_protocol::names::EngineName;
 use rustix::fs::fstatvfs;
 
 use super::DataDir;
 use super::identity::{IDENTITY_NAME, Identity};
 use crate::error::EXIT_DAMAGED;
-use crate::store::Store;
 
 /// The time between two queries of the file system.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

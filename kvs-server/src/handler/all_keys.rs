@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use kvs_commands::{KeyPage, wire_error};
 use kvs_engine::database::{DATABASES, DatabaseStats, split, stored_key};
+use kvs_engine::dynamic::Store;
 use kvs_engine::limits::{CLEAR_BATCH_KEYS, DEFAULT_PAGE_KEYS, MAX_PAGE_KEYS};
 use kvs_engine::{Clock, Mutation, Scan};
 use kvs_protocol::limits::MAX_PAGE_BYTES;
@@ -13,7 +14,6 @@ use kvs_protocol::{Entry, ErrorCode, Page, WireError};
 use super::clear_lock::ClearLock;
 use super::cursors::Cursors;
 use crate::limits::NUMBERED_PAGE_BYTES;
-use crate::store::Store;
 
 type Result<T> = std::result::Result<T, WireError>;
 
@@ -93,17 +93,22 @@ impl AllKeys {
         let mut databases: Vec<_> =
             (0..DATABASES).map(|database| (DatabaseStats { database, ..DatabaseStats::default() }, 0)).collect();
         let now = Clock::default().now();
-        for entry in self.store.all_entries(Scan { values: false, max_keys: MAX_PAGE_KEYS, ..Scan::default() }) {
-            let entry = for_client(entry)?;
-            let (stats, total_ttl_ms) = &mut databases[usize::from(split(&entry.key).0)];
-            stats.keys += 1;
-            if let Some(at) = entry.expires_at {
-                stats.expiring_keys += 1;
-                *total_ttl_ms += u128::from(at.saturating_sub(now));
-                stats.mean_ttl_ms = u64::try_from(*total_ttl_ms / u128::from(stats.expiring_keys)).unwrap_or(u64::MAX);
+        let mut scan = Scan { values: false, max_keys: MAX_PAGE_KEYS, ..Scan::default() };
+        loop {
+            let page = for_client(self.store.scan(&scan))?;
+            for entry in page.entries {
+                let (stats, total_ttl_ms) = &mut databases[usize::from(split(&entry.key).0)];
+                stats.keys += 1;
+                if let Some(at) = entry.expires_at {
+                    stats.expiring_keys += 1;
+                    *total_ttl_ms += u128::from(at.saturating_sub(now));
+                    stats.mean_ttl_ms =
+                        u64::try_from(*total_ttl_ms / u128::from(stats.expiring_keys)).unwrap_or(u64::MAX);
+                }
             }
+            let Some(next) = page.next else { return Ok(databases.into_iter().map(|(stats, _)| stats).collect()) };
+            scan.after = Some(next);
         }
-        Ok(databases.into_iter().map(|(stats, _)| stats).collect())
     }
 
     /// Durably removes the keys with `prefix` for which `is_wanted` is true, and returns their number. Writes one batch

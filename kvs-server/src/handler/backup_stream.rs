@@ -15,6 +15,7 @@ use std::thread;
 
 use kvs_commands::wire_error;
 use kvs_engine::Error;
+use kvs_engine::dynamic::Store;
 use kvs_engine::storage::{MemoryStorage, Storage, StorageFile};
 use kvs_protocol::limits::BACKUP_PART_BYTES;
 use kvs_protocol::{BackupEnd, BackupPart, ErrorCode, WireError};
@@ -24,7 +25,6 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use crate::data_dir::identity::IDENTITY_NAME;
 use crate::limits::STREAM_PARTS;
 use crate::responses::reply::BackupParts;
-use crate::store::Store;
 
 type Part = Result<BackupPart, WireError>;
 

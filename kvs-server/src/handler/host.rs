@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use kvs_commands::{Channels, Client, Host, KeyPage, Scripts, Section, SlowEntry, wire_error};
 use kvs_engine::database::DatabaseStats;
+use kvs_engine::dynamic::Store;
 use kvs_engine::limits::MAX_PAGE_KEYS;
 use kvs_protocol::resp::Pattern;
 use kvs_protocol::{Token, WireError};
@@ -14,7 +15,6 @@ use super::server_info::ServerInfo;
 use crate::access::Session;
 use crate::diagnostics::slowlog::SlowLog;
 use crate::responses::watched::Watched;
-use crate::store::Store;
 use crate::waiting::Waiting;
 
 /// The server, as one connection sees it.

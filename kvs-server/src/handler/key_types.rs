@@ -5,8 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::time::Duration;
 
 use kvs_engine::Kind;
-
-use crate::store::Store;
+use kvs_engine::dynamic::Store;
 
 /// The number of keys of each type, in the order of [`Kind::ALL`].
 pub(crate) type Counts = [u64; Kind::ALL.len()];

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
+use kvs_engine::dynamic::Store;
 use kvs_protocol::version::commit;
 use kvs_protocol::{Answer, ErrorCode, Info, WireError};
 use serde_json::{Value, json};
@@ -13,7 +14,6 @@ use serde_json::{Value, json};
 use crate::diagnostics::slowlog::SlowLog;
 use crate::metrics::{Labels, Metrics, load_section};
 use crate::responses::reply::Reply;
-use crate::store::Store;
 
 /// The sections that `info` returns if the request does not name a section.
 const DEFAULT_SECTIONS: &[&str] = &["clients", "server", "store"];

@@ -14,7 +14,7 @@ use std::cell::Cell;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
-use crate::store::Store;
+use kvs_engine::dynamic::Store;
 
 /// The maximum time that a write waits for its commit while its thread serves other clients. A shorter wait causes more
 /// fsyncs, which take CPU time from all clients. With 50 readers and 8 writers, a wait of 0.25 ms made reads 10 %

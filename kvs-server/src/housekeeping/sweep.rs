@@ -7,11 +7,11 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use kvs_engine::collection::Sweep;
+use kvs_engine::dynamic::Store;
 use kvs_engine::{Completion, Error, LogThrottle};
 use tokio::sync::mpsc;
 
 use crate::shared::Shared;
-use crate::store::Store;
 
 /// The interval of the checks while there is no trash.
 const INTERVAL: Duration = Duration::from_secs(1);

@@ -3,6 +3,7 @@
 use std::io;
 
 use kvs_engine::Error;
+use kvs_engine::dynamic::Store;
 use tokio::sync::Notify;
 
 use crate::data_dir::volume::{MISSING, Volume};
@@ -10,7 +11,6 @@ use crate::error::ServerError;
 use crate::limits::{FATAL_CHECK, FATAL_DRAIN_DEADLINE, RUNTIME_END_DEADLINE};
 use crate::shared::Shared;
 use crate::stop::{Stop, Urgency};
-use crate::store::Store;
 
 /// Gives connections time to complete pending requests, and then aborts the connections that are still open. If the
 /// engine has failed, only waits briefly. The listener must have stopped accepting clients.
