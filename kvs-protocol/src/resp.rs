@@ -22,9 +22,9 @@ pub use crate::pattern::{MAX_PATTERN_BYTES, Matcher, Pattern};
 pub use deprecated::{
     COMMANDS, Client, Clients, Clock, CommandInfo, Decoder, MAX_NAME_BYTES, Missing, Replies, Reply, Step, Steps, What,
 };
-#[doc(hidden)]
-pub use frame::Words;
 pub use frame::{MAX_ARGUMENTS, ProtocolError};
+#[doc(hidden)]
+pub use frame::{Words, peek_command};
 #[doc(hidden)]
 pub use inline::begins_inline;
 #[doc(hidden)]

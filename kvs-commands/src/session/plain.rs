@@ -7,89 +7,85 @@ use std::num::NonZeroU64;
 
 use kvs_engine::PlainSet;
 use kvs_engine::database::stored_key;
-use kvs_protocol::resp::Words;
+use kvs_protocol::resp::{Words, peek_command};
 use kvs_protocol::{Action, Expected, Expiry, Update, Verb};
 
 use crate::args::{check_name, integer};
 
-/// The number of digits in the length of a key, and of a value, up to which a command is split off the input.
-const KEY_DIGITS: usize = 3;
-const VALUE_DIGITS: usize = 4;
+/// The number of words in the longest plain command, `SET key value EX seconds`.
+const MAX_WORDS: usize = 5;
+/// The size up to which a command is split off the input, in bytes. It bounds the memory of a batch of such commands.
+const MAX_SPLIT_BYTES: usize = 10_000;
+
+/// A command that needs no table. Its key is as the client has sent it.
+enum Plain<'a> {
+    Get(&'a [u8]),
+    Increment(&'a [u8]),
+    Set(PlainSet<'a>),
+}
+
+impl<'a> Plain<'a> {
+    #[inline]
+    fn of(words: &[&'a [u8]]) -> Option<Self> {
+        let [name, key, ref rest @ ..] = *words else { return None };
+        let is = |wanted: &[u8]| name.eq_ignore_ascii_case(wanted);
+        let set = |value, lifetime_ms| Self::Set(PlainSet { key, value, lifetime_ms });
+        let command = match *rest {
+            [] if is(b"get") => Self::Get(key),
+            [] if is(b"incr") => Self::Increment(key),
+            [value] if is(b"set") => set(value, None),
+            [seconds, value] if is(b"setex") => set(value, Some(lifetime_ms(b"ex", seconds)?)),
+            [value, unit, time] if is(b"set") => set(value, Some(lifetime_ms(unit, time)?)),
+            _ => return None,
+        };
+        check_name(key).ok().map(|()| command)
+    }
+}
 
 /// The verb for GET, INCR, or SET without options. With `has_own_clock`, also for SETEX, and for SET with EX or PX.
 #[inline]
-pub(super) fn verb_of(mut words: Words, database: u8, has_own_clock: bool) -> Option<Verb> {
-    let (count, name, key) = (words.left(), words.next()?, words.next()?);
-    let is = |wanted: &[u8], wanted_count| count == wanted_count && name.eq_ignore_ascii_case(wanted);
-    let key = || check_name(key).ok().map(|()| stored_key(database, key).into_owned());
-    let action = if is(b"get", 2) {
-        return Some(Verb::Get { key: key()? });
-    } else if is(b"set", 3) {
-        return Some(Verb::Set { key: key()?, value: words.next()?.to_vec() });
-    } else if is(b"incr", 2) {
-        Action::Add { by: 1 }
-    } else if has_own_clock && is(b"set", 5) {
-        set_for(words.next()?, words.next()?, words.next()?)?
-    } else if has_own_clock && is(b"setex", 4) {
-        let seconds = words.next()?;
-        set_for(words.next()?, b"ex", seconds)?
-    } else {
-        return None;
+pub(super) fn verb_of(words: Words, database: u8, has_own_clock: bool) -> Option<Verb> {
+    let mut slots = [&[][..]; MAX_WORDS];
+    let slots = slots.get_mut(..words.left())?;
+    slots.iter_mut().zip(words).for_each(|(slot, word)| *slot = word);
+    let stored = |key| stored_key(database, key).into_owned();
+    let (key, action) = match Plain::of(slots)? {
+        Plain::Get(key) => return Some(Verb::Get { key: stored(key) }),
+        Plain::Increment(key) => (key, Action::Add { by: 1 }),
+        Plain::Set(PlainSet { key, value, lifetime_ms }) => match lifetime_ms {
+            None => return Some(Verb::Set { key: stored(key), value: value.to_vec() }),
+            Some(_) if !has_own_clock => return None,
+            Some(time) => (key, Action::Set { value: value.to_vec(), expiry: Expiry::After(time.get()) }),
+        },
     };
-    Some(Verb::Update(Box::new(Update { key: key()?, condition: Expected::Anything, action })))
+    Some(Verb::Update(Box::new(Update { key: stored(key), condition: Expected::Anything, action })))
 }
 
-/// Removes a complete GET from the start of `input`, and returns its key in database 0. Leaves empty, long and reserved
-/// keys, like all other input, to the general decoder.
+/// Removes a complete GET from the start of `input`, and returns its key in database 0.
 #[inline]
 pub(super) fn split_off_get<'a>(input: &mut &'a [u8]) -> Option<&'a [u8]> {
-    let [b'G' | b'g', b'E' | b'e', b'T' | b't', b'\r', b'\n', rest @ ..] = input.strip_prefix(b"*2\r\n$3\r\n")? else {
-        return None;
-    };
-    let mut rest = rest;
-    let key = split_off_word::<KEY_DIGITS>(&mut rest)?;
-    check_name(key).ok()?;
+    let (Plain::Get(key), rest) = peek::<2>(input)? else { return None };
     *input = rest;
     Some(key)
 }
 
-/// Like [`split_off_get`], for the forms of SET that [`verb_of`] knows.
+/// Like [`split_off_get`], for the forms of SET that [`verb_of`] accepts.
 #[inline]
 pub(super) fn split_off_set<'a>(input: &mut &'a [u8]) -> Option<PlainSet<'a>> {
-    let [b'*', count @ b'3'..=b'5', b'\r', b'\n', rest @ ..] = *input else { return None };
-    let mut rest = rest;
-    let name: &[u8] = if *count == b'4' { b"setex" } else { b"set" };
-    split_off_word::<1>(&mut rest).filter(|word| word.eq_ignore_ascii_case(name))?;
-    let key = split_off_word::<KEY_DIGITS>(&mut rest)?;
-    let mut word = || split_off_word::<VALUE_DIGITS>(&mut rest);
-    let (value, lifetime_ms) = match (count, word()?) {
-        (b'3', value) => (value, None),
-        (b'4', seconds) => (word()?, Some(lifetime_ms(b"ex", seconds)?)),
-        (_, value) => (value, Some(lifetime_ms(word()?, word()?)?)),
-    };
-    check_name(key).ok()?;
+    let (Plain::Set(set), rest) = peek::<MAX_WORDS>(input)? else { return None };
     *input = rest;
-    Some(PlainSet { key, value, lifetime_ms })
+    Some(set)
 }
 
-/// Removes a bulk string that is not empty, and whose length has at most `DIGITS` digits.
+/// The first command, if it is plain and has at most `WORDS` words, and the input after it.
 #[inline]
-fn split_off_word<'a, const DIGITS: usize>(input: &mut &'a [u8]) -> Option<&'a [u8]> {
-    let rest = input.strip_prefix(b"$")?;
-    let (digits, rest) = rest.split_at(rest.iter().take(DIGITS).take_while(|byte| byte.is_ascii_digit()).count());
-    let [b'1'..=b'9', ..] = digits else { return None };
-    let length = digits.iter().fold(0, |length, digit| length * 10 + usize::from(digit - b'0'));
-    let (word, rest) = rest.strip_prefix(b"\r\n")?.split_at_checked(length)?;
-    *input = rest.strip_prefix(b"\r\n")?;
-    Some(word)
+fn peek<const WORDS: usize>(input: &[u8]) -> Option<(Plain<'_>, &[u8])> {
+    let mut slots = [&[][..]; WORDS];
+    let (words, end) = peek_command(input, MAX_SPLIT_BYTES, &mut slots)?;
+    Some((Plain::of(words)?, &input[end..]))
 }
 
-/// Stores a value for a time whose unit is `ex` or `px`.
-fn set_for(value: &[u8], unit: &[u8], time: &[u8]) -> Option<Action> {
-    let expiry = Expiry::After(lifetime_ms(unit, time)?.get());
-    Some(Action::Set { value: value.to_vec(), expiry })
-}
-
+/// The time in milliseconds, if `unit` is `ex` or `px`.
 fn lifetime_ms(unit: &[u8], time: &[u8]) -> Option<NonZeroU64> {
     let unit_ms = match unit {
         [b'e' | b'E', b'x' | b'X'] => 1000,

@@ -72,17 +72,7 @@ impl Scanner {
             *self = Self { begun: true, at, left };
         }
         while self.left > 0 {
-            let Some((length, start)) = number(bytes, self.at, '$', ProtocolError::Length)? else { return Ok(None) };
-            let length = usize::try_from(length).map_err(|_| ProtocolError::Length)?;
-            let end = start.saturating_add(length).saturating_add(2);
-            if end > limit_bytes {
-                return Err(ProtocolError::TooLarge { limit_bytes });
-            }
-            match bytes.get(end - 2..end) {
-                None => return Ok(None),
-                Some(b"\r\n") => {}
-                Some(_) => return Err(ProtocolError::Unended),
-            }
+            let Some((_, end)) = word(bytes, self.at, limit_bytes)? else { return Ok(None) };
             (self.at, self.left) = (end, self.left - 1);
         }
         Ok(Some(self.at))
@@ -103,8 +93,41 @@ impl Scanner {
     }
 }
 
+/// Puts the words of the first command in `bytes` into `words`, in one pass. Returns the words and the end of the
+/// command. Returns `None` if the command is incomplete, invalid, inline or over `limit_bytes`, or has too many words.
+#[inline]
+pub fn peek_command<'a, 'w>(
+    bytes: &'a [u8],
+    limit_bytes: usize,
+    words: &'w mut [&'a [u8]],
+) -> Option<(&'w [&'a [u8]], usize)> {
+    let (count, mut at) = number(bytes, 0, '*', ProtocolError::Count).ok()??;
+    let words = words.get_mut(..usize::try_from(count).ok()?)?;
+    for slot in &mut *words {
+        (*slot, at) = word(bytes, at, limit_bytes).ok()??;
+    }
+    Some((words, at))
+}
+
+/// Parses the word at offset `at`. Returns the word and the offset of the next one; `None` if more bytes must arrive.
+#[inline]
+fn word(bytes: &[u8], at: usize, limit_bytes: usize) -> Result<Option<(&[u8], usize)>, ProtocolError> {
+    let Some((length, start)) = number(bytes, at, '$', ProtocolError::Length)? else { return Ok(None) };
+    let length = usize::try_from(length).map_err(|_| ProtocolError::Length)?;
+    let end = start.saturating_add(length).saturating_add(2);
+    if end > limit_bytes {
+        return Err(ProtocolError::TooLarge { limit_bytes });
+    }
+    match bytes.get(start..end) {
+        None => Ok(None),
+        Some([word @ .., b'\r', b'\n']) => Ok(Some((word, end))),
+        Some(_) => Err(ProtocolError::Unended),
+    }
+}
+
 /// Parses the line at offset `at`, which must be `mark` followed by a number. Returns the number and the offset of the
 /// next line; `None` if more bytes must arrive.
+#[inline]
 fn number(bytes: &[u8], at: usize, mark: char, wrong: ProtocolError) -> Result<Option<(i64, usize)>, ProtocolError> {
     let Some(&found) = bytes.get(at) else { return Ok(None) };
     if char::from(found) != mark {
