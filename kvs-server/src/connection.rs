@@ -18,7 +18,6 @@ pub(crate) mod cohort;
 mod deadlines;
 mod dispatcher;
 mod fast_path;
-mod fast_sets;
 mod intake;
 mod job;
 mod output;

@@ -2,7 +2,7 @@
 //! batch of commands. The handler answers the others itself. All client requests pass through this module.
 //!
 //! Invariants:
-//! * `access` authorizes a request before any part of it runs;
+//! * `access` authorizes a request before any part of it runs: in [`Handler::handle`], or in `connection::fast_path`;
 //! * [slow](Handler::is_slow) requests, such as `scan` and `clear`, run on threads that the `Handler` starts for them,
 //!   so that they do not block the threads that serve clients.
 
@@ -21,7 +21,7 @@ pub(crate) mod write_coalescer;
 use std::sync::Arc;
 use std::time::Instant;
 
-use kvs_commands::json::{self, operation_of};
+use kvs_commands::json::operation_of;
 use kvs_commands::{Batch, Channels, Request, Scripts, Value, to_outcome};
 use kvs_engine::dynamic::Store;
 use kvs_engine::{Action, Completion, DiskRead, Operation, Outcome, PlainSet};
@@ -167,32 +167,21 @@ impl Handler {
         self.disk.hold(held, read);
     }
 
-    /// Reads values that are already durable, for authorized sessions; see
-    /// [`KvsEngine::show_values`](kvs_engine::KvsEngine::show_values).
-    pub(crate) fn show_values(&self, keys: &[&[u8]], session: &Session, show: &mut dyn FnMut(Option<&[u8]>) -> bool) {
-        if !session.permits(json::GET.role()) {
-            return;
-        }
+    /// Reads values that are already durable; see [`KvsEngine::show_values`](kvs_engine::KvsEngine::show_values). The
+    /// caller authorizes the gets.
+    pub(crate) fn show_values(&self, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) {
         self.commit_if_due(Instant::now);
         self.store.show_values(keys, &mut |value| {
-            // The permission is checked for each value, because the token can be revoked while another value is read
-            // from the disk.
-            let continues = session.permits(json::GET.role()) && show(value);
+            let continues = show(value);
             self.commit_if_due(Instant::now);
             continues
         });
     }
 
-    /// Stores strings whose old records are probably in memory, for authorized sessions; see
-    /// [`KvsEngine::enqueue_sets`](kvs_engine::KvsEngine::enqueue_sets).
-    pub(crate) fn enqueue_sets(
-        &self,
-        sets: &[PlainSet<'_>],
-        session: &Session,
-        completion_for: &mut dyn FnMut(usize) -> Completion,
-    ) {
-        let mut keys = sets.iter().map(|set| set.key.into());
-        if session.permits(json::SET.role()) && self.store.disk_read_for(&mut keys).is_none() {
+    /// Stores strings whose old records are probably in memory; see
+    /// [`KvsEngine::enqueue_sets`](kvs_engine::KvsEngine::enqueue_sets). The caller authorizes the sets.
+    pub(crate) fn enqueue_sets(&self, sets: &[PlainSet<'_>], completion_for: &mut dyn FnMut(usize) -> Completion) {
+        if self.store.disk_read_for(&mut sets.iter().map(|set| set.key.into())).is_none() {
             write_coalescer::begin_write();
             self.store.enqueue_sets(sets, completion_for);
         }

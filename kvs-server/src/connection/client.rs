@@ -12,7 +12,7 @@ use crate::diagnostics::failed_requests::{RequestName, exceeds_limit};
 use crate::diagnostics::slowlog::{Latency, SlowRequest, Times};
 use crate::limits::Limits;
 use crate::metrics::Reads;
-use crate::responses::pending::PendingRequest;
+use crate::responses::pending::{PendingRequest, ResponseFormat};
 use crate::shared::Shared;
 
 /// The data that all parts of one connection share.
@@ -63,20 +63,37 @@ impl Client {
         }
     }
 
+    /// Like [`record_response`](Self::record_response), for a run of gets that began at `began` and has just ended.
+    /// Each get has its number, the time at which it was received, and its format. `hits` gets have found a value.
+    pub(super) fn record_gets<'a>(
+        &self,
+        gets: impl ExactSizeIterator<Item = (u64, Instant, &'a ResponseFormat)> + Clone,
+        hits: u64,
+        began: Instant,
+        stalled_until: Instant,
+    ) {
+        if gets.len() == 0 {
+            return;
+        }
+        let now = Instant::now();
+        let server_times = gets.clone().map(|(_, received, _)| now.duration_since(received.max(stalled_until)));
+        self.shared.metrics.requests.gets_completed(hits, server_times);
+        // The oldest gets come first.
+        let slow = gets.take_while(|(_, received, _)| now.duration_since(*received) >= self.limits.slow_request);
+        for (request, received, format) in slow {
+            let name = RequestName { connection: self.number, request, id: format.id() };
+            let latency = Latency::new(received, Times { began, ended: now, sync: None }, now);
+            self.note_slow(SlowRequest { operation: Label::Get, error: None, name, latency });
+        }
+    }
+
     /// Adds the requests of an entry to the slow log.
-    pub(super) fn log_slow(&self, request: &PendingRequest, times: Times, error: Option<ErrorCode>, now: Instant) {
+    fn log_slow(&self, request: &PendingRequest, times: Times, error: Option<ErrorCode>, now: Instant) {
         for number in (request.number..).take(request.count as usize) {
             let name = RequestName { request: number, ..self.name_of(request) };
             let latency = Latency::new(request.received, times, now);
             self.note_slow(SlowRequest { operation: request.operation, error, name, latency });
         }
-    }
-
-    /// Adds a get to the slow log that ran as soon as it was received.
-    pub(super) fn log_slow_get(&self, number: u64, times: Times) {
-        let name = RequestName { connection: self.number, request: number, id: None };
-        let latency = Latency::new(times.began, times, times.ended);
-        self.note_slow(SlowRequest { operation: Label::Get, error: None, name, latency });
     }
 
     fn note_slow(&self, request: SlowRequest) {

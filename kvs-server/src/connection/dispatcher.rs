@@ -39,7 +39,7 @@ impl Dispatcher {
     pub(super) fn run_requests(&mut self, buffers: &mut Buffers, now: Instant) -> bool {
         buffers.pipeline.reclaim();
         self.recheck_at = None;
-        match fast_path::serve_gets(&self.client, buffers, now) {
+        match fast_path::serve_waiting_gets(&self.client, buffers, now) {
             Rest::WaitsForTurn => return true,
             Rest::WaitsForDisk(read) if buffers.pipeline.needs_job() => {
                 self.job(&mut buffers.pipeline).end_after(read);

@@ -1,21 +1,34 @@
-//! Serves `get` requests on a fast path if the thread pool is `inline`. The fast path copies durable values from the
-//! engine directly into the output, without a job or the response queue. A pipeline of Redis GETs is not even
-//! decoded into requests: its keys stay in the input buffer.
+//! Serves runs of consecutive gets or sets without a job, if the thread pool is `inline`. [`Shortcut`] lists the runs,
+//! and [`admit`] decides for all of them.
 //!
-//! Invariant: a get takes the fast path only if no earlier request is pending, so responses stay in order.
+//! Invariants:
+//! * a get takes a shortcut only if no earlier request is pending, and a set only if all earlier requests have begun.
+//!   So requests take effect in order, and responses stay in order;
+//! * a shortcut sends no error. A request that would fail or wait stays where it is, and runs in a job.
 
 use std::time::Instant;
 
+use kvs_commands::json::{GET, SET};
 use kvs_engine::DiskRead;
 
 use super::buffers::Buffers;
 use super::client::Client;
 use super::writer::ResponseWriter;
-use crate::diagnostics::slowlog::Times;
 use crate::handler::{PREFETCHED_REQUESTS, key_batch};
 use crate::limits::TURN_TIME;
 use crate::memory::MemoryReservation;
 use crate::responses::pending::ResponseFormat;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Shortcut {
+    /// Decoded gets of either protocol. The engine copies durable values directly into the output.
+    WaitingGets,
+    /// Like `WaitingGets`, for Redis GETs whose keys stay in the input buffer.
+    InputGets,
+    /// Redis SETs whose keys and values stay in the input buffer. They share one entry in the response queue, which
+    /// counts them like other requests.
+    InputSets,
+}
 
 /// What the requests that the fast path has left must do.
 pub(super) enum Rest {
@@ -24,46 +37,45 @@ pub(super) enum Rest {
     WaitsForDisk(Box<dyn DiskRead>),
 }
 
-/// Serves the GETs at the start of the undecoded input, up to the first one that must wait. Returns whether it has
-/// served any. A single GET gains little, and would ask twice whether its record is cached.
-pub(super) fn serve_input(client: &Client, buffers: &mut Buffers, now: Instant) -> bool {
-    let may_serve = buffers.pipeline.is_empty()
-        && !client.shared.handler.is_replicated()
-        && buffers.reader.leading_gets().is_some_and(|mut gets| gets.nth(1).is_some())
-        && !client.session.is_unauthenticated()
-        && buffers.may_accept_request();
-    let Some(mut run) = may_serve.then(|| Run::begin(client, buffers, now)).flatten() else { return false };
-    let Buffers { reader, pipeline, writer, memory, .. } = buffers;
-    // If the engine hangs, the metrics must show a waiting client.
-    pipeline.responses.activity.set_oldest_pending(Some(now));
-    let (format, mut ends) = (reader.plain_format(), Vec::with_capacity(PREFETCHED_REQUESTS));
-    client.shared.pool.run_here(|| {
-        let mut gets = reader.leading_gets().into_iter().flatten().inspect(|(_, end)| ends.push(*end));
-        loop {
-            let (keys, count) = key_batch(gets.by_ref().map(|(key, _)| key));
-            if !client.shared.handler.are_cached(&keys[..count])
-                || !run.show(&keys[..count], writer, memory, |_| &format)
-            {
-                break;
-            }
-        }
-    });
-    let Some(&bytes) = ends[..run.done].last() else { return false };
-    reader.skip_commands(run.done, bytes);
-    let (numbers, took) = (pipeline.skip(run.done), now.elapsed());
-    client.shared.metrics.requests.gets_completed(run.hits, std::iter::repeat_n(took, run.done));
-    if took >= client.limits.slow_request {
-        numbers.for_each(|number| client.log_slow_get(number, Times { began: now, ended: now + took, sync: None }));
+/// Whether the order of requests, the limits and the client's role let a run begin.
+#[inline]
+fn admit(shortcut: Shortcut, client: &Client, buffers: &Buffers, now: Instant) -> bool {
+    let pipeline = &buffers.pipeline;
+    let has_room_for_values = || buffers.output_room_bytes() > 0 && !buffers.is_memory_short();
+    let (row, fits) = match shortcut {
+        Shortcut::WaitingGets => (GET, pipeline.are_all_waiting() && has_room_for_values()),
+        Shortcut::InputGets => (GET, pipeline.is_empty() && has_room_for_values() && buffers.may_accept_request()),
+        Shortcut::InputSets => (SET, pipeline.have_all_begun() && buffers.may_accept_request()),
+    };
+    let is_admitted = fits && client.shared.pool.is_inline() && client.session.permits(row.role());
+    if is_admitted && shortcut != Shortcut::WaitingGets {
+        // These requests are not in the pipeline yet. If the engine hangs, the metrics must show a waiting client.
+        pipeline.responses.activity.set_oldest_pending(pipeline.oldest().or(Some(now)));
     }
-    true
+    is_admitted
 }
 
-/// Serves the consecutive `get` requests at the front of the waiting requests. All other requests, and gets that fail,
-/// are left to a job.
-pub(super) fn serve_gets(client: &Client, buffers: &mut Buffers, now: Instant) -> Rest {
-    let may_serve = buffers.pipeline.are_all_waiting() && buffers.pipeline.plain_gets(0).next().is_some();
-    let Some(mut run) = may_serve.then(|| Run::begin(client, buffers, now)).flatten() else { return Rest::MayRun };
-    let (Buffers { pipeline, writer, memory, .. }, mut read) = (&mut *buffers, None);
+/// Takes the GETs at the start of the undecoded input, and then the SETs. Returns whether it has taken any.
+pub(super) fn serve_input(client: &Client, buffers: &mut Buffers, now: Instant) -> bool {
+    // In a group, requests go through the leader.
+    if client.shared.handler.is_replicated() {
+        return false;
+    }
+    match buffers.reader.leading_gets().map(|gets| gets.take(2).count()) {
+        // A single GET gains little, and would ask twice whether its record is cached.
+        None | Some(1) => false,
+        Some(0) => begin_input_sets(client, buffers, now),
+        Some(_) => serve_input_gets(client, buffers, now) | begin_input_sets(client, buffers, now),
+    }
+}
+
+/// Serves the consecutive gets at the front of the waiting requests.
+pub(super) fn serve_waiting_gets(client: &Client, buffers: &mut Buffers, now: Instant) -> Rest {
+    if buffers.pipeline.plain_gets(0).next().is_none() || !admit(Shortcut::WaitingGets, client, buffers, now) {
+        return Rest::MayRun;
+    }
+    let (mut run, mut read) = (Gets::new(client, buffers, now), None);
+    let Buffers { pipeline, writer, memory, .. } = buffers;
     client.shared.pool.run_here(|| {
         loop {
             read = client.shared.handler.disk_read_for(pipeline.waiting.range(run.done..).take(PREFETCHED_REQUESTS));
@@ -73,14 +85,97 @@ pub(super) fn serve_gets(client: &Client, buffers: &mut Buffers, now: Instant) -
             }
         }
     });
-    if run.done > 0 {
-        complete_gets(client, buffers, run.done, run.hits, now);
-    }
+    let gets = pipeline.waiting.range(..run.done).map(|(get, _)| (get.number, get.received, &get.format));
+    client.record_gets(gets, run.hits, now, writer.stalled_until());
+    pipeline.remove_waiting(run.done);
     read.map_or(if run.has_room { Rest::MayRun } else { Rest::WaitsForTurn }, Rest::WaitsForDisk)
 }
 
-/// Consecutive gets on the fast path, and their limits.
-struct Run<'a> {
+fn serve_input_gets(client: &Client, buffers: &mut Buffers, now: Instant) -> bool {
+    if !admit(Shortcut::InputGets, client, buffers, now) {
+        return false;
+    }
+    let (mut run, format, mut bytes) = (Gets::new(client, buffers, now), buffers.reader.plain_format(), 0);
+    let Buffers { reader, pipeline, writer, memory, .. } = buffers;
+    client.shared.pool.run_here(|| {
+        let Some(mut gets) = reader.leading_gets() else { return };
+        let mut continues = true;
+        while continues {
+            let (batch, done) = (InputBatch::of(gets.by_ref()), run.done);
+            let keys = batch.commands();
+            continues = client.shared.handler.are_cached(keys) && run.show(keys, writer, memory, |_| &format);
+            bytes = batch.end_of(run.done - done).unwrap_or(bytes);
+        }
+    });
+    let first = pipeline.skip(run.done);
+    let gets = (0..run.done).map(|get| (first + get as u64, now, &format));
+    client.record_gets(gets, run.hits, now, writer.stalled_until());
+    reader.skip_commands(run.done, bytes);
+    run.done > 0
+}
+
+fn begin_input_sets(client: &Client, buffers: &mut Buffers, now: Instant) -> bool {
+    let mut has_begun = false;
+    loop {
+        let count = begin_batch_of_sets(client, buffers, now).unwrap_or(0);
+        has_begun |= count > 0;
+        if count < PREFETCHED_REQUESTS || now.elapsed() >= TURN_TIME {
+            return has_begun;
+        }
+        client.shared.handler.commit_if_due(Instant::now);
+    }
+}
+
+/// Returns the number of SETs that the engine has taken.
+fn begin_batch_of_sets(client: &Client, buffers: &mut Buffers, now: Instant) -> Option<usize> {
+    let (batch, format) = {
+        let (mut sets, format) = buffers.reader.leading_sets()?;
+        let first = sets.next().filter(|_| admit(Shortcut::InputSets, client, buffers, now))?;
+        let room = client.limits.pipeline_requests - buffers.pipeline.len();
+        (InputBatch::of(std::iter::once(first).chain(sets).take(room)), format)
+    };
+    let (mut begun, mut bytes) = (0, 0);
+    client.shared.pool.run_here(|| {
+        client.shared.handler.enqueue_sets(batch.commands(), &mut |count| {
+            (begun, bytes) = (count, batch.end_of(count).expect("the engine has taken a set"));
+            buffers.pipeline.begin_sets(count, bytes, format, now)
+        });
+    });
+    buffers.reader.skip_commands(begun, bytes);
+    Some(begun)
+}
+
+/// Commands in the input buffer that are prefetched together.
+struct InputBatch<T> {
+    commands: [T; PREFETCHED_REQUESTS],
+    /// The position in the input after each command.
+    ends: [usize; PREFETCHED_REQUESTS],
+    len: usize,
+}
+
+impl<T: Copy + Default> InputBatch<T> {
+    #[inline]
+    fn of(commands: impl Iterator<Item = (T, usize)>) -> Self {
+        let mut batch = Self { commands: [T::default(); _], ends: [0; _], len: 0 };
+        for command in commands.take(PREFETCHED_REQUESTS) {
+            (batch.commands[batch.len], batch.ends[batch.len]) = command;
+            batch.len += 1;
+        }
+        batch
+    }
+
+    fn commands(&self) -> &[T] {
+        &self.commands[..self.len]
+    }
+
+    /// The position after the first `count` commands; `None` if `count` is 0.
+    fn end_of(&self, count: usize) -> Option<usize> {
+        self.ends[..count].last().copied()
+    }
+}
+
+/// A run of gets, and its limits.
+struct Gets<'a> {
     client: &'a Client,
     began: Instant,
     max_output_bytes: usize,
@@ -92,10 +187,9 @@ struct Run<'a> {
     has_room: bool,
 }
 
-impl<'a> Run<'a> {
-    fn begin(client: &'a Client, buffers: &Buffers, began: Instant) -> Option<Self> {
-        let may_begin = client.shared.pool.is_inline() && buffers.output_room_bytes() > 0 && !buffers.is_memory_short();
-        may_begin.then(|| Self {
+impl<'a> Gets<'a> {
+    fn new(client: &'a Client, buffers: &Buffers, began: Instant) -> Self {
+        Self {
             client,
             began,
             max_output_bytes: buffers.max_output_bytes(),
@@ -103,7 +197,7 @@ impl<'a> Run<'a> {
             done: 0,
             hits: 0,
             has_room: true,
-        })
+        }
     }
 
     /// Writes the values of a batch of keys, and returns whether another batch may follow. `format_of` gets the
@@ -116,7 +210,11 @@ impl<'a> Run<'a> {
         format_of: impl Fn(usize) -> &'f ResponseFormat,
     ) -> bool {
         let (client, wanted, is_last) = (self.client, self.done + keys.len(), keys.len() < PREFETCHED_REQUESTS);
-        client.shared.handler.show_values(keys, &client.session, &mut |value| {
+        client.shared.handler.show_values(keys, &mut |value| {
+            // The token can be revoked while a value is read from the disk.
+            if !client.session.permits(GET.role()) {
+                return false;
+            }
             let bytes = value.map_or(0, <[u8]>::len);
             if bytes > 0 && !memory.try_set(self.other_bytes + writer.output.capacity_bytes() + bytes, bytes) {
                 return false;
@@ -131,20 +229,5 @@ impl<'a> Run<'a> {
         // A turn also has a time limit, because even a short value can need a slow disk read.
         self.has_room &= is_last || self.began.elapsed() < TURN_TIME;
         !is_last && self.done == wanted && self.has_room
-    }
-}
-
-/// Removes the first `count` waiting requests, which began to run at `began`, and records them as completed.
-fn complete_gets(client: &Client, buffers: &mut Buffers, count: usize, hits: u64, began: Instant) {
-    let now = Instant::now();
-    let (pipeline, stalled_until) = (&mut buffers.pipeline, buffers.writer.stalled_until());
-    let times = pipeline.waiting.range(..count).map(|(get, _)| now.duration_since(get.received.max(stalled_until)));
-    client.shared.metrics.requests.gets_completed(hits, times);
-    for _ in 0..count {
-        let (request, _) = pipeline.waiting.pop_front().expect("each value belongs to a waiting request");
-        pipeline.release(&request);
-        if now.duration_since(request.received) >= client.limits.slow_request {
-            client.log_slow(&request, Times { began, ended: now, sync: None }, None, now);
-        }
     }
 }

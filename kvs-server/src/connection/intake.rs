@@ -18,7 +18,7 @@ use super::blocking::Blocking;
 use super::buffers::Buffers;
 use super::client::Client;
 use super::reader::Received;
-use super::{clock, fast_path, fast_sets};
+use super::{clock, fast_path};
 use crate::close_reason::CloseReason;
 use crate::responses::pending::ResponseFormat;
 use crate::socket::canonical;
@@ -175,9 +175,7 @@ impl Intake {
         }
         buffers.shrink_if_memory_is_short();
         self.client.shared.handler.commit_if_due(|| now);
-        if self.close_reason.is_none()
-            && fast_path::serve_input(&self.client, buffers, now) | fast_sets::begin(&self.client, buffers, now)
-        {
+        if self.close_reason.is_none() && fast_path::serve_input(&self.client, buffers, now) {
             self.request_began = None;
         }
         let has_more = self.decode(buffers, now);

@@ -5,7 +5,6 @@
 //! Invariant: a connection has at most one job. The job borrows the waiting requests, and returns those that it has not
 //! started. While the job exists, requests start only inside the job.
 
-use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -80,7 +79,7 @@ impl Pipeline {
 
     /// Adds `count` SETs of `bytes` bytes, which the engine has enqueued already. Returns their completion.
     pub(super) fn begin_sets(&mut self, count: usize, bytes: usize, format: Format, now: Instant) -> Completion {
-        let (number, bytes) = (*self.skip(count).start(), bytes + REQUEST_OVERHEAD_BYTES * count);
+        let (number, bytes) = (self.skip(count), bytes + REQUEST_OVERHEAD_BYTES * count);
         self.last_is_barrier = false;
         self.len += count;
         self.bytes += bytes;
@@ -102,11 +101,19 @@ impl Pipeline {
         self.responses.completion(number)
     }
 
-    /// Assigns sequence numbers to `count` requests that bypass the waiting ones.
-    pub(super) fn skip(&mut self, count: usize) -> RangeInclusive<u64> {
+    /// Assigns sequence numbers to `count` requests that bypass the waiting ones, and returns the first number.
+    pub(super) fn skip(&mut self, count: usize) -> u64 {
         let first = self.last + 1;
         self.last += count as u64;
-        first..=self.last
+        first
+    }
+
+    /// Removes the first `count` waiting requests, whose responses are written.
+    pub(super) fn remove_waiting(&mut self, count: usize) {
+        for _ in 0..count {
+            let (request, _) = self.waiting.pop_front().expect("each response belongs to a waiting request");
+            self.release(&request);
+        }
     }
 
     /// Whether the first waiting request can run in a new job.

@@ -133,6 +133,9 @@ impl RequestReader {
 
     /// Removes `count` leading GETs or SETs, which take `bytes` bytes, from the input.
     pub(super) fn skip_commands(&mut self, count: usize, bytes: usize) {
+        if count == 0 {
+            return;
+        }
         // The splitter may have scanned the start of the first one.
         self.resp.as_mut().expect("the protocol is RESP").0 = Splitter::default();
         self.frames.consume(bytes);

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use kvs_engine::{KvStore, KvsEngine as _, Observer, Options};
 use tempfile::TempDir;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader, DuplexStream};
 
 use super::pipelined_gets::{encode, exchange};
 use super::{Server, connection_of, server_of};
+use crate::access::Credentials;
 use crate::health::Health;
 use crate::limits::Limits;
 use crate::metrics::Figures;
@@ -61,9 +62,34 @@ async fn sets_follow_the_state_of_their_connection() {
         ("SET k 8,SET list v,SET k 9,GET list,GET k", "+OK +OK +OK $1 v $1 9 "),
         ("SET a v EX 900,SETEX b 900 v,SET c v PX 900000,SET c v", "+OK +OK +OK +OK "),
         ("PERSIST a,PERSIST b,PERSIST c", ":1 :1 :0 "),
+        ("SET k ,SET  ,GET k,GET ", "+OK +OK $0  $0  "),
         ("SET k 1,SET k longer-than-allowed", "+OK -ERR"),
     ] {
         exchange(&mut fixture.client, &encode(commands), replies).await;
+    }
+}
+
+#[tokio::test]
+async fn a_pipeline_needs_the_role_of_its_commands() {
+    let fixture = connect(Limits::for_values(1024));
+    let credentials = Credentials::parse("tokens: [{name: n, role: read, token: a-token-of-some-length}]").unwrap();
+    let server = server_of(fixture.store.clone(), Limits::for_values(1024), Some(credentials));
+    let (client, stream) = tokio::io::duplex(64 * 1024);
+    tokio::spawn(connection_of(&server, stream).serve());
+    let mut client = BufReader::new(client);
+    for (commands, reply) in [
+        ("GET k,GET k", "-NOAUTH"),
+        ("SET k 1,SET k 2", "-NOAUTH"),
+        ("AUTH a-token-of-some-length", "+OK"),
+        ("SET k 1,SET k 2", "-NOPERM"),
+        ("GET k,GET k", "$-1"),
+    ] {
+        client.write_all(encode(commands).as_bytes()).await.unwrap();
+        for command in commands.split(',') {
+            let mut line = String::new();
+            client.read_line(&mut line).await.unwrap();
+            assert!(line.starts_with(reply), "{command}: {line}");
+        }
     }
 }
 
