@@ -7,12 +7,25 @@ pub struct Scale {
     divisor: u64,
     /// Overrides the number of rounds of every figure.
     rounds: Option<usize>,
+    /// The number by which the length of a measurement is divided, while its data keeps its size.
+    shortening: u32,
 }
 
 impl Scale {
     /// The scale of a full run, or of a quick run with a twentieth of the counts.
     pub fn new(is_quick: bool, rounds: Option<usize>) -> Self {
-        Self { divisor: if is_quick { 20 } else { 1 }, rounds: rounds.or(is_quick.then_some(1)) }
+        Self { divisor: if is_quick { 20 } else { 1 }, rounds: rounds.or(is_quick.then_some(1)), shortening: 1 }
+    }
+
+    /// Divides [`requests`](Self::requests) and [`seconds`](Self::seconds) by `shortening`.
+    #[must_use]
+    pub fn shortened(self, shortening: u32) -> Self {
+        Self { shortening, ..self }
+    }
+
+    /// Scales the number of requests that a measurement sends.
+    pub fn requests(self, requests: u64) -> u64 {
+        self.count(requests / u64::from(self.shortening))
     }
 
     /// Scales a count.
@@ -22,6 +35,7 @@ impl Scale {
 
     /// Scales a duration in seconds. A quick run divides the duration by four.
     pub fn seconds(self, seconds: f64) -> f64 {
+        let seconds = seconds / f64::from(self.shortening);
         if self.divisor > 1 { seconds / 4.0 } else { seconds }
     }
 

@@ -10,7 +10,7 @@ use kvs_load::{Reply, Wire, keys};
 
 /// The timeout for a response.
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// Number of sets per batch in `load_in_batches`.
+/// Number of sets or elements in a batch.
 const BATCH: u64 = 1_000;
 
 fn connect(addr: SocketAddr) -> Result<TcpStream> {
@@ -65,6 +65,31 @@ pub fn load_in_batches(addr: SocketAddr, from: u64, to: u64) -> Result<()> {
         let reply = exchange(&mut stream, Wire::JsonLines, &line)?;
         if reply != Reply::Done {
             return Err(format!("the response to a batch is {reply:?}").into());
+        }
+    }
+    Ok(())
+}
+
+/// Sends the Redis command `start` with the words of `BATCH` elements at a time, for the elements `from..to`.
+pub fn send_in_batches(
+    addr: SocketAddr,
+    start: &[&str],
+    (from, to): (u64, u64),
+    words_of: impl Fn(u64) -> Vec<Vec<u8>>,
+) -> Result<()> {
+    let mut stream = connect(addr)?;
+    for first in (from..to).step_by(usize::try_from(BATCH)?) {
+        let elements = (first..(first + BATCH).min(to)).flat_map(&words_of);
+        let words: Vec<_> = start.iter().map(|word| word.as_bytes().to_vec()).chain(elements).collect();
+        let mut request = format!("*{}\r\n", words.len()).into_bytes();
+        for word in words {
+            write!(request, "${}\r\n", word.len())?;
+            request.extend(word);
+            request.extend(b"\r\n");
+        }
+        let reply = exchange(&mut stream, Wire::Resp, &request)?;
+        if !matches!(reply, Reply::Done | Reply::Value) {
+            return Err(format!("the response to {} is {reply:?}", start[0]).into());
         }
     }
     Ok(())

@@ -18,12 +18,14 @@ pub enum Contestant {
     RedisEverysec,
     /// Valkey, `appendfsync always`.
     Valkey,
+    /// Kvrocks, `rocksdb.write_options.sync yes`.
+    Kvrocks,
 }
 
 impl Contestant {
-    pub const ALL: [Self; 4] = [Self::Ours, Self::Redis, Self::RedisEverysec, Self::Valkey];
+    pub const ALL: [Self; 5] = [Self::Ours, Self::Redis, Self::RedisEverysec, Self::Valkey, Self::Kvrocks];
     /// The servers whose acknowledged writes survive a power loss.
-    pub const DURABLE: [Self; 3] = [Self::Ours, Self::Redis, Self::Valkey];
+    pub const DURABLE: [Self; 4] = [Self::Ours, Self::Redis, Self::Valkey, Self::Kvrocks];
 
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -31,6 +33,7 @@ impl Contestant {
             Self::Redis => "redis",
             Self::RedisEverysec => "redis-everysec",
             Self::Valkey => "valkey",
+            Self::Kvrocks => "kvrocks",
         }
     }
 
@@ -43,7 +46,7 @@ impl Contestant {
     pub const fn ping(self) -> (Wire, &'static [u8]) {
         match self {
             Self::Ours => (Wire::JsonLines, b"{\"ping\":{}}\n"),
-            Self::Redis | Self::RedisEverysec | Self::Valkey => (Wire::Resp, b"*1\r\n$4\r\nPING\r\n"),
+            Self::Redis | Self::RedisEverysec | Self::Valkey | Self::Kvrocks => (Wire::Resp, b"*1\r\n$4\r\nPING\r\n"),
         }
     }
 }
@@ -63,6 +66,9 @@ pub struct Programs {
     /// Valkey's server
     #[arg(long, default_value = "valkey-server")]
     pub valkey: PathBuf,
+    /// Kvrocks' server
+    #[arg(long, default_value = "kvrocks")]
+    pub kvrocks: PathBuf,
 }
 
 impl Programs {
@@ -71,6 +77,7 @@ impl Programs {
             Contestant::Ours => &self.server,
             Contestant::Redis | Contestant::RedisEverysec => &self.redis,
             Contestant::Valkey => &self.valkey,
+            Contestant::Kvrocks => &self.kvrocks,
         }
     }
 
@@ -80,6 +87,6 @@ impl Programs {
             Ok(output) => String::from_utf8_lossy(&output.stdout).trim().to_owned(),
             Err(error) => format!("{}: {error}", program.display()),
         };
-        [&self.server, &self.redis, &self.valkey, &self.redis_benchmark].map(version).join("\n")
+        [&self.server, &self.redis, &self.valkey, &self.kvrocks, &self.redis_benchmark].map(version).join("\n")
     }
 }

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use kvs_bench::measure::Metrics;
-use kvs_bench::row::{Measured, OURS, Row};
+use kvs_bench::row::{Better, Measured, OURS, Row};
 use kvs_bench::scale::Scale;
 use kvs_bench::{Result, machine};
 use kvs_load::{Group, Load, Outcome};
@@ -168,6 +168,32 @@ pub fn with_cost<T>(
     metrics.insert(format!("{prefix}cpu_us"), spent.as_secs_f64() * 1e6 / operations.max(1) as f64);
     metrics.insert(format!("{prefix}resident_mib"), mebibytes(watched.resident_bytes()?));
     Ok(done)
+}
+
+/// Like [`with_cost`], and also records the KB per operation for [`byte_rows`]. Waits for the compaction that `work`
+/// has caused, whose bytes count too.
+pub fn with_cost_and_bytes<T>(
+    server: &Running,
+    prefix: &str,
+    metrics: &mut Metrics,
+    work: impl FnOnce() -> Result<(T, u64)>,
+) -> Result<T> {
+    let (logged, written) = (server.logged_bytes()?, server.written_bytes()?);
+    let (done, operations) =
+        with_cost(server, prefix, metrics, || work().map(|(done, operations)| ((done, operations), operations)))?;
+    server.wait_for_compaction()?;
+    let each = |before: u64, after: u64| after.saturating_sub(before) as f64 / 1e3 / operations.max(1) as f64;
+    metrics.insert(format!("{prefix}written_kb"), each(written, server.written_bytes()?));
+    metrics.insert(format!("{prefix}logged_kb"), each(logged, server.logged_bytes()?));
+    Ok(done)
+}
+
+/// The rows of the bytes that [`with_cost_and_bytes`] records.
+pub fn byte_rows(name: &str, unit: &'static str) -> [Row; 2] {
+    [
+        Row::new(&format!("{name}-logged"), unit, "logged_kb", Better::Lower),
+        Row::new(&format!("{name}-written"), unit, "written_kb", Better::Lower),
+    ]
 }
 
 /// Runs the load generator, which has its own core. Fails if any request fails.

@@ -1,6 +1,7 @@
 //! The figures (benchmarks), one per file, in the order of a full run. Figures that need the loaded servers run before
 //! figures that stop those servers.
 
+pub mod bullmq;
 pub mod cold;
 pub mod commands;
 pub mod json_by_resp;
@@ -24,6 +25,8 @@ pub fn all() -> Vec<Box<dyn Figure>> {
     all.push(Box::new(readers_beside_writers::ReadersBesideWriters { slow_disk: false }));
     all.push(Box::new(scrapes::Scrapes));
     all.extend(boxed(Commands::of_other_keys()));
+    all.push(Box::new(bullmq::BullMq::new(false)));
+    all.push(Box::new(bullmq::BullMq::new(true)));
     all.push(Box::new(restart::Restart));
     all.push(Box::new(readers_beside_writers::ReadersBesideWriters { slow_disk: true }));
     all.push(Box::new(rewrite::Rewrite));

@@ -1,5 +1,6 @@
-//! Compares the server with Redis and Valkey in one run, with interleaved rounds. The server runs on one core, the load
-//! on another. tests/bench/README.md explains each figure (benchmark). The servers are child processes on loopback.
+//! Compares the server with Redis, Valkey and Kvrocks in one run, with interleaved rounds. The server runs on one core,
+//! the load on another. tests/bench/README.md explains each figure (benchmark). The servers are child processes on
+//! loopback.
 //!
 //! In `--folder`, a run replaces server.jsonl and server-rounds.jsonl. It keeps the servers' data in the subdirectory
 //! `server-data`, which it deletes before and after measuring. With `--document`, it also rewrites the tables in that
@@ -29,19 +30,22 @@ use contestant::Programs;
 use figure::{Bench, Figure};
 
 #[derive(Parser)]
-#[command(about = "Measures kvs-server beside Redis and Valkey")]
+#[command(about = "Measures kvs-server beside Redis, Valkey and Kvrocks")]
 struct Arguments {
     #[command(flatten)]
     programs: Programs,
     /// Run only these figures
     #[arg(long, value_name = "FIGURE", value_delimiter = ',')]
     only: Vec<String>,
-    /// Compare only with these peers
+    /// Compare only with these peers; `none` measures our server alone
     #[arg(long, value_delimiter = ',')]
     peers: Vec<String>,
     /// Number of rounds for every figure, instead of each figure's default
     #[arg(long)]
     rounds: Option<usize>,
+    /// Divide the requests and seconds of each measurement by this number. The data keeps its size
+    #[arg(long, value_name = "DIVISOR", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
+    shorten: u32,
     /// Smoke test: one round with a twentieth of the counts
     #[arg(long)]
     quick: bool,
@@ -109,7 +113,7 @@ fn measure(arguments: &Arguments, figures: &[Box<dyn Figure>], results: &Path) -
             fs::remove_file(old)?;
         }
     }
-    let scale = Scale::new(arguments.quick, arguments.rounds);
+    let scale = Scale::new(arguments.quick, arguments.rounds).shortened(arguments.shorten);
     let mut bench = Bench::new(&arguments.folder.join("server-data"), scale, arguments.programs.clone())?;
     println!("{}", machine::description());
     println!("{}", bench.programs.versions());

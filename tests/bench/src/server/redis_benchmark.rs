@@ -11,6 +11,8 @@ use kvs_load::keys::VALUE_BYTES;
 pub const RANDOM: &str = "__rand_int__";
 /// In a command, this word stands for a value of [`VALUE_BYTES`].
 pub const VALUE: &str = "__value__";
+/// Like [`VALUE`], but the value ends with a random number, so that each request changes the stored value.
+pub const NEW_VALUE: &str = "__new_value__";
 
 /// The parameters of a run.
 #[derive(Debug, Clone, Copy)]
@@ -24,16 +26,28 @@ pub struct Run {
     pub range: u64,
 }
 
+/// Replaces [`VALUE`] and [`NEW_VALUE`].
+fn with_value(word: &str) -> String {
+    match word {
+        VALUE => "x".repeat(VALUE_BYTES),
+        NEW_VALUE => format!("{RANDOM:x>VALUE_BYTES$}"),
+        _ => word.to_owned(),
+    }
+}
+
+/// A word of a command as redis-benchmark sends it, if its random number is `number`.
+pub fn expand(word: &str, number: u64) -> Vec<u8> {
+    with_value(word).replace(RANDOM, &format!("{number:012}")).into_bytes()
+}
+
 /// The duration of a run. Fails if the server answers with an error.
 pub fn seconds(program: &Path, addr: SocketAddr, run: Run) -> Result<f64> {
-    let value = "x".repeat(VALUE_BYTES);
     let mut command = Command::new(program);
     command.args(["-h", "127.0.0.1", "-p", &addr.port().to_string(), "--csv"]);
     for (flag, number) in [("-c", run.clients), ("-P", run.pipeline), ("-n", run.requests), ("-r", run.range)] {
         command.arg(flag).arg(number.to_string());
     }
-    let output =
-        command.args(run.command.iter().map(|word| if *word == VALUE { &value[..] } else { word })).output()?;
+    let output = command.args(run.command.iter().map(|word| with_value(word))).output()?;
     let text = String::from_utf8_lossy(&output.stdout);
     // The last line is "COMMAND","REQUESTS PER SECOND",...
     let rate = text.lines().last().and_then(|line| line.split("\",\"").nth(1)?.parse::<f64>().ok());

@@ -12,7 +12,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use kvs_bench::Result;
-use kvs_load::{ControlGroup, Group, Load, Reply, Watched, Wire};
+use kvs_load::{ControlGroup, Group, Load, Reply, Watched, Wire, keys};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
@@ -84,12 +84,44 @@ impl Running {
         if self.contestant == Contestant::Ours && to > MAX_SINGLE_SETS {
             return ask::load_in_batches(self.addr, from, to);
         }
+        // Single sets would take Kvrocks minutes, because few of them share an fsync.
+        if self.contestant == Contestant::Kvrocks {
+            let values = keys::Values::new(keys::VALUE_BYTES);
+            let value = |index| values.value(keys::Numbers::new(index).number()).to_vec();
+            return ask::send_in_batches(self.addr, &["mset"], (from, to), |index| {
+                vec![keys::key(index).to_vec(), value(index)]
+            });
+        }
         let group = Group { once_from: Some(from), ..Group::sets(50, 200, to) };
         let load = Load { spin: true, ..Load::new(self.addr, self.wire(), TIMEOUT * 4, vec![group]) };
         let outcome = load.run()?.remove(0);
         match outcome.trouble() {
             None if outcome.done == to - from => Ok(()),
             trouble => Err(format!("loading stored {} of {} keys: {trouble:?}", outcome.done, to - from).into()),
+        }
+    }
+
+    /// The bytes that the server has appended to its log.
+    pub fn logged_bytes(&self) -> Result<u64> {
+        match self.contestant {
+            Contestant::Ours => Ok(ask::metric(self.admin, "kvs_wal_written_bytes_total")? as u64),
+            Contestant::Redis | Contestant::RedisEverysec | Contestant::Valkey => file_bytes(&self.directory, "aof"),
+            // Kvrocks keeps old logs in a subdirectory for hours.
+            Contestant::Kvrocks => file_bytes(&self.directory.join("db"), "log"),
+        }
+    }
+
+    /// The bytes that the server has passed to `write` and its variants.
+    pub fn written_bytes(&self) -> Result<u64> {
+        let text = fs::read_to_string(format!("/proc/{}/io", self.child.id()))?;
+        Ok(text.lines().find_map(|line| line.strip_prefix("wchar: ")).ok_or("no wchar in /proc/PID/io")?.parse()?)
+    }
+
+    /// Waits for the end of a compaction, which would take the core from the next server.
+    pub fn wait_for_compaction(&self) -> Result<()> {
+        match self.contestant {
+            Contestant::Ours | Contestant::Kvrocks => self.wait_until_idle(),
+            Contestant::Redis | Contestant::RedisEverysec | Contestant::Valkey => Ok(()),
         }
     }
 
@@ -201,12 +233,31 @@ fn launch(
             // Disable automatic rewrites, which would disturb a measurement.
             command.args(["--auto-aof-rewrite-percentage", "0", "--loglevel", "warning", "--dir"]).arg(directory);
         }
+        Contestant::Kvrocks => {
+            command.args(["--port", &addr.port().to_string(), "--bind", "127.0.0.1"]);
+            command.args(["--rocksdb.write_options.sync", "yes", "--log-level", "warning", "--log-dir", "stdout"]);
+            command.arg("--dir").arg(directory);
+        }
     }
     for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("KVS_")) {
         command.env_remove(name);
     }
     let log = File::options().create(true).append(true).open(directory.join("log"))?;
     Ok(command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).spawn()?)
+}
+
+/// The total length of the files with this extension in a directory and its subdirectories.
+fn file_bytes(directory: &Path, extension: &str) -> Result<u64> {
+    let mut bytes = 0;
+    for entry in fs::read_dir(directory)? {
+        let path = entry?.path();
+        if path.is_dir() {
+            bytes += file_bytes(&path, extension)?;
+        } else if path.extension().is_some_and(|found| found == extension) {
+            bytes += path.metadata()?.len();
+        }
+    }
+    Ok(bytes)
 }
 
 /// The number of cores in the machine, regardless of this process's CPU affinity.

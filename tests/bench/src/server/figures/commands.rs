@@ -1,12 +1,15 @@
-//! Measures Redis commands per second with redis-benchmark, and the server's CPU time for each.
+//! Measures Redis commands per second with redis-benchmark, and the server's CPU time for each. For large
+//! collections, it also measures the bytes for each.
 
 use kvs_bench::Result;
 use kvs_bench::measure::Metrics;
 use kvs_bench::row::{Better, Row};
 
+use crate::ask;
 use crate::contestant::Contestant;
-use crate::figure::{Bench, Figure, metrics, names, with_cost};
-use crate::redis_benchmark::{self, RANDOM, Run, VALUE};
+use crate::figure::{Bench, Figure, byte_rows, metrics, names, with_cost_and_bytes};
+use crate::redis_benchmark::{self, NEW_VALUE, RANDOM, Run, VALUE};
+use crate::running::Running;
 
 /// A rate limiter with a fixed window.
 const LIMITER: &str =
@@ -14,6 +17,12 @@ const LIMITER: &str =
 const KEY: &str = "key:__rand_int__";
 /// The number of elements in a large collection.
 const ELEMENTS: u64 = 100_000;
+/// Primes that don't divide [`ELEMENTS`], one for each word of an element. Their multiples visit each number once, in
+/// a scattered order.
+const STRIDES: [u64; 2] = [61_813, 41_413];
+/// The most reads and writes that Kvrocks gets in one measurement. The full numbers would take it minutes.
+const MAX_KVROCKS_READS: u64 = 200_000;
+const MAX_KVROCKS_WRITES: u64 = 10_000;
 
 /// One figure: its commands run one after another, each `requests` times.
 #[derive(Clone, Copy)]
@@ -25,7 +34,7 @@ pub struct Commands {
     requests: u64,
     /// The range of random numbers; `None` for the number of loaded keys.
     range: Option<u64>,
-    /// Whether the first round begins with [`ELEMENTS`] more requests, which fill a collection.
+    /// Whether the first round begins by filling a collection with [`ELEMENTS`] elements.
     fills: bool,
 }
 
@@ -60,9 +69,27 @@ impl Commands {
             Self::new("scripts-64", 100_000, &[&["eval", LIMITER, "1", "rate:__rand_int__", "60000"]]),
             Self { range: Some(10_000), ..Self::new("short-lists-64", 50_000, queue) },
             large("large-list-64", &[&["lpush", "list", VALUE]]),
-            large("large-hash-64", &[&["hset", "hash", "field:__rand_int__", VALUE]]),
+            large("large-hash-64", &[&["hset", "hash", "field:__rand_int__", NEW_VALUE]]),
             large("large-sorted-set-64", &[&["zadd", "ranking", RANDOM, "member:__rand_int__"]]),
         ]
+    }
+
+    /// Adds each element that the command can name, so that `HSET` and `ZADD` only change existing ones.
+    fn fill(&self, server: &Running, elements: u64) -> Result<()> {
+        let (name_and_key, element) = self.commands[0].split_at(2);
+        ask::send_in_batches(server.addr, name_and_key, (0, elements), |index| {
+            let words = element.iter().zip(STRIDES);
+            words.map(|(word, stride)| redis_benchmark::expand(word, index * stride % elements)).collect()
+        })?;
+        server.wait_for_compaction()
+    }
+
+    fn requests_for(&self, contestant: Contestant) -> u64 {
+        match (contestant, self.commands[0][0]) {
+            (Contestant::Kvrocks, "get") => self.requests.min(MAX_KVROCKS_READS),
+            (Contestant::Kvrocks, _) => self.requests.min(MAX_KVROCKS_WRITES),
+            _ => self.requests,
+        }
     }
 }
 
@@ -88,20 +115,22 @@ impl Figure for Commands {
             redis_benchmark::seconds(&program, server.addr, run)
         };
         if self.fills && round == 0 {
-            seconds_of(self.commands[0], scale.count(ELEMENTS))?;
+            self.fill(server, range)?;
         }
-        let (each, mut measured) = (scale.count(self.requests), Metrics::new());
+        let (each, mut measured) = (scale.requests(self.requests_for(server.contestant)), Metrics::new());
         let requests = each * self.commands.len() as u64;
-        let seconds = with_cost(server, "", &mut measured, || {
+        let seconds = with_cost_and_bytes(server, "", &mut measured, || {
             Ok((self.commands.iter().map(|command| seconds_of(command, each)).sum::<Result<f64>>()?, requests))
         })?;
-        // A compaction that goes on would take the core from the next server.
-        server.wait_until_idle()?;
         measured.extend(metrics([("rate", requests as f64 / seconds)]));
         Ok(measured)
     }
 
     fn rows(&self) -> Vec<Row> {
-        vec![Row::new(self.name, "requests/s", "rate", Better::Higher)]
+        let mut rows = vec![Row::new(self.name, "requests/s", "rate", Better::Higher)];
+        if self.fills {
+            rows.extend(byte_rows(self.name, "KB/request"));
+        }
+        rows
     }
 }

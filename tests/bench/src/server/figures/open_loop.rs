@@ -24,7 +24,8 @@ impl Figure for OpenLoop {
     }
 
     fn contestants(&self) -> Vec<&'static str> {
-        names(&Contestant::ALL)
+        // Without Kvrocks, which is not known to sustain these rates on one core.
+        names(&[Contestant::Ours, Contestant::Redis, Contestant::RedisEverysec, Contestant::Valkey])
     }
 
     fn rounds(&self) -> usize {

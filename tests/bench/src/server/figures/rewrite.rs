@@ -102,7 +102,8 @@ impl Figure for Rewrite {
     }
 
     fn contestants(&self) -> Vec<&'static str> {
-        names(&Contestant::DURABLE)
+        // Kvrocks has no log to rewrite.
+        names(&[Contestant::Ours, Contestant::Redis, Contestant::Valkey])
     }
 
     fn rounds(&self) -> usize {

@@ -1,0 +1,138 @@
+//! Measures the jobs per second of the library BullMQ, and the server's CPU time and bytes for each job. The load is
+//! tests/bench/queues/bullmq_rate.js, whose libraries Node.js finds through `NODE_PATH`.
+//!
+//! Each figure has its own servers, because the cost of compaction depends on the size of the store.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
+
+use kvs_bench::Result;
+use kvs_bench::measure::Metrics;
+use kvs_bench::row::{Better, Row};
+
+use crate::contestant::Contestant;
+use crate::figure::{Bench, Figure, byte_rows, names, with_cost_and_bytes};
+use crate::running::{Options, Running};
+
+const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/queues/bullmq_rate.js");
+const CONCURRENCIES: [u64; 2] = [1, 50];
+const BACKLOG_JOBS: u64 = 20_000;
+/// A job has at least four events, so these jobs fill the stream of events and the set of completed jobs.
+const WARM_UP_JOBS: u64 = 2_500;
+const SECONDS: f64 = 8.0;
+
+pub struct BullMq {
+    has_backlog: bool,
+    /// Each server with its client, started on first use. The client ends first.
+    started: RefCell<BTreeMap<Contestant, (Client, Running)>>,
+}
+
+impl BullMq {
+    pub const fn new(has_backlog: bool) -> Self {
+        Self { has_backlog, started: RefCell::new(BTreeMap::new()) }
+    }
+
+    fn start(&self, bench: &Bench, contestant: Contestant) -> Result<(Client, Running)> {
+        let server = bench.fresh(contestant, &self.name(), Options::default())?;
+        let backlog = if self.has_backlog { bench.scale.count(BACKLOG_JOBS) } else { 0 };
+        let client = Client::start(server.addr.port(), backlog, bench.scale.count(WARM_UP_JOBS))?;
+        server.wait_for_compaction()?;
+        Ok((client, server))
+    }
+}
+
+impl Figure for BullMq {
+    fn name(&self) -> String {
+        if self.has_backlog { "bullmq-backlog" } else { "bullmq" }.to_owned()
+    }
+
+    fn contestants(&self) -> Vec<&'static str> {
+        // Kvrocks 2.14 rejects `XADD MAXLEN ~`, which BullMQ sends for each job.
+        names(&[Contestant::Ours, Contestant::Redis, Contestant::Valkey])
+    }
+
+    fn rounds(&self) -> usize {
+        3
+    }
+
+    fn round(&self, bench: &mut Bench, contestant: &str, _round: usize) -> Result<Metrics> {
+        let (contestant, seconds) = (Contestant::of(contestant)?, bench.scale.seconds(SECONDS));
+        let mut started = self.started.borrow_mut();
+        let (client, server) = match started.entry(contestant) {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => entry.insert(self.start(bench, contestant)?),
+        };
+        let mut all = Metrics::new();
+        for concurrency in CONCURRENCIES {
+            let prefix = format!("{concurrency}.");
+            let rate = with_cost_and_bytes(server, &prefix, &mut all, || client.measure(concurrency, seconds))?;
+            all.insert(format!("{prefix}rate"), rate);
+        }
+        Ok(all)
+    }
+
+    fn end(&self, _bench: &mut Bench) -> Result<()> {
+        self.started.take();
+        Ok(())
+    }
+
+    fn rows(&self) -> Vec<Row> {
+        let of_concurrency = |concurrency| {
+            let name = format!("{}-{concurrency}", self.name());
+            let [logged, written] = byte_rows(&name, "KB/job");
+            let rate = Row::new(&name, "jobs/s", "rate", Better::Higher);
+            [rate, logged, written].map(|row| row.of_part(&format!("{concurrency}.")))
+        };
+        CONCURRENCIES.into_iter().flat_map(of_concurrency).collect()
+    }
+}
+
+/// The Node.js process with the producer and the worker. It lasts for all rounds, so that its code stays compiled.
+struct Client {
+    child: Child,
+    input: ChildStdin,
+    output: BufReader<ChildStdout>,
+}
+
+impl Client {
+    /// Returns when the queue is filled.
+    fn start(port: u16, backlog: u64, warm_up_jobs: u64) -> Result<Self> {
+        let mut child = Command::new("setpriv")
+            .args(["--pdeathsig", "KILL", "node", SCRIPT])
+            .args([port.into(), backlog, warm_up_jobs].map(|number| number.to_string()))
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()?;
+        let (input, output) = child.stdin.take().zip(child.stdout.take()).expect("both pipes were requested");
+        let mut client = Self { child, input, output: BufReader::new(output) };
+        client.read_line()?;
+        Ok(client)
+    }
+
+    /// Returns the jobs per second and the number of jobs.
+    fn measure(&mut self, concurrency: u64, seconds: f64) -> Result<(f64, u64)> {
+        writeln!(self.input, "{concurrency} {seconds}")?;
+        let line = self.read_line()?;
+        let (rate, jobs) = line.trim().split_once(' ').ok_or_else(|| format!("unexpected output of BullMQ: {line}"))?;
+        Ok((rate.parse()?, jobs.parse()?))
+    }
+
+    fn read_line(&mut self) -> Result<String> {
+        let mut line = String::new();
+        if self.output.read_line(&mut line)? == 0 {
+            return Err("BullMQ has exited; its error is printed above".into());
+        }
+        Ok(line)
+    }
+}
+
+impl Drop for Client {
+    fn drop(&mut self) {
+        // Ignore errors: the process may have exited already.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
