@@ -28,7 +28,7 @@ use crate::storage::leadership::MAX_LAG_ENTRIES;
 use crate::storage::local_state::LocalState;
 use crate::storage::log::RaftLog;
 use crate::storage::state::State;
-use crate::storage::types::Types;
+use crate::storage::types::{Types, Vote};
 
 /// The usual timeouts have room for an entry of this size.
 const LARGE_ENTRY_BYTES: usize = 4 * 1024 * 1024;
@@ -79,6 +79,11 @@ impl Node {
         let Frontend { store, log, leadership, .. } = &*frontend;
         let state = State::open(Arc::clone(store), Arc::clone(leadership))?;
         let log = RaftLog::new(log.clone(), Arc::clone(&store.local), Arc::clone(leadership));
+        // If the vote named a winner, openraft would refuse all elections for one lease after the start. That protects
+        // reads that rely on a lease, and members confirm their reads instead.
+        if let Some(vote) = store.local.metadata().vote() {
+            store.local.remember_vote(&Vote::new(vote.leader_id().term, vote.leader_id().voted_for));
+        }
         let peers = Peers { network: Arc::clone(&network), timing: own.timing };
         let raft = Raft::new(store.local.metadata().node, config, peers, log, state).await.map_err(io::Error::other)?;
         own.metrics.get_or_init(|| raft.metrics());
@@ -152,7 +157,11 @@ impl Node {
             let metrics = metrics.borrow_watched();
             let members = metrics.membership_config.membership();
             let voters = members.voter_ids().filter(|_| is_leader && self.frontend.is_open()).collect();
-            (metrics.last_log_index.is_some() || metrics.current_term > 0, voters, members.learner_ids().collect())
+            (
+                metrics.last_log_index.is_some() || metrics.current_term > 0,
+                voters,
+                members.non_write_voter_ids().collect(),
+            )
         };
         let clock = &self.own.clock;
         Hello {

@@ -106,9 +106,12 @@ async fn serve(stream: Stream, node: &Arc<Node>, read_program: &ReadProgram) -> 
             }
             Request::Vote(request) => {
                 node.requested_term.fetch_max(request.vote.leader_id().term, Ordering::Relaxed);
+                let request = request.into_request(node.local().metadata().vote());
                 start(async move { raft.vote(request).await.map(Response::Vote) })
             }
-            Request::PreVote(request) => start(async move { raft.pre_vote(request).await.map(Response::Vote) }),
+            Request::PreVote(request) => {
+                start(async move { raft.pre_vote(request.into_request(None)).await.map(Response::Vote) })
+            }
             Request::TransferLeader(request) => {
                 start(async move { raft.handle_transfer_leader(request).await.map(|_| Response::Done) })
             }
@@ -200,10 +203,10 @@ async fn append(request: AppendEntriesRequest<Types>, node: Arc<Node>) -> Result
         node.own.liveness.record_message(term);
     }
     let response = node.raft.append_entries(request).await?;
-    if response.is_success() {
+    if response.is_ok() {
         node.frontend.leadership.record_committed(committed);
     }
-    Ok(Response::Append(response))
+    Ok(Response::Append(response.into()))
 }
 
 #[cfg(test)]

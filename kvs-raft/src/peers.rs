@@ -14,6 +14,7 @@ pub(crate) mod local_member;
 pub(crate) mod network;
 pub(crate) mod page;
 mod probe;
+pub(crate) mod raft_messages;
 mod route;
 pub(crate) mod secure;
 pub(crate) mod snapshot;
@@ -21,9 +22,7 @@ pub(crate) mod snapshot;
 use std::io;
 
 use openraft::alias::SnapshotMetaOf;
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
-};
+use openraft::raft::{AppendEntriesRequest, SnapshotResponse, TransferLeaderRequest, VoteResponse};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -33,6 +32,7 @@ use crate::storage::types::{Types, Vote};
 use crate::storage::wire_result::WireResult;
 use hello::{Hello, Lead};
 use page::{WirePage, WireScan};
+use raft_messages::{Appended, Candidacy};
 
 /// The version of the protocol between members. A member refuses a version that it does not support. Compatible changes
 /// raise the [level](crate::base::level) instead.
@@ -56,8 +56,8 @@ pub(crate) enum Request {
         receipts: Option<u64>,
     },
     Append(AppendEntriesRequest<Types>),
-    Vote(VoteRequest<Types>),
-    PreVote(VoteRequest<Types>),
+    Vote(Candidacy),
+    PreVote(Candidacy),
     TransferLeader(TransferLeaderRequest<Types>),
     /// A snapshot of the store. The contents of the files follow this JSON message, in the order of `files`.
     Snapshot {
@@ -75,7 +75,7 @@ pub(crate) enum Request {
 #[serde(rename_all = "camelCase", bound = "")]
 pub(crate) enum Response {
     Hello(Box<Hello>),
-    Append(AppendEntriesResponse<Types>),
+    Append(Appended),
     Vote(VoteResponse<Types>),
     Snapshot(SnapshotResponse<Types>),
     Done,

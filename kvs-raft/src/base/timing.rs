@@ -18,7 +18,7 @@ pub(crate) struct Timing {
 }
 
 impl Timing {
-    /// The time between two heartbeats, after which openraft also cancels an unanswered one: 250 ms.
+    /// The time between two heartbeats: 250 ms.
     pub(crate) fn heartbeat(self) -> Duration {
         Duration::from_millis(150) + 2 * self.round_trip
     }

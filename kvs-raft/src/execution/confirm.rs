@@ -12,11 +12,12 @@ use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use kvs_engine::Error;
 use openraft::async_runtime::watch::WatchReceiver as _;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::raft::AppendEntriesRequest;
 use openraft::{Instant as _, RaftMetrics};
 
 use crate::base::tasks::{Instant, sleep, timeout};
 use crate::node::{Leader, Node};
+use crate::peers::raft_messages::Appended;
 use crate::peers::{Request, Response};
 use crate::requests::busy::Counters;
 use crate::requests::pending::Origin;
@@ -87,8 +88,8 @@ impl Confirmer<'_> {
         while members.get_joint_config().iter().any(|voters| voters.intersection(&accepted).count() <= voters.len() / 2)
         {
             match responses.next().await? {
-                Some((voter, Response::Append(AppendEntriesResponse::Success))) => drop(accepted.insert(voter)),
-                Some((_, Response::Append(AppendEntriesResponse::HigherVote(_)))) => return None,
+                Some((voter, Response::Append(Appended::Success))) => drop(accepted.insert(voter)),
+                Some((_, Response::Append(Appended::HigherVote(_)))) => return None,
                 _ => {}
             }
         }

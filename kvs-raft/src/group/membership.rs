@@ -61,7 +61,7 @@ fn next_step(
         return None;
     }
     if members.voter_ids().eq(voters.iter().copied()) {
-        return members.learner_ids().next().map(Step::RemoveLearner);
+        return members.non_write_voter_ids().next().map(Step::RemoveLearner);
     }
     Some(Step::SetVoters(voters))
 }

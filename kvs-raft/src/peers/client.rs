@@ -1,21 +1,22 @@
 //! Sends the messages of openraft to another member: appends, votes, snapshots and leadership transfers.
 //!
-//! Invariant: every failure is reported as "unreachable", so that openraft backs off before it retries.
+//! Invariants:
+//! * every failure is reported as "unreachable", so that openraft backs off before it retries;
+//! * every wait for a response to an append or a vote has a timeout, because openraft does not cancel these calls.
 
 use std::collections::VecDeque;
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures::{Stream, StreamExt as _, stream};
 use openraft::alias::SnapshotOf;
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::RPCOption;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
+    VoteResponse,
 };
 use openraft::{BasicNode, OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 
@@ -24,16 +25,13 @@ use super::network::Network;
 use super::route::Lease;
 use super::snapshot::send_snapshot;
 use super::{Request, Response, commit_notices};
-use crate::base::tasks::{sleep, timeout};
+use crate::base::tasks::timeout;
 use crate::base::timing::{Timing, allowance};
 use crate::storage::snapshot::Snapshot;
 use crate::storage::types::{LogId, Types, Vote, proposed_bytes};
 
 /// Maximum number of append requests in flight to one member.
 const APPENDS_IN_FLIGHT: usize = 16;
-/// How long a call without a connection waits before it fails. openraft's own back-off delays only the first request of
-/// a stream, so it retries at once if the stream can't be opened.
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// The client for one other member. openraft uses a separate client for each kind of message.
 pub(crate) struct Peer {
@@ -44,11 +42,7 @@ pub(crate) struct Peer {
 
 impl Peer {
     async fn connection(&self) -> Result<Lease, Unreachable<Types>> {
-        let taken = self.peers.network.take(&self.address, self.node).await;
-        if taken.is_err() {
-            sleep(RETRY_PAUSE).await;
-        }
-        taken.map_err(|error| Unreachable::new(&error))
+        self.peers.network.take(&self.address, self.node).await.map_err(|error| Unreachable::new(&error))
     }
 
     async fn call(&self, request: Request) -> Result<Response, Unreachable<Types>> {
@@ -64,8 +58,7 @@ fn unexpected_response<E: From<Unreachable<Types>>>() -> E {
     Unreachable::from_string("an unexpected response").into()
 }
 
-type AppendResult = Result<StreamAppendResult<Types>, RPCError<Types>>;
-type AppendResults<'a> = Pin<Box<dyn Stream<Item = AppendResult> + Send + 'a>>;
+type AppendResults<'a> = Pin<Box<dyn Stream<Item = Result<AppendResult<Types>, RPCError<Types>>> + Send + 'a>>;
 
 impl RaftNetworkV2<Types> for Peer {
     type SnapshotData = Snapshot;
@@ -74,9 +67,10 @@ impl RaftNetworkV2<Types> for Peer {
         &mut self,
         request: AppendEntriesRequest<Types>,
         _: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+    ) -> Result<AppendResult<Types>, RPCError<Types>> {
+        let (before, last) = (request.prev_log_id, request.last_log_id());
         match self.call(Request::Append(request)).await? {
-            Response::Append(response) => Ok(response),
+            Response::Append(response) => response.into_result(before, last).ok_or_else(unexpected_response),
             _ => Err(unexpected_response()),
         }
     }
@@ -110,7 +104,7 @@ impl RaftNetworkV2<Types> for Peer {
         request: VoteRequest<Types>,
         _: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        match self.call(Request::Vote(request)).await? {
+        match self.call(Request::Vote(request.into())).await? {
             Response::Vote(response) => Ok(response),
             _ => Err(unexpected_response()),
         }
@@ -121,7 +115,7 @@ impl RaftNetworkV2<Types> for Peer {
         request: VoteRequest<Types>,
         _: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        match self.call(Request::PreVote(request)).await? {
+        match self.call(Request::PreVote(request.into())).await? {
             Response::Vote(response) => Ok(response),
             _ => Err(unexpected_response()),
         }
@@ -175,7 +169,7 @@ struct SentAppend {
 
 impl<S: Stream<Item = AppendEntriesRequest<Types>> + Unpin> Appends<S> {
     /// Waits for the next response, and sends further appends in the meantime. Returns `None` after the last response.
-    async fn next(&mut self) -> io::Result<Option<StreamAppendResult<Types>>> {
+    async fn next(&mut self) -> io::Result<Option<AppendResult<Types>>> {
         let (connection, sent) = (&mut self.connection, &mut self.sent);
         let time_limit = |sent: &VecDeque<SentAppend>| {
             self.timing.patience() + allowance(sent.iter().map(|append| append.bytes).sum())
@@ -191,16 +185,17 @@ impl<S: Stream<Item = AppendEntriesRequest<Types>> + Unpin> Appends<S> {
                     let SentAppend { before, last, .. } =
                         sent.pop_front().expect("this branch runs only if an append was sent");
                     return match response?? {
-                        Response::Append(response) => Ok(Some(response.into_stream_result(before, last))),
+                        Response::Append(response) => {
+                            response.into_result(before, last).map(Some).ok_or(io::ErrorKind::InvalidData.into())
+                        }
                         other => Err(unexpected(other)),
                     };
                 }
                 request = self.requests.next(), if may_send => match request {
                     None => self.has_sent_all = true,
                     Some(request) => {
-                        let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
                         let bytes = request.entries.iter().map(proposed_bytes).sum();
-                        sent.push_back(SentAppend { before: request.prev_log_id, last, bytes });
+                        sent.push_back(SentAppend { before: request.prev_log_id, last: request.last_log_id(), bytes });
                         timeout(time_limit(sent), connection.send(&Request::Append(request))).await??;
                     }
                 }

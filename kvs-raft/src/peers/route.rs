@@ -1,8 +1,7 @@
 //! Defines `Route`: the probe of one address, and a pool of open connections to it.
 //!
-//! openraft cancels a call after a short time, which may be less than a new connection needs. So calls only take
-//! connections from the pool, and return them even if they are cancelled. A background task opens spare connections
-//! while the probe succeeds.
+//! A call may be cancelled after less time than a new connection needs. So calls only take connections from the pool,
+//! and return them even if they are cancelled. A background task opens spare connections while the probe succeeds.
 
 use std::io;
 use std::ops::{Deref, DerefMut};

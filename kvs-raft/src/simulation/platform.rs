@@ -5,6 +5,9 @@
 //! so those threads never affect the order of events.
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
+mod executor;
+mod watch;
+
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::{pending, poll_fn};
@@ -21,15 +24,15 @@ use futures::FutureExt as _;
 use futures::future::{AbortHandle, abortable};
 use kvs_engine::log::FramedLog;
 use kvs_engine::{KvStore, KvsEngine as _, Result};
+use openraft::impls::TokioRuntime;
 use openraft::{AsyncRuntime, Instant as _};
-use openraft_rt_sim::SimRuntime;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, DuplexStream, duplex, split};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
+
+use executor::{Instant, Sleep, Timeout, sleep, sleep_until, timeout};
 
 pub(crate) type Stream = DuplexStream;
 pub(crate) type Endpoint = String;
-
-type SimInstant = <SimRuntime as AsyncRuntime>::Instant;
 
 const BUFFER_BYTES: usize = 64 * 1024;
 const PACKETS_IN_FLIGHT: usize = 256;
@@ -76,7 +79,7 @@ thread_local! {
 /// Runs a test in a new simulated environment (`World`). Fails if a task panics.
 pub(crate) fn simulate<T>(seed: u64, test: impl Future<Output = T>) -> T {
     WORLD.set(World { random: fastrand::Rng::with_seed(seed), is_running: true, ..World::default() });
-    let result = SimRuntime::with_seed(seed).block_on(test);
+    let result = executor::block_on(test);
     assert!(!WORLD.take().has_panicked, "seed {seed}: a task panicked");
     result
 }
@@ -163,63 +166,66 @@ fn current() -> Option<Arc<Process>> {
 
 /// The simulated runtime, in which a new task belongs to the process that spawns it.
 #[derive(Debug)]
-pub(crate) struct Runtime(SimRuntime);
+pub(crate) struct Runtime;
 
 impl AsyncRuntime for Runtime {
-    type JoinError = <SimRuntime as AsyncRuntime>::JoinError;
-    type JoinHandle<T: Send + 'static> = <SimRuntime as AsyncRuntime>::JoinHandle<T>;
-    type Sleep = <SimRuntime as AsyncRuntime>::Sleep;
-    type Instant = <SimRuntime as AsyncRuntime>::Instant;
-    type TimeoutError = <SimRuntime as AsyncRuntime>::TimeoutError;
-    type Timeout<R, T: Future<Output = R> + Send> = <SimRuntime as AsyncRuntime>::Timeout<R, T>;
-    type ThreadLocalRng = <SimRuntime as AsyncRuntime>::ThreadLocalRng;
-    type Mpsc = <SimRuntime as AsyncRuntime>::Mpsc;
-    type Watch = <SimRuntime as AsyncRuntime>::Watch;
-    type Oneshot = <SimRuntime as AsyncRuntime>::Oneshot;
-    type Mutex<T: Send + 'static> = <SimRuntime as AsyncRuntime>::Mutex<T>;
+    type JoinError = oneshot::error::RecvError;
+    type JoinHandle<T: Send + 'static> = oneshot::Receiver<T>;
+    type Sleep = Sleep;
+    type Instant = Instant;
+    type TimeoutError = &'static str;
+    type Timeout<R, T: Future<Output = R> + Send> = Timeout<T>;
+    type ThreadLocalRng = <TokioRuntime as AsyncRuntime>::ThreadLocalRng;
+    type Mpsc = <TokioRuntime as AsyncRuntime>::Mpsc;
+    type Watch = watch::OrderedWatch;
+    type Oneshot = <TokioRuntime as AsyncRuntime>::Oneshot;
+    type Mutex<T: Send + 'static> = <TokioRuntime as AsyncRuntime>::Mutex<T>;
 
+    /// The handle of a task that is killed, or that panics, never completes.
     fn spawn<T: Future<Output: Send + 'static> + Send + 'static>(work: T) -> Self::JoinHandle<T::Output> {
-        let work = current().unwrap_or_default().run(work);
-        SimRuntime::spawn(async {
+        let (work, (sender, handle)) = (current().unwrap_or_default().run(work), oneshot::channel());
+        executor::spawn(async {
             match AssertUnwindSafe(work).catch_unwind().await {
-                Ok(Some(result)) => return result,
+                Ok(Some(result)) => return drop(sender.send(result)),
                 Ok(None) => {}
                 Err(_) => WORLD.with_borrow_mut(|world| world.has_panicked = true),
             }
             pending().await
-        })
+        });
+        handle
     }
 
-    fn sleep(duration: Duration) -> Self::Sleep {
-        SimRuntime::sleep(duration)
+    fn sleep(duration: Duration) -> Sleep {
+        sleep(duration)
     }
 
-    fn sleep_until(deadline: Self::Instant) -> Self::Sleep {
-        SimRuntime::sleep_until(deadline)
+    fn sleep_until(deadline: Instant) -> Sleep {
+        sleep_until(deadline)
     }
 
-    fn timeout<R, F: Future<Output = R> + Send>(duration: Duration, work: F) -> Self::Timeout<R, F> {
-        SimRuntime::timeout(duration, work)
+    fn timeout<R, F: Future<Output = R> + Send>(duration: Duration, work: F) -> Timeout<F> {
+        timeout(sleep(duration), work)
     }
 
-    fn timeout_at<R, F: Future<Output = R> + Send>(deadline: Self::Instant, work: F) -> Self::Timeout<R, F> {
-        SimRuntime::timeout_at(deadline, work)
+    fn timeout_at<R, F: Future<Output = R> + Send>(deadline: Instant, work: F) -> Timeout<F> {
+        timeout(sleep_until(deadline), work)
     }
 
-    fn is_panic(error: &Self::JoinError) -> bool {
-        SimRuntime::is_panic(error)
+    fn is_panic(_: &Self::JoinError) -> bool {
+        false
     }
 
+    /// Needs no seed: openraft draws only its election timeout, and `Timing::config` leaves it one value.
     fn thread_rng() -> Self::ThreadLocalRng {
-        SimRuntime::thread_rng()
+        TokioRuntime::thread_rng()
     }
 
-    fn new(threads: usize) -> Self {
-        Self(SimRuntime::new(threads))
+    fn new(_threads: usize) -> Self {
+        Self
     }
 
     fn block_on<F: Future<Output = T>, T>(&mut self, work: F) -> T {
-        self.0.block_on(work)
+        executor::block_on(work)
     }
 }
 
@@ -236,16 +242,16 @@ fn delay(added: Duration, usual_us: u64) -> Duration {
 }
 
 pub(crate) async fn blocking<T>(work: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
-    SimRuntime::sleep(delay(conditions().fsync, 2_000)).await;
+    sleep(delay(conditions().fsync, 2_000)).await;
     work()
 }
 
 /// The result arrives after the time that `work` has [spent](spend).
 pub(crate) async fn compute<T>(work: impl FnOnce() -> T) -> T {
-    SimRuntime::sleep(delay(Duration::ZERO, 100)).await;
+    sleep(delay(Duration::ZERO, 100)).await;
     let elapsed = stopwatch();
     let result = work();
-    SimRuntime::sleep(delay(elapsed(), 100)).await;
+    sleep(delay(elapsed(), 100)).await;
     result
 }
 
@@ -277,7 +283,7 @@ pub(crate) fn sync_log(log: &FramedLog, durable: impl FnOnce(Result<u64>) + Send
     drop(Runtime::spawn(async move {
         // The entries usually arrive during an fsync, and wait for the next one.
         let fsync = conditions().fsync;
-        SimRuntime::sleep(delay(fsync + fsync * u32::try_from(random() % 101).unwrap() / 100, 4_000)).await;
+        sleep(delay(fsync + fsync * u32::try_from(random() % 101).unwrap() / 100, 4_000)).await;
         process.synced_sequence.fetch_max(sequence, Ordering::Relaxed);
         durable(Ok(sequence));
     }));
@@ -316,15 +322,15 @@ fn is_cut(route: &(String, String)) -> bool {
 }
 
 /// When a packet that is sent now arrives.
-fn arrival() -> SimInstant {
-    SimInstant::now() + delay(conditions().round_trip / 2, 500)
+fn arrival() -> Instant {
+    Instant::now() + delay(conditions().round_trip / 2, 500)
 }
 
 /// Waits until a packet is delivered. While the route is partitioned, retries as TCP would.
-async fn wait_for_delivery(route: &(String, String), arrival: SimInstant) {
-    SimRuntime::sleep_until(arrival).await;
+async fn wait_for_delivery(route: &(String, String), arrival: Instant) {
+    sleep_until(arrival).await;
     while is_cut(route) {
-        SimRuntime::sleep(Duration::from_millis(200)).await;
+        sleep(Duration::from_millis(200)).await;
     }
 }
 
@@ -372,7 +378,7 @@ async fn relay(
 
 pub(crate) async fn resolve(address: String) -> io::Result<Endpoint> {
     WORLD.with_borrow_mut(|world| world.attempts.lookups += 1);
-    SimRuntime::sleep(delay(conditions().lookup, 500)).await;
+    sleep(delay(conditions().lookup, 500)).await;
     if conditions().is_dns_down { Err(io::Error::other("DNS is down")) } else { Ok(address) }
 }
 
@@ -388,14 +394,14 @@ pub(crate) async fn connect(address: &Endpoint) -> io::Result<Stream> {
         return Err(io::ErrorKind::ConnectionRefused.into());
     }
     // This task belongs to no process, so it survives a kill. When one direction ends, the connection is reset.
-    drop(SimRuntime::spawn(async move {
+    executor::spawn(async move {
         let ((from_client, to_client), (from_server, to_server)) = (split(near), split(far));
         tokio::select! {
             biased;
             _ = relay(from_client, to_server, &there, true) => {}
             _ = relay(from_server, to_client, &back, false) => {}
         }
-    }));
+    });
     Ok(client)
 }
 

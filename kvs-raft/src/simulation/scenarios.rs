@@ -133,6 +133,21 @@ fn a_blocked_raft_thread_causes_no_election_unless_it_stays_blocked() {
 
 /// The leader reaches only one follower, whose vote the two others need.
 #[test]
+fn restarted_followers_do_not_wait_for_the_lease_of_their_former_leader() {
+    with_group(3, 4, async |servers, leader| {
+        let followers = [1, 2].map(|distance| (leader + distance) % 3);
+        for follower in followers {
+            // Any change of `member.json` also stores the winner of the term.
+            servers.node(follower).unwrap().local().change(|_| ()).unwrap();
+        }
+        join_all((0..3).map(|machine| servers.kill(machine))).await;
+        join_all(followers.map(|follower| servers.start(follower))).await;
+        let pause = pause_of_writes(servers, followers[0]).await;
+        assert!(pause < ms(900), "the election took {pause:?}");
+    });
+}
+
+#[test]
 fn a_leader_without_a_majority_does_not_block_the_election() {
     with_group(5, 2, async |servers, leader| {
         let other = |number: usize| (leader + number) % 5;

@@ -283,7 +283,7 @@ impl Servers {
                 let members = &metrics.membership_config;
                 *members.log_id() <= metrics.last_applied
                     && members.membership().get_joint_config().len() == 1
-                    && members.membership().learner_ids().next().is_none()
+                    && members.membership().non_write_voter_ids().next().is_none()
                     && members.membership().voter_ids().eq(wanted.iter().copied())
             };
             self.leader().is_some() && self.listed_nodes().all(has_applied)

@@ -14,7 +14,7 @@ use futures::{Stream, TryStreamExt as _, stream};
 use kvs_engine::Error;
 use kvs_engine::log::{FramedLog, ReadLimits};
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
-use openraft::{OptionalSend, RaftLogReader};
+use openraft::{EntryPayload, OptionalSend, RaftLogReader};
 
 use crate::base::lock::Lock as _;
 use crate::base::platform;
@@ -22,12 +22,15 @@ use crate::base::tasks::sleep;
 use crate::storage::entry;
 use crate::storage::leadership::Leadership;
 use crate::storage::local_state::LocalState;
+use crate::storage::proposal::Proposal;
 use crate::storage::types::{Entry, LogId, Types, Vote, entry_id, proposed_bytes};
 
 /// Size of the cache of the newest entries, in bytes. Followers that keep up are served from this cache alone.
 const CACHE_BYTES: usize = 4 * 1024 * 1024;
 /// Maximum size of the entries that are read or sent together, in bytes.
 const CHUNK_BYTES: usize = 1024 * 1024;
+/// The largest payload that waits in memory until its entry is applied, in bytes.
+const MAX_PREFETCHED_BYTES: usize = 16 * 1024;
 /// Time between two attempts to append while the disk is full.
 const DISK_FULL_RETRY: Duration = Duration::from_millis(200);
 
@@ -102,6 +105,30 @@ impl RaftLog {
         lines.into_iter().map(|line| entry::decode(line.sequence - 1, &line.payload)).collect()
     }
 
+    /// Reads the entries in `start..end`, one chunk at a time.
+    fn stream(&self, (start, end): (u64, u64)) -> impl Stream<Item = io::Result<Entry>> + Send {
+        let chunks = stream::try_unfold(start, move |start| async move {
+            let chunk = self.read(start, end)?;
+            let next = chunk.last().map(|last| last.log_id.index() + 1);
+            io::Result::Ok(next.map(|next| (stream::iter(chunk.into_iter().map(Ok)), next)))
+        });
+        chunks.try_flatten()
+    }
+
+    /// Replaces a large payload by one that reads the entry again when it is applied.
+    fn defer_if_large(&self, entry: Entry) -> Entry {
+        let (log_id, bytes) = (entry.log_id, proposed_bytes(&entry));
+        if bytes <= MAX_PREFETCHED_BYTES {
+            return entry;
+        }
+        let log = self.clone();
+        let read = move || match log.read(log_id.index(), log_id.index() + 1)?.pop() {
+            Some(Entry { log_id: found, payload: EntryPayload::Normal(proposal) }) if found == log_id => Ok(proposal),
+            _ => Err(io::Error::other(format!("entry {log_id} has left the log before it was applied"))),
+        };
+        Entry { log_id, payload: EntryPayload::Normal(Proposal::deferred(bytes, read)) }
+    }
+
     /// Prepares the log so that the next appended entry gets the Raft index `index`. An empty log can begin at any
     /// index.
     fn begin_at(&self, index: u64) -> io::Result<()> {
@@ -150,22 +177,17 @@ impl RaftLogReader<Types> for RaftLog {
         &mut self,
         range: R,
     ) -> io::Result<Vec<Entry>> {
-        self.entries_stream(range).await.try_collect().await
+        self.stream(self.clamp(&range)).try_collect().await
     }
 
-    /// Reads the entries in chunks, because a member may have to apply many entries at its start.
+    /// The entries to apply. openraft collects the whole stream, and up to 1,024 further entries, before it applies the
+    /// first one. So the payloads of large entries stay in the log until they are applied.
     async fn entries_stream<R>(&mut self, range: R) -> impl Stream<Item = io::Result<Entry>> + OptionalSend
     where
         R: RangeBounds<u64> + Clone + std::fmt::Debug + OptionalSend,
     {
-        let (start, end) = self.clamp(&range);
         let log = &*self;
-        let chunks = stream::try_unfold(start, move |start| async move {
-            let chunk = log.read(start, end)?;
-            let next = chunk.last().map(|last| last.log_id.index() + 1);
-            io::Result::Ok(next.map(|next| (stream::iter(chunk.into_iter().map(Ok)), next)))
-        });
-        chunks.try_flatten()
+        log.stream(log.clamp(&range)).map_ok(|entry| log.defer_if_large(entry))
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
@@ -245,13 +267,16 @@ impl RaftLogStorage<Types> for RaftLog {
 
 #[cfg(test)]
 mod tests {
-    use kvs_engine::Options;
     use kvs_engine::log::LogOptions;
+    use kvs_engine::{Operation, Options};
     use openraft::StorageError;
+    use openraft::storage::RaftLogStorageExt as _;
     use openraft::testing::log::{StoreBuilder, Suite};
     use tempfile::TempDir;
 
     use super::*;
+    use crate::storage::element::Element;
+    use crate::storage::proposal::Batch;
     use crate::storage::state::State;
     use crate::storage::store::CurrentStore;
 
@@ -272,5 +297,30 @@ mod tests {
     #[test]
     fn the_log_and_the_store_pass_the_storage_suite_of_openraft() {
         platform::simulate(0, Suite::test_all(Stores)).unwrap();
+    }
+
+    #[test]
+    fn a_large_payload_stays_in_the_log_until_it_is_applied() {
+        let batch = |bytes| {
+            let operations = vec![Element::Operation(Operation::Set { key: b"key".into(), value: vec![b'v'; bytes] })];
+            Batch { at: 0, max_value_bytes: bytes, operations, expired: Vec::new(), messages: Vec::new() }
+        };
+        platform::simulate(0, async {
+            let ((_directory, mut log, _), sizes) = (Stores.build().await.unwrap(), [1, MAX_PREFETCHED_BYTES]);
+            for (index, bytes) in (0..).zip(sizes) {
+                let payload = EntryPayload::Normal(Proposal::new(batch(bytes)));
+                log.blocking_append([Entry { log_id: LogId::new_term_index(1, index), payload }]).await.unwrap();
+            }
+            let entries: Vec<Entry> = log.entries_stream(..).await.try_collect().await.unwrap();
+            let read = |index: usize| match &entries[index].payload {
+                EntryPayload::Normal(proposal) => proposal.batch().ok(),
+                _ => None,
+            };
+            *log.cache.locked() = EntryCache::default();
+            assert_eq!([0, 1].map(read), sizes.map(|bytes| Some(batch(bytes))));
+            assert!(proposed_bytes(&entries[1]) > MAX_PREFETCHED_BYTES);
+            log.truncate_after(None).await.unwrap();
+            assert_eq!([0, 1].map(read), [Some(batch(1)), None], "only the small payload is in memory");
+        });
     }
 }

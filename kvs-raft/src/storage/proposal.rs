@@ -21,6 +21,15 @@ pub(crate) struct Proposal {
     /// The decoded text, until the entry is applied.
     #[serde(skip)]
     decoded: Arc<Mutex<Option<Batch<Element>>>>,
+    /// Replaces the text, if that has stayed in the log.
+    #[serde(skip)]
+    deferred: Option<Arc<Deferred>>,
+}
+
+/// The size of a proposal, and the function that reads the proposal.
+struct Deferred {
+    bytes: usize,
+    read: Box<dyn Fn() -> io::Result<Proposal> + Send + Sync>,
 }
 
 /// Operations that are applied together.
@@ -69,12 +78,21 @@ impl Batch<Element> {
 impl Proposal {
     pub(crate) fn new(batch: Batch<Element>) -> Self {
         let text = to_raw_value(&batch).expect("keys, values and numbers can be written as JSON").into();
-        Self { text, decoded: Arc::new(Mutex::new(Some(batch))) }
+        Self { text, decoded: Arc::new(Mutex::new(Some(batch))), deferred: None }
+    }
+
+    /// A proposal of `bytes` bytes that takes no memory until it is applied. It can't be stored or sent.
+    pub(super) fn deferred(bytes: usize, read: impl Fn() -> io::Result<Self> + Send + Sync + 'static) -> Self {
+        let deferred = Some(Arc::new(Deferred { bytes, read: Box::new(read) }));
+        Self { text: RawValue::NULL.to_owned().into(), decoded: Arc::default(), deferred }
     }
 
     /// # Errors
     /// `InvalidData` if the entry can't be decoded, for example because a newer server version wrote it.
     pub(crate) fn batch(&self) -> io::Result<Batch<Element>> {
+        if let Some(deferred) = &self.deferred {
+            return (deferred.read)()?.batch();
+        }
         let decoded = self.decoded.locked().take();
         Ok(decoded.map_or_else(|| self.decode(), Ok)?)
     }
@@ -96,7 +114,7 @@ impl Proposal {
     }
 
     pub(crate) fn bytes(&self) -> usize {
-        self.text.get().len()
+        self.deferred.as_ref().map_or(self.text.get().len(), |deferred| deferred.bytes)
     }
 }
 

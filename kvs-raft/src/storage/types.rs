@@ -21,7 +21,9 @@ impl RaftTypeConfig for Types {
     // A term has one leader, so an entry needs only its term and its index.
     type LeaderId = openraft::impls::leader_id_std::LeaderId<u64, u64>;
     type Vote = openraft::Vote<Self::LeaderId>;
-    type Payload = EntryPayload<Proposal, u64, BasicNode>;
+    type Membership = Membership;
+    type MembershipEdit = openraft::ChangeMembers<u64, BasicNode>;
+    type Payload = EntryPayload<Proposal, Membership>;
     type Entry = openraft::Entry<openraft::alias::CommittedLeaderIdOf<Self>, Self::Payload>;
     type AsyncRuntime = Runtime;
     type Responder<T>
