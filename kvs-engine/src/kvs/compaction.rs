@@ -43,6 +43,9 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const RETRY: Duration = Duration::from_secs(1);
 /// The longest delay after a failed compaction.
 const MAX_RETRY: Duration = Duration::from_mins(1);
+/// The shortest time between two early seals. A seal discards the unused rest of the active segment, and the next
+/// segment must be filled with zeros. A busy small store would otherwise write several times its records.
+const MIN_SEAL_INTERVAL: Duration = Duration::from_secs(10);
 /// A compaction step is worthwhile only if it frees at least this percentage of the bytes that it reads.
 const MIN_GAIN_PERCENT: u64 = 10;
 /// Replaces `MIN_GAIN_PERCENT` while the disk is full and writes are refused.
@@ -57,6 +60,8 @@ pub(super) struct Compactor {
     pub(super) options: Options,
     /// The statistics about recovery and compactions. This lock is never held together with another lock or across I/O.
     pub(super) counters: Mutex<Stats>,
+    /// When a compaction last sealed the active segment. No other lock is taken under this one.
+    pub(super) sealed_at: Mutex<Option<Instant>>,
 }
 
 impl Compactor {
@@ -155,7 +160,9 @@ impl Compactor {
         // here would delay writers, because the next segment can't be prepared meanwhile.
         let needs_seal = matches!(&unsealed[..], [active] if is_worth_compacting(active, self.min_gain_percent()));
         drop(unsealed);
-        if needs_seal && self.candidates().is_empty() {
+        let is_recent = self.sealed_at.locked().is_some_and(|at| at.elapsed() < MIN_SEAL_INTERVAL);
+        if needs_seal && (!is_recent || self.log.space.is_read_only()) && self.candidates().is_empty() {
+            *self.sealed_at.locked() = Some(Instant::now());
             self.log.seal_active();
         }
         self.rewrite(choose(self.candidates(), self.options.segment_bytes))
@@ -261,9 +268,9 @@ mod tests {
     mod damaged;
     mod readers;
 
+    use super::*;
     use crate::storage::MemoryStorage;
-    use crate::sync::Arc;
-    use crate::{KvStore, KvsEngine as _, Options};
+    use crate::{KvStore, KvsEngine as _};
 
     /// If each periodic check sealed the active segment, the log would consist of many short segments.
     #[test]
@@ -279,6 +286,24 @@ mod tests {
         (0..10).for_each(set);
         core.compactor.compact_while_due().unwrap();
         assert!(!core.reader.log.commit.is_active(1), "more than 10 % of the segment are reclaimable");
+    }
+
+    #[test]
+    fn active_segment_is_not_sealed_again_at_once() {
+        let options = Options { compaction_threshold_bytes: 1, compaction_dead_percent: 1, ..Options::default() };
+        let store = KvStore::open_storage(Arc::new(MemoryStorage::new()), options).unwrap();
+        let compactor = &store.core().compactor;
+        let compactions_after_overwrites = |sealed_at| {
+            let (running, before) = (compactor.background.begin_job(), store.stats().compactions);
+            *compactor.sealed_at.locked() = sealed_at;
+            (0..10).for_each(|_| store.set("key", [b'x'; 500]).unwrap());
+            compactor.compact_step_by_step().unwrap();
+            let compactions = store.stats().compactions - before;
+            drop(running);
+            compactions
+        };
+        assert_eq!(compactions_after_overwrites(Some(Instant::now() + Duration::from_hours(1))), 0);
+        assert!(compactions_after_overwrites(Instant::now().checked_sub(MIN_SEAL_INTERVAL)) > 0);
     }
 
     /// A compaction reads 256 KiB at a time. The value lengths make lines end before, at and after these boundaries.

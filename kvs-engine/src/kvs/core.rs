@@ -106,8 +106,16 @@ impl Core {
             parts: AtomicU64::new(0),
         };
         let counters = Mutex::new(recovery);
-        let compactor =
-            Compactor { index, log, usage, background: Arc::clone(&background), checkpointer, options, counters };
+        let compactor = Compactor {
+            index,
+            log,
+            usage,
+            background: Arc::clone(&background),
+            checkpointer,
+            options,
+            counters,
+            sealed_at: Mutex::new(None),
+        };
         Self {
             reader,
             cold: ColdRecords::new(),
