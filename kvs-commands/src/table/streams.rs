@@ -13,6 +13,10 @@ use crate::draft::Draft;
 use crate::row::{READ, REMOVE, Row, WRITE, parent_row, row};
 use crate::value::{Blocked, Failure, OK, Result, Value};
 
+/// With `~`, a stream is trimmed once it has this many entries too many, or a tenth if that is less. Most appends then
+/// leave the oldest pages alone.
+const APPROXIMATE_EXCESS: u64 = 100;
+
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
     row("xadd", -5, WRITE, ONE_KEY, xadd, "Appends an entry; returns its id."),
@@ -28,7 +32,7 @@ pub(super) const ROWS: &[Row] = &[
     ], "Describes a stream, with XINFO STREAM."),
 ];
 
-/// The options `MAXLEN | MINID [= | ~] threshold [LIMIT count]` and `NOMKSTREAM`. Trimming is exact even with `~`.
+/// The options `MAXLEN | MINID [= | ~] threshold [LIMIT count]` and `NOMKSTREAM`.
 #[derive(Default)]
 struct Options {
     trim: Option<Trim>,
@@ -128,6 +132,9 @@ impl Options {
             Some(Trim::ToLength(length)) => stream.len().saturating_sub(length),
             Some(Trim::BelowId(id)) => stream.count_below(id, false)?,
         };
+        if self.is_approximate && excess < APPROXIMATE_EXCESS.min((stream.len() - excess) / 10) {
+            return Ok(0);
+        }
         let removed = excess.min(self.limit.filter(|limit| *limit > 0).unwrap_or(u64::MAX));
         stream.remove_range(0..removed)?;
         Ok(removed)
