@@ -1,30 +1,40 @@
-//! `Draft` is a working copy of a store. A request reads keys through the draft and changes them in the draft. The
-//! engine then stores the draft's [`Effects`] as one atomic step, so discarding a draft undoes the request.
+//! `Draft` is a working copy of a store. Requests read keys through the draft and change them in the draft. The engine
+//! then stores the draft's [`Effects`] as one atomic step. The heads and nodes of collections stay parsed until then, so
+//! each is parsed once and encoded once, however many commands change it.
 //!
 //! Invariants:
 //! * a draft has one timestamp, so no key expires while a request runs;
-//! * a draft holds only changes. It reads all other keys from its [`Source`], which must not change meanwhile;
-//! * after a failed read, or after too many changes, the draft's changes are never stored;
+//! * a draft reads unchanged keys from its [`Source`], which must not change meanwhile;
+//! * after a failed read, or after too many changes, the changes of the request are never stored;
 //! * when a collection is replaced, removed or expires, the same draft frees its pages or puts them into the trash.
 
+mod changes;
+mod content;
 mod decimal;
 mod operations;
 mod source;
 
 use std::collections::BTreeMap;
 use std::hash::Hasher as _;
+use std::rc::Rc;
 
 use siphasher::sip::SipHasher13;
 
+use changes::Changes;
+pub(crate) use content::{Collection, Content, ContentChange};
 pub use decimal::sum as decimal_sum;
 pub use source::{Change, Held, KnownSource, Listed, Source};
 pub(crate) use source::{check_listed, collect_listed};
 
 use crate::database::is_internal;
 use crate::error::{Error, Result};
-use crate::head::disposal_of;
+use crate::head::node::Node;
+use crate::head::{disposal_of, parse_head};
 use crate::kind::{Kind, WRONG_TYPE};
 use crate::limits::{Limits, ProgramLimits, check};
+
+/// The maximum number of unchanged heads and nodes that stay parsed. It holds the upper levels of a round's trees.
+const MAX_PARSED: usize = 512;
 
 /// What an engine must store for a draft.
 #[derive(Debug, Default)]
@@ -46,31 +56,47 @@ pub struct Effects {
     pub is_upkeep: bool,
 }
 
-/// The changes of one request, on top of a store.
+/// The changes of one request or of a round, on top of a store.
 pub struct Draft<'a> {
     source: &'a mut dyn Source,
-    changes: BTreeMap<Vec<u8>, Option<Held>>,
-    /// The size of the keys and values in `changes`, and of the messages, in bytes.
-    changed_bytes: usize,
-    /// The size of the changes in the enclosing drafts, in bytes.
-    outer_bytes: usize,
-    is_changed: bool,
-    expired: Vec<Vec<u8>>,
-    messages: Vec<(Vec<u8>, Vec<u8>)>,
-    needs_space: bool,
-    is_upkeep: bool,
+    changes: Changes,
+    /// Heads and nodes as the source has them.
+    parsed: BTreeMap<Vec<u8>, Content>,
+    request: Request,
     may_use_reserve: bool,
     /// Whether the draft puts the pages of the collections that it removes into the trash.
     adds_trash: bool,
     /// Whether the source or the changes may have a collection.
     may_have_collections: bool,
+    limits: Limits,
+    now: u64,
+}
+
+/// The state of the running request, beside its changes. Most fields become those of its [`Effects`].
+#[derive(Default)]
+pub(crate) struct Request {
+    pub(crate) is_changed: bool,
+    pub(crate) expired: Vec<Vec<u8>>,
+    pub(crate) messages: Vec<(Vec<u8>, Vec<u8>)>,
+    pub(crate) needs_space: bool,
+    pub(crate) is_upkeep: bool,
+    message_bytes: usize,
     /// Why the changes must not be stored.
     failure: Option<Error>,
-    limits: Limits,
-    program_limits: ProgramLimits,
-    /// The memory of the elements that were loaded through this draft, in bytes.
+    limits: ProgramLimits,
+    /// The memory of the elements that the running command has loaded, in bytes.
     result_bytes: usize,
-    now: u64,
+}
+
+impl Request {
+    /// Whether the request has changed a key or has published a message.
+    pub(crate) fn has_effect(&self) -> bool {
+        self.is_changed || !self.messages.is_empty()
+    }
+
+    fn check(&self) -> Result<()> {
+        self.failure.clone().filter(|_| self.has_effect()).map_or(Ok(()), Err)
+    }
 }
 
 impl<'a> Draft<'a> {
@@ -79,20 +105,12 @@ impl<'a> Draft<'a> {
         Self {
             may_have_collections: source.may_have_collections(),
             source,
-            changes: BTreeMap::new(),
-            changed_bytes: 0,
-            outer_bytes: 0,
-            is_changed: false,
-            expired: Vec::new(),
-            messages: Vec::new(),
-            needs_space: false,
-            is_upkeep: false,
+            changes: Changes::default(),
+            parsed: BTreeMap::new(),
+            request: Request::default(),
             may_use_reserve: false,
             adds_trash: true,
-            failure: None,
             limits,
-            program_limits: ProgramLimits::default(),
-            result_bytes: 0,
             now,
         }
     }
@@ -111,23 +129,23 @@ impl<'a> Draft<'a> {
     /// Lets all changes so far use the reserve of a full disk, even if they add data.
     #[doc(hidden)]
     pub fn grant_reserve(&mut self) {
-        self.needs_space = false;
+        self.request.needs_space = false;
     }
 
     /// See [`Effects::is_upkeep`].
     #[doc(hidden)]
     pub fn mark_as_upkeep(&mut self) {
-        self.is_upkeep = true;
+        self.request.is_upkeep = true;
     }
 
     pub(crate) fn set_program_limits(&mut self, limits: ProgramLimits) {
-        self.program_limits = limits;
+        self.request.limits = limits;
     }
 
     /// Counts the memory of an element before it is loaded.
     pub(crate) fn count_result(&mut self, bytes: usize) -> Result<()> {
-        self.result_bytes = self.result_bytes.saturating_add(bytes);
-        check("reply in memory", self.result_bytes, self.program_limits.result_bytes)
+        self.request.result_bytes = self.request.result_bytes.saturating_add(bytes);
+        check("reply in memory", self.request.result_bytes, self.request.limits.result_bytes)
     }
 
     /// The time of the request, in milliseconds since 1970.
@@ -190,11 +208,40 @@ impl<'a> Draft<'a> {
     /// # Errors
     /// [`Error::TooLarge`], and as [`check_size`](Self::check_size).
     pub fn put_head(&mut self, key: Vec<u8>, head: Option<Held>) -> Result<()> {
+        self.put_content(key, head.filter(|head| !head.is_expired(self.now)).map(Content::from))
+    }
+
+    /// Like [`put_head`](Self::put_head), for a head or a page in any form.
+    pub(crate) fn put_content(&mut self, key: Vec<u8>, content: Option<Content>) -> Result<()> {
         if !is_internal(&key) {
             self.limits.check_key(&key)?;
         }
-        self.store(key, head);
+        self.store_content(key, content);
         self.check_size()
+    }
+
+    /// The collection of a key, which must have this type; `None` if the key is missing.
+    pub(crate) fn collection(&mut self, key: &[u8], kind: Kind) -> Result<Option<Rc<Collection>>> {
+        let parse = |Held { value, expires_at, kind: found }: Held| match found == kind {
+            true => Ok(Content::Collection(Rc::new(Collection { head: parse_head(&value)?, kind, expires_at }))),
+            false => Err(WRONG_TYPE),
+        };
+        match self.read_parsed(key, parse)? {
+            None => Ok(None),
+            Some(Content::Collection(collection)) if collection.kind == kind => Ok(Some(collection)),
+            Some(_) => Err(WRONG_TYPE),
+        }
+    }
+
+    /// The node in a page; `None` if the page is missing.
+    pub(crate) fn node(&mut self, key: &[u8], parse: impl FnOnce(&[u8]) -> Result<Node>) -> Result<Option<Rc<Node>>> {
+        let content = self.read_parsed(key, |held| parse(&held.value).map(|node| Content::Page(Rc::new(node))))?;
+        Ok(if let Some(Content::Page(node)) = content { Some(node) } else { None })
+    }
+
+    /// Whether a page is known to hold this node. Reads nothing.
+    pub(crate) fn has_node(&self, key: &[u8], node: &Node) -> bool {
+        matches!(self.known(key), Some(Content::Page(known)) if **known == *node)
     }
 
     /// Removes a key of any type; returns whether it existed.
@@ -214,8 +261,8 @@ impl<'a> Draft<'a> {
 
     /// Publishes a message once the changes of the draft are durable.
     pub fn publish(&mut self, channel: Vec<u8>, payload: Vec<u8>) {
-        self.changed_bytes += channel.len() + payload.len();
-        self.messages.push((channel, payload));
+        self.request.message_bytes += channel.len() + payload.len();
+        self.request.messages.push((channel, payload));
     }
 
     /// Checks that the changes are within their limit, which always allows one key and one value.
@@ -223,12 +270,12 @@ impl<'a> Draft<'a> {
     /// # Errors
     /// [`Error::TooLarge`]. The draft's changes are then never stored.
     pub fn check_size(&mut self) -> Result<()> {
-        let limit_bytes = self.program_limits.change_bytes.max(self.limits.key_bytes + self.limits.value_bytes);
-        let checked = check("batch", self.outer_bytes + self.changed_bytes, limit_bytes);
-        checked.inspect_err(|error| self.failure = Some(error.clone()))
+        let limit_bytes = self.request.limits.change_bytes.max(self.limits.key_bytes + self.limits.value_bytes);
+        let checked = check("batch", self.changes.request_bytes() + self.request.message_bytes, limit_bytes);
+        checked.inspect_err(|error| self.request.failure = Some(error.clone()))
     }
 
-    /// Runs `work` on a draft of its own, and keeps its changes only if it succeeds.
+    /// Runs `work`, and undoes its changes if it fails.
     ///
     /// # Errors
     /// The error of `work`.
@@ -236,71 +283,110 @@ impl<'a> Draft<'a> {
         &mut self,
         work: impl FnOnce(&mut Draft<'_>) -> std::result::Result<T, E>,
     ) -> std::result::Result<T, E> {
-        let (limits, now, outer_bytes) = (self.limits, self.now, self.outer_bytes + self.changed_bytes);
-        let Self { may_use_reserve, adds_trash, program_limits, .. } = *self;
-        let empty = Draft::new(self, limits, now);
-        let mut inner = Draft { outer_bytes, may_use_reserve, adds_trash, program_limits, ..empty };
-        let result = work(&mut inner);
-        let Draft { changes, changed_bytes, may_have_collections, is_changed, messages, needs_space, failure, .. } =
-            inner;
-        self.failure = self.failure.take().or(failure);
+        self.in_savepoint(|draft, _| work(draft))
+    }
+
+    fn in_savepoint<T, E>(
+        &mut self,
+        work: impl FnOnce(&mut Self, changes::Savepoint) -> std::result::Result<T, E>,
+    ) -> std::result::Result<T, E> {
+        let Request { is_changed, needs_space, message_bytes, result_bytes, .. } = self.request;
+        let (messages, may_use_reserve) = (self.request.messages.len(), self.may_use_reserve);
+        let savepoint = self.changes.begin();
+        self.request.result_bytes = 0;
+        let result = work(self, savepoint);
+        let request = &mut self.request;
+        (request.result_bytes, self.may_use_reserve) = (result_bytes, may_use_reserve);
         if result.is_ok() {
-            self.is_changed |= is_changed;
-            self.needs_space |= needs_space;
-            if self.changes.is_empty() && self.messages.is_empty() {
-                self.may_have_collections |= may_have_collections;
-                (self.changes, self.messages, self.changed_bytes) = (changes, messages, changed_bytes);
-            } else {
-                changes.into_iter().for_each(|(key, held)| self.change(key, held));
-                messages.into_iter().for_each(|(channel, payload)| self.publish(channel, payload));
-            }
+            self.changes.keep(savepoint);
+        } else {
+            self.changes.roll_back(savepoint);
+            request.messages.truncate(messages);
+            (request.is_changed, request.needs_space, request.message_bytes) = (is_changed, needs_space, message_bytes);
         }
         result
+    }
+
+    /// Runs one request of a round. `work` gets the draft. `admit` gets the request and its changes in ascending key
+    /// order, which are returned too. After an error of either function, the request is undone.
+    pub(crate) fn run_request<T>(
+        &mut self,
+        work: impl FnOnce(&mut Self) -> Result<T>,
+        admit: impl FnOnce(&Request, &[ContentChange]) -> Result<()>,
+    ) -> Result<(T, Request, Vec<ContentChange>)> {
+        self.changes.begin_request();
+        self.may_use_reserve = false;
+        let result = work(self);
+        let request = std::mem::take(&mut self.request);
+        let admitted = result.and_then(|result| {
+            request.check()?;
+            let changes = self.changes.of_request();
+            admit(&request, &changes).map(|()| (result, request, changes))
+        });
+        if admitted.is_ok() {
+            self.changes.keep_request()
+        } else {
+            self.changes.roll_back_request()
+        }
+        admitted
+    }
+
+    /// The size of all changed keys and values, in bytes.
+    pub(crate) fn changed_bytes(&self) -> usize {
+        self.changes.bytes()
     }
 
     /// Ends the draft.
     ///
     /// # Errors
     /// The draft has changes or messages, but a read failed or the changes were too large.
-    pub fn finish(self) -> Result<Effects> {
-        let Self { changes, is_changed, expired, messages, needs_space, is_upkeep, failure, .. } = self;
-        match failure {
-            Some(failure) if is_changed || !messages.is_empty() => Err(failure),
-            _ => Ok(Effects {
-                changes: changes.into_iter().collect(),
-                is_changed,
-                expired,
-                messages,
-                needs_space,
-                is_upkeep,
-            }),
+    pub fn finish(mut self) -> Result<Effects> {
+        self.request.check()?;
+        let Request { is_changed, expired, messages, needs_space, is_upkeep, .. } = std::mem::take(&mut self.request);
+        Ok(Effects { changes: self.into_changes(), is_changed, expired, messages, needs_space, is_upkeep })
+    }
+
+    /// Encodes the changes, in ascending key order.
+    pub(crate) fn into_changes(self) -> Vec<Change> {
+        self.changes.into_sorted().map(|(key, content)| (key, content.map(Content::into_held))).collect()
+    }
+
+    /// The content of a key, if it needs no read.
+    fn known(&self, key: &[u8]) -> Option<&Content> {
+        self.changes.get(key).map_or_else(|| self.parsed.get(key), Option::as_ref)
+    }
+
+    fn read_parsed(&mut self, key: &[u8], parse: impl FnOnce(Held) -> Result<Content>) -> Result<Option<Content>> {
+        match self.known(key) {
+            Some(Content::Text(held)) => return parse(Held::clone(held)).map(Some),
+            Some(content) => return Ok(Some(content.clone())),
+            None => {}
         }
+        let Some(content) = self.get(key)?.map(parse).transpose()? else { return Ok(None) };
+        if self.parsed.len() >= MAX_PARSED {
+            self.parsed.clear();
+        }
+        self.parsed.insert(key.to_vec(), content.clone());
+        Ok(Some(content))
     }
 
     fn read(&mut self, key: &[u8], wants_value: bool) -> Result<Option<Held>> {
         if let Some(changed) = self.changes.get(key) {
-            return Ok(changed.as_ref().map(|held| held.copy(wants_value)));
+            return Ok(changed.as_ref().map(|content| content.to_held(wants_value)));
         }
-        match self.source.read(key, wants_value).inspect_err(|error| self.failure = Some(error.clone()))? {
+        match self.source.read(key, wants_value).inspect_err(|error| self.request.failure = Some(error.clone()))? {
             Some(held) if !held.is_expired(self.now) => Ok(Some(held)),
             // The trash needs the head of an expired collection.
             Some(held) if held.kind != Kind::String && !wants_value => self.read(key, true),
             Some(held) => {
-                self.discard(&held);
-                self.expired.push(key.to_vec());
-                self.change(key.to_vec(), None);
+                self.request.expired.push(key.to_vec());
+                let disposal = self.disposal(&held);
+                disposal.for_each(|(key, content)| self.changes.set_for_request(key, content));
+                self.changes.set_for_request(key.to_vec(), None);
                 Ok(None)
             }
             None => Ok(None),
         }
-    }
-
-    fn failure(&self) -> Option<&Error> {
-        self.failure.as_ref()
-    }
-
-    fn changed_bytes(&self) -> usize {
-        self.changed_bytes
     }
 
     /// Like [`put`](Self::put), without checking the limits.
@@ -321,31 +407,27 @@ impl<'a> Draft<'a> {
 
     /// Stores or removes a key, without regard to its old value.
     fn store(&mut self, key: Vec<u8>, held: Option<Held>) {
-        let held = held.filter(|held| !held.is_expired(self.now));
-        self.is_changed = true;
-        self.needs_space |= held.is_some() && !self.may_use_reserve;
-        self.change(key, held);
+        self.store_content(key, held.filter(|held| !held.is_expired(self.now)).map(Content::from));
     }
 
-    /// Frees the pages of a collection, or puts them into the trash. Does nothing for a string.
+    fn store_content(&mut self, key: Vec<u8>, content: Option<Content>) {
+        self.request.is_changed = true;
+        self.request.needs_space |= content.is_some() && !self.may_use_reserve;
+        self.may_have_collections |= content.as_ref().is_some_and(|content| content.kind() != Kind::String);
+        self.changes.set(key, content);
+    }
+
     fn discard(&mut self, old: &Held) {
-        if self.adds_trash && old.kind != Kind::String {
-            for (key, value) in disposal_of(&old.value) {
-                self.change(key, value.map(|value| Held::new(value, None)));
-            }
-        }
+        self.disposal(old).for_each(|(key, content)| self.changes.set(key, content));
     }
 
-    fn change(&mut self, key: Vec<u8>, held: Option<Held>) {
-        self.may_have_collections |= held.as_ref().is_some_and(|held| held.kind != Kind::String);
-        let key_bytes = key.len();
-        let bytes_of = |held: &Option<Held>| key_bytes + held.as_ref().map_or(0, |held| held.value.len());
-        self.changed_bytes += bytes_of(&held);
-        self.changed_bytes -= self.changes.insert(key, held).as_ref().map_or(0, bytes_of);
+    /// The changes that free the pages of a collection, or put them into the trash. A string has none.
+    fn disposal(&self, old: &Held) -> impl Iterator<Item = ContentChange> + use<> {
+        let changes = if self.adds_trash && old.kind != Kind::String { disposal_of(&old.value) } else { Vec::new() };
+        changes.into_iter().map(|(key, value)| (key, value.map(|value| Held::new(value, None).into())))
     }
 }
 
-/// A draft is the source of the drafts inside it.
 impl Source for Draft<'_> {
     fn read(&mut self, key: &[u8], wants_value: bool) -> Result<Option<Held>> {
         Draft::read(self, key, wants_value)
@@ -356,7 +438,7 @@ impl Source for Draft<'_> {
     }
 
     fn visit_keys(&mut self, database: u8, visit: &mut dyn FnMut(&[u8])) -> Result<()> {
-        self.changes.iter().filter(|(_, held)| held.is_some()).for_each(|(key, _)| visit(key));
+        self.changes.stored_keys().for_each(&mut *visit);
         self.source.visit_keys(database, visit)
     }
 }

@@ -11,6 +11,7 @@
 mod dynamic;
 
 use std::borrow::Cow;
+use std::collections::VecDeque;
 use std::num::NonZeroU64;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -25,6 +26,7 @@ use crate::kind::Kind;
 use crate::limits::{CLEAR_BATCH_KEYS, MAX_PAGE_BYTES, MAX_PAGE_KEYS};
 use crate::operation::{Action, Condition, Expected, Expiry, Mutation, Operation, Outcome};
 use crate::program::Program;
+use crate::round::Work;
 use crate::scan::{Entry, Page, Scan};
 use crate::stats::Stats;
 use crate::storage::Storage;
@@ -121,6 +123,23 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     fn run(&self, program: Box<dyn Program>, completion: Completion) {
         let (operation, convert) = program.to_operation();
         self.enqueue(operation, Completion::call(move |result| completion.complete(convert(result))));
+    }
+
+    /// Whether requests gain from waiting for others, to [run as one round](Self::run_round).
+    #[doc(hidden)]
+    fn has_rounds(&self) -> bool {
+        false
+    }
+
+    /// Runs the first of the waiting requests, at least one, and removes them from the queue. Call
+    /// [`kick`](Self::kick) afterwards.
+    #[doc(hidden)]
+    fn run_round(&self, waiting: &mut VecDeque<(Work, Completion)>) {
+        match waiting.pop_front() {
+            Some((Work::Operation(operation), completion)) => self.enqueue(operation, completion),
+            Some((Work::Program(program), completion)) => self.run(program, completion),
+            None => {}
+        }
     }
 
     /// Makes the engine write and fsync the [enqueued](Self::enqueue) operations. Does not wait for the fsync.

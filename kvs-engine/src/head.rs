@@ -8,11 +8,12 @@
 pub(crate) mod entry;
 pub(crate) mod node;
 
-use std::io::Write as _;
+use std::rc::Rc;
 
 use self::entry::{Entry, Parser, write_number};
 use self::node::Node;
 use crate::database::{PAGES, TRASH};
+use crate::error::{Error, Result};
 
 /// Room for the fields before the roots, in bytes.
 const FIELDS_BYTES: usize = 96;
@@ -21,7 +22,7 @@ const FIELDS_BYTES: usize = 96;
 const MAX_PAGES_FREED_AT_ONCE: usize = 16;
 
 /// The value of a collection's key. A trash record is a head too, whose root holds the entries to free.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Head {
     /// The number of changes, so that a change in a page also changes the head.
     pub(crate) revision: u64,
@@ -30,8 +31,8 @@ pub(crate) struct Head {
     pub(crate) next_page: u64,
     /// The greatest id that a stream has had.
     pub(crate) last_id: u128,
-    /// Only a sorted set uses the second root.
-    pub(crate) roots: [Node; 2],
+    /// Only a sorted set uses the second root. The copies of a head share a root until it changes.
+    pub(crate) roots: [Rc<Node>; 2],
 }
 
 impl Head {
@@ -50,12 +51,17 @@ impl Head {
         };
         let first = Node::parse(&mut parser)?;
         let second = if parser.0.is_empty() { Node::default() } else { Node::parse(&mut parser)? };
-        parser.0.is_empty().then_some(Self { revision, id, next_page, last_id, roots: [first, second] })
+        parser.0.is_empty().then_some(Self { revision, id, next_page, last_id, roots: [first, second].map(Rc::new) })
+    }
+
+    /// About the length of the text, in bytes.
+    pub(crate) fn bytes(&self) -> usize {
+        self.roots.iter().map(|root| root.bytes()).sum()
     }
 
     pub(crate) fn to_text(&self) -> Vec<u8> {
         let Self { revision, id, next_page, last_id, roots: [first, second] } = self;
-        let mut text = Vec::with_capacity(FIELDS_BYTES + first.bytes() + second.bytes());
+        let mut text = Vec::with_capacity(FIELDS_BYTES + self.bytes());
         write_number(*revision, &mut text);
         text.push(b',');
         if *id != 0 {
@@ -76,6 +82,10 @@ impl Head {
     }
 }
 
+pub(crate) fn parse_head(text: &[u8]) -> Result<Head> {
+    Head::parse(text).ok_or_else(|| Error::corrupt("collection", "the head is damaged"))
+}
+
 /// The trash records, as keys and values, through which all pages of a removed head are freed later. A damaged head has
 /// none; `repair` removes its pages.
 #[must_use]
@@ -88,8 +98,8 @@ pub fn trash_of(value_of_head: &[u8]) -> Vec<(Vec<u8>, Vec<u8>)> {
 /// A damaged head has none; `repair` removes its pages.
 pub(crate) fn disposal_of(value_of_head: &[u8]) -> Vec<(Vec<u8>, Option<Vec<u8>>)> {
     let Head { id, next_page, roots, .. } = Head::parse(value_of_head).unwrap_or_default();
-    let pages = || roots.iter().flat_map(Node::entries).flat_map(Entry::owned_pages);
-    if roots.iter().all(Node::is_leaf) && pages().count() <= MAX_PAGES_FREED_AT_ONCE {
+    let pages = || roots.iter().flat_map(|root| root.entries()).flat_map(Entry::owned_pages);
+    if roots.iter().all(|root| root.is_leaf()) && pages().count() <= MAX_PAGES_FREED_AT_ONCE {
         return pages().map(|page| (page_key(id, page), None)).collect();
     }
     roots
@@ -101,9 +111,9 @@ pub(crate) fn disposal_of(value_of_head: &[u8]) -> Vec<(Vec<u8>, Option<Vec<u8>>
 
 /// The trash record for the pages of a node's entries; `None` if they have no pages. The key is unique, because it
 /// names one of these pages.
-pub(crate) fn trash_record(id: u128, next_page: u64, node: Node) -> Option<(Vec<u8>, Vec<u8>)> {
+pub(crate) fn trash_record(id: u128, next_page: u64, node: Rc<Node>) -> Option<(Vec<u8>, Vec<u8>)> {
     let key = numbered_key(TRASH, id, node.first_page()?);
-    Some((key, Head { id, next_page, roots: [node, Node::default()], ..Head::default() }.to_text()))
+    Some((key, Head { id, next_page, roots: [node, Rc::default()], ..Head::default() }.to_text()))
 }
 
 pub(crate) fn page_key(id: u128, page: u64) -> Vec<u8> {
@@ -121,7 +131,8 @@ pub(crate) fn parse_stream_id(label: &[u8]) -> Option<u128> {
 }
 
 pub(crate) fn parse_hex(digits: &[u8]) -> Option<u128> {
-    u128::from_str_radix(str::from_utf8(digits).ok()?, 16).ok()
+    let add = |number: u128, &digit: &u8| Some(number << 4 | u128::from(char::from(digit).to_digit(16)?));
+    digits.iter().try_fold(0, add).filter(|_| (1..=32).contains(&digits.len()))
 }
 
 fn numbered_key(prefix: &[u8], id: u128, page: u64) -> Vec<u8> {
@@ -134,5 +145,6 @@ fn numbered_key(prefix: &[u8], id: u128, page: u64) -> Vec<u8> {
 }
 
 fn write_id(id: u128, text: &mut Vec<u8>) {
-    write!(text, "{id:032x}").expect("a vector accepts all bytes");
+    let digits = |byte: u8| [byte >> 4, byte & 15].map(|digit| b"0123456789abcdef"[usize::from(digit)]);
+    text.extend_from_slice(id.to_be_bytes().map(digits).as_flattened());
 }

@@ -62,6 +62,7 @@ mod parallel;
 mod prefetch;
 mod program;
 pub mod repair;
+mod round;
 mod scan;
 mod scheduling;
 #[cfg(feature = "sled")]
@@ -93,6 +94,8 @@ pub use operation::{Action, Condition, Expected, Expiry, ExpiryCondition, Mutati
 pub use options::{Options, RemoveExpired, SyncPolicy};
 #[doc(hidden)]
 pub use program::{Conversion, Program, run_within_limits};
+#[doc(hidden)]
+pub use round::{Admission, History, Ran, Round, Work};
 pub use scan::{Cursor, Entry, Page, Scan};
 #[doc(hidden)]
 pub use scheduling::make_thread_patient;

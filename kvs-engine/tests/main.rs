@@ -29,6 +29,7 @@ mod panics;
 mod plain_sets;
 mod races;
 mod repair;
+mod rounds;
 mod support;
 mod sync_policies;
 mod verify;

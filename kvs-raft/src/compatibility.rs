@@ -2,17 +2,19 @@
 //! have the forms that the level in their names writes. Never change one; add files for a new level.
 
 use kvs_engine::database::{PAGES, stored_key};
-use kvs_engine::{Effects, Held, Kind, Operation};
+use kvs_engine::feed::Event;
+use kvs_engine::{Held, Kind, Operation};
 use openraft::EntryPayload;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::base::level::LEVEL;
-use crate::execution::collect::Collected;
+use crate::execution::collect::{Changes, batch_of};
 use crate::peers::{Request, Response};
 use crate::storage::entry;
 use crate::storage::local_state::{METADATA_FILE, Metadata};
+use crate::storage::proposal::Proposal;
 use crate::storage::types::Vote;
 
 const MESSAGES: [&str; LEVEL as usize] = [
@@ -47,8 +49,8 @@ fn entries_and_their_operations_are_read_and_written_unchanged() {
 }
 
 /// Checks that the round is written as `line`, that a member reads it back, and that only a level stops an old member.
-fn check_entry(line: &str, round: Collected, reads_position: bool, level: Option<u32>) {
-    let (proposed, _) = round.finish(1_798_317_000_000, 1_048_576, reads_position);
+fn check_entry(line: &str, (events, changes): (Vec<Event>, Changes), reads_position: bool, level: Option<u32>) {
+    let proposed = Proposal::new(batch_of(events, &changes, 1_798_317_000_000, 1_048_576, reads_position));
     let text = serde_json::to_string(&proposed).unwrap();
     assert_eq!(format!(r#"{{"term":1,"write":{text}}}"#), line);
     let EntryPayload::Normal(received) = entry::decode(7, line.as_bytes()).unwrap().payload else { panic!("{line}") };
@@ -60,6 +62,10 @@ fn check_entry(line: &str, round: Collected, reads_position: bool, level: Option
     );
 }
 
+fn change(key: Vec<u8>, held: Option<Held>) -> Event {
+    Event::Change { key, held, has_expired: false }
+}
+
 /// An entry as a member of level 1 reads it, which ignores unknown fields.
 #[derive(Deserialize)]
 struct FirstBatch {
@@ -69,14 +75,12 @@ struct FirstBatch {
 #[test]
 fn effects_keep_their_form_and_only_other_databases_stop_an_old_member() {
     let round = |database| {
-        let mut round = Collected::default();
         let held = [Some(Held::new(b"1".into(), None)), Some(Held::new(b"2".into(), Some(4_102_444_800_000))), None];
         let keys = [b"a", b"b", b"c"].map(|key| stored_key(database, key).into_owned());
-        keys.into_iter().zip(held).for_each(|(key, held)| round.add_change(key, held));
-        round
+        (keys.into_iter().zip(held).map(|(key, held)| change(key, held)).collect(), Changes::new())
     };
     let lines: Vec<&str> = include_str!("../tests/fixtures/entries-3.jsonl").lines().collect();
-    check_entry(lines[0], Collected::default(), false, None);
+    check_entry(lines[0], Default::default(), false, None);
     check_entry(lines[1], round(0), true, None);
     check_entry(lines[2], round(1), false, Some(3));
 }
@@ -84,20 +88,17 @@ fn effects_keep_their_form_and_only_other_databases_stop_an_old_member() {
 #[test]
 fn collections_stop_an_old_member_but_messages_and_expiries_do_not() {
     let lines: Vec<&str> = include_str!("../tests/fixtures/entries-4.jsonl").lines().collect();
-    let (mut round, mut effects) = (Collected::default(), Effects::default());
-    (effects.changes, effects.expired) = (vec![(b"b".into(), None)], vec![b"b".into()]);
-    effects.messages.push((b"news".into(), b"hello".into()));
-    round.add(effects);
-    round.add_change(b"a".into(), Some(Held::new(b"1".into(), None)));
-    check_entry(lines[0], round, true, None);
+    let events = vec![
+        Event::Change { key: b"b".into(), held: None, has_expired: true },
+        Event::Message { channel: b"news".into(), payload: b"hello".into() },
+        change(b"a".into(), Some(Held::new(b"1".into(), None))),
+    ];
+    check_entry(lines[0], (events, Changes::new()), true, None);
 
-    let mut round = Collected::default();
-    ["old page", "page"]
-        .map(|page| Held::new(page.into(), None))
-        .into_iter()
-        .for_each(|page| round.add_change([PAGES, b"7/0"].concat(), Some(page)));
-    round.add_change(b"a".into(), Some(Held::of_kind(Kind::SortedSet, b"head".into(), Some(4_102_444_800_000))));
-    check_entry(lines[1], round, false, Some(4));
+    let head = Some(Held::of_kind(Kind::SortedSet, b"head".into(), Some(4_102_444_800_000)));
+    let page = ([PAGES, b"7/0"].concat(), Some(Held::new(b"page".into(), None)));
+    let changes = Changes::from([page, (b"a".into(), head.clone())]);
+    check_entry(lines[1], (vec![change(b"a".into(), head)], changes), false, Some(4));
 }
 
 #[test]

@@ -14,7 +14,7 @@ use std::time::Duration;
 use kvs_engine::limits::HIGHEST_MAX_PAYLOAD_BYTES;
 use kvs_engine::log::{FramedLog, LogOptions};
 use kvs_engine::storage::RealStorage;
-use kvs_engine::{Error, Observer, Options, Result, SyncPolicy};
+use kvs_engine::{Error, Observer, Options, Result, SyncPolicy, Work};
 use tokio::sync::Notify;
 
 use crate::base::platform::{Listener, may_queue};
@@ -28,7 +28,6 @@ use crate::peers::secure::Security;
 use crate::requests::frontend::Frontend;
 use crate::requests::pending::Origin;
 use crate::requests::queue::Queue;
-use crate::requests::work::Work;
 use crate::storage::local_state::{DIRECTORY, LOG_DIRECTORY, LocalState, Metadata};
 use crate::storage::store::CurrentStore;
 

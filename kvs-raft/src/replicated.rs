@@ -13,7 +13,7 @@ use kvs_engine::feed::Feed;
 use kvs_engine::storage::Storage;
 use kvs_engine::{
     Completion, DiskRead, Draft, Error, KeyIterator, Kind, KvStore, KvsEngine, Operation, Options, Outcome, Page,
-    Program, Result, Scan, Stats,
+    Program, Result, Scan, Stats, Work,
 };
 
 use crate::base::keys::{POSITION_KEY, RESERVED_PREFIX, check_operation};
@@ -28,7 +28,7 @@ use crate::node::Node;
 use crate::panics::fail_on_panic;
 use crate::requests::frontend::Frontend;
 use crate::requests::pending::Origin;
-use crate::requests::work::{ReadProgram, Work};
+use crate::requests::work::ReadProgram;
 use crate::run::run;
 use crate::storage::state::Position;
 

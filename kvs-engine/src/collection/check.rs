@@ -6,14 +6,14 @@ use std::hash::{BuildHasher as _, RandomState};
 
 use super::names::is_small;
 use super::order::Order;
-use super::pages::{Pages, parse_head};
+use super::pages::Pages;
 use super::sorted_set::trees_differ;
 use super::stream::unpack;
 use crate::draft::{Draft, Held, Source};
 use crate::error::Result;
-use crate::head::Head;
 use crate::head::entry::{Entry, Item};
 use crate::head::node::Node;
+use crate::head::{Head, parse_head};
 use crate::kind::Kind;
 use crate::limits::Limits;
 

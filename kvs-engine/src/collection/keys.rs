@@ -1,11 +1,11 @@
 //! Renames and copies keys of any type.
 
-use super::pages::{Pages, copied_id, parse_head};
+use super::pages::{Pages, copied_id};
 use crate::draft::{Draft, Held};
 use crate::error::{Error, Result};
 use crate::head::entry::Entry;
 use crate::head::node::Node;
-use crate::head::page_key;
+use crate::head::{page_key, parse_head};
 use crate::kind::Kind;
 
 /// Moves a key with its expiry, and replaces `to`. The pages of a collection stay where they are.

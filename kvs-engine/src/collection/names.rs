@@ -5,6 +5,8 @@
 //! are searched one by one. Otherwise they are sorted by the hash of their name, which is also the cursor of a scan. A
 //! collection keeps the key of its hash function, so a cursor stays valid when the form changes.
 
+use std::rc::Rc;
+
 use super::opened::{Opened, result_bytes};
 use super::order::Order;
 use super::pages::{MAX_INLINE_BYTES, Pages};
@@ -145,7 +147,8 @@ impl<'t, 'a, 's> Names<'t, 'a, 's> {
             elements.push((hash_label(pages.hash(&name)), name, entry));
         }
         elements.sort_unstable_by(|left, right| (&left.0, &left.1).cmp(&(&right.0, &right.1)));
-        **root = Node::new(0, elements.iter().map(|(label, _, entry)| Entry { label: label.as_bytes(), ..*entry }));
+        let sorted = elements.iter().map(|(label, _, entry)| Entry { label: label.as_bytes(), ..*entry });
+        **root = Rc::new(Node::new(0, sorted));
         Ok(())
     }
 
@@ -155,14 +158,14 @@ impl<'t, 'a, 's> Names<'t, 'a, 's> {
         if root.is_leaf() && !is_small(root) && root.first_page().is_none() {
             let mut entries: Vec<_> = root.entries().map(|entry| Entry { label: b"", ..entry }).collect();
             entries.sort_by_cached_key(|entry| integer(entry.name?.inline()?));
-            *root = Node::new(0, entries);
+            *root = Rc::new(Node::new(0, entries));
         }
     }
 }
 
 /// Whether the tree of names with this root has the small form.
 pub(super) fn is_small(root: &Node) -> bool {
-    root.is_leaf() && root.entries().next().is_none_or(|entry| entry.label.is_empty())
+    root.is_leaf() && (root.is_empty() || root.label(0).is_empty())
 }
 
 fn hash_label(hash: u128) -> String {

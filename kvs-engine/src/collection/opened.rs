@@ -2,15 +2,16 @@
 //! back.
 
 use std::ops::Range;
+use std::rc::Rc;
 
 use super::order::Order;
-use super::pages::{Pages, parse_head};
+use super::pages::Pages;
 use super::tree::Tree;
-use crate::draft::{Draft, Held};
+use crate::draft::{Collection, Content, Draft};
 use crate::error::Result;
 use crate::head::Head;
 use crate::head::entry::{Entry, Item};
-use crate::kind::{Kind, WRONG_TYPE};
+use crate::kind::Kind;
 use crate::limits::check;
 
 /// The limit for the elements that one call returns, in bytes.
@@ -34,10 +35,9 @@ pub(super) struct Opened<'a, 's> {
 impl<'a, 's> Opened<'a, 's> {
     pub(super) fn new(draft: &'a mut Draft<'s>, key: &[u8], kind: Kind) -> Result<Self> {
         draft.limits().check_key(key)?;
-        let (head, expires_at, exists) = match draft.get(key)? {
+        let (head, expires_at, exists) = match draft.collection(key, kind)? {
             None => (Head::default(), None, false),
-            Some(held) if held.kind == kind => (parse_head(&held.value)?, held.expires_at, true),
-            Some(_) => return Err(WRONG_TYPE),
+            Some(collection) => (collection.head.clone(), collection.expires_at, true),
         };
         Ok(Self { pages: Pages::new(draft, &head), head, key: key.to_vec(), kind, expires_at, exists })
     }
@@ -104,8 +104,9 @@ impl<'a, 's> Opened<'a, 's> {
         self.head.revision += 1;
         self.pages.update(&mut self.head);
         self.exists = self.len() > 0 || self.kind == Kind::Stream;
-        let held = self.exists.then(|| Held::of_kind(self.kind, self.head.to_text(), self.expires_at));
-        self.pages.draft.put_head(self.key.clone(), held)
+        let collection = || Collection { head: self.head.clone(), kind: self.kind, expires_at: self.expires_at };
+        let content = self.exists.then(|| Content::Collection(Rc::new(collection())));
+        self.pages.draft.put_content(self.key.clone(), content)
     }
 }
 

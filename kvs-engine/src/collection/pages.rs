@@ -4,13 +4,12 @@
 //! damaged pages ends, and each rank of the parent exists in the child.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 use std::rc::Rc;
 
 use siphasher::sip::SipHasher13;
 
-use crate::draft::{Draft, Held};
+use crate::draft::{Content, Draft, Held};
 use crate::error::{Error, Result};
 use crate::head::entry::{Child, Item, Parser};
 use crate::head::node::Node;
@@ -18,20 +17,17 @@ use crate::head::{Head, page_key, trash_record};
 
 /// The longest name or value inside a node, in bytes. A longer one has a page of its own.
 pub(super) const MAX_INLINE_BYTES: usize = 512;
-/// The maximum number of parsed nodes that are kept. A search and the change that follows it use the same nodes.
-const MAX_CACHED_NODES: usize = 256;
 
 /// The pages of one collection in a draft.
 pub(super) struct Pages<'a, 's> {
     pub(super) draft: &'a mut Draft<'s>,
     id: u128,
     next_page: u64,
-    cache: BTreeMap<u64, Rc<Node>>,
 }
 
 impl<'a, 's> Pages<'a, 's> {
     pub(super) fn new(draft: &'a mut Draft<'s>, head: &Head) -> Self {
-        Self { draft, id: head.id, next_page: head.next_page, cache: BTreeMap::new() }
+        Self { draft, id: head.id, next_page: head.next_page }
     }
 
     /// Records the id and the next page number in the head.
@@ -62,16 +58,14 @@ impl<'a, 's> Pages<'a, 's> {
     /// The page number and the node of a branch's child.
     pub(super) fn child(&mut self, branch: &Node, index: usize) -> Result<(u64, Rc<Node>)> {
         let Child { count, page } = branch.entry(index).child.expect("each entry of a branch has a child");
-        let node = match self.cache.get(&page) {
-            Some(node) => Rc::clone(node),
-            None => {
-                let text = self.read(page)?;
-                let mut parser = Parser(&text);
-                let node = Node::parse(&mut parser).filter(|_| parser.0.is_empty());
-                let node = node.ok_or_else(|| self.damaged_page(page, "is not a node"))?;
-                self.keep(page, node)
-            }
+        let (id, key) = (self.id, self.key(page));
+        let parse = |text: &[u8]| {
+            let mut parser = Parser(text);
+            let node = Node::parse(&mut parser).filter(|_| parser.0.is_empty());
+            node.ok_or_else(|| damaged(id, &format!("page {page} is not a node")))
         };
+        let node = if page < self.next_page { self.draft.node(&key, parse)? } else { None };
+        let node = node.ok_or_else(|| self.damaged_page(page, "is missing"))?;
         if node.height() + 1 != branch.height() || node.count() != count {
             return Err(self.damaged_page(page, "does not match its parent"));
         }
@@ -81,15 +75,16 @@ impl<'a, 's> Pages<'a, 's> {
     /// Like [`child`](Self::child), for a caller that rewrites or frees the page.
     pub(super) fn take_child(&mut self, branch: &Node, index: usize) -> Result<(u64, Node)> {
         let (page, node) = self.child(branch, index)?;
-        self.cache.remove(&page);
         Ok((page, Rc::unwrap_or_clone(node)))
     }
 
+    /// Stores a node, unless the page holds it already, as a branch does when only a value below it has changed.
     pub(super) fn write_node(&mut self, page: u64, node: Node) -> Result<()> {
-        let mut text = Vec::new();
-        node.write(&mut text);
-        self.keep(page, node);
-        self.write(page, text)
+        let key = self.key(page);
+        if self.draft.has_node(&key, &node) {
+            return Ok(());
+        }
+        self.draft.put_content(key, Some(Content::Page(Rc::new(node))))
     }
 
     /// The item for a name or a value. Writes long bytes to a new page.
@@ -119,13 +114,12 @@ impl<'a, 's> Pages<'a, 's> {
     }
 
     pub(super) fn free(&mut self, page: u64) -> Result<()> {
-        self.cache.remove(&page);
         self.draft.put_head(self.key(page), None)
     }
 
     /// Leaves the pages of a node's entries, and all pages below them, to the sweeper.
     pub(super) fn trash(&mut self, node: Node) -> Result<()> {
-        let Some((key, value)) = trash_record(self.id, self.next_page, node) else { return Ok(()) };
+        let Some((key, value)) = trash_record(self.id, self.next_page, Rc::new(node)) else { return Ok(()) };
         self.draft.put_head(key, Some(Held::new(value, None)))
     }
 
@@ -143,25 +137,16 @@ impl<'a, 's> Pages<'a, 's> {
     }
 
     pub(super) fn damaged(&self, reason: &str) -> Error {
-        Error::corrupt(format!("collection {:032x}", self.id), reason)
+        damaged(self.id, reason)
     }
 
     pub(super) fn damaged_page(&self, page: u64, reason: &str) -> Error {
         self.damaged(&format!("page {page} {reason}"))
     }
-
-    fn keep(&mut self, page: u64, node: Node) -> Rc<Node> {
-        if self.cache.len() >= MAX_CACHED_NODES {
-            self.cache.clear();
-        }
-        let node = Rc::new(node);
-        self.cache.insert(page, Rc::clone(&node));
-        node
-    }
 }
 
-pub(super) fn parse_head(text: &[u8]) -> Result<Head> {
-    Head::parse(text).ok_or_else(|| Error::corrupt("collection", "the head is damaged"))
+fn damaged(id: u128, reason: &str) -> Error {
+    Error::corrupt(format!("collection {id:032x}"), reason)
 }
 
 /// A new id with the same upper half, so that the hashes of names stay valid in a copy.

@@ -3,15 +3,17 @@
 //! Invariant: only its trash record leads to such a page, so a sweep needs only the lock of that record.
 
 use std::borrow::Cow;
+use std::rc::Rc;
 
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 
-use super::pages::{Pages, parse_head};
+use super::pages::Pages;
 use crate::database::TRASH;
 use crate::draft::Draft;
 use crate::error::{Error, Result};
 use crate::head::node::Node;
+use crate::head::parse_head;
 use crate::operation::{Operation, Outcome};
 use crate::program::{Conversion, Program};
 
@@ -46,7 +48,7 @@ impl Sweep {
         draft.put_head(self.0.clone(), None)?;
         let mut pages = Pages::new(draft, &head);
         // The nodes on the path to the next entry. Their own pages are already freed.
-        let mut path: Vec<Node> = head.roots.into();
+        let mut path: Vec<Node> = head.roots.map(Rc::unwrap_or_clone).into();
         let mut freed = 0;
         while let Some(node) = path.last_mut().filter(|_| freed + MAX_PAGES_OF_ENTRY <= MAX_FREED_PAGES) {
             let Some(index) = node.len().checked_sub(1).filter(|_| node.first_page().is_some()) else {

@@ -4,11 +4,12 @@
 //! Invariants:
 //! * all leaves have the same depth, and only the root can be empty;
 //! * an entry of a branch has the exact label of the first element below it;
-//! * a change rewrites the paths to the ends of its range, and at most one neighbor on each level of them.
+//! * a change rewrites at most the paths to the ends of its range, and at most one neighbor on each level of them.
 
 use std::cmp::Ordering;
 use std::mem;
 use std::ops::Range;
+use std::rc::Rc;
 
 use super::order::Order;
 use super::pages::Pages;
@@ -35,7 +36,7 @@ pub(super) type Visitor<'v, 'a, 's> = dyn FnMut(&mut Pages<'a, 's>, Entry<'_>) -
 /// One tree of an open collection.
 pub(super) struct Tree<'t, 'a, 's> {
     pub(super) pages: &'t mut Pages<'a, 's>,
-    pub(super) root: &'t mut Node,
+    pub(super) root: &'t mut Rc<Node>,
     pub(super) order: Order,
 }
 
@@ -87,18 +88,18 @@ impl<'a, 's> Tree<'_, 'a, 's> {
 
     fn splice(&mut self, ranks: Range<u64>, new: Option<Entry<'_>>) -> Result<()> {
         let ranks = within(&ranks, &(0..self.root.count()));
-        let mut editor = Editor { pages: self.pages, order: self.order };
-        editor.splice(self.root, ranks, new)?;
-        while self.root.bytes() > MAX_NODE_BYTES && self.root.len() > 1 {
-            *self.root = editor.write(mem::take(self.root), Vec::new())?;
+        let (mut editor, root) = (Editor { pages: self.pages, order: self.order }, Rc::make_mut(self.root));
+        editor.splice(root, ranks, new)?;
+        while root.bytes() > MAX_NODE_BYTES && root.len() > 1 {
+            *root = editor.write(mem::take(root), Vec::new())?;
         }
-        while !self.root.is_leaf() && self.root.len() == 1 {
-            let (page, child) = self.pages.take_child(self.root, 0)?;
+        while !root.is_leaf() && root.len() == 1 {
+            let (page, child) = self.pages.take_child(root, 0)?;
             self.pages.free(page)?;
-            *self.root = child;
+            *root = child;
         }
-        if self.root.is_empty() {
-            *self.root = Node::default();
+        if root.is_empty() {
+            *root = Node::default();
         }
         Ok(())
     }
@@ -141,10 +142,10 @@ impl Search<'_, '_, '_> {
 
     /// Compares the first element of an entry with the target.
     fn compare(&mut self, node: &Node, index: usize) -> Result<Ordering> {
-        let entry = node.entry(index);
-        let number = self.order.number(entry.label).ok_or_else(|| self.pages.damaged("a label is damaged"))?;
+        let number = self.order.number(node.label(index)).ok_or_else(|| self.pages.damaged("a label is damaged"))?;
         let ordering = self.target.number.map_or(Ordering::Equal, |target| number.cmp(&target));
         let Some(name) = self.target.name.filter(|_| ordering.is_eq()) else { return Ok(ordering) };
+        let entry = node.entry(index);
         if entry.name.is_some() {
             return Ok((*self.pages.load(entry.name)?).cmp(name));
         }

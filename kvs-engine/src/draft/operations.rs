@@ -16,10 +16,10 @@ impl Draft<'_> {
         if !matches!(operation, Operation::Transaction { .. }) {
             return run(self, operation);
         }
-        self.atomically(|draft| {
+        self.in_savepoint(|draft, savepoint| {
             let outcome = run(draft, operation);
             // Checking the size of the request is not enough, because a short operation can rewrite a long value.
-            draft.limits().check_batch(draft.changed_bytes()).and(outcome)
+            draft.limits().check_batch(draft.changes.bytes_since(savepoint)).and(outcome)
         })
     }
 }
@@ -67,7 +67,7 @@ fn run(draft: &mut Draft<'_>, operation: Operation) -> Result<Outcome> {
             let mut results = Vec::with_capacity(operations.len());
             for operation in operations {
                 let result = run(draft, operation);
-                if let Some(unreadable) = draft.failure() {
+                if let Some(unreadable) = &draft.request.failure {
                     return Err(unreadable.clone());
                 }
                 let stops = stops_at_error && result.is_err();

@@ -97,6 +97,11 @@ impl<'a> Entry<'a> {
         self.items().filter_map(Item::owned_page).chain(self.child.map(|child| child.page))
     }
 
+    /// An upper bound for the length of the entry's text: its bytes, and at most four numbers with their marks.
+    pub(crate) fn bytes_at_most(self) -> usize {
+        self.label.len() + self.items().filter_map(Item::inline).map(<[u8]>::len).sum::<usize>() + 4 * (MAX_DIGITS + 2)
+    }
+
     pub(crate) fn write(self, text: &mut Vec<u8>) {
         if !self.label.is_empty() {
             text.push(b'#');
@@ -122,7 +127,7 @@ impl<'a> Entry<'a> {
 pub(crate) struct Parser<'a>(pub(crate) &'a [u8]);
 
 impl<'a> Parser<'a> {
-    #[inline]
+    #[inline(always)]
     pub(crate) fn entry(&mut self) -> Option<Entry<'a>> {
         let mut entry = Entry::default();
         if self.skip(b'#') {

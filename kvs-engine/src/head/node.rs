@@ -14,6 +14,10 @@ const MAX_HEIGHT: u64 = 32;
 /// The greatest number of elements below a node, so that a damaged count can't overflow.
 const MAX_COUNT: u64 = 1 << 59;
 
+/// The spare room of a copy, in bytes and in entries. A node is copied to be changed, and most changes add one entry.
+const SPARE_BYTES: usize = 256;
+const SPARE_ENTRIES: usize = 2;
+
 /// The sums over an entry and all entries before it.
 #[derive(Debug, Clone, Copy, Default)]
 struct End {
@@ -22,11 +26,27 @@ struct End {
 }
 
 /// A sequence of entries. The default is an empty leaf.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Default)]
 pub(crate) struct Node {
     height: u64,
     text: Vec<u8>,
     ends: Vec<End>,
+}
+
+impl Clone for Node {
+    fn clone(&self) -> Self {
+        Self {
+            height: self.height,
+            text: with_room(&self.text, SPARE_BYTES),
+            ends: with_room(&self.ends, SPARE_ENTRIES),
+        }
+    }
+}
+
+impl PartialEq for Node {
+    fn eq(&self, other: &Self) -> bool {
+        self.height == other.height && self.text == other.text
+    }
 }
 
 impl Node {
@@ -40,7 +60,7 @@ impl Node {
     pub(crate) fn parse(parser: &mut Parser<'_>) -> Option<Self> {
         let height = parser.number().filter(|&height| height <= MAX_HEIGHT && parser.skip(b'['))?;
         let text = parser.0;
-        let (mut ends, mut end) = (Vec::with_capacity(text.len() / 16), End::default());
+        let (mut ends, mut end) = (Vec::with_capacity(text.len().min(1024) / 16), End::default());
         while !parser.skip(b']') {
             let child = parser.entry()?.child;
             end = End { bytes: text.len() - parser.0.len(), count: end.count + child.map_or(1, |child| child.count) };
@@ -101,6 +121,12 @@ impl Node {
         Parser(&self.text[self.start(index).bytes..]).entry().expect("the text was parsed or written before")
     }
 
+    /// The label of an entry, without parsing its other parts.
+    pub(crate) fn label(&self, index: usize) -> &[u8] {
+        let mut parser = Parser(&self.text[self.start(index).bytes..]);
+        if parser.skip(b'#') { parser.word().unwrap_or_default() } else { &[] }
+    }
+
     pub(crate) fn entries(&self) -> impl Iterator<Item = Entry<'_>> {
         (0..self.len()).map(|index| self.entry(index))
     }
@@ -112,6 +138,7 @@ impl Node {
 
     pub(crate) fn push(&mut self, entry: Entry<'_>) {
         let count = self.count() + entry.child.map_or(1, |child| child.count);
+        self.text.reserve(entry.bytes_at_most());
         entry.write(&mut self.text);
         self.ends.push(End { bytes: self.text.len(), count });
     }
@@ -125,7 +152,13 @@ impl Node {
         }
         let moved = |end: &End| End { bytes: start.bytes + end.bytes, count: start.count + end.count };
         self.ends.splice(indexes, new.ends.iter().map(moved));
-        self.text.splice(start.bytes..old_end.bytes, new.text.iter().copied());
+        // `Vec::splice` would copy byte by byte.
+        let (length, new_end) = (self.text.len(), start.bytes + new.bytes());
+        let new_length = length - old_end.bytes + new_end;
+        self.text.resize(length.max(new_length), 0);
+        self.text.copy_within(old_end.bytes..length, new_end);
+        self.text[start.bytes..new_end].copy_from_slice(&new.text);
+        self.text.truncate(new_length);
     }
 
     pub(crate) fn append(&mut self, other: &Self) {
@@ -155,4 +188,10 @@ impl Node {
     fn start(&self, index: usize) -> End {
         index.checked_sub(1).map_or_else(End::default, |previous| self.ends[previous])
     }
+}
+
+fn with_room<T: Copy>(items: &[T], room: usize) -> Vec<T> {
+    let mut copy = Vec::with_capacity(items.len() + room);
+    copy.extend_from_slice(items);
+    copy
 }

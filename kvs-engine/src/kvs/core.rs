@@ -27,6 +27,7 @@ use crate::log::segments::missing::missing_files;
 use crate::log::segments::segment::Segment;
 use crate::operation::{Action, Expected, Expiry, Operation, Outcome};
 use crate::options::Options;
+use crate::round::Work;
 use crate::stats::Stats;
 use crate::sync::atomic::{AtomicU64, Ordering};
 use crate::sync::{Arc, Lock as _, Mutex, StdArc};
@@ -144,6 +145,15 @@ impl Core {
         if matches!(operation, Operation::Get { .. }) { self.background.check_open() } else { self.check_writable() }
     }
 
+    /// Like [`check`](Self::check), for any request.
+    pub(super) fn check_work(&self, work: &Work) -> Result<()> {
+        match work {
+            Work::Operation(operation) => self.check(operation),
+            Work::Program(program) if program.is_read_only() => self.background.check_open(),
+            Work::Program(_) => self.check_writable(),
+        }
+    }
+
     /// Starts an operation. `completion` receives the result once the data is durable. For a write, the caller must
     /// request the commit.
     pub(super) fn begin(&self, operation: Operation, completion: Completion) {
@@ -168,7 +178,7 @@ impl Core {
         };
         match path {
             Ok(Path::Direct) => {}
-            Ok(Path::Draft) => self.updater.decide(operation, completion.take().expect(PENDING)),
+            Ok(Path::Draft) => self.updater.run(Work::Operation(operation), completion.take().expect(PENDING)),
             Err(error) => self.writer.refuse(Err(error), completion),
         }
     }

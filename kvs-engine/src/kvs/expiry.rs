@@ -19,6 +19,7 @@ use crate::log::lines::{Found, Lines};
 use crate::log::segments::segment::Segment;
 use crate::operation::Operation;
 use crate::options::RemoveExpired;
+use crate::round::Work;
 use crate::sync::Arc;
 use crate::sync::atomic::Ordering;
 
@@ -139,7 +140,7 @@ impl ExpiryRemover {
     pub(super) fn read_and_remove_expired(&self, operation: Operation, completion: Completion) {
         match &self.replicate {
             Some(remove) => remove(operation, completion),
-            None => self.updater.decide(operation, completion),
+            None => self.updater.run(Work::Operation(operation), completion),
         }
     }
 }

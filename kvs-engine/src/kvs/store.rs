@@ -3,6 +3,7 @@
 //! such as compaction. The handle passes each call to a component. Only two functions here change files directly:
 //! `remove_from` deletes a store's files, and `build` creates and deletes the marker file `UNFINISHED`.
 
+use std::collections::VecDeque;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
@@ -28,6 +29,7 @@ use crate::log::segments::missing::missing_files;
 use crate::operation::{Operation, Outcome};
 use crate::options::Options;
 use crate::program::Program;
+use crate::round::Work;
 use crate::scan::{Page, Scan, TypedPage};
 use crate::stats::Stats;
 use crate::step::Step;
@@ -378,10 +380,26 @@ impl KvsEngine for KvStore {
     }
 
     fn run(&self, program: Box<dyn Program>, completion: Completion) {
-        let core = self.core();
-        match if program.is_read_only() { core.background.check_open() } else { core.check_writable() } {
-            Ok(()) => core.updater.run(&*program, completion),
+        let work = Work::Program(program);
+        match self.core().check_work(&work) {
+            Ok(()) => self.core().updater.run(work, completion),
             Err(error) => completion.complete(Err(error)),
+        }
+    }
+
+    fn has_rounds(&self) -> bool {
+        true
+    }
+
+    fn run_round(&self, waiting: &mut VecDeque<(Work, Completion)>) {
+        let core = self.core();
+        match waiting.front().map(|(work, _)| core.check_work(work)) {
+            None => {}
+            Some(Err(error)) => waiting.drain(..1).for_each(|(_, completion)| completion.complete(Err(error.clone()))),
+            Some(Ok(())) => {
+                let count = waiting.iter().take_while(|(work, _)| core.check_work(work).is_ok()).count();
+                core.updater.run_round(waiting, count.max(1));
+            }
         }
     }
 

@@ -1,9 +1,12 @@
 //! `Updater` runs the requests that depend on the current values of their keys: programs, conditional sets, takes (get
-//! and remove), updates and transactions. It locks the keys, runs the request on a [`Draft`], and appends the draft's
-//! changes to the log.
+//! and remove), updates and transactions. It locks the keys of a [`Round`], runs it, and appends its changes to the log.
+//! A request that does not wait for others is a round of its own.
 //!
 //! Invariant: a response that reports an expired key as missing waits until the key's removal is durable. Otherwise,
 //! the key could reappear after a crash, if the system clock went backwards.
+
+use std::collections::VecDeque;
+use std::time::{Duration, Instant};
 
 use super::batch::{EncodedBatch, find_and_lock_all, purpose_of};
 use super::index::KeyHash;
@@ -15,14 +18,25 @@ use super::response::{PendingResponse, respond_when_visible};
 use super::scan::list_keys;
 use crate::announce::announce;
 use crate::completion::Completion;
-use crate::draft::{Draft, Effects, KnownSource, Listed};
+use crate::draft::{Change, Draft, Effects, KnownSource, Listed};
 use crate::error::{Error, Result};
+use crate::feed::Event;
 use crate::limits::Limits;
-use crate::operation::{Operation, Outcome};
-use crate::program::{Program, run_within_limits};
+use crate::log::commit::run_callback;
+use crate::operation::Outcome;
+use crate::round::{Admission, Ran, Round, Work};
 use crate::stats::{Observer, observe};
 use crate::step::Step;
 use crate::sync::{Arc, StdArc};
+
+/// A round takes no further request after this time, because other writes of its keys wait for it. The concurrency
+/// model tests have no clock.
+const MAX_ROUND_TIME: Duration = if cfg!(shuttle) { Duration::MAX } else { Duration::from_millis(5) };
+/// A round locks the keys of at most this many requests.
+const MAX_ROUND_REQUESTS: usize = 256;
+
+/// Requests that wait for their round, oldest first.
+type Waiting = VecDeque<(Work, Completion)>;
 
 #[derive(Clone)]
 pub(super) struct Updater {
@@ -34,138 +48,175 @@ pub(super) struct Updater {
     pub(super) is_read_only: bool,
 }
 
-/// The conditions under which a request runs.
-struct Round<'a> {
-    locks: Vec<KeyGuard<'a>>,
-    limits: Limits,
-    now: u64,
-    /// Whether the feed gets the events of the request. In a group, the caller fills the feed instead.
-    is_announced: bool,
-}
-
 impl Updater {
-    /// Computes the result of an operation, and writes its changes atomically.
-    pub(super) fn decide(&self, operation: Operation, completion: Completion) {
-        let locks = self.lock(&operation.keys());
-        self.respond(locks, |draft| draft.apply(operation), completion);
+    /// Runs one request at once. Its panic reaches the caller.
+    pub(super) fn run(&self, work: Work, completion: Completion) {
+        self.run_first(&mut VecDeque::from([(work, completion)]), 1, true);
     }
 
-    /// See [`KvsEngine::run`](crate::KvsEngine::run).
-    pub(super) fn run(&self, program: &dyn Program, completion: Completion) {
-        let locks = program.keys().map_or_else(|| self.writer.key_locks.lock_all(), |keys| self.lock(&keys));
-        self.respond(locks, |draft| run_within_limits(program, draft), completion);
+    /// Runs some of the first `count` requests as one round, and removes them from the queue.
+    pub(super) fn run_round(&self, waiting: &mut Waiting, count: usize) {
+        // A full disk accepts some requests and refuses others, so each must be a batch of its own.
+        let max_requests = if self.writer.reader.log.space.is_read_only() { 1 } else { MAX_ROUND_REQUESTS };
+        self.run_first(waiting, count.min(max_requests), false);
     }
 
     /// See [`KvStore::apply_steps`](crate::KvStore::apply_steps).
     pub(super) fn apply(&self, steps: Vec<Step>, now: u64, limits: Limits) -> Result<(Vec<Result<Outcome>>, Effects)> {
-        let locks = self.lock(&steps.iter().flat_map(Step::keys).collect::<Vec<_>>());
-        let mut results = Vec::with_capacity(steps.len());
-        let act = |draft: &mut Draft<'_>| {
+        let _locks = self.lock(steps.iter().flat_map(Step::keys));
+        let mut lookups = Lookups::new(&self.writer.reader);
+        let (results, effects) = self.with_draft(&mut lookups, limits, now, |mut draft| {
             draft.repeat_effects();
-            results.extend(steps.into_iter().map(|step| step.apply(draft)));
-            Ok(Outcome::Done)
-        };
-        let round = Round { locks, limits, now, is_announced: false };
-        let effects = self.run_round(round, act, &mut Some(Completion::call(drop)))?;
+            let results = steps.into_iter().map(|step| step.apply(&mut draft)).collect();
+            draft.finish().map(|effects| (results, effects))
+        })?;
+        let response = || PendingResponse { completion: Completion::call(drop), result: Ok(Outcome::Done) };
+        self.write(&effects.changes, effects.is_changed, true, effects.expired.len() as u64, &mut lookups, response)?;
         Ok((results, effects))
     }
 
-    fn lock(&self, keys: &[impl AsRef<[u8]>]) -> Vec<KeyGuard<'_>> {
-        let hashes: Vec<KeyHash> = keys.iter().map(|key| self.writer.reader.index.hash(key.as_ref())).collect();
+    fn run_first(&self, waiting: &mut Waiting, count: usize, passes_panic: bool) {
+        let Writer { reader, feed, key_locks, .. } = &*self.writer;
+        let works = || waiting.iter().take(count).map(|(work, _)| work);
+        let keys = works().map(Work::keys).collect::<Option<Vec<_>>>();
+        let locks = keys.map_or_else(|| key_locks.lock_all(), |keys| self.lock(keys.iter().flatten()));
+        let (mut lookups, began, mut uses_ballast) = (Lookups::new(reader), (count > 1).then(Instant::now), true);
+        let admit = |request: &Admission<'_>| {
+            let is_upkeep = || request.is_upkeep && reader.log.space.is_read_only() && reader.log.admits_upkeep();
+            uses_ballast &= !request.needs_space || is_upkeep();
+            Ok(())
+        };
+        let is_late = |_: &Work| began.is_some_and(|began| began.elapsed() >= MAX_ROUND_TIME);
+        // The time is read under the locks, so the requests on a key have ascending times.
+        let Round { ran, changes, history, panic } =
+            self.with_draft(&mut lookups, self.limits, reader.clock.now(), |draft| {
+                Round::run(draft, works(), admit, is_late)
+            });
+        if let Some(payload) = panic.filter(|_| passes_panic) {
+            drop(locks);
+            std::panic::resume_unwind(payload);
+        }
+        let (count, is_changed, expired) = (ran.len(), ran.iter().any(|ran| ran.has_effect), history.expired_keys());
+        ran.iter().zip(&*waiting).for_each(|(ran, (_, completion))| _ = completion.charge(&ran.result));
+        let mut unanswered = Some((ran, history));
+        // As on the direct path, the feed is asked under the locks of the shards whether it wants strings.
+        let mut response = |is_written: bool| {
+            let (ran, history) = unanswered.take().expect(PENDING);
+            let mut events = history.into_feed_events(feed.wants_strings());
+            events.retain(|event| is_written || matches!(event, Event::Message { .. }));
+            let (completion, result) = answer_all(ran, waiting.drain(..count).map(|(_, completion)| completion));
+            let (completion, result) = announce(feed, events, completion, result);
+            PendingResponse { completion, result }
+        };
+        match self.write(&changes, is_changed, uses_ballast, expired, &mut lookups, || response(true)) {
+            Ok(true) => {}
+            Ok(false) => {
+                let (PendingResponse { completion, result }, sequence) = (response(false), lookups.sequence);
+                drop(locks);
+                respond_when_visible(&reader.log, sequence, result, completion);
+            }
+            Err(error) => {
+                drop(locks);
+                self.refuse(waiting, count, error);
+            }
+        }
+    }
+
+    /// Handles a round that could not be appended. The cause may be one request, such as a push onto a disk that has
+    /// just become full, so each request then runs alone.
+    fn refuse(&self, waiting: &mut Waiting, count: usize, error: Error) {
+        if count == 1 {
+            return self.writer.refuse(Err(error), waiting.pop_front().map(|(_, completion)| completion));
+        }
+        waiting.iter().take(count).for_each(|(_, completion)| completion.refund());
+        (0..count).for_each(|_| self.run_first(waiting, 1, false));
+    }
+
+    fn lock(&self, keys: impl Iterator<Item = impl AsRef<[u8]>>) -> Vec<KeyGuard<'_>> {
+        let hashes: Vec<KeyHash> = keys.map(|key| self.writer.reader.index.hash(key.as_ref())).collect();
         self.writer.key_locks.lock_some(&hashes)
     }
 
-    /// Runs a client's request. The time is read under the locks, so the requests on a key have ascending times.
-    fn respond(
+    /// Calls `act` with a draft that reads through `lookups`.
+    fn with_draft<T>(
         &self,
-        locks: Vec<KeyGuard<'_>>,
-        act: impl FnOnce(&mut Draft<'_>) -> Result<Outcome>,
-        completion: Completion,
-    ) {
-        let round = Round { locks, limits: self.limits, now: self.writer.reader.clock.now(), is_announced: true };
-        let mut completion = Some(completion);
-        let written = self.run_round(round, act, &mut completion);
-        self.writer.refuse(written.map(drop), completion);
-    }
-
-    /// Calls `act` with a draft, writes the draft's changes, and releases the locks. After an error, nothing is written.
-    fn run_round(
-        &self,
-        round: Round<'_>,
-        act: impl FnOnce(&mut Draft<'_>) -> Result<Outcome>,
-        completion: &mut Option<Completion>,
-    ) -> Result<Effects> {
-        let Writer { reader, feed, .. } = &*self.writer;
-        let mut lookups = Lookups::new(reader);
+        lookups: &mut Lookups<'_>,
+        limits: Limits,
+        now: u64,
+        act: impl FnOnce(Draft<'_>) -> T,
+    ) -> T {
+        let reader = &self.writer.reader;
         let read = |key: &[u8], wants_value| lookups.read(key, wants_value);
         // A listing depends on every earlier removal.
         let mut listed_at = 0;
         let list =
             |database| list_keys(reader, database).inspect(|_| listed_at = reader.log.commit.appended_sequence());
         let source = KnownSource { read, may_have_collections: reader.log.segments.may_have_collections() };
-        let mut source = Listed::new(source, list);
-        let mut draft = Draft::new(&mut source, round.limits, round.now);
-        let result = act(&mut draft);
-        let effects = draft.finish()?;
-        drop(source);
-        completion.as_ref().expect(PENDING).charge(&result);
-        let mut result = Some(result);
-        if !effects.changes.is_empty() && !self.is_read_only {
-            match self.write(&effects, &mut lookups, round.is_announced, &mut result, completion) {
-                Ok(()) if effects.expired.is_empty() => return Ok(effects),
-                Ok(()) => {
-                    observe(&*self.observer, |observer| observer.expired(effects.expired.len() as u64));
-                    return Ok(effects);
-                }
-                // The only writes were removals of expired keys, and the log has no room for them. The request still
-                // succeeds, and treats these keys as missing.
-                Err(Error::NoSpace | Error::TooManyFiles) if !effects.is_changed => {}
-                Err(error) => return Err(error),
-            }
-        }
-        let sequence = lookups.sequence.max(listed_at);
-        let messages = feed.events_of(&[], &[], &effects.messages);
-        let (completion, result) = announce(feed, messages, completion.take().expect(PENDING), result.expect(PENDING));
-        drop(round.locks);
-        respond_when_visible(&reader.log, sequence, result, completion);
-        Ok(effects)
+        let result = act(Draft::new(&mut Listed::new(source, list), limits, now));
+        lookups.sequence = lookups.sequence.max(listed_at);
+        result
     }
 
-    /// Appends the changes as one batch. Takes the result and the completion only on success.
+    /// Appends the changes as one batch, and returns whether there was anything to append. Only then it has called
+    /// `response`. Unless `is_changed` is set, the changes only remove expired keys.
     fn write(
         &self,
-        Effects { changes, expired, messages, needs_space, is_upkeep, .. }: &Effects,
+        changes: &[Change],
+        is_changed: bool,
+        uses_ballast: bool,
+        expired_keys: u64,
         lookups: &mut Lookups<'_>,
-        is_announced: bool,
-        result: &mut Option<Result<Outcome>>,
-        completion: &mut Option<Completion>,
+        response: impl FnOnce() -> PendingResponse,
+    ) -> Result<bool> {
+        if changes.is_empty() || self.is_read_only {
+            return Ok(false);
+        }
+        match self.append(changes, uses_ballast, lookups, response) {
+            // The log has no room for the removals. The request still succeeds, and treats the keys as missing.
+            Err(Error::NoSpace | Error::TooManyFiles) if !is_changed => return Ok(false),
+            appended => appended?,
+        }
+        if expired_keys > 0 {
+            observe(&*self.observer, |observer| observer.expired(expired_keys));
+        }
+        Ok(true)
+    }
+
+    fn append(
+        &self,
+        changes: &[Change],
+        uses_ballast: bool,
+        lookups: &mut Lookups<'_>,
+        response: impl FnOnce() -> PendingResponse,
     ) -> Result<()> {
-        let Writer { reader, feed, .. } = &*self.writer;
+        let reader = &self.writer.reader;
         changes.iter().try_for_each(|change| self.writer.raise_version_for(change.into()))?;
-        let purpose = purpose_of(
-            changes.iter().map(Write::from),
-            !needs_space || *is_upkeep && reader.log.space.is_read_only() && reader.log.admits_upkeep(),
-        );
-        // As on the direct path, the feed is asked under the locks of the shards whether it wants strings.
-        let events = || if is_announced { feed.events_of(changes, expired, messages) } else { Vec::new() };
-        let mut response = |events| {
-            let (completion, result) = (completion.take().expect(PENDING), result.take().expect(PENDING));
-            let (completion, result) = announce(feed, events, completion, result);
-            PendingResponse { completion, result }
-        };
+        let purpose = purpose_of(changes.iter().map(Write::from), uses_ballast);
         // Most requests change one key, and need none of the lists of a batch.
-        if let [change] = &changes[..] {
+        if let [change] = changes {
             let (write, payload) = (Write::from(change), record::encode(change));
             let locked = self.writer.find_and_lock(reader.index.hash(write.key), write.key, lookups.take(write.key))?;
-            let events = events();
-            return self.writer.write_one(locked, write, &payload, purpose, || response(events));
+            return self.writer.write_one(locked, write, &payload, purpose, response);
         }
         let writes: Vec<Write<'_>> = changes.iter().map(Write::from).collect();
         let keys: Vec<&[u8]> = writes.iter().map(|write| write.key).collect();
         let hashes: Vec<KeyHash> = keys.iter().map(|key| reader.index.hash(key)).collect();
         let batch = EncodedBatch::of(&writes, &hashes, purpose);
         let (found, shards) = find_and_lock_all(reader, &keys, &hashes, |key| lookups.take(key))?;
-        let events = events();
-        self.writer.write_all(&batch, &found, shards, || response(events))
+        self.writer.write_all(&batch, &found, shards, response)
     }
+}
+
+/// One completion and its result that stand for all requests of a round.
+fn answer_all(mut ran: Vec<Ran>, mut completions: impl Iterator<Item = Completion>) -> (Completion, Result<Outcome>) {
+    if ran.len() == 1 {
+        return (completions.next().expect(PENDING), ran.remove(0).result);
+    }
+    let answers: Vec<_> = completions.zip(ran).collect();
+    let answer = move |committed: Result<Outcome>| {
+        for (completion, Ran { result, .. }) in answers {
+            run_callback(|| completion.complete(committed.clone().and(result)));
+        }
+    };
+    (Completion::call(answer), Ok(Outcome::Done))
 }

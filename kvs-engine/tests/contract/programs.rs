@@ -23,9 +23,9 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const ACCOUNTS: usize = 4;
 
 /// A program that does not declare its keys.
-struct Script<F> {
-    is_read_only: bool,
-    code: F,
+pub(crate) struct Script<F> {
+    pub(crate) is_read_only: bool,
+    pub(crate) code: F,
 }
 
 impl<F: Fn(&mut Draft<'_>) -> Result<Outcome> + Send + Sync + 'static> Program for Script<F> {

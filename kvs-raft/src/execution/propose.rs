@@ -9,7 +9,7 @@ use std::mem::take;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use kvs_engine::{Error, Operation, Result};
+use kvs_engine::{Error, Operation, Result, Work};
 use openraft::Instant as _;
 use openraft::errors::ClientWriteError;
 use openraft::raft::ClientWriteResult;
@@ -20,7 +20,6 @@ use crate::execution::overlay::Overlay;
 use crate::execution::round::Round;
 use crate::node::Node;
 use crate::requests::pending::{MAX_BYTES, PendingBatch};
-use crate::requests::work::Work;
 use crate::storage::proposal::Proposal;
 use crate::storage::types::{Callback, Types};
 

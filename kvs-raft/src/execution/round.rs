@@ -1,24 +1,24 @@
-//! Runs a *round*: the leader computes the results and the effects of queued requests, one after another. The effects
-//! become one log entry, and the results wait until that entry is applied.
+//! Runs a [round](kvs_engine::Round) on the leader, on the store and the effects of unapplied rounds. Its effects become
+//! one log entry, and its results wait until that entry is applied.
 //!
-//! Invariants:
-//! * a round changes neither the store nor the overlay, so the leader can discard it, and run its requests again;
-//! * a request that is refused, or that panics, leaves no effect, and the other requests of its round continue.
+//! Invariant: a round changes neither the store nor the overlay, so the leader can discard it, and run its requests
+//! again.
 
 use std::cell::LazyCell;
 use std::time::Duration;
 
-use kvs_engine::{Effects, Error, Held, Kind, KvsEngine as _, Operation, Outcome, Result};
+use kvs_engine::feed::Event;
+use kvs_engine::{Admission, Error, KvsEngine as _, Operation, Outcome, Ran, Result, Work};
 use openraft::async_runtime::watch::WatchReceiver as _;
 
 use crate::base::keys::POSITION_KEY;
 use crate::base::level::Feature;
 use crate::base::platform;
-use crate::execution::collect::{Changes, Collected};
+use crate::execution::collect::{Changes, batch_of};
 use crate::execution::overlay::Overlay;
 use crate::node::Node;
-use crate::requests::pending::{MAX_BYTES, PendingBatch};
-use crate::requests::work::Work;
+use crate::requests::pending::PendingBatch;
+use crate::requests::work::View;
 use crate::storage::proposal::Proposal;
 use crate::storage::receipts::Issued;
 
@@ -52,68 +52,41 @@ impl Round {
             [Feature::Databases, Feature::Collections].map(|it| LazyCell::new(move || check_levels(node, it)));
         let admit_key =
             |key: &[u8], kind| Feature::of(key, kind).map_or(Ok(()), |feature| (*may_use[feature as usize]).clone());
-        let admit = |effects: &Effects| match effects.needs_space
-            && !(has_space || effects.is_upkeep && store.admits_upkeep())
-        {
-            true => Err(Error::NoSpace),
-            false => effects
-                .changes
-                .iter()
-                .try_for_each(|(key, held)| held.iter().try_for_each(|it| admit_key(key, it.kind))),
+        let admit = |request: &Admission<'_>| {
+            if request.needs_space && !(has_space || request.is_upkeep && store.admits_upkeep()) {
+                return Err(Error::NoSpace);
+            }
+            request.keys().try_for_each(|(key, kind)| kind.map_or(Ok(()), |kind| admit_key(key, kind)))
         };
-        let had_collections = overlay.has_collections() || store.may_have_collections();
-        let (mut results, mut have_effects, mut collected) = (Vec::new(), Vec::new(), Collected::default());
-        let (mut result_bytes, mut refusals, mut receipts) = (0, 0, Issued::default());
-        for (work, ticket) in batch.with_tickets() {
-            let may_have_collections = had_collections || collected.has_collections;
-            let read = |key: &[u8], wants_value| match collected.changes.get(key).or_else(|| overlay.get(key)) {
+        let view = View {
+            read: |key: &[u8], wants_value| match overlay.get(key) {
                 Some(changed) => Ok(changed.as_ref().map(|held| held.copy(wants_value))),
                 None => store.read(key, wants_value),
-            };
-            let list = |database| {
-                let unapplied = overlay.keys().chain(collected.changes.keys()).cloned();
-                Ok(store.list_keys(database)?.into_iter().chain(unapplied).collect())
-            };
-            let ran = match work {
-                Work::Operation(Operation::Get { key }) if key == POSITION_KEY => Ok((None, false)),
-                // Unless it may replace a collection, a plain set reads nothing, and is faster without a draft.
-                Work::Operation(Operation::Set { key, value }) if has_space && !may_have_collections => {
-                    admit_key(key, Kind::String).map(|()| {
-                        collected.add_change(key.clone(), Some(Held::new(value.clone(), None)));
-                        (Some(Ok(Outcome::Done)), true)
-                    })
-                }
-                work => {
-                    work.run(read, list, may_have_collections, options.limits, now).and_then(|(result, effects)| {
-                        admit(&effects)?;
-                        let has_effect = effects.is_changed || !effects.messages.is_empty();
-                        collected.add(effects);
-                        Ok((Some(result), has_effect))
-                    })
-                }
-            };
-            let (result, has_effect) = match ran {
-                Ok(ran) => ran,
-                Err(damage @ Error::Corruption { .. }) => return Err(damage),
-                Err(refusal) => {
-                    refusals += 1;
-                    (Some(Err(refusal)), false)
-                }
-            };
-            result_bytes += result.iter().flatten().map(Outcome::value_bytes).sum::<usize>();
+            },
+            list: |database| Ok(store.list_keys(database)?.into_iter().chain(overlay.keys().cloned()).collect()),
+            may_have_collections: overlay.has_collections() || store.may_have_collections(),
+            limits: options.limits,
+            now,
+        };
+        let is_late = |work: &Work| matches!(work, Work::Program(_)) && elapsed() >= MAX_TIME;
+        let round = view.run(batch.requests(), admit, is_late)?;
+        let (mut results, mut have_effects) = (Vec::new(), Vec::new());
+        let (mut refusals, mut receipts) = (0, Issued::default());
+        for ((work, ticket), Ran { result, has_effect, is_refused }) in batch.with_tickets().zip(round.ran) {
+            let reads_position = matches!(work, Work::Operation(Operation::Get { key }) if key == POSITION_KEY);
+            let result = (!reads_position).then_some(result);
             if let (Some(ticket), Some(result)) = (ticket, &result) {
                 receipts.add(ticket, result, has_effect);
             }
+            refusals += usize::from(is_refused);
             results.push(result);
             have_effects.push(has_effect);
-            if result_bytes + collected.bytes >= MAX_BYTES || matches!(work, Work::Program(_)) && elapsed() >= MAX_TIME
-            {
-                break;
-            }
         }
-        collected.add_messages(receipts.into_messages());
+        let receipts =
+            receipts.into_messages().into_iter().map(|(channel, payload)| Event::Message { channel, payload });
+        let (events, changes) = (round.history.into_events().chain(receipts), Changes::from_iter(round.changes));
         let reads_position = results.iter().any(Option::is_none);
-        let (proposal, changes) = collected.finish(now, options.limits.value_bytes, reads_position);
+        let proposal = Proposal::new(batch_of(events, &changes, now, options.limits.value_bytes, reads_position));
         if let bytes @ MAX_ENTRY_BYTES.. = proposal.bytes() {
             results.fill(Some(Err(Error::TooLarge { what: "log entry", bytes, limit_bytes: MAX_ENTRY_BYTES })));
             refusals = results.len();

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures::Stream;
-use kvs_engine::{Complete, Completion, KvsEngine as _};
+use kvs_engine::{Complete, Completion, KvsEngine as _, Work};
 use serde_json::value::RawValue;
 
 use crate::base::lock::Lock as _;
@@ -13,7 +13,7 @@ use crate::node::{Leader, Node};
 use crate::peers::Response;
 use crate::requests::outbox::Outbox;
 use crate::requests::pending::{Forwarding, Origin};
-use crate::requests::work::{ReadProgram, Work};
+use crate::requests::work::{self, ReadProgram};
 use crate::storage::wire_result::WireResult;
 
 const NOT_LEADER: &str = "this member is not the leader";
@@ -69,7 +69,7 @@ pub(crate) async fn prepare(
     }
     let read = {
         let requests = prepared.iter().flatten().flat_map(|message| message.requests.iter().flatten());
-        node.frontend.store.get().disk_read_for(&mut requests.flat_map(Work::keys))
+        node.frontend.store.get().disk_read_for(&mut requests.filter_map(Work::keys).flatten())
     };
     if let Some(read) = read {
         platform::compute(move || read.run()).await;
@@ -110,8 +110,8 @@ async fn decode(
     texts: Vec<Box<RawValue>>,
     read_program: ReadProgram,
 ) -> serde_json::Result<Vec<kvs_engine::Result<Work>>> {
-    let is_slow = texts.iter().any(|text| text.get().len() > MAX_QUICK_PROGRAM_BYTES && Work::is_program(text));
-    let decode_all = move || texts.iter().map(|text| Work::decode(text, &read_program)).collect();
+    let is_slow = texts.iter().any(|text| text.get().len() > MAX_QUICK_PROGRAM_BYTES && work::is_program(text));
+    let decode_all = move || texts.iter().map(|text| work::decode(text, &read_program)).collect();
     if is_slow { platform::compute(decode_all).await } else { decode_all() }
 }
 

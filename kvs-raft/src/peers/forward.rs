@@ -8,7 +8,7 @@
 use std::io;
 use std::sync::{Arc, Mutex};
 
-use kvs_engine::Limits;
+use kvs_engine::{Limits, Work};
 use openraft::async_runtime::watch::WatchReceiver as _;
 use tokio::io::AsyncWriteExt as _;
 
@@ -24,7 +24,7 @@ use crate::base::tasks::{Task, sleep};
 use crate::requests::frontend::Frontend;
 use crate::requests::old_leader;
 use crate::requests::pending::{MAX_BYTES, PendingBatch};
-use crate::requests::work::Work;
+use crate::requests::work;
 use crate::storage::types::Metrics;
 
 /// Sends batches to the current leader, and reconnects when the leader changes.
@@ -147,7 +147,7 @@ fn encode(batch: &PendingBatch, level: u32, limits: Limits) -> (Vec<u8>, Convers
         }
         let adapted = if level < PROGRAM_LEVEL { old_leader::adapt(work, limits) } else { None };
         let (adapted, conversion) = adapted.unzip();
-        adapted.map(Work::Operation).as_ref().unwrap_or(work).encode(&mut line);
+        work::encode(adapted.map(Work::Operation).as_ref().unwrap_or(work), &mut line);
         conversions.push(conversion);
     }
     line.extend_from_slice(b"]}\n");

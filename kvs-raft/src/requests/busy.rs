@@ -6,9 +6,7 @@ use std::hash::{DefaultHasher, Hasher as _};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use kvs_engine::Operation;
-
-use crate::requests::work::Work;
+use kvs_engine::{Operation, Work};
 
 /// The number of counters. Each key is mapped to a counter by its hash. If two keys share a counter, a read may go
 /// through the log unnecessarily, which is slower but correct.

@@ -4,14 +4,14 @@
 use std::sync::Arc;
 
 use kvs_engine::log::FramedLog;
-use kvs_engine::{Completion, Error, KvsEngine as _, Operation, Outcome, Result};
+use kvs_engine::{Completion, Error, KvsEngine as _, Operation, Outcome, Result, Work};
 use tokio::sync::Notify;
 
 use crate::base::keys::POSITION_KEY;
 use crate::requests::busy::Counters;
 use crate::requests::pending::Origin;
 use crate::requests::queue::{DirectRead, Queue};
-use crate::requests::work::Work;
+use crate::requests::work::View;
 use crate::storage::leadership::Leadership;
 use crate::storage::state::Position;
 use crate::storage::store::CurrentStore;
@@ -93,13 +93,10 @@ impl Frontend {
             first_expiry = first_expiry.min(held.as_ref().and_then(|held| held.expires_at).unwrap_or(u64::MAX));
             Ok(held)
         };
-        let result =
-            match work.run(read, |database| store.list_keys(database), true, options.limits, options.clock.now()) {
-                Ok((result, effects)) => {
-                    (effects.changes.is_empty() && effects.messages.is_empty()).then_some(result)?
-                }
-                Err(error) => Err(error),
-            };
+        let list = |database| store.list_keys(database);
+        let view = View { read, list, may_have_collections: true, limits: options.limits, now: options.clock.now() };
+        let mut round = view.run([work], |_| Ok(()), |_| false).ok()?;
+        let result = round.ran.pop().filter(|ran| round.changes.is_empty() && !ran.has_effect)?.result;
         (first_expiry > options.clock.now() && !matches!(result, Err(Error::Corruption { .. }))).then_some(result)
     }
 

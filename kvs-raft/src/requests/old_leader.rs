@@ -1,11 +1,10 @@
 //! Adapts requests to a leader that can't run programs, and that would store a key of another database as an ordinary
 //! key.
 
-use kvs_engine::{Action, Conversion, Error, Kind, Limits, Mutation, Operation};
+use kvs_engine::{Action, Conversion, Error, Kind, Limits, Mutation, Operation, Work};
 
 use crate::base::keys::check_operation;
 use crate::base::level::Feature;
-use crate::requests::work::Work;
 
 const OLD_MEMBER: Error = Feature::Databases.old_member();
 

@@ -8,14 +8,13 @@ use std::mem::take;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
-use kvs_engine::{Completion, Error, Outcome, Result};
+use kvs_engine::{Completion, Error, Outcome, Result, Work};
 use openraft::Instant as _;
 
 use crate::base::lock::Lock as _;
 use crate::base::tasks::Instant;
 use crate::requests::busy::{BusyGuard, WrittenKeys};
 use crate::requests::outbox::Outbox;
-use crate::requests::work::Work;
 use crate::storage::receipts::{Fate, Ticket};
 
 /// Identifies a lane. The requests without a lane share `None`.

@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use kvs_engine::{Completion, Error, Outcome, Result};
+use kvs_engine::{Completion, Error, Outcome, Result, Work};
 use openraft::Instant as _;
 use tokio::sync::Notify;
 
@@ -23,7 +23,6 @@ use crate::base::tasks::{Instant, timeout};
 use crate::base::timing::allowance;
 use crate::requests::busy::BusyKeys;
 use crate::requests::pending::{Origin, PendingBatch, SentBatch};
-use crate::requests::work::Work;
 
 /// How often the requests that wait for memory are checked again.
 const MEMORY_CHECK: Duration = Duration::from_millis(2);

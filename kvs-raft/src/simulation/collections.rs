@@ -84,8 +84,9 @@ fn all_members_report_the_changes_and_messages_once_and_in_order() {
         assert_eq!(servers.run(leader, Script::Publish(4)).await, number(0));
         servers.compare_stores().await;
 
-        let expected = "string z, list list, message 1, message 2, list list, message 3, string a, list list, \
-                        removed list, expired z, message 4";
+        // The first three changes of the list are in one round, so only the last of them is an event.
+        let expected = "string z, message 1, message 2, message 3, string a, list list, removed list, expired z, \
+                        message 4";
         for (machine, recorder) in recorders.iter().enumerate() {
             assert_eq!(recorder.0.locked().join(", "), expected);
             assert_eq!(feed(servers, machine).position().unwrap(), feed(servers, leader).position().unwrap());

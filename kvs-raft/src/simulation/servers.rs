@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use kvs_engine::{
-    Clock, Completion, Error, KvStore, KvsEngine as _, Operation, Options, Outcome, Program, Result, Scan,
+    Clock, Completion, Error, KvStore, KvsEngine as _, Operation, Options, Outcome, Program, Result, Scan, Work,
 };
 use openraft::async_runtime::watch::WatchReceiver as _;
 use tempfile::TempDir;
@@ -24,7 +24,6 @@ use crate::group::log_compaction::purge_first_entries;
 use crate::member::{Group, Member};
 use crate::node::{Leader, Node};
 use crate::requests::pending::Origin;
-use crate::requests::work::Work;
 use crate::run::run;
 use crate::storage::local_state::DIRECTORY;
 

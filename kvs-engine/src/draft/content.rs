@@ -1,0 +1,77 @@
+//! Defines `Content`, what a draft holds under a key: text as the store has it, or a parsed part of a collection.
+//! Contents are shared and never change, so a draft keeps an earlier one without a copy.
+
+use std::rc::Rc;
+
+use super::source::Held;
+use crate::head::Head;
+use crate::head::node::Node;
+use crate::kind::Kind;
+
+/// A key and its new content; `None` removes the key.
+pub(crate) type ContentChange = (Vec<u8>, Option<Content>);
+
+/// The content of a collection's key.
+#[derive(Debug)]
+pub(crate) struct Collection {
+    pub(crate) head: Head,
+    pub(crate) kind: Kind,
+    pub(crate) expires_at: Option<u64>,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) enum Content {
+    Text(Rc<Held>),
+    Collection(Rc<Collection>),
+    Page(Rc<Node>),
+}
+
+impl Content {
+    pub(crate) fn kind(&self) -> Kind {
+        match self {
+            Self::Text(held) => held.kind,
+            Self::Collection(collection) => collection.kind,
+            Self::Page(_) => Kind::String,
+        }
+    }
+
+    pub(crate) fn expires_at(&self) -> Option<u64> {
+        match self {
+            Self::Text(held) => held.expires_at,
+            Self::Collection(collection) => collection.expires_at,
+            Self::Page(_) => None,
+        }
+    }
+
+    /// The size of the value, in bytes. For a parsed content, it is an estimate.
+    pub(crate) fn bytes(&self) -> usize {
+        match self {
+            Self::Text(held) => held.value.len(),
+            Self::Collection(collection) => collection.head.bytes(),
+            Self::Page(node) => node.bytes(),
+        }
+    }
+
+    /// The content as the store has it, without the value unless `wants_value` is set.
+    pub(crate) fn to_held(&self, wants_value: bool) -> Held {
+        let mut value = Vec::new();
+        match self {
+            _ if !wants_value => {}
+            Self::Text(held) => value.clone_from(&held.value),
+            Self::Collection(collection) => value = collection.head.to_text(),
+            Self::Page(node) => node.write(&mut value),
+        }
+        Held::of_kind(self.kind(), value, self.expires_at())
+    }
+
+    /// Like [`to_held`](Self::to_held), but avoids the copy of a text that is not shared.
+    pub(crate) fn into_held(self) -> Held {
+        if let Self::Text(held) = self { Rc::unwrap_or_clone(held) } else { self.to_held(true) }
+    }
+}
+
+impl From<Held> for Content {
+    fn from(held: Held) -> Self {
+        Self::Text(Rc::new(held))
+    }
+}

@@ -1,0 +1,233 @@
+//! Runs a *round*: waiting requests run one after another on one [`Draft`], and their changes are stored together. A
+//! single server appends them as one batch, and a leader as one entry. So a busy collection writes each of its pages
+//! once for the round, not once for each command.
+//!
+//! Invariants:
+//! * a round changes nothing but its draft, so its owner can discard it, and run the requests again;
+//! * a request that is refused, or that panics, leaves no effect, and the other requests continue;
+//! * the events keep the order of the requests. Only consecutive changes of a collection's elements become one event.
+
+use std::any::Any;
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use crate::draft::{Change, Content, ContentChange, Draft, Request};
+use crate::error::{Error, Result};
+use crate::feed::Event;
+use crate::kind::Kind;
+use crate::operation::{Operation, Outcome};
+use crate::program::{Program, run_within_limits};
+
+/// A round takes no further request when its changes, events and results have this many bytes.
+const MAX_BYTES: usize = 256 * 1024;
+
+/// One request of a client.
+pub enum Work {
+    /// An operation whose keys and values are within the limits.
+    Operation(Operation),
+    /// A Redis command, a transaction or a script.
+    Program(Box<dyn Program>),
+}
+
+impl Work {
+    /// Whether the work changes no key and publishes no message, and so can be retried safely.
+    #[must_use]
+    pub fn is_read_only(&self) -> bool {
+        match self {
+            Self::Operation(operation) => matches!(operation, Operation::Get { .. }),
+            Self::Program(program) => program.is_read_only(),
+        }
+    }
+
+    /// The keys that the work may read or change; `None` for all keys.
+    #[must_use]
+    pub fn keys(&self) -> Option<Vec<Cow<'_, [u8]>>> {
+        match self {
+            Self::Operation(operation) => Some(operation.keys().into_iter().map(Cow::Borrowed).collect()),
+            Self::Program(program) => program.keys(),
+        }
+    }
+
+    fn run(&self, draft: &mut Draft<'_>) -> Result<Outcome> {
+        match self {
+            Self::Operation(operation) => draft.apply(operation.clone()),
+            Self::Program(program) => run_within_limits(&**program, draft),
+        }
+    }
+}
+
+/// What a request has done, before the round keeps it.
+pub struct Admission<'a> {
+    /// See [`Effects::needs_space`](crate::Effects::needs_space).
+    pub needs_space: bool,
+    /// See [`Effects::is_upkeep`](crate::Effects::is_upkeep).
+    pub is_upkeep: bool,
+    changes: &'a [ContentChange],
+}
+
+impl Admission<'_> {
+    /// The changed keys of clients, each with its new type; `None` for a removal.
+    pub fn keys(&self) -> impl Iterator<Item = (&[u8], Option<Kind>)> {
+        self.changes.iter().map(|(key, content)| (&key[..], content.as_ref().map(Content::kind)))
+    }
+}
+
+/// How a request of a round has ended.
+#[derive(Debug)]
+pub struct Ran {
+    /// The result, which holds once the changes of the round are durable.
+    pub result: Result<Outcome>,
+    /// Whether the request has changed a key or has published a message.
+    pub has_effect: bool,
+    /// Whether the request was undone. Its result is then the reason.
+    pub is_refused: bool,
+}
+
+/// A round that has run.
+pub struct Round {
+    /// One for each request that the round has taken.
+    pub ran: Vec<Ran>,
+    /// The last change of each key, in ascending key order.
+    pub changes: Vec<Change>,
+    /// The changes of the clients' keys, and the messages.
+    pub history: History,
+    /// The payload of a request's panic.
+    pub(crate) panic: Option<Box<dyn Any + Send>>,
+}
+
+impl Round {
+    /// Runs the first of `works`, at least one. `admit` may refuse each request after it has run. `is_late` is asked
+    /// before each further request, and gets the previous one.
+    pub fn run<'w>(
+        mut draft: Draft<'_>,
+        works: impl IntoIterator<Item = &'w Work>,
+        mut admit: impl FnMut(&Admission<'_>) -> Result<()>,
+        is_late: impl Fn(&Work) -> bool,
+    ) -> Self {
+        let (mut ran, mut history, mut panic, mut result_bytes) = (Vec::new(), History::default(), None, 0);
+        let mut works = works.into_iter().peekable();
+        while let Some(work) = works.next() {
+            let run = |draft: &mut Draft<'_>| {
+                catch_unwind(AssertUnwindSafe(|| work.run(draft))).map_err(|payload| {
+                    panic = Some(payload);
+                    Error::io("running a command", std::io::Error::other("it has panicked; report this bug"))
+                })
+            };
+            let admit = |&Request { needs_space, is_upkeep, .. }: &Request, changes: &[ContentChange]| {
+                admit(&Admission { needs_space, is_upkeep, changes })
+            };
+            ran.push(match draft.run_request(run, admit) {
+                Ok((result, request, changes)) => {
+                    result_bytes += result.as_ref().map_or(0, Outcome::value_bytes);
+                    let has_effect = request.has_effect();
+                    history.add(request, changes);
+                    Ran { result, has_effect, is_refused: false }
+                }
+                Err(refusal) => Ran { result: Err(refusal), has_effect: false, is_refused: true },
+            });
+            let bytes = result_bytes + history.bytes.max(draft.changed_bytes());
+            if works.peek().is_some() && (bytes >= MAX_BYTES || is_late(work)) {
+                break;
+            }
+        }
+        Self { ran, changes: draft.into_changes(), history, panic }
+    }
+}
+
+/// The changes of the clients' keys and the messages of a round, in the order of its requests.
+#[derive(Default)]
+pub struct History {
+    /// `None` for a change that a later one has replaced.
+    steps: Vec<Option<Step>>,
+    /// The position of the last change of each collection, if a later one may replace it.
+    heads: BTreeMap<Vec<u8>, usize>,
+    /// The size of the keys, values and messages, in bytes.
+    bytes: usize,
+    expired_keys: u64,
+}
+
+enum Step {
+    Change { key: Vec<u8>, content: Option<Content>, has_expired: bool },
+    Message { channel: Vec<u8>, payload: Vec<u8> },
+}
+
+impl History {
+    /// All events, each with its value.
+    pub fn into_events(self) -> impl Iterator<Item = Event> {
+        self.steps.into_iter().flatten().map(|step| step.into_event(true))
+    }
+
+    /// The events for a [`Feed`](crate::feed::Feed), as [`events_of`](crate::feed::Feed::events_of) chooses them.
+    pub(crate) fn into_feed_events(self, wants_strings: bool) -> Vec<Event> {
+        let is_wanted = |step: &Step| match step {
+            Step::Change { content, .. } => wants_strings || content.as_ref().is_some_and(is_collection),
+            Step::Message { .. } => true,
+        };
+        self.steps.into_iter().flatten().filter(is_wanted).map(|step| step.into_event(false)).collect()
+    }
+
+    /// The number of keys that the requests found expired.
+    pub(crate) fn expired_keys(&self) -> u64 {
+        self.expired_keys
+    }
+
+    fn add(&mut self, Request { mut expired, messages, .. }: Request, changes: Vec<ContentChange>) {
+        expired.sort_unstable();
+        self.expired_keys += expired.len() as u64;
+        for (key, content) in changes {
+            let has_expired = expired.binary_search(&key).is_ok();
+            self.replace_head(&key, content.as_ref().filter(|content| is_collection(content) && !has_expired));
+            self.push(Step::Change { key, content, has_expired });
+        }
+        messages.into_iter().for_each(|(channel, payload)| self.push(Step::Message { channel, payload }));
+    }
+
+    /// Drops the last change of a key, if the next step only changes the elements of the same collection again.
+    fn replace_head(&mut self, key: &[u8], head: Option<&Content>) {
+        let Some(head) = head else {
+            self.heads.remove(key);
+            return;
+        };
+        let is_alike = |step: &mut Step| {
+            matches!(step, Step::Change { content: Some(old), .. }
+                if old.kind() == head.kind() && old.expires_at() == head.expires_at())
+        };
+        if let Some(last) = self.heads.insert(key.to_vec(), self.steps.len())
+            && let Some(replaced) = self.steps[last].take_if(is_alike)
+        {
+            self.bytes -= replaced.bytes();
+        }
+    }
+
+    fn push(&mut self, step: Step) {
+        self.bytes += step.bytes();
+        self.steps.push(Some(step));
+    }
+}
+
+impl Step {
+    fn bytes(&self) -> usize {
+        match self {
+            Self::Change { key, content, .. } => key.len() + content.as_ref().map_or(0, Content::bytes),
+            Self::Message { channel, payload } => channel.len() + payload.len(),
+        }
+    }
+
+    fn into_event(self, wants_heads: bool) -> Event {
+        let held_of = |content: Content| match wants_heads || !is_collection(&content) {
+            true => content.into_held(),
+            false => content.to_held(false),
+        };
+        match self {
+            Self::Change { key, content, has_expired } => {
+                Event::Change { key, held: content.map(held_of), has_expired }
+            }
+            Self::Message { channel, payload } => Event::Message { channel, payload },
+        }
+    }
+}
+
+fn is_collection(content: &Content) -> bool {
+    content.kind() != Kind::String
+}
