@@ -15,6 +15,7 @@ mod host;
 pub(crate) mod key_types;
 mod own_reply;
 mod redis_info;
+mod rounds;
 pub(crate) mod server_info;
 pub(crate) mod write_coalescer;
 
@@ -24,7 +25,7 @@ use std::time::Instant;
 use kvs_commands::json::operation_of;
 use kvs_commands::{Batch, Channels, Request, Scripts, Value, to_outcome};
 use kvs_engine::dynamic::Store;
-use kvs_engine::{Action, Completion, DiskRead, Operation, Outcome, PlainSet};
+use kvs_engine::{Action, Completion, DiskRead, Operation, Outcome, PlainSet, Work};
 use kvs_protocol::watch::Watch;
 use kvs_protocol::{Answer, ErrorCode, Verb, WireError};
 use tokio::sync::Semaphore;
@@ -44,6 +45,7 @@ use disk_queue::DiskQueue;
 use host::ConnectionHost;
 use key_types::KeyTypes;
 use own_reply::with_reply;
+use rounds::{MAX_WRITES_OF_CONNECTION, RoundQueue, joins_round};
 use server_info::ServerInfo;
 
 /// Maximum number of requests whose keys are prefetched together.
@@ -63,6 +65,9 @@ pub(crate) struct Handler {
     /// The threads for slow requests; see `is_slow`.
     slow: SharedQueuePool,
     disk: DiskQueue,
+    rounds: RoundQueue,
+    /// Whether writes wait in `rounds`. A member has a queue of its own, and sled runs each write alone.
+    has_rounds: bool,
     is_replicated: bool,
 }
 
@@ -84,6 +89,8 @@ impl Handler {
             all_keys: AllKeys::new(Arc::clone(&store)),
             waiting: Waiting::new(store.feed(), channels),
             key_types: KeyTypes::default(),
+            rounds: RoundQueue::default(),
+            has_rounds: store.has_rounds(),
             store,
             server_info,
             scripts,
@@ -107,6 +114,10 @@ impl Handler {
 
     pub(crate) const fn server_info(&self) -> &ServerInfo {
         &self.server_info
+    }
+
+    pub(crate) const fn rounds(&self) -> &RoundQueue {
+        &self.rounds
     }
 
     pub(crate) const fn is_replicated(&self) -> bool {
@@ -173,7 +184,10 @@ impl Handler {
         self.commit_if_due(Instant::now);
         self.store.show_values(keys, &mut |value| {
             let continues = show(value);
-            self.commit_if_due(Instant::now);
+            // A round can't run here, inside of the engine.
+            if write_coalescer::is_due(Instant::now) {
+                self.store.kick();
+            }
             continues
         });
     }
@@ -193,11 +207,15 @@ impl Handler {
     }
 
     /// Whether a request may begin now. A Redis command waits until there is memory for its reply. In a group, a slow
-    /// request waits for the earlier requests of its connection, because it does not queue behind them.
+    /// request waits for the earlier requests of its connection, because it does not queue behind them. On a single
+    /// server, the connection's waiting writes run first, unless the request joins them.
     #[inline]
     pub(crate) fn may_begin(&self, (pending, work): &WaitingRequest, responses: &ResponseQueue) -> bool {
         let Ok(request) = work else { return true };
         if self.is_replicated && self.is_slow(request) && responses.has_running() {
+            return false;
+        }
+        if self.has_rounds && responses.waiting_writes() > 0 && !self.may_follow_writes(request, responses) {
             return false;
         }
         if !responses.pool().is_short() || responses.resp_client.get().is_none() {
@@ -206,6 +224,18 @@ impl Handler {
         let is_open = pending.has_open_reply || self.is_slow(request);
         let bytes = self.reply_bytes(request, is_open, responses);
         !is_open && bytes <= FULL_POOL_BATCH_BYTES || responses.pool().admits_reply(bytes)
+    }
+
+    /// Whether a request may begin after writes of its connection that wait for a round. Runs the round if necessary.
+    fn may_follow_writes(&self, request: &Request, responses: &ResponseQueue) -> bool {
+        let max_writes = if joins_round(request) { MAX_WRITES_OF_CONNECTION - 1 } else { 0 };
+        // Such a request only changes the session, as `MULTI` does.
+        if request.has_taken_effect() || responses.waiting_writes() <= max_writes {
+            return true;
+        }
+        write_coalescer::begin_write();
+        self.rounds.run_next(&*self.store);
+        responses.waiting_writes() <= max_writes
     }
 
     /// The expected size of the reply to a Redis command.
@@ -234,10 +264,12 @@ impl Handler {
             }
             return responses.finish(number, Reply::Refused(refusal));
         }
+        let joins = self.has_rounds && joins_round(&request);
         let reply = match request {
+            Request::Verb(verb, _) if joins => self.submit(verb, true, number, responses),
             Request::Verb(verb, database) => self.run_verb(verb, database, number, session, responses),
             Request::Watch(watch) => self.begin_watch(*watch, number, responses),
-            request => self.run_command(request, number, session, responses),
+            request => self.run_command(request, joins, number, session, responses),
         };
         match reply {
             None => {}
@@ -270,13 +302,13 @@ impl Handler {
             Verb::Clear { prefix } => direct(self.all_keys.remove(database, prefix, |_| true).map(|_| Answer::Null)),
             Verb::Info { section } => self.server_info.info(section.as_deref(), &*self.store, &self.slow_log),
             Verb::Backup => backup_stream::begin(&self.store, &self.backups).map_or_else(Reply::Refused, Reply::Backup),
-            verb => return self.submit(verb, number, responses),
+            verb => return self.submit(verb, false, number, responses),
         })
     }
 
-    /// Passes a verb about keys to the engine. Returns the reply if it is refused.
+    /// Passes a verb about keys to the engine, or lets it join the next round. Returns the reply if it is refused.
     #[inline]
-    fn submit(&self, verb: Verb, number: u64, responses: &Arc<ResponseQueue>) -> Option<Reply> {
+    fn submit(&self, verb: Verb, joins: bool, number: u64, responses: &Arc<ResponseQueue>) -> Option<Reply> {
         // Reserve memory before reading the value, because it is too late to refuse the request afterwards. The engine
         // may hold the value until a commit, and a `take` has already removed the key by then.
         let is_reserved = |key: &[u8]| {
@@ -304,10 +336,19 @@ impl Handler {
         if is_read && !self.is_replicated {
             self.store.submit(operation, responses.completion(number));
         } else {
-            write_coalescer::begin_write();
-            self.store.enqueue(operation, responses.completion(number));
+            self.begin_write(Work::Operation(operation), joins, responses.completion(number));
         }
         None
+    }
+
+    #[inline]
+    fn begin_write(&self, work: Work, joins: bool, completion: Completion) {
+        write_coalescer::begin_write();
+        match work {
+            work if joins => self.rounds.join(work, completion),
+            Work::Operation(operation) => self.store.enqueue(operation, completion),
+            Work::Program(program) => self.store.run(program, completion),
+        }
     }
 
     /// Begins a watch. Returns `None` if the engine completes the request.
@@ -326,8 +367,8 @@ impl Handler {
             Ok(_) => responses.finish(number, Reply::Watch(Box::new(watcher))),
             Err(error) => responses.finish(number, Reply::Engine(Err(error))),
         };
-        write_coalescer::begin_write();
-        self.store.run(Box::new(Batch::fence(Arc::clone(&self.scripts))), Completion::call(begin));
+        let fence = Box::new(Batch::fence(Arc::clone(&self.scripts)));
+        self.begin_write(Work::Program(fence), false, Completion::call(begin));
         None
     }
 
@@ -335,6 +376,7 @@ impl Handler {
     fn run_command(
         &self,
         request: Request,
+        joins: bool,
         number: u64,
         session: &Session,
         responses: &Arc<ResponseQueue>,
@@ -353,8 +395,8 @@ impl Handler {
             watched: &responses.watched,
         };
         let scripts = || Arc::clone(scripts);
-        // A member learns the size of a reply late, so an estimate limits how many requests run at once.
-        if self.is_replicated {
+        // The size of a reply is known only after its round, so an estimate limits how many requests run at once.
+        if self.is_replicated || joins {
             let bytes = self.reply_bytes(&request, request.has_open_reply(), responses);
             responses.expect(number, bytes.min(TURN_BYTES), false);
         }
@@ -377,24 +419,36 @@ impl Handler {
         if self.is_replicated {
             batch.attach_scripts();
         }
-        // Even a read may write, because it removes an expired key.
-        write_coalescer::begin_write();
         let completion = match receivers {
             Some(count) => with_reply(responses, number, to_outcome(Ok(Value::count(count)), client.version())),
             None => responses.completion(number),
         };
-        self.store.run(Box::new(batch), completion);
+        // Even a read may write, because it removes an expired key.
+        self.begin_write(Work::Program(Box::new(batch)), joins, completion);
         None
     }
 
-    /// Requests a commit of the writes of this thread.
+    /// If this thread has writes, runs the next round and requests a commit.
     pub(crate) fn commit(&self) {
-        write_coalescer::commit(&*self.store);
+        if write_coalescer::take_writes() {
+            if self.rounds.has_waiting() {
+                self.rounds.run_next(&*self.store);
+            }
+            self.store.kick();
+        }
     }
 
-    /// Requests a commit if the oldest uncommitted write of this thread has waited long enough.
+    /// Like [`commit`](Self::commit), for the writes that a round has left.
+    pub(crate) fn commit_leftovers(&self) {
+        write_coalescer::begin_write();
+        self.commit();
+    }
+
+    /// Commits if the oldest uncommitted write of this thread has waited long enough.
     pub(crate) fn commit_if_due(&self, now: impl FnOnce() -> Instant) {
-        write_coalescer::commit_if_due(&*self.store, now);
+        if write_coalescer::is_due(now) {
+            self.commit();
+        }
     }
 }
 

@@ -17,6 +17,7 @@ pub(crate) mod watched;
 
 use std::collections::VecDeque;
 use std::mem::replace;
+use std::sync::atomic::{Ordering, fence};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::task::Waker;
 use std::time::Instant;
@@ -191,6 +192,15 @@ impl ResponseQueue {
     /// Whether a request has begun, and has no reply yet.
     pub(crate) fn has_running(&self) -> bool {
         self.lock().requests.iter().any(|(_, progress)| !progress.is_done())
+    }
+
+    /// The number of the connection's writes that wait for a round, or whose round is running.
+    #[inline]
+    pub(crate) fn waiting_writes(&self) -> usize {
+        let count = Arc::strong_count(&self.lane) - 1;
+        // A write releases the lane after it has run, so later requests must see its effect.
+        fence(Ordering::Acquire);
+        count
     }
 
     /// Drops all replies, because the connection has ended. Its queued requests may wait for their memory.

@@ -189,8 +189,10 @@ impl Server {
 
     /// Serves clients until the server is asked to stop or the engine fails, and then shuts down.
     fn serve_store(self, store: Arc<dyn Store>, opened: Opened, stop: &Stop) -> Result<(), ServerError> {
-        self.write_coalescer.set_store(&store);
         let shared = self.share(&store, &opened)?;
+        // The reference is weak, so that the store can be closed.
+        let committer = Arc::downgrade(&shared);
+        self.write_coalescer.set_commit(move || committer.upgrade().iter().for_each(|shared| shared.commit()));
         let volume = self.publish(&store, &shared, opened);
         self.state.health.advance(State::Ready);
         self.log_start();
@@ -198,6 +200,7 @@ impl Server {
         let Self { runtime, listener, state, checks, reloader, admin, .. } = self;
         let accepting = runtime.spawn(accept_clients(listener, checks, Arc::clone(&shared), stop.clone()));
         runtime.spawn(scheduler_delay::measure(shared.metrics.timer_delay.clone()));
+        runtime.spawn(Arc::clone(&shared).run_leftovers());
         let reloading = runtime.spawn(reloader.run(Arc::clone(&shared)));
         let housekeeping = runtime.spawn(housekeeping::run(Arc::clone(&shared), Arc::downgrade(&store)));
         let failure = runtime.block_on(async {

@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 use crate::diagnostics::failed_requests::FailedRequests;
 use crate::diagnostics::unsupported::UnsupportedCommands;
 use crate::handler::Handler;
-use crate::limits::Limits;
+use crate::limits::{IN_FLIGHT_RETRY, Limits};
 use crate::memory::MemoryPool;
 use crate::metrics::Metrics;
 use crate::pool::ChosenPool;
@@ -66,6 +66,30 @@ impl Shared {
             lagged_closed: LogThrottle::default(),
             resp_clients: Arc::default(),
         })
+    }
+
+    /// Like [`Handler::commit`], outside of a job. A round counts as a job of the pool `inline`.
+    pub(crate) fn commit(&self) {
+        if self.pool.is_inline() && self.handler.rounds().has_waiting() {
+            self.pool.run_here(|| self.handler.commit());
+        } else {
+            self.handler.commit();
+        }
+    }
+
+    /// Runs the writes that a round has left, so that other clients have a turn between two rounds. Never ends.
+    pub(crate) async fn run_leftovers(self: Arc<Self>) {
+        loop {
+            self.handler.rounds().has_leftovers().await;
+            tokio::task::yield_now().await;
+            loop {
+                let handler = Arc::clone(&self.handler);
+                if self.memory.admits_reply(0) && self.pool.spawn(move || handler.commit_leftovers()).is_ok() {
+                    break;
+                }
+                tokio::time::sleep(IN_FLIGHT_RETRY).await;
+            }
+        }
     }
 
     /// The response queue of a new connection.

@@ -25,6 +25,7 @@ mod redis_compatibility;
 mod requests;
 mod resp;
 mod restarts;
+mod rounds;
 mod slow_log;
 mod strategies;
 mod streamed_backup;

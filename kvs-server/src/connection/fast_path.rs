@@ -2,7 +2,7 @@
 //! and [`admit`] decides for all of them.
 //!
 //! Invariants:
-//! * a get takes a shortcut only if no earlier request is pending, and a set only if all earlier requests have begun.
+//! * a get takes a shortcut only if no earlier request is pending, and a set only if all earlier requests have run.
 //!   So requests take effect in order, and responses stay in order;
 //! * a shortcut sends no error. A request that would fail or wait stays where it is, and runs in a job.
 
@@ -45,7 +45,9 @@ fn admit(shortcut: Shortcut, client: &Client, buffers: &Buffers, now: Instant) -
     let (row, fits) = match shortcut {
         Shortcut::WaitingGets => (GET, pipeline.are_all_waiting() && has_room_for_values()),
         Shortcut::InputGets => (GET, pipeline.is_empty() && has_room_for_values() && buffers.may_accept_request()),
-        Shortcut::InputSets => (SET, pipeline.have_all_begun() && buffers.may_accept_request()),
+        Shortcut::InputSets => {
+            (SET, pipeline.have_all_begun() && pipeline.responses.waiting_writes() == 0 && buffers.may_accept_request())
+        }
     };
     let is_admitted = fits && client.shared.pool.is_inline() && client.session.permits(row.role());
     if is_admitted && shortcut != Shortcut::WaitingGets {

@@ -20,6 +20,7 @@ use super::client::Client;
 use super::reader::Received;
 use super::{clock, fast_path};
 use crate::close_reason::CloseReason;
+use crate::handler::write_coalescer;
 use crate::responses::pending::ResponseFormat;
 use crate::socket::canonical;
 use kvs_commands::{Label, Session};
@@ -174,7 +175,9 @@ impl Intake {
             return false;
         }
         buffers.shrink_if_memory_is_short();
-        self.client.shared.handler.commit_if_due(|| now);
+        if write_coalescer::is_due(|| now) {
+            self.client.shared.commit();
+        }
         if self.close_reason.is_none() && fast_path::serve_input(&self.client, buffers, now) {
             self.request_began = None;
         }

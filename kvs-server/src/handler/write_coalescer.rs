@@ -1,5 +1,6 @@
 //! Combines the writes of all clients that one thread serves into one commit. The thread passes the writes to the
-//! engine, and requests the commit when it has nothing else to do.
+//! engine or to the [next round](super::rounds). When it has nothing else to do, it runs that round and requests the
+//! commit.
 //!
 //! If each write requested its own commit, the first write would start an fsync alone. The other writes would then have
 //! to wait for a second fsync.
@@ -11,10 +12,8 @@
 //! * a job on a pool thread ends.
 
 use std::cell::Cell;
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
-
-use kvs_engine::dynamic::Store;
 
 /// The maximum time that a write waits for its commit while its thread serves other clients. A shorter wait causes more
 /// fsyncs, which take CPU time from all clients. With 50 readers and 8 writers, a wait of 0.25 ms made reads 10 %
@@ -27,25 +26,25 @@ thread_local! {
     static UNCOMMITTED_SINCE: Cell<Option<Instant>> = const { Cell::new(None) };
 }
 
-/// Gives the threads that serve sockets access to the server's store.
+/// Lets the threads that serve sockets commit before they go idle.
 #[derive(Default)]
 pub(crate) struct WriteCoalescer {
-    /// The store, which is set when it is open. The reference is weak, so that the store can be closed.
-    store: OnceLock<Weak<dyn Store>>,
+    /// Commits the writes of the calling thread. It is set when the store is open.
+    commit: OnceLock<Box<dyn Fn() + Send + Sync>>,
 }
 
 impl WriteCoalescer {
-    pub(crate) fn set_store(&self, store: &Arc<dyn Store>) {
+    pub(crate) fn set_commit(&self, commit: impl Fn() + Send + Sync + 'static) {
         // The call can't fail, because a server has only one store.
-        let _ = self.store.set(Arc::downgrade(store));
+        let _ = self.commit.set(Box::new(commit));
     }
 
     /// Requests a commit of this thread's writes. The runtime calls this function when the thread is about to go idle.
     pub(crate) fn before_park(&self) {
         if UNCOMMITTED_SINCE.get().is_some()
-            && let Some(store) = self.store.get().and_then(Weak::upgrade)
+            && let Some(commit) = self.commit.get()
         {
-            commit(&*store);
+            commit();
         }
     }
 }
@@ -57,110 +56,46 @@ pub(super) fn begin_write() {
     }
 }
 
-/// Requests a commit of this thread's writes.
-pub(super) fn commit(store: &dyn Store) {
-    if UNCOMMITTED_SINCE.take().is_some() {
-        store.kick();
-    }
+/// Whether this thread has uncommitted writes. If so, the caller must request their commit.
+pub(super) fn take_writes() -> bool {
+    UNCOMMITTED_SINCE.take().is_some()
 }
 
-/// Requests a commit if this thread's oldest uncommitted write has waited for `LONGEST_WAIT`.
-pub(super) fn commit_if_due(store: &dyn Store, now: impl FnOnce() -> Instant) {
-    if UNCOMMITTED_SINCE.get().is_some_and(|since| now().duration_since(since) >= LONGEST_WAIT) {
-        commit(store);
-    }
+/// Whether this thread's oldest uncommitted write has waited for `LONGEST_WAIT`.
+#[inline]
+pub(crate) fn is_due(now: impl FnOnce() -> Instant) -> bool {
+    UNCOMMITTED_SINCE.get().is_some_and(|since| now().duration_since(since) >= LONGEST_WAIT)
 }
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Mutex;
+    use std::sync::Arc;
     use std::sync::atomic::{AtomicUsize, Ordering};
-    use std::thread;
-
-    use kvs_engine::{Complete, Completion, Error, KvsEngine, Operation, Outcome, Page, Result, Scan, Stats};
 
     use super::*;
-
-    /// A test engine that holds back all writes until a commit.
-    #[derive(Clone, Default)]
-    struct Waiting {
-        enqueued: Arc<Mutex<Vec<Completion>>>,
-        kicks: Arc<AtomicUsize>,
-    }
-
-    impl KvsEngine for Waiting {
-        const NAME: &'static str = "waiting";
-
-        fn submit(&self, operation: Operation, completion: Completion) {
-            KvsEngine::enqueue(self, operation, completion);
-            KvsEngine::kick(self);
-        }
-        fn enqueue(&self, _operation: Operation, completion: Completion) {
-            self.enqueued.lock().expect("no test panics while it holds the lock").push(completion);
-        }
-        fn kick(&self) {
-            self.kicks.fetch_add(1, Ordering::SeqCst);
-            for completion in
-                std::mem::take(&mut *self.enqueued.lock().expect("no test panics while it holds the lock"))
-            {
-                completion.complete(Ok(Outcome::Done));
-            }
-        }
-        fn scan(&self, _scan: &Scan) -> Result<Page> {
-            Err(Error::Closed)
-        }
-        fn stats(&self) -> Stats {
-            Stats::default()
-        }
-        fn flush(&self) -> Result<()> {
-            Ok(())
-        }
-        fn close(&self) -> Result<()> {
-            Ok(())
-        }
-        fn fatal(&self) -> Option<Error> {
-            None
-        }
-    }
-
-    #[derive(Default)]
-    struct Counting(AtomicUsize);
-
-    impl Complete for Counting {
-        fn complete(&self, _token: u64, _result: Result<Outcome>) {
-            self.0.fetch_add(1, Ordering::SeqCst);
-        }
-    }
 
     #[test]
     fn writes_of_a_thread_share_a_commit() {
         // The test runs on a new thread, so that the thread-local state starts empty.
         let test = || {
-            let (waiting, responses) = (Waiting::default(), Arc::new(Counting::default()));
-            let store: Arc<dyn Store> = Arc::new(waiting.clone());
-            let coalescer = WriteCoalescer::default();
-            coalescer.set_store(&store);
-            let set = || {
-                let operation = Operation::Set { key: b"k".to_vec(), value: b"v".to_vec() };
-                begin_write();
-                store.enqueue(operation, Completion::new(Arc::clone(&responses) as Arc<dyn Complete>, 0));
-            };
-            let seen = || (responses.0.load(Ordering::SeqCst), waiting.kicks.load(Ordering::SeqCst));
+            let (coalescer, commits) = (WriteCoalescer::default(), Arc::new(AtomicUsize::new(0)));
+            let counted = Arc::clone(&commits);
+            coalescer.set_commit(move || {
+                assert!(take_writes());
+                counted.fetch_add(1, Ordering::SeqCst);
+            });
+            let seen = || commits.load(Ordering::SeqCst);
             coalescer.before_park();
-            assert_eq!(seen(), (0, 0), "there is nothing to commit");
-            (0..3).for_each(|_| set());
-            assert_eq!(seen(), (0, 0));
+            assert_eq!(seen(), 0, "there is nothing to commit");
+            (0..3).for_each(|_| begin_write());
             coalescer.before_park();
             coalescer.before_park();
-            assert_eq!(seen(), (3, 1));
-            set();
+            assert_eq!(seen(), 1);
+            begin_write();
             let since = UNCOMMITTED_SINCE.get().expect("a write waits for a commit");
-            commit_if_due(&*store, || since + LONGEST_WAIT / 2);
-            assert_eq!(seen(), (3, 1));
-            commit_if_due(&*store, || since + LONGEST_WAIT);
-            commit_if_due(&*store, || since + LONGEST_WAIT * 2);
-            assert_eq!(seen(), (4, 2));
+            assert!(!is_due(|| since + LONGEST_WAIT / 2) && is_due(|| since + LONGEST_WAIT));
+            assert!(take_writes() && !is_due(|| since + LONGEST_WAIT * 2));
         };
-        thread::scope(|scope| scope.spawn(test).join().expect("the thread does not panic"));
+        std::thread::scope(|scope| scope.spawn(test).join().expect("the thread does not panic"));
     }
 }

@@ -40,11 +40,11 @@ fn connect(limits: Limits) -> Fixture {
     let (server, (client, stream)) = (server_of(store.clone(), limits, None), tokio::io::duplex(64 * 1024));
     tokio::spawn(connection_of(&server, stream).serve());
     // This runtime has no hook that requests commits.
-    let committed = store.clone();
+    let shared = Arc::clone(&server.0);
     tokio::spawn(async move {
         loop {
             tokio::time::sleep(Duration::from_millis(1)).await;
-            committed.kick();
+            shared.commit();
         }
     });
     Fixture { client, server, store, gate, _directory: directory }
