@@ -79,7 +79,7 @@ impl Writer {
 
     /// Stores a string, and responds with `outcome`.
     pub(super) fn set(&self, write: Write<'_>, outcome: Outcome, completion: &mut Option<Completion>) -> Result<Path> {
-        let response = || Some(PendingResponse { completion: completion.take().expect(PENDING), result: Ok(outcome) });
+        let response = || Some(PendingResponse::new(completion.take().expect(PENDING), Ok(outcome)));
         self.set_hashed(write, self.reader.index.hash(write.key), &mut Vec::new(), response)
     }
 
@@ -142,7 +142,7 @@ impl Writer {
         }
         let result = if found.is_expired(&self.reader.clock) { Err(Error::KeyNotFound) } else { Ok(Outcome::Done) };
         let write = Write::plain(key, None);
-        let response = || PendingResponse { completion: completion.take().expect(PENDING), result };
+        let response = || PendingResponse::new(completion.take().expect(PENDING), result);
         self.write_one((found, shard), write, &record::encode(write), Purpose::Shrink, response).map(|()| Path::Direct)
     }
 
@@ -184,7 +184,7 @@ impl Writer {
         if found.iter().any(|found| self.needs_draft(found)) {
             return Ok(Path::Draft);
         }
-        let response = || PendingResponse { completion: completion.take().expect(PENDING), result: Ok(Outcome::Done) };
+        let response = || PendingResponse::new(completion.take().expect(PENDING), Ok(Outcome::Done));
         self.write_all(&batch, &found, shards, response).map(|()| Path::Direct)
     }
 

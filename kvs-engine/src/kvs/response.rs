@@ -13,17 +13,29 @@ pub(super) type StoreLog = Log<PendingResponse>;
 pub(super) struct PendingResponse {
     pub(super) completion: Completion,
     pub(super) result: Result<Outcome>,
+    /// The number of requests that the completion answers.
+    pub(super) requests: u64,
+}
+
+impl PendingResponse {
+    pub(super) const fn new(completion: Completion, result: Result<Outcome>) -> Self {
+        Self { completion, result, requests: 1 }
+    }
 }
 
 impl Waiter for PendingResponse {
     fn notify(self, committed: Result<()>) {
         self.completion.complete(committed.and(self.result));
     }
+
+    fn writes(&self) -> u64 {
+        self.requests
+    }
 }
 
 /// Sends a response once all records up to `sequence` are visible to readers.
 pub(super) fn respond_when_visible(log: &StoreLog, sequence: u64, result: Result<Outcome>, completion: Completion) {
-    if let Some(visible) = log.commit.wait_for_sequence(sequence, PendingResponse { completion, result }) {
+    if let Some(visible) = log.commit.wait_for_sequence(sequence, PendingResponse::new(completion, result)) {
         visible.completion.complete(visible.result);
     }
 }

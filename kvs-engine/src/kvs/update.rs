@@ -70,7 +70,7 @@ impl Updater {
             let results = steps.into_iter().map(|step| step.apply(&mut draft)).collect();
             draft.finish().map(|effects| (results, effects))
         })?;
-        let response = || PendingResponse { completion: Completion::call(drop), result: Ok(Outcome::Done) };
+        let response = || PendingResponse::new(Completion::call(drop), Ok(Outcome::Done));
         self.write(&effects.changes, effects.is_changed, true, effects.expired.len() as u64, &mut lookups, response)?;
         Ok((results, effects))
     }
@@ -106,12 +106,12 @@ impl Updater {
             events.retain(|event| is_written || matches!(event, Event::Message { .. }));
             let (completion, result) = answer_all(ran, waiting.drain(..count).map(|(_, completion)| completion));
             let (completion, result) = announce(feed, events, completion, result);
-            PendingResponse { completion, result }
+            PendingResponse { completion, result, requests: count as u64 }
         };
         match self.write(&changes, is_changed, uses_ballast, expired, &mut lookups, || response(true)) {
             Ok(true) => {}
             Ok(false) => {
-                let (PendingResponse { completion, result }, sequence) = (response(false), lookups.sequence);
+                let (PendingResponse { completion, result, .. }, sequence) = (response(false), lookups.sequence);
                 drop(locks);
                 respond_when_visible(&reader.log, sequence, result, completion);
             }

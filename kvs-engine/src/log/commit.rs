@@ -161,7 +161,9 @@ impl<W: Waiter> GroupCommit<W> {
             }
         }
         let placed = push(&mut buffer);
-        buffer.waiters.extend(waiter(&placed).into());
+        let waiter: Option<W> = waiter(&placed).into();
+        buffer.appended_writes += waiter.as_ref().map_or(1, W::writes);
+        buffer.waiters.extend(waiter);
         if CommitPolicy::is_large(buffer.queued_records(), buffer.queued_bytes) {
             self.queue.request_commit(&mut buffer);
         }
@@ -285,8 +287,8 @@ impl<W: Waiter> GroupCommit<W> {
             // Only `SyncPolicy::Always` makes responses wait for an fsync. Under the other policies, a larger group
             // saves nothing.
             if self.sync == SyncPolicy::Always {
-                let queued = buffer.queued_records();
-                buffer.policy.record_commit(batch.records, queued, started.elapsed());
+                let queued = buffer.queued_writes();
+                buffer.policy.record_commit(batch.writes, queued, started.elapsed());
             }
         }
         let waiters = buffer.finish_commit(batch, result.is_ok());

@@ -57,6 +57,8 @@ pub(super) struct CommitBatch {
     pub(super) bytes: u64,
     /// The number of records since the last fsync, including records of earlier groups that were not fsynced.
     pub(super) records: u64,
+    /// The number of writes in this group; see [`Waiter::writes`](super::Waiter::writes).
+    pub(super) writes: u64,
     pub(super) last_sequence: u64,
     /// The writes that the group's fsync covers; `None` if the group is written without an fsync.
     pub(super) to_sync: Option<Unsynced>,
@@ -84,8 +86,8 @@ pub(super) struct Requests {
     pub(super) commit: bool,
     /// Make everything up to this sequence durable, regardless of the sync policy.
     pub(super) sync_up_to: u64,
-    /// While the commit thread delays a group, the delay ends once this many records are queued. Otherwise `None`.
-    pub(super) awaited_records: Option<u64>,
+    /// While the commit thread delays a group, the delay ends once this many writes are queued. Otherwise `None`.
+    pub(super) awaited_writes: Option<u64>,
     /// The commit thread is waiting for work.
     pub(super) is_thread_waiting: bool,
     /// Number of threads that wait for a group to end.
@@ -113,6 +115,9 @@ pub(super) struct WriteBuffer<W> {
     batch_waiters: Vec<W>,
     /// The last sequence of the most recent group; 0 before the first group.
     pub(super) taken_sequence: u64,
+    /// The number of all appended [writes](super::Waiter::writes), and of those in the groups so far.
+    pub(super) appended_writes: u64,
+    pub(super) taken_writes: u64,
     unsynced: Unsynced,
     pub(super) policy: CommitPolicy,
     pub(super) requests: Requests,
@@ -134,6 +139,8 @@ impl<W> WriteBuffer<W> {
             batch: None,
             batch_waiters: Vec::new(),
             taken_sequence: 0,
+            appended_writes: 0,
+            taken_writes: 0,
             unsynced: Unsynced::new(),
             policy: CommitPolicy::default(),
             requests: Requests::default(),
@@ -192,7 +199,9 @@ impl<W> WriteBuffer<W> {
         self.batch_waiters = std::mem::replace(&mut self.waiters, next_waiters);
         let records = self.taken_sequence - self.synced_sequence();
         let to_sync = syncs.then(|| std::mem::replace(&mut self.unsynced, Unsynced::new()));
-        CommitBatch { chunks, bytes, records, last_sequence: self.taken_sequence, to_sync }
+        let writes = self.queued_writes();
+        self.taken_writes = self.appended_writes;
+        CommitBatch { chunks, bytes, records, writes, last_sequence: self.taken_sequence, to_sync }
     }
 
     /// Ends a group and returns its waiters. If `is_ok` is false, the caller must already have poisoned the log.
@@ -231,6 +240,11 @@ impl<W> WriteBuffer<W> {
     /// Number of records that are not part of a group yet.
     pub(super) fn queued_records(&self) -> u64 {
         if self.queue.is_empty() { 0 } else { self.next_sequence - 1 - self.taken_sequence }
+    }
+
+    /// Number of [writes](super::Waiter::writes) that are not part of a group yet.
+    pub(super) fn queued_writes(&self) -> u64 {
+        self.appended_writes - self.taken_writes
     }
 
     /// Time until the policy's interval requires an fsync; `None` if the policy has no interval or all lines are

@@ -8,7 +8,7 @@
 //!
 //! Invariant: a group is delayed at most once, and for at most half the duration of the last commit.
 //!
-//! If the delays repeatedly gain no records, most groups skip the delay.
+//! If the delays repeatedly gain no writes, most groups skip the delay.
 
 use std::time::Duration;
 
@@ -21,38 +21,38 @@ pub(super) const LARGE_BYTES: usize = 64 * 1024;
 /// The limit for queued, unwritten bytes. Above the limit, appends wait for the disk, so the queue's memory is bounded.
 /// The concurrency model tests write little data, so their limit is small enough for one long record to exceed it.
 const MAX_QUEUED_BYTES: usize = if cfg!(shuttle) { 1024 } else { 64 * 1024 * 1024 };
-/// A group with this many records is not delayed. The cost of its fsync is already spread over many records, and
+/// A group with this many writes is not delayed. The cost of its fsync is already spread over many writes, and
 /// waiting for more clients would take about as long as another fsync.
-const ENOUGH_RECORDS: u64 = 16;
+const ENOUGH_WRITES: u64 = 16;
 /// If the last commit took less time than this, the next group is not delayed. Suspending and waking a thread would
 /// take at least as long as the delay itself. The concurrency model tests have no clock, so they use zero, which lets
 /// any group wait.
 const SHORTEST_COMMIT: Duration = Duration::from_micros(if cfg!(shuttle) { 0 } else { 100 });
 /// The longest commit delay, however slow the disk is.
 const LONGEST_WAIT: Duration = Duration::from_millis(2);
-/// Even if no records arrive during repeated delays, one group in 2^`MAX_MISSES` is still delayed. This probe detects
+/// Even if no writes arrive during repeated delays, one group in 2^`MAX_MISSES` is still delayed. This probe detects
 /// when delays help again.
 const MAX_MISSES: u32 = 6;
 
 /// The delay before a group is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Delay {
-    /// Yield the CPU once, so that other threads can append more records to this group. That reduces the number of
+    /// Yield the CPU once, so that other threads can append more writes to this group. That reduces the number of
     /// fsyncs when appends arrive faster than fsyncs complete. If no other thread needs the CPU, the yield costs only
     /// one system call.
     Yield,
-    /// Wait until this many records are queued, but no longer than `time`.
-    Wait { records: u64, time: Duration },
+    /// Wait until this many writes are queued, but no longer than `time`.
+    Wait { writes: u64, time: Duration },
 }
 
 /// Estimates how many clients send their next write as soon as they receive a response.
 #[derive(Debug, Default)]
 pub(super) struct CommitPolicy {
-    /// The size of the next group, in records, if all clients of the last group write again. `delay` resets it to 0.
+    /// The size of the next group, in writes, if all clients of the last group write again. `delay` resets it to 0.
     expected: u64,
     /// How long the last group took to write and fsync.
     took: Duration,
-    /// The number of commit delays that gained too few records, minus the number of successful delays; at least 0.
+    /// The number of commit delays that gained too few writes, minus the number of successful delays; at least 0.
     misses: u32,
     /// Number of upcoming groups that are written without waiting.
     skipped_waits: u32,
@@ -70,41 +70,41 @@ impl CommitPolicy {
         bytes > MAX_QUEUED_BYTES
     }
 
-    /// Whether a delayed group can stop waiting, because it has `awaited` records or is large.
-    pub(super) fn is_enough(records: u64, bytes: usize, awaited: u64) -> bool {
-        records >= awaited || bytes >= LARGE_BYTES
+    /// Whether a delayed group can stop waiting, because it has `awaited` writes or is large.
+    pub(super) fn is_enough(writes: u64, bytes: usize, awaited: u64) -> bool {
+        writes >= awaited || bytes >= LARGE_BYTES
     }
 
-    /// Records a finished commit of `records` records, which took the time `took`. `queued` is the number of new
-    /// records that arrived during the commit.
-    pub(super) fn record_commit(&mut self, records: u64, queued: u64, took: Duration) {
-        self.expected = (records + queued).min(ENOUGH_RECORDS);
+    /// Records a finished commit of `writes` writes, which took the time `took`. `queued` is the number of new
+    /// writes that arrived during the commit.
+    pub(super) fn record_commit(&mut self, writes: u64, queued: u64, took: Duration) {
+        self.expected = (writes + queued).min(ENOUGH_WRITES);
         self.took = took;
     }
 
     /// The delay for the next group, given its size so far; `None` to write the group immediately.
-    pub(super) fn delay(&mut self, records: u64, bytes: usize) -> Option<Delay> {
-        self.has_yielded = records >= LARGE_RECORDS && !self.has_yielded;
+    pub(super) fn delay(&mut self, writes: u64, bytes: usize) -> Option<Delay> {
+        self.has_yielded = writes >= LARGE_RECORDS && !self.has_yielded;
         if self.has_yielded {
             return Some(Delay::Yield);
         }
         let expected = std::mem::take(&mut self.expected);
-        if records >= expected || bytes >= LARGE_BYTES || self.took < SHORTEST_COMMIT {
+        if writes >= expected || bytes >= LARGE_BYTES || self.took < SHORTEST_COMMIT {
             return None;
         }
         if self.skipped_waits > 0 {
             self.skipped_waits -= 1;
             return None;
         }
-        Some(Delay::Wait { records: expected, time: (self.took / 2).min(LONGEST_WAIT) })
+        Some(Delay::Wait { writes: expected, time: (self.took / 2).min(LONGEST_WAIT) })
     }
 
-    /// Records the result of a commit delay: the group waited for `missing` records, and `arrived` records came. The
+    /// Records the result of a commit delay: the group waited for `missing` writes, and `arrived` writes came. The
     /// delay was successful if `arrived >= missing * 3 / 4`.
     ///
     /// A delay does not help clients that write without waiting for responses, so it must count as a miss for them.
     /// These clients write at a steady rate, and the delay lasts half as long as an fsync. So they deliver only about
-    /// half of the missing records, which is below the threshold.
+    /// half of the missing writes, which is below the threshold.
     pub(super) fn record_wait(&mut self, missing: u64, arrived: u64) {
         if arrived * 4 >= missing * 3 {
             self.misses = self.misses.saturating_sub(1);
@@ -124,7 +124,7 @@ mod tests {
     #[test]
     fn group_waits_once_for_clients_of_the_previous_group() {
         let mut policy = CommitPolicy::default();
-        let wait = |records, time| Some(Delay::Wait { records, time });
+        let wait = |writes, time| Some(Delay::Wait { writes, time });
         assert_eq!(policy.delay(1, 0), None, "no client has received a response yet");
         policy.record_commit(6, 2, TOOK);
         assert_eq!(policy.delay(2, 0), wait(8, TOOK / 2));
@@ -132,9 +132,9 @@ mod tests {
         policy.record_commit(1, 0, TOOK);
         assert_eq!(policy.delay(1, 0), None, "there is no other client to wait for");
         policy.record_commit(40, 1, TOOK);
-        assert_eq!(policy.delay(1, 0), wait(ENOUGH_RECORDS, TOOK / 2));
-        policy.record_commit(40, ENOUGH_RECORDS, TOOK);
-        assert_eq!(policy.delay(ENOUGH_RECORDS, 0), None, "enough records are queued");
+        assert_eq!(policy.delay(1, 0), wait(ENOUGH_WRITES, TOOK / 2));
+        policy.record_commit(40, ENOUGH_WRITES, TOOK);
+        assert_eq!(policy.delay(ENOUGH_WRITES, 0), None, "enough writes are queued");
         policy.record_commit(6, 2, Duration::from_secs(60));
         assert_eq!(policy.delay(2, 0), wait(8, LONGEST_WAIT));
         policy.record_commit(6, 2, SHORTEST_COMMIT / 2);
@@ -155,12 +155,12 @@ mod tests {
     #[test]
     fn few_groups_wait_if_clients_do_not_write_again() {
         let mut policy = CommitPolicy::default();
-        // Returns how many of `groups` groups wait. Each group waits for one more record, and `arrived` records arrive.
+        // Returns how many of `groups` groups wait. Each group waits for one more write, and `arrived` writes arrive.
         let mut waits = |groups: u32, arrived: u64| {
             let has_waited = |_: &u32| {
                 policy.record_commit(1, 1, TOOK);
-                let Some(Delay::Wait { records, .. }) = policy.delay(1, 0) else { return false };
-                policy.record_wait(records - 1, arrived);
+                let Some(Delay::Wait { writes, .. }) = policy.delay(1, 0) else { return false };
+                policy.record_wait(writes - 1, arrived);
                 true
             };
             (0..groups).filter(has_waited).count()

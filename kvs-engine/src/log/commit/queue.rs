@@ -54,15 +54,15 @@ impl<W> CommitQueue<W> {
 
     /// Records a request for a commit. Returns whether the commit thread must be woken.
     fn note_request(buffer: &mut WriteBuffer<W>) -> bool {
-        // While the commit thread waits for more records, wake it only once: when enough records or bytes are queued.
-        let (records, bytes) = (buffer.queued_records(), buffer.queued_bytes);
+        // While the commit thread waits for more writes, wake it only once: when enough writes or bytes are queued.
+        let (writes, bytes) = (buffer.queued_writes(), buffer.queued_bytes);
         let is_complete =
-            buffer.requests.awaited_records.is_some_and(|awaited| CommitPolicy::is_enough(records, bytes, awaited));
+            buffer.requests.awaited_writes.is_some_and(|awaited| CommitPolicy::is_enough(writes, bytes, awaited));
         if buffer.is_empty() || buffer.requests.commit && !is_complete {
             return false;
         }
         buffer.requests.commit = true;
-        buffer.requests.awaited_records = None;
+        buffer.requests.awaited_writes = None;
         // If a group is being written, the thread that writes it checks for this request afterwards.
         !buffer.is_committing() && buffer.requests.is_thread_waiting
     }
@@ -108,15 +108,15 @@ impl<W> CommitQueue<W> {
             let is_sync_due =
                 buffer.requests.sync_up_to > buffer.synced_sequence() || sync_due_in.is_some_and(|time| time.is_zero());
             if !buffer.is_committing() && (buffer.requests.commit || is_sync_due) {
-                let (records, bytes) = (buffer.queued_records(), buffer.queued_bytes);
-                let delay = if is_sync_due { None } else { buffer.policy.delay(records, bytes) };
+                let (writes, bytes) = (buffer.queued_writes(), buffer.queued_bytes);
+                let delay = if is_sync_due { None } else { buffer.policy.delay(writes, bytes) };
                 buffer = match delay {
                     Some(Delay::Yield) => {
                         drop(buffer);
                         thread::yield_now();
                         self.lock()
                     }
-                    Some(Delay::Wait { records, time }) => self.wait_for_records(buffer, records, time),
+                    Some(Delay::Wait { writes, time }) => self.wait_for_writes(buffer, writes, time),
                     None => return Some((buffer, is_sync_due)),
                 };
                 continue;
@@ -131,17 +131,17 @@ impl<W> CommitQueue<W> {
         None
     }
 
-    /// Waits until `records` records are queued, so that clients that just received a response can join the next group.
-    fn wait_for_records<'a>(&'a self, mut buffer: Locked<'a, W>, records: u64, time: Duration) -> Locked<'a, W> {
-        let (queued, last_taken) = (buffer.queued_records(), buffer.taken_sequence);
-        buffer.requests.awaited_records = Some(records);
+    /// Waits until `writes` writes are queued, so that clients that just received a response can join the next group.
+    fn wait_for_writes<'a>(&'a self, mut buffer: Locked<'a, W>, writes: u64, time: Duration) -> Locked<'a, W> {
+        let (queued, last_taken) = (buffer.queued_writes(), buffer.taken_writes);
+        buffer.requests.awaited_writes = Some(writes);
         (buffer, _) = self.wait_for_work(buffer, time);
-        buffer.requests.awaited_records = None;
-        // A blocking caller may have committed the group during the wait. Records that arrived after that commit missed
+        buffer.requests.awaited_writes = None;
+        // A blocking caller may have committed the group during the wait. Writes that arrived after that commit missed
         // the group's fsync, so they do not count as a success of the wait.
-        let has_committed = buffer.taken_sequence != last_taken;
-        let last = if has_committed { buffer.taken_sequence } else { buffer.next_sequence - 1 };
-        buffer.policy.record_wait(records.saturating_sub(queued), last.saturating_sub(last_taken + queued));
+        let has_committed = buffer.taken_writes != last_taken;
+        let last = if has_committed { buffer.taken_writes } else { buffer.appended_writes };
+        buffer.policy.record_wait(writes.saturating_sub(queued), last.saturating_sub(last_taken + queued));
         buffer
     }
 

@@ -9,6 +9,11 @@ use crate::error::Result;
 pub(crate) trait Waiter: Send + 'static {
     /// Called once: with `Ok` when the line is durable, or with an error if the line can't be made durable.
     fn notify(self, result: Result<()>);
+
+    /// The number of writes that wait for the line. The commit delay expects as many in the next group.
+    fn writes(&self) -> u64 {
+        1
+    }
 }
 
 pub(super) fn notify_all<W: Waiter>(waiters: Vec<W>, result: &Result<()>) {
