@@ -335,20 +335,15 @@ impl Handler {
         // In a group, reads share the confirmation of the leader, as writes share a commit.
         if is_read && !self.is_replicated {
             self.store.submit(operation, responses.completion(number));
+            return None;
+        }
+        write_coalescer::begin_write();
+        if joins {
+            self.rounds.join(Work::Operation(operation), responses.completion(number), false);
         } else {
-            self.begin_write(Work::Operation(operation), joins, responses.completion(number));
+            self.store.enqueue(operation, responses.completion(number));
         }
         None
-    }
-
-    #[inline]
-    fn begin_write(&self, work: Work, joins: bool, completion: Completion) {
-        write_coalescer::begin_write();
-        match work {
-            work if joins => self.rounds.join(work, completion),
-            Work::Operation(operation) => self.store.enqueue(operation, completion),
-            Work::Program(program) => self.store.run(program, completion),
-        }
     }
 
     /// Begins a watch. Returns `None` if the engine completes the request.
@@ -367,8 +362,8 @@ impl Handler {
             Ok(_) => responses.finish(number, Reply::Watch(Box::new(watcher))),
             Err(error) => responses.finish(number, Reply::Engine(Err(error))),
         };
-        let fence = Box::new(Batch::fence(Arc::clone(&self.scripts)));
-        self.begin_write(Work::Program(fence), false, Completion::call(begin));
+        write_coalescer::begin_write();
+        self.store.run(Box::new(Batch::fence(Arc::clone(&self.scripts))), Completion::call(begin));
         None
     }
 
@@ -395,9 +390,10 @@ impl Handler {
             watched: &responses.watched,
         };
         let scripts = || Arc::clone(scripts);
+        let has_open_reply = (self.is_replicated || joins) && request.has_open_reply();
         // The size of a reply is known only after its round, so an estimate limits how many requests run at once.
         if self.is_replicated || joins {
-            let bytes = self.reply_bytes(&request, request.has_open_reply(), responses);
+            let bytes = self.reply_bytes(&request, has_open_reply, responses);
             responses.expect(number, bytes.min(TURN_BYTES), false);
         }
         // The leader's count of this member's subscribers lags, so a member counts the receivers of `PUBLISH` itself.
@@ -424,7 +420,12 @@ impl Handler {
             None => responses.completion(number),
         };
         // Even a read may write, because it removes an expired key.
-        self.begin_write(Work::Program(Box::new(batch)), joins, completion);
+        write_coalescer::begin_write();
+        if joins {
+            self.rounds.join(Work::Program(Box::new(batch)), completion, has_open_reply);
+        } else {
+            self.store.run(Box::new(batch), completion);
+        }
         None
     }
 

@@ -82,11 +82,14 @@ impl Shared {
         loop {
             self.handler.rounds().has_leftovers().await;
             tokio::task::yield_now().await;
-            loop {
+            if !self.memory.admits_reply(0) {
+                tokio::time::sleep(IN_FLIGHT_RETRY).await;
+            }
+            let job = || {
                 let handler = Arc::clone(&self.handler);
-                if self.memory.admits_reply(0) && self.pool.spawn(move || handler.commit_leftovers()).is_ok() {
-                    break;
-                }
+                move || handler.commit_leftovers()
+            };
+            while self.pool.spawn(job()).is_err() {
                 tokio::time::sleep(IN_FLIGHT_RETRY).await;
             }
         }

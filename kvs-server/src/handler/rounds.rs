@@ -3,13 +3,15 @@
 //! requests.
 //!
 //! Invariants:
-//! * writes run in the order in which they have joined, and one round at a time;
+//! * one round runs at a time, and the writes of a connection run in their order;
+//! * a connection whose write was slow, or waits for memory, does not keep the writes of other connections back;
 //! * a write holds its connection's lane until it has run, so that the connection can keep its other requests back;
 //! * if a round leaves writes in the queue, [`RoundQueue::has_leftovers`] reports them.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use kvs_commands::{Command, Label, Request};
 use kvs_engine::dynamic::Store;
@@ -19,30 +21,81 @@ use tokio::sync::Notify;
 
 /// The maximum number of waiting writes of one connection, so that a pipeline does not fill the rounds alone.
 pub(super) const MAX_WRITES_OF_CONNECTION: usize = 64;
+/// After a round of this duration, the connection of its last write goes to the end of the queue.
+const SLOW_ROUND: Duration = Duration::from_millis(5);
 
 #[derive(Default)]
 pub(crate) struct RoundQueue {
     /// The writes that have joined since the last round began. Last in the lock order.
     joined: Mutex<Writes>,
-    /// The earlier writes. Held while a round runs, and taken before the engine's locks.
-    earlier: Mutex<Writes>,
-    /// Whether a write waits that no running round has seen. Set under the lock of `joined`.
+    /// The earlier writes, and the connection that has made the last round slow. Held while a round runs, and taken
+    /// before the engine's locks.
+    earlier: Mutex<(Writes, Option<ConnectionId>)>,
+    /// Whether a write waits that no running round has seen.
     has_waiting: AtomicBool,
     leftovers: Notify,
 }
 
+/// The address of a connection's lane.
+type ConnectionId = usize;
+
 #[derive(Default)]
 struct Writes {
     requests: VecDeque<(Work, Completion)>,
-    /// The lane of each request.
-    lanes: VecDeque<Option<Arc<()>>>,
+    /// One for each request.
+    origins: VecDeque<Origin>,
+}
+
+struct Origin {
+    lane: Option<Arc<()>>,
+    has_open_reply: bool,
+}
+
+impl Origin {
+    fn connection(&self) -> ConnectionId {
+        self.lane.as_ref().map_or(0, |lane| Arc::as_ptr(lane).addr())
+    }
+}
+
+impl Writes {
+    fn push(&mut self, request: (Work, Completion), origin: Origin) {
+        self.requests.push_back(request);
+        self.origins.push_back(origin);
+    }
+
+    fn append(&mut self, other: &mut Self) {
+        self.requests.append(&mut other.requests);
+        self.origins.append(&mut other.origins);
+    }
+
+    /// Removes and returns some writes. Both parts keep their order.
+    fn extract(&mut self, mut is_wanted: impl FnMut(&Origin) -> bool) -> Self {
+        let (Self { requests, origins }, mut extracted) = (std::mem::take(self), Self::default());
+        for (request, origin) in requests.into_iter().zip(origins) {
+            if is_wanted(&origin) { extracted.push(request, origin) } else { self.push(request, origin) }
+        }
+        extracted
+    }
+
+    /// Removes and returns the writes that must wait: those whose replies may be long, and those behind them.
+    fn extract_without_memory(&mut self) -> Self {
+        if self.requests.front().is_none_or(|(_, completion)| completion.has_memory()) {
+            return Self::default();
+        }
+        let mut connections = BTreeSet::new();
+        self.extract(|origin| {
+            connections.extend(origin.has_open_reply.then(|| origin.connection()));
+            connections.contains(&origin.connection())
+        })
+    }
 }
 
 impl RoundQueue {
-    pub(super) fn join(&self, work: Work, completion: Completion) {
+    /// Adds a write. If the size of its reply is unknown, it waits while other replies hold too much memory.
+    pub(super) fn join(&self, work: Work, completion: Completion, has_open_reply: bool) {
+        let origin = Origin { lane: completion.lane().cloned(), has_open_reply };
         let mut joined = lock(&self.joined);
-        joined.lanes.push_back(completion.lane().cloned());
-        joined.requests.push_back((work, completion));
+        joined.push((work, completion), origin);
         self.has_waiting.store(true, Ordering::Relaxed);
     }
 
@@ -50,20 +103,24 @@ impl RoundQueue {
         self.has_waiting.load(Ordering::Relaxed)
     }
 
-    /// Waits for a running round, and then runs the next one, unless there is no memory for its replies.
+    /// Waits for a running round, and then runs the next one.
     pub(super) fn run_next(&self, store: &dyn Store) {
         let mut earlier = lock(&self.earlier);
-        let Writes { requests, lanes } = &mut *earlier;
+        let (writes, slow) = &mut *earlier;
         let mut joined = lock(&self.joined);
-        requests.append(&mut joined.requests);
-        lanes.append(&mut joined.lanes);
+        writes.append(&mut joined);
         self.has_waiting.store(false, Ordering::Relaxed);
         drop(joined);
-        if requests.front().is_some_and(|(_, completion)| completion.has_memory()) {
-            store.run_round(requests);
+        if let Some(slow) = slow.take() {
+            let mut later = writes.extract(|origin| origin.connection() == slow);
+            writes.append(&mut later);
         }
-        lanes.drain(..lanes.len() - requests.len());
-        if !requests.is_empty() {
+        let (mut held, began) = (writes.extract_without_memory(), Instant::now());
+        store.run_round(&mut writes.requests);
+        let last = writes.origins.drain(..writes.origins.len() - writes.requests.len()).next_back();
+        writes.append(&mut held);
+        if !writes.requests.is_empty() {
+            *slow = last.filter(|_| began.elapsed() >= SLOW_ROUND).map(|origin| origin.connection());
             self.has_waiting.store(true, Ordering::Relaxed);
             self.leftovers.notify_one();
         }
@@ -87,6 +144,81 @@ pub(super) fn joins_round(request: &Request) -> bool {
     }
 }
 
-fn lock(writes: &Mutex<Writes>) -> MutexGuard<'_, Writes> {
-    writes.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use kvs_engine::{Complete, MemoryEngine, Operation, Outcome};
+
+    use super::*;
+
+    /// A queue in front of an engine whose rounds have one write.
+    #[derive(Default)]
+    struct Fixture {
+        queue: RoundQueue,
+        /// The numbers of the writes that have run.
+        order: Arc<Mutex<Vec<u64>>>,
+        lacks_memory: Arc<AtomicBool>,
+    }
+
+    struct Connection {
+        lane: Arc<()>,
+        delay: Duration,
+        order: Arc<Mutex<Vec<u64>>>,
+        lacks_memory: Arc<AtomicBool>,
+    }
+
+    impl Complete for Connection {
+        fn complete(&self, number: u64, _: kvs_engine::Result<Outcome>) {
+            std::thread::sleep(self.delay);
+            lock(&self.order).push(number);
+        }
+
+        fn lane(&self) -> Option<&Arc<()>> {
+            Some(&self.lane)
+        }
+
+        fn has_memory(&self) -> bool {
+            !self.lacks_memory.load(Ordering::Relaxed)
+        }
+    }
+
+    impl Fixture {
+        /// Adds the writes of a new connection: their numbers, and whether their replies may be long.
+        fn join(&self, delay: Duration, writes: &[(u64, bool)]) {
+            let (order, lacks_memory) = (Arc::clone(&self.order), Arc::clone(&self.lacks_memory));
+            let connection = Arc::new(Connection { lane: Arc::default(), delay, order, lacks_memory });
+            for &(number, has_open_reply) in writes {
+                let completion = Completion::new(Arc::clone(&connection) as _, number);
+                self.queue.join(Work::Operation(Operation::Take { key: b"key".into() }), completion, has_open_reply);
+            }
+        }
+
+        fn run(&self, rounds: usize) -> Vec<u64> {
+            (0..rounds).for_each(|_| self.queue.run_next(&MemoryEngine::default()));
+            std::mem::take(&mut lock(&self.order))
+        }
+    }
+
+    #[test]
+    fn a_slow_pipeline_lets_other_connections_go_first() {
+        let fixture = Fixture::default();
+        fixture.join(SLOW_ROUND, &[(1, false), (2, false), (3, false)]);
+        assert_eq!(fixture.run(1), [1]);
+        fixture.join(Duration::ZERO, &[(10, false)]);
+        assert_eq!((fixture.run(3), fixture.queue.has_waiting()), (vec![10, 2, 3], false));
+    }
+
+    #[test]
+    fn only_the_connections_with_long_replies_wait_for_memory() {
+        let fixture = Fixture::default();
+        fixture.lacks_memory.store(true, Ordering::Relaxed);
+        fixture.join(Duration::ZERO, &[(2, true), (3, false)]);
+        fixture.join(Duration::ZERO, &[(10, false)]);
+        assert_eq!((fixture.run(3), fixture.queue.has_waiting()), (vec![10], true));
+        fixture.lacks_memory.store(false, Ordering::Relaxed);
+        assert_eq!((fixture.run(2), fixture.queue.has_waiting()), (vec![2, 3], false));
+    }
 }
