@@ -82,8 +82,7 @@ impl Round {
             results.push(result);
             have_effects.push(has_effect);
         }
-        let receipts =
-            receipts.into_messages().into_iter().map(|(channel, payload)| Event::Message { channel, payload });
+        let receipts = receipts.into_messages().map(|(channel, payload)| Event::Message { channel, payload });
         let (events, changes) = (round.history.into_events().chain(receipts), Changes::from_iter(round.changes));
         let reads_position = results.iter().any(Option::is_none);
         let proposal = Proposal::new(batch_of(events, &changes, now, options.limits.value_bytes, reads_position));
