@@ -39,7 +39,7 @@ fix: ## fixes formatting and simple lints, and updates generated files
 	@scripts/fix
 bench-engine: ## compares the engine with sled, fjall, redb, heed and RocksDB; pass flags as FLAGS="--quick"
 	@scripts/bench-engine $(FLAGS)
-bench-server: ## compares the server with Redis and Valkey; pass flags as FLAGS="--quick"
+bench-server: ## compares the server with Redis, Valkey and Kvrocks; pass flags as FLAGS="--quick"
 	@scripts/bench-server $(FLAGS)
 bench-replication: ## compares a store of three members with three etcd servers
 	@scripts/bench-replication
