@@ -15,13 +15,16 @@
 #![expect(clippy::len_without_is_empty, reason = "callers need the length, and an empty collection is a missing key")]
 
 mod check;
+mod groups;
 mod hash;
+mod inspect;
 mod keys;
 mod list;
 mod names;
 mod opened;
 mod order;
 mod pages;
+mod records;
 mod set;
 mod sorted_set;
 mod stream;
@@ -31,7 +34,10 @@ mod tests;
 mod tree;
 
 pub use check::page_keys;
+pub(crate) use groups::Part as GroupPart;
+pub use groups::{Consumer, Group, Groups, Pending};
 pub use hash::Hash;
+pub use inspect::{estimate_bytes, hash_seed};
 pub use keys::{copy, rename};
 pub use list::List;
 pub use set::Set;

@@ -56,6 +56,17 @@ pub struct Effects {
     pub is_upkeep: bool,
 }
 
+/// A key that was written or removed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ChangedKey {
+    /// The stored key.
+    pub key: Vec<u8>,
+    /// Whether the key existed before.
+    pub existed: bool,
+    /// Whether the key exists now.
+    pub exists: bool,
+}
+
 /// The changes of one request or of a round, on top of a store.
 pub struct Draft<'a> {
     source: &'a mut dyn Source,
@@ -284,6 +295,28 @@ impl<'a> Draft<'a> {
         work: impl FnOnce(&mut Draft<'_>) -> std::result::Result<T, E>,
     ) -> std::result::Result<T, E> {
         self.in_savepoint(|draft, _| work(draft))
+    }
+
+    /// Like [`atomically`](Self::atomically), and also returns the keys that `work` has changed.
+    ///
+    /// # Errors
+    /// The error of `work`, and the errors of the [`Source`].
+    #[doc(hidden)]
+    pub fn listing_changes<T, E: From<Error>>(
+        &mut self,
+        work: impl FnOnce(&mut Draft<'_>) -> std::result::Result<T, E>,
+    ) -> std::result::Result<(T, Vec<ChangedKey>), E> {
+        self.in_savepoint(|draft, savepoint| {
+            let (result, mut changed) = (work(draft)?, Vec::new());
+            for (key, existed) in draft.changes.keys_since(savepoint) {
+                let existed = match existed {
+                    Some(existed) => existed,
+                    None => draft.source.read(&key, false)?.is_some_and(|held| !held.is_expired(draft.now)),
+                };
+                changed.push(ChangedKey { exists: matches!(draft.changes.get(&key), Some(Some(_))), key, existed });
+            }
+            Ok((result, changed))
+        })
     }
 
     fn in_savepoint<T, E>(

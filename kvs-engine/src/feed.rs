@@ -37,6 +37,9 @@ pub trait Listener: Send + Sync + 'static {
 
     /// The subscriptions of this server's clients.
     fn subscriptions(&self) -> Subscriptions;
+
+    /// Receives the subscriptions that the other members have reported.
+    fn remote_subscriptions(&self, _reports: &[Subscriptions]) {}
 }
 
 /// The events of a store.
@@ -160,6 +163,7 @@ impl Feed {
 
     /// Stores the subscriptions that the other members have reported.
     pub fn set_remote_subscriptions(&self, subscriptions: Vec<Subscriptions>) {
+        self.listener.get().inspect(|listener| listener.remote_subscriptions(&subscriptions));
         *self.remote_subscriptions.locked() = Arc::new(subscriptions);
     }
 

@@ -31,7 +31,8 @@ pub(crate) struct Head {
     pub(crate) next_page: u64,
     /// The greatest id that a stream has had.
     pub(crate) last_id: u128,
-    /// Only a sorted set uses the second root. The copies of a head share a root until it changes.
+    /// The second root has the scores of a sorted set, or the consumer groups of a stream. The copies of a head share a
+    /// root until it changes.
     pub(crate) roots: [Rc<Node>; 2],
 }
 
@@ -84,6 +85,12 @@ impl Head {
 
 pub(crate) fn parse_head(text: &[u8]) -> Result<Head> {
     Head::parse(text).ok_or_else(|| Error::corrupt("collection", "the head is damaged"))
+}
+
+/// Whether the head of a stream has consumer groups. Most heads need no parsing, because a second root follows a `]`.
+pub(crate) fn has_groups(head: &[u8]) -> bool {
+    memchr::memchr_iter(b']', head).any(|at| head.get(at + 1).is_some_and(u8::is_ascii_digit))
+        && Head::parse(head).is_some_and(|head| !head.roots[1].is_empty())
 }
 
 /// The trash records, as keys and values, through which all pages of a removed head are freed later. A damaged head has

@@ -81,7 +81,7 @@ mod threads;
 pub use clock::Clock;
 pub use completion::{Complete, Completion};
 #[doc(hidden)]
-pub use draft::{Change, Draft, Effects, Held, KnownSource, Listed, Source, decimal_sum, version_of};
+pub use draft::{Change, ChangedKey, Draft, Effects, Held, KnownSource, Listed, Source, decimal_sum, version_of};
 pub use engine::{DiskRead, Entries, KeyIterator, KvsEngine, PlainSet};
 pub use error::{Error, Result};
 #[doc(hidden)]

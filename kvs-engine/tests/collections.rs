@@ -11,7 +11,9 @@ use kvs_engine::storage::MemoryStorage;
 use kvs_engine::verify::{FindingKind, Report, verify_storage};
 use kvs_engine::{Clock, Draft, Error, Held, Kind, KvStore, KvsEngine as _, Limits, Operation, Options, Outcome, Step};
 
-use crate::contract::collections::{KINDS, MANY, add, contents_of, expire, fill, filled, pages_of, sweep};
+use crate::contract::collections::{
+    KINDS, MANY, add, contents_of, expire, fill, fill_with_group, filled, pages_of, sweep,
+};
 use crate::contract::programs::run;
 use crate::format::fixture::manifest_of;
 use crate::support::{Random, content_of, open_with, tiny, used_bytes, wait_until};
@@ -240,12 +242,15 @@ fn repair_leaves_shared_pages_to_the_newer_key() {
 /// Programs without collections refuse a sled directory that has an unknown `.log` file.
 #[cfg(feature = "sled")]
 #[test]
-fn sled_marks_its_directory_at_the_first_collection() {
+fn sled_marks_its_directory_at_the_first_collection_and_the_first_group() {
     let directory = tempfile::tempdir().unwrap();
     let marker = directory.path().join("collections-need-a-newer-version.log");
     let engine = kvs_engine::SledEngine::open(directory.path()).unwrap();
     engine.set("string", "value").unwrap();
     assert!(!marker.exists());
-    fill(&engine, b"list", Kind::List, 1);
-    assert!(marker.exists());
+    fill(&engine, b"stream", Kind::Stream, 1);
+    let of_groups = directory.path().join("groups-need-a-newer-version.log");
+    assert!(marker.exists() && !of_groups.exists());
+    fill_with_group(&engine, b"with a group", 1);
+    assert!(of_groups.exists());
 }

@@ -85,7 +85,7 @@ fn backups_restores_and_repairs_keep_version_and_expiry() {
     let old = fixture::from_lines(&std::fs::read_to_string(directory_of("format-4.jsonl")).unwrap());
     check_copies(&copy_of("format-4"), &old, 4);
     let (disk, contents) = fixture::write();
-    check_copies(&disk, &contents, 6);
+    check_copies(&disk, &contents, 7);
 }
 
 fn check_copies(disk: &MemoryStorage, contents: &fixture::Contents, wanted_version: u64) {

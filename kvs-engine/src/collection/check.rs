@@ -4,6 +4,7 @@
 use std::collections::HashSet;
 use std::hash::{BuildHasher as _, RandomState};
 
+use super::groups::is_record;
 use super::names::is_small;
 use super::order::Order;
 use super::pages::Pages;
@@ -32,14 +33,17 @@ pub fn page_keys(source: &mut dyn Source, held: &Held, visit: &mut dyn FnMut(&[u
 }
 
 fn check_collection(walk: &mut Walk<'_, '_, '_>, head: &Head, kind: Kind) -> Result<()> {
-    let [first, second] = &head.roots;
-    if (first.is_empty() && kind != Kind::Stream) || (!second.is_empty() && kind != Kind::SortedSet) {
+    let ([first, second], has_two_trees) = (&head.roots, matches!(kind, Kind::SortedSet | Kind::Stream));
+    if (first.is_empty() && kind != Kind::Stream) || (!second.is_empty() && !has_two_trees) {
         return Err(walk.pages.damaged("the head does not match its type"));
     }
     let hasher = RandomState::new();
     let digest = check_tree(walk, head, kind, first_order(kind, first), &hasher)?;
     if kind == Kind::SortedSet && digest != check_tree(walk, head, kind, Order::Score, &hasher)? {
         return Err(trees_differ(&walk.pages));
+    }
+    if kind == Kind::Stream {
+        check_tree(walk, head, kind, Order::Name, &hasher)?;
     }
     Ok(())
 }
@@ -54,15 +58,16 @@ fn first_order(kind: Kind, root: &Node) -> Order {
 
 /// Checks the elements of one tree. Returns a digest of their names and scores that does not depend on their order.
 fn check_tree(walk: &mut Walk<'_, '_, '_>, head: &Head, kind: Kind, order: Order, hasher: &RandomState) -> Result<u64> {
-    let has_values = matches!(kind, Kind::Hash | Kind::SortedSet) && order != Order::Score;
+    let has_values = matches!(kind, Kind::Hash | Kind::SortedSet) && order != Order::Score || order == Order::Name;
     let (mut previous, mut small_names, mut digest) = (None, HashSet::new(), 0u64);
-    walk.node(&head.roots[usize::from(order == Order::Score)], Some(order), &mut |pages, entry, name| {
+    walk.node(&head.roots[order.root()], Some(order), &mut |pages, entry, name| {
         let number = order.number(entry.label).ok_or_else(|| pages.damaged("a label is damaged"))?;
         let is_valid = match order {
             Order::Position => kind == Kind::List || small_names.insert(name.to_vec()),
             Order::Hash => number == pages.hash(name),
             Order::Score => true,
             Order::StreamId => number <= head.last_id && unpack(name).is_some(),
+            Order::Name => entry.value.and_then(Item::inline).is_none_or(|value| is_record(name, value)),
         };
         let owns_its_pages = entry.items().all(|item| item.inline().is_some() || item.owned_page().is_some());
         if !is_valid || entry.value.is_some() != has_values || !(owns_its_pages || order == Order::Score) {

@@ -50,9 +50,9 @@ impl<'a, 's> Opened<'a, 's> {
         self.head.roots[0].count()
     }
 
-    /// The tree with this order. The tree of scores has the second root.
+    /// The tree with this order.
     pub(super) fn tree(&mut self, order: Order) -> Tree<'_, 'a, 's> {
-        Tree { pages: &mut self.pages, root: &mut self.head.roots[usize::from(order == Order::Score)], order }
+        Tree { pages: &mut self.pages, root: &mut self.head.roots[order.root()], order }
     }
 
     /// Refuses a name or a value that is longer than the limit of values.
@@ -94,7 +94,7 @@ impl<'a, 's> Opened<'a, 's> {
         Ok(elements)
     }
 
-    /// Removes the elements at `ranks` of a collection with one tree, and saves the head.
+    /// Removes the elements at `ranks` of one tree, and saves the head.
     pub(super) fn remove_range(&mut self, order: Order, ranks: Range<u64>) -> Result<()> {
         if self.tree(order).remove(ranks)? { self.save() } else { Ok(()) }
     }

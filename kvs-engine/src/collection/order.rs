@@ -17,25 +17,36 @@ pub(super) enum Order {
     Hash,
     Score,
     StreamId,
+    /// The elements have no labels, and are sorted by their names.
+    Name,
 }
 
 impl Order {
+    /// The position of such a tree among the roots of a head.
+    pub(super) fn root(self) -> usize {
+        usize::from(matches!(self, Self::Score | Self::Name))
+    }
+
     /// The number by which a label is sorted; `None` if the label is damaged.
     pub(super) fn number(self, label: &[u8]) -> Option<u128> {
         match self {
-            Self::Position => label.is_empty().then_some(0),
+            Self::Position | Self::Name => label.is_empty().then_some(0),
             Self::Hash => parse_hex(label),
             Self::Score => parse_score(label).map(score_number),
             Self::StreamId => parse_stream_id(label),
         }
     }
 
-    /// The entry of a branch for a node, without the child. It repeats the label of the node's first element. Equal
-    /// scores are common, so it then repeats a short name too.
+    /// The entry of a branch for a node, without the child. It repeats the label of the node's first element. Where
+    /// equal labels are common, it repeats a short name too.
     pub(super) fn separator(self, node: &Node) -> Entry<'_> {
         let Entry { label, name, .. } = node.entry(0);
         let is_short = |name: &Item<'_>| name.inline().is_some_and(|name| name.len() <= MAX_SEPARATOR_NAME_BYTES);
-        Entry { label, name: name.filter(|name| self == Self::Score && is_short(name)), ..Entry::default() }
+        Entry {
+            label,
+            name: name.filter(|name| matches!(self, Self::Score | Self::Name) && is_short(name)),
+            ..Entry::default()
+        }
     }
 }
 

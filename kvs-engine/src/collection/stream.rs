@@ -3,9 +3,11 @@
 
 use std::ops::Range;
 
+use super::groups::Groups;
 use super::opened::Opened;
 use super::order::Order;
 use super::pages::Pages;
+use super::records::Records;
 use super::tree::Target;
 use crate::draft::Draft;
 use crate::error::{Error, Result};
@@ -85,6 +87,11 @@ impl<'a, 's> Stream<'a, 's> {
     /// Removes the entries at these ranks. The cost does not depend on their number.
     pub fn remove_range(&mut self, ranks: Range<u64>) -> Result<()> {
         self.0.remove_range(Order::StreamId, ranks)
+    }
+
+    /// The consumer groups. Adding one creates a missing stream.
+    pub fn groups(&mut self) -> Groups<'_, 'a, 's> {
+        Groups(Records(&mut self.0))
     }
 }
 

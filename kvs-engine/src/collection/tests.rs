@@ -2,6 +2,7 @@
 
 mod costs;
 mod damage;
+mod groups;
 mod models;
 mod store;
 

@@ -65,6 +65,13 @@ impl Changes {
         self.undo[savepoint.undo_length..].iter().map(|(key, _)| bytes_of(key.len(), &self.keys[key])).sum()
     }
 
+    /// The keys of clients that were changed in a savepoint, in order. Each comes with whether it existed before; `None`
+    /// if only the source knows.
+    pub(super) fn keys_since(&self, savepoint: Savepoint) -> Vec<(Vec<u8>, Option<bool>)> {
+        let changed = self.undo[savepoint.undo_length..].iter().filter(|(key, _)| !is_internal(key));
+        changed.map(|(key, old)| (key.clone(), old.as_ref().map(|old| old.content.is_some()))).collect()
+    }
+
     pub(super) fn set(&mut self, key: Vec<u8>, content: Option<Content>) {
         let version = Version { content, written_at: self.latest };
         let undo_key = (self.innermost > 0).then(|| key.clone());

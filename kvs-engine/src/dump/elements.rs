@@ -10,7 +10,7 @@ use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Value, json};
 
 use super::fields::{begin_line, end_line};
-use crate::collection::{Hash, List, Set, SortedSet, Stream};
+use crate::collection::{GroupPart, Hash, List, Set, SortedSet, Stream};
 use crate::completion::Completion;
 use crate::draft::Draft;
 use crate::engine::Store;
@@ -79,11 +79,22 @@ pub(crate) fn collection_line(draft: &mut Draft<'_>, key: &[u8], first: u64) -> 
             };
             let next = append_elements(&mut text, first..stream.len(), |ranks| stream.range(ranks), entry)?;
             text.extend_from_slice(format!(r#","lastId":"{}""#, stream_id_label(stream.last_id())).as_bytes());
-            next
+            // The ranks of the groups' parts follow those of the entries.
+            let (entries, mut groups) = (stream.len(), stream.groups());
+            let parts = first.saturating_sub(entries)..groups.count_parts()?;
+            if next.is_some() || parts.is_empty() {
+                next
+            } else {
+                text.extend_from_slice(br#","groups":["#);
+                append_elements(&mut text, parts, |ranks| groups.parts(ranks), group_part)?.map(|rank| entries + rank)
+            }
         }
     };
     if first > 0 {
         text.extend_from_slice(br#","continued":true"#);
+    }
+    if next.is_some() {
+        text.extend_from_slice(br#","more":true"#);
     }
     end_line(&mut text, head.expires_at);
     Ok(Some(Line { text, next }))
@@ -118,6 +129,22 @@ fn append_elements<T>(
     }
     text.push(b']');
     Ok((rank < ranks.end).then_some(rank))
+}
+
+fn group_part(part: GroupPart) -> Value {
+    match part {
+        GroupPart::Group(name, group) => {
+            json!({"group": bytes(name), "lastId": stream_id_label(group.last_id), "entriesRead": group.entries_read})
+        }
+        GroupPart::Consumer(group, name, _) => json!({"group": bytes(group), "consumer": bytes(name)}),
+        GroupPart::Pending(group, pending) => json!({
+            "group": bytes(group),
+            "consumer": bytes(pending.consumer),
+            "id": stream_id_label(pending.id),
+            "deliveredAtMs": pending.delivered_at,
+            "deliveries": pending.deliveries,
+        }),
+    }
 }
 
 fn bytes(bytes: Vec<u8>) -> Value {

@@ -21,6 +21,10 @@ pub struct Subscriptions {
     /// The subscribers of each pattern.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub patterns: BTreeMap<String, usize>,
+    /// The classes of keyspace notifications that a client has chosen, after the version of that choice. The members
+    /// adopt the highest version.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub notifications: Option<(u64, String)>,
 }
 
 impl Subscriptions {
@@ -29,13 +33,13 @@ impl Subscriptions {
         channels: impl Iterator<Item = (&'a [u8], usize)>,
         patterns: impl Iterator<Item = (&'a [u8], usize)>,
     ) -> Self {
-        Self { channels: bounded(channels), patterns: bounded(patterns) }
+        Self { channels: bounded(channels), patterns: bounded(patterns), notifications: None }
     }
 
-    /// Whether the server has no subscriber.
+    /// Whether the server has nothing to report.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.channels.is_empty() && self.patterns.is_empty()
+        self.channels.is_empty() && self.patterns.is_empty() && self.notifications.is_none()
     }
 }
 

@@ -25,8 +25,9 @@ use super::usage::Usage;
 use crate::completion::Completion;
 use crate::error::{Error, Result};
 use crate::feed::Feed;
+use crate::head::has_groups;
 use crate::kind::Kind;
-use crate::log::format::{COLLECTIONS_VERSION, DATABASES_VERSION, EXPIRY_VERSION};
+use crate::log::format::{COLLECTIONS_VERSION, DATABASES_VERSION, EXPIRY_VERSION, GROUPS_VERSION};
 use crate::log::space::Purpose;
 use crate::operation::{Mutation, Outcome};
 use crate::sync::atomic::Ordering;
@@ -115,6 +116,7 @@ impl Writer {
     pub(super) fn raise_version_for(&self, write: Write<'_>) -> Result<()> {
         let version = match space_of(write.key) {
             _ if write.value.is_none() => return Ok(()),
+            _ if write.kind == Kind::Stream && write.value.is_some_and(has_groups) => GROUPS_VERSION,
             space if space >= PAGE_SPACE || write.kind != Kind::String => COLLECTIONS_VERSION,
             1.. => DATABASES_VERSION,
             0 if write.expires_at.is_some() => EXPIRY_VERSION,

@@ -22,8 +22,10 @@ pub(crate) const EXPIRY_VERSION: u32 = 4;
 pub(crate) const DATABASES_VERSION: u32 = 5;
 /// The format version of a log that has collections. The manifest gets it when the first head or page is written.
 pub(crate) const COLLECTIONS_VERSION: u32 = 6;
+/// The format version of a log that has consumer groups. An older `repair` would drop their streams as damaged.
+pub(crate) const GROUPS_VERSION: u32 = 7;
 /// The newest format version that this program reads.
-pub(crate) const NEWEST_VERSION: u32 = COLLECTIONS_VERSION;
+pub(crate) const NEWEST_VERSION: u32 = GROUPS_VERSION;
 /// The oldest format version that this program reads. The program upgrades an older directory to [`FORMAT_VERSION`]
 /// when it next writes the manifest.
 pub(crate) const OLDEST_VERSION: u32 = 1;

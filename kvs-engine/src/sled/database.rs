@@ -20,7 +20,7 @@ use ::sled::IVec;
 use ::sled::transaction::{TransactionError, Transactional as _};
 
 use super::commit::{Queue, Queued};
-use super::files::{COLLECTIONS_MARKER, DATABASES_MARKER, Marker};
+use super::files::{COLLECTIONS_MARKER, DATABASES_MARKER, GROUPS_MARKER, Marker};
 use super::open::{from_sled, open_sled, panic_message};
 use super::pending::{Locked, PendingKeys};
 use crate::announce::announce;
@@ -29,6 +29,7 @@ use crate::database::{PAGES, TRASH, is_internal, split, stored_key};
 use crate::draft::{Change, Draft, Effects, Held, KnownSource, Listed, collect_listed};
 use crate::error::{Error, Result};
 use crate::feed::Feed;
+use crate::head::has_groups;
 use crate::kind::Kind;
 use crate::operation::{Operation, Outcome};
 use crate::options::Options;
@@ -57,6 +58,7 @@ pub(super) struct Database {
     has_types: AtomicBool,
     databases_marker: Marker,
     collections_marker: Marker,
+    groups_marker: Marker,
     pub(super) feed: Arc<Feed>,
     pending: PendingKeys,
     pub(super) queue: Arc<Queue>,
@@ -80,6 +82,7 @@ impl Database {
             types,
             databases_marker: Marker::new(DATABASES_MARKER),
             collections_marker: Marker::new(COLLECTIONS_MARKER),
+            groups_marker: Marker::new(GROUPS_MARKER),
             feed: Arc::default(),
             pending: PendingKeys::new(),
             queue: Arc::new(Queue::new()),
@@ -271,6 +274,9 @@ impl Database {
                 self.has_types.store(true, Ordering::SeqCst);
             } else if split(key).0 != 0 {
                 self.databases_marker.create(&self.dir)?;
+            }
+            if held.kind == Kind::Stream && has_groups(&held.value) {
+                self.groups_marker.create(&self.dir)?;
             }
             if held.expires_at.is_some() {
                 self.has_expiry.store(true, Ordering::SeqCst);

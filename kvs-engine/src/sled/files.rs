@@ -10,6 +10,7 @@
 //! <dir>/snap.X     a snapshot that speeds up the next opening; recreated from `db` if it is missing
 //! <dir>/needs-a-newer-version.log   empty; exists since the first key outside database 0
 //! <dir>/collections-need-a-newer-version.log   empty; exists since the first collection
+//! <dir>/groups-need-a-newer-version.log        empty; exists since the first consumer group
 //! ```
 //!
 //! Invariants: three calls make all earlier writes durable: first [`Barrier::prepare`], then sled's flush, then
@@ -37,6 +38,8 @@ const COMPLETE_AFTER: Duration = Duration::from_secs(60);
 pub(super) const DATABASES_MARKER: &str = "needs-a-newer-version.log";
 /// The file that keeps programs without collections from opening the store, in the same way.
 pub(super) const COLLECTIONS_MARKER: &str = "collections-need-a-newer-version.log";
+/// The file that keeps programs without consumer groups from opening the store.
+pub(super) const GROUPS_MARKER: &str = "groups-need-a-newer-version.log";
 
 /// Fsyncs the data that sled's flush has written. The tests use barriers that block or fail.
 pub(super) trait Barrier: Send + 'static {
@@ -50,7 +53,7 @@ pub(super) trait Barrier: Send + 'static {
 /// Refuses a directory with data of the `kvs` engine, before any write to it.
 pub(super) fn refuse_other_engine(storage: &RealStorage) -> Result<()> {
     let is_of_kvs = |name: &String| name == "MANIFEST" || Path::new(name).extension().is_some_and(|end| end == "log");
-    let is_marker = |name: &String| name == DATABASES_MARKER || name == COLLECTIONS_MARKER;
+    let is_marker = |name: &String| [DATABASES_MARKER, COLLECTIONS_MARKER, GROUPS_MARKER].contains(&name.as_str());
     let Some(name) = sorted_names(storage)?.into_iter().filter(|name| !is_marker(name)).find(is_of_kvs) else {
         return Ok(());
     };

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
-use kvs_engine::collection::{Hash, List, Set, SortedSet, Stream, Sweep, page_keys};
+use kvs_engine::collection::{Consumer, Group, Hash, List, Pending, Set, SortedSet, Stream, Sweep, page_keys};
 use kvs_engine::{
     Action, Condition, Draft, Error, Expected, Expiry, ExpiryCondition, Kind, KvsEngine, Mutation, Operation, Outcome,
     Program as _, Result, Scan, WRONG_TYPE, dump,
@@ -55,13 +55,35 @@ pub(crate) fn filled(kind: Kind, count: u32) -> Value {
     json!([kind.name(), (0..count).map(element).collect::<Value>()])
 }
 
+/// Creates a stream with a group in which all `count` entries are pending. Returns it in the form of [`contents_of`].
+pub(crate) fn fill_with_group(engine: &impl KvsEngine, key: &'static [u8], count: u32) -> Value {
+    fill(engine, key, Kind::Stream, count);
+    run(engine, move |draft| {
+        let mut stream = Stream::open(draft, key)?;
+        let group = Group { last_id: stream.last_id(), entries_read: Some(count.into()) };
+        stream.groups().put(b"mail", group)?;
+        stream.groups().put_consumer(b"mail", b"ann", Consumer { seen_at: 9, active_at: None })?;
+        for id in (0..count).map(|number| 5 << 64 | u128::from(number)) {
+            stream
+                .groups()
+                .put_pending(b"mail", &Pending { id, consumer: b"ann".into(), delivered_at: 8, deliveries: 2 })?;
+        }
+        Ok(Outcome::Done)
+    })
+    .unwrap();
+    let pending = |number| json!({"group": "mail", "consumer": "ann", "id": format!("5-{number}"), "deliveredAtMs": 8, "deliveries": 2});
+    let group = json!({"group": "mail", "lastId": format!("5-{}", count - 1), "entriesRead": count});
+    let parts = [group].into_iter().chain((0..count).map(pending)).chain([json!({"group": "mail", "consumer": "ann"})]);
+    json!(["stream", filled(Kind::Stream, count)[1], parts.collect::<Value>()])
+}
+
 fn lines_of(engine: &impl KvsEngine, prefix: &[u8]) -> Vec<Value> {
     let mut text = Vec::new();
     dump::write_lines(engine, prefix, &mut text).unwrap();
     str::from_utf8(&text).unwrap().lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
 
-/// The type and the elements of the only key with this prefix, as a dump has them. Sorts hashes and sets.
+/// The type, the elements and any groups of the only key with this prefix, as a dump has them. Sorts hashes and sets.
 pub(crate) fn contents_of(engine: &impl KvsEngine, prefix: &[u8]) -> Value {
     let lines = lines_of(engine, prefix);
     let Some(kind) = lines.first().map(|line| &line["type"]) else { return Value::Null };
@@ -69,7 +91,8 @@ pub(crate) fn contents_of(engine: &impl KvsEngine, prefix: &[u8]) -> Value {
     if kind == "hash" || kind == "set" {
         elements.sort_by_cached_key(ToString::to_string);
     }
-    json!([kind, elements])
+    let groups: Vec<&Value> = lines.iter().filter_map(|line| line["groups"].as_array()).flatten().collect();
+    if groups.is_empty() { json!([kind, elements]) } else { json!([kind, elements, groups]) }
 }
 
 /// The keys of the pages of a collection.
@@ -230,7 +253,7 @@ pub(crate) fn dump_splits_a_large_collection_into_lines<F: Fixture>() {
         Stream::open(draft, b"stream")?.set_last_id(5 << 64).map(|()| Outcome::Done)
     })
     .unwrap();
-    let first = json!({ "key": "list", "type": "list", "elements": [element("a"), element("b")] });
+    let first = json!({ "key": "list", "type": "list", "elements": [element("a"), element("b")], "more": true });
     let second = json!({ "key": "list", "type": "list", "elements": [element("c")], "continued": true });
     assert!(lines_of(&engine, b"list") == [first, second]);
     let stream = json!({ "key": "stream", "type": "stream", "elements": [], "lastId": "5-0" });

@@ -7,7 +7,7 @@
 //! - every kind of record: set, set with expiry, removal, and batch in one line and in several lines;
 //! - text, escapes and binary data;
 //! - keys in several databases;
-//! - every type of collection, with and without pages, and a trash record;
+//! - every type of collection, with and without pages, a consumer group, and a trash record;
 //! - a checkpoint that is older than the log.
 
 use std::collections::BTreeMap;
@@ -20,7 +20,7 @@ use kvs_engine::storage::{MemoryStorage, Storage};
 use kvs_engine::{Action, Expected, Expiry, Kind, KvStore, KvsEngine, Mutation, Operation, Options, Outcome};
 use serde::{Deserialize, Serialize};
 
-use crate::contract::collections::{KINDS, contents_of, expire, fill, filled};
+use crate::contract::collections::{KINDS, contents_of, expire, fill, fill_with_group, filled};
 use crate::format::log;
 
 /// How long to wait for the store's background threads.
@@ -128,6 +128,8 @@ pub(crate) fn write() -> (MemoryStorage, Contents) {
     for kind in KINDS {
         collection(&store, &mut contents, &format!("large {}", kind.name()), kind, 120);
     }
+    let stream = fill_with_group(&store, b"with a group", 30).to_string();
+    contents.insert(b"with a group".into(), Held { is_collection: true, ..Held::new(stream.as_bytes()) });
     store.compact().expect("the directory is in memory");
     for kind in KINDS {
         collection(&store, &mut contents, &format!("small {}", kind.name()), kind, 2);

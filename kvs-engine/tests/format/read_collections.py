@@ -59,12 +59,31 @@ def unpack(text):
         text = text[int(length) + 1:]
 
 
-def elements_of(kind, head, keys):
+def group_part(name, value):
+    kind, name = name.decode().split(" ", 1)
+    words = value.decode().split(" ", 2)
+    if kind == "group":
+        return {"group": name, "lastId": words[0], "entriesRead": int(words[1]) if words[1:] else None}
+    length, name = name.split(":", 1)
+    group, rest = name[:int(length)], name[int(length) + 1:]
+    if kind == "reader":
+        return {"group": group, "consumer": rest}
+    entry = "-".join(str(int(number)) for number in rest.split("-"))
+    return {"group": group, "consumer": words[2], "id": entry, "deliveredAtMs": int(words[0]), "deliveries": int(words[1])}
+
+
+def contents_of(kind, head, keys):
     _, collection, _, _, roots = head.split(b",", 4)
     page = lambda number: keys[b"\0kvs/page/" + collection + b"/" + number][1]
     first, rest = read_node(roots, page)
+    second = read_node(rest, page)[0] if rest else []
+    groups = [group_part(*items) for _, items in second if kind == "stream" and not items[0].startswith(b"taken ")]
+    return [kind, elements_of(kind, first, second)] + [groups] * bool(groups)
+
+
+def elements_of(kind, first, second):
     if kind == "zset":
-        return [[as_json(name), score] for score, (name,) in read_node(rest, page)[0]]
+        return [[as_json(name), score] for score, (name,) in second]
     if kind == "stream":
         return [[label, list(unpack(name))] for label, (name,) in first]
     if kind == "hash":
@@ -74,4 +93,4 @@ def elements_of(kind, head, keys):
 
 
 keys = read_keys(pathlib.Path(sys.argv[1]))
-print(json.dumps({key.decode(): [kind, elements_of(kind, head, keys)] for key, (kind, head) in keys.items() if kind != "string"}))
+print(json.dumps({key.decode(): contents_of(kind, head, keys) for key, (kind, head) in keys.items() if kind != "string"}))

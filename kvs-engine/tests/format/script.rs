@@ -67,7 +67,7 @@ fn an_independent_reader_finds_the_elements_of_all_collections() {
         (String::from_utf8(key).expect("text"), serde_json::from_slice::<serde_json::Value>(&held.value).expect("JSON"))
     });
     let expected: serde_json::Value = collections.collect();
-    for directory in [written.path(), &directory_of("format-6")] {
+    for directory in [written.path(), &directory_of("format-7")] {
         let output = python(&[READ_COLLECTIONS, directory.to_str().expect("text")]);
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         assert_eq!(serde_json::from_slice::<serde_json::Value>(&output.stdout).expect("JSON"), expected);

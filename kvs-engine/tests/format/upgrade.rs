@@ -7,7 +7,7 @@ use kvs_engine::log::{Entry, FramedLog};
 use kvs_engine::verify::verify;
 use kvs_engine::{Kind, KvStore, KvsEngine as _};
 
-use crate::contract::collections::{MANY, contents_of, fill, filled, sweep};
+use crate::contract::collections::{MANY, contents_of, fill, fill_with_group, filled, sweep};
 use crate::format::fixture::{Held, content_of, differences, from_lines, options, parts_of, write, write_backup};
 use crate::format::log;
 
@@ -22,6 +22,7 @@ const FORMATS: &[(&str, u32)] = &[
     ("format-5", 5),
     ("format-6", 6),
     ("release-a4c32e31", 6),
+    ("format-7", 7),
 ];
 
 pub(crate) fn directory_of(format: &str) -> PathBuf {
@@ -82,18 +83,35 @@ fn every_format_opens_with_all_its_data() {
 
 #[test]
 fn every_format_migrates_at_its_first_collection() {
-    for (format, _) in FORMATS {
+    for (format, version) in FORMATS {
         let copy = copy_of(format);
         let store = KvStore::open_with(copy.path(), options()).expect("an old format opens");
         fill(&store, b"new list", Kind::List, MANY);
         sweep(&store);
         store.close().expect("the store closes");
         let manifest = std::fs::read_to_string(copy.path().join("MANIFEST")).expect("text");
-        assert!(manifest.contains(r#""version":6,"#), "{format}: {manifest}");
+        assert!(manifest.contains(&format!(r#""version":{},"#, version.max(&6))), "{format}: {manifest}");
         assert_eq!(verify(copy.path()).expect("the store is closed").findings, [], "{format}");
         let again = KvStore::open_with(copy.path(), options()).expect("the store reopens");
         assert_eq!(contents_of(&again, b"new list"), filled(Kind::List, MANY), "{format}");
         again.remove("new list").expect("the key is there");
+        assert_eq!(differences(&again, &from_lines(&lines_of(format))), Vec::<String>::new(), "{format}");
+    }
+}
+
+#[test]
+fn every_format_migrates_at_its_first_consumer_group() {
+    for (format, _) in FORMATS {
+        let copy = copy_of(format);
+        let store = KvStore::open_with(copy.path(), options()).expect("an old format opens");
+        let stream = fill_with_group(&store, b"new stream", MANY);
+        store.close().expect("the store closes");
+        let manifest = std::fs::read_to_string(copy.path().join("MANIFEST")).expect("text");
+        assert!(manifest.contains(r#""version":7,"#), "{format}: {manifest}");
+        assert_eq!(verify(copy.path()).expect("the store is closed").findings, [], "{format}");
+        let again = KvStore::open_with(copy.path(), options()).expect("the store reopens");
+        assert_eq!(contents_of(&again, b"new stream"), stream, "{format}");
+        again.remove("new stream").expect("the key is there");
         assert_eq!(differences(&again, &from_lines(&lines_of(format))), Vec::<String>::new(), "{format}");
     }
 }
