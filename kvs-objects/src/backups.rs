@@ -7,13 +7,12 @@ use std::collections::HashMap;
 use std::io::{self, ErrorKind};
 use std::time::SystemTime;
 
-use kvs_protocol::backup_record::{CHECKSUMS_SUFFIX, MAX_CHECKSUMS_BYTES};
+use kvs_protocol::backup_record::CHECKSUMS_SUFFIX;
 
 use crate::bucket::Entry;
 use crate::location::Location;
-
-/// The name of the file that lists all files of a backup.
-pub const LIST_NAME: &str = "BACKUP";
+pub use crate::origin::LIST_NAME;
+use crate::origin::last_sequence;
 
 /// A complete backup.
 pub struct Backup {
@@ -34,16 +33,10 @@ pub fn find(directory: &Location, depth: u32) -> io::Result<Vec<Backup>> {
     backups.sort_by_key(|backup| backup.completed);
     for tied in backups.chunk_by_mut(|one, other| one.completed == other.completed) {
         if tied.len() > 1 {
-            tied.sort_by_cached_key(|backup| (last_sequence(&backup.location), backup.path.clone()));
+            tied.sort_by_cached_key(|backup| (last_sequence(&backup.location).ok().flatten(), backup.path.clone()));
         }
     }
     Ok(backups)
-}
-
-/// The sequence number of the last write in a backup; `None` if its file list can't be read.
-fn last_sequence(backup: &Location) -> Option<u64> {
-    let list = backup.join(LIST_NAME).read(MAX_CHECKSUMS_BYTES).ok()?;
-    String::from_utf8_lossy(&list).split_once("\"last\":")?.1.split(',').next()?.parse().ok()
 }
 
 fn among(directory: &Location, entries: &[Entry], depth: u32) -> io::Result<Vec<Backup>> {

@@ -2,6 +2,7 @@
 
 mod download;
 mod failure;
+mod listing;
 mod providers;
 mod service;
 mod transport;
@@ -38,11 +39,12 @@ impl Bucket for Service {
 
     fn open(&self, key: &str) -> io::Result<Reader> {
         let object = self.request(self.store().get(&path_of(key)?))?;
-        Ok(Reader { bytes: object.meta.size, content: Box::new(Download::new(object)) })
+        Ok(Reader { bytes: object.meta.size, content: Box::new(Download::new(self.clone(), object)) })
     }
 
     fn put(&self, key: &str, bytes: &[u8]) -> io::Result<()> {
-        self.request(self.store().put(&path_of(key)?, bytes.to_vec().into())).map(drop)
+        let path = path_of(key)?;
+        self.write(|store| self.request(store.put(&path, bytes.to_vec().into())).map(drop))
     }
 
     fn delete(&self, keys: &[String]) -> io::Result<()> {

@@ -16,6 +16,7 @@ mod bucket;
 mod cloud;
 mod error;
 mod location;
+pub mod origin;
 
 pub use bucket::{Bucket, Entry, FileInfo, Reader, Upload};
 pub use error::{Cause, InvalidLocation, ServiceError};

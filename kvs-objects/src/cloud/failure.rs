@@ -27,7 +27,8 @@ pub(super) fn of_response(host: &str, response: &Parts, body: &[u8]) -> Option<H
         (_, "QuotaExceeded") => None,
         (401 | 403, _) | (_, "ExpiredToken" | "InvalidToken" | "InvalidAccessKeyId") => Some(Cause::AccessDenied),
         (429 | 503, _) | (_, "SlowDown") => Some(Cause::Throttled),
-        (408 | 500 | 502 | 504, _) | (_, "RequestTimeout") => Some(Cause::Unreachable),
+        // 501 is a missing feature, and 507 a full disk.
+        (408 | 500 | 502..=506 | 508..=599, _) | (_, "RequestTimeout") => Some(Cause::Unreachable),
         _ => None,
     };
     let mut detail = format!("{host} responded with {}", status_line(response.status, code));

@@ -7,7 +7,7 @@ use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use object_store::aws::AmazonS3Builder;
+use object_store::aws::{AmazonS3Builder, Checksum};
 use object_store::azure::MicrosoftAzureBuilder;
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::{BackoffConfig, RetryConfig};
@@ -28,16 +28,15 @@ const MAX_BACKOFF: Duration = Duration::from_secs(4);
 /// Creates the client of the bucket `name`.
 pub(super) fn service(scheme: &str, name: &str) -> Result<Service, InvalidLocation> {
     let (transport, retry) = (Transport::new(roots()?), retry()?);
+    let may_retry = retry.max_retries > 0;
     let service = match scheme {
-        "s3" => configure(AmazonS3Builder::new(), "AWS_", AmazonS3Builder::with_config)?
+        "s3" => s3(configure(AmazonS3Builder::new(), "AWS_", AmazonS3Builder::with_config)?
             .with_bucket_name(name)
             .with_allow_http(true)
             // Not every service that speaks S3 can delete several objects in one request.
             .with_disable_bulk_delete(true)
             .with_http_connector(transport)
-            .with_retry(retry)
-            .build()
-            .map(|store| Service::new(Arc::clone(store.credentials()), store)),
+            .with_retry(retry)),
         "gs" => configure(GoogleCloudStorageBuilder::new(), "GOOGLE_", GoogleCloudStorageBuilder::with_config)?
             .with_bucket_name(name)
             .with_http_connector(transport)
@@ -52,11 +51,21 @@ pub(super) fn service(scheme: &str, name: &str) -> Result<Service, InvalidLocati
             .map(|store| Service::new(Arc::clone(store.credentials()), store)),
         _ => return Err(InvalidLocation(format!("{scheme}:// is not supported; use s3://, gs://, az:// or a path"))),
     };
-    service.map_err(|error| {
+    let mut service = service.map_err(|error| {
         InvalidLocation(format!(
             "cannot use {scheme}://{name}: {error}; check the environment variables of the service"
         ))
-    })
+    })?;
+    service.may_retry = may_retry;
+    Ok(service)
+}
+
+fn s3(builder: AmazonS3Builder) -> object_store::Result<Service> {
+    let store = builder.clone().build()?;
+    let credentials = Arc::clone(store.credentials());
+    let with_checksums =
+        builder.with_credentials(Arc::clone(&credentials)).with_checksum_algorithm(Checksum::SHA256).build()?;
+    Ok(Service::new(credentials, store).or_with_checksums(with_checksums))
 }
 
 /// Applies the environment variables with this prefix that the builder accepts.

@@ -1,6 +1,7 @@
 //! `Service`: the client of one bucket, and the bridge from blocking callers to its async requests.
 
 use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::thread;
 use std::time::Duration;
@@ -29,6 +30,11 @@ type Authenticate = dyn Fn() -> BoxFuture<'static, Result<(), Error>> + Send + S
 #[derive(Clone)]
 pub(super) struct Service {
     store: Arc<dyn ObjectStore>,
+    /// The same bucket with a checksum in each write, and whether the bucket has turned out to need that. Object Lock
+    /// requires checksums, and some services refuse them.
+    with_checksums: Option<(Arc<dyn ObjectStore>, Arc<AtomicBool>)>,
+    /// Whether a failed request may be repeated.
+    pub(super) may_retry: bool,
     /// Gets the credentials, which `object_store` caches until they expire.
     authenticate: Arc<Authenticate>,
 }
@@ -42,11 +48,31 @@ impl Service {
             let credentials = Arc::clone(&credentials);
             async move { credentials.get_credential().await.map(drop) }.boxed()
         };
-        Self { store: Arc::new(store), authenticate: Arc::new(authenticate) }
+        Self { store: Arc::new(store), with_checksums: None, may_retry: true, authenticate: Arc::new(authenticate) }
+    }
+
+    /// Adds the client that sends checksums.
+    pub(super) fn or_with_checksums(self, store: impl ObjectStore) -> Self {
+        Self { with_checksums: Some((Arc::new(store), Arc::default())), ..self }
+    }
+
+    /// Runs a write. If the bucket refuses it for an unknown cause but accepts it with a checksum, all later writes
+    /// have one. Each backup begins with such a write.
+    pub(super) fn write(&self, write: impl Fn(&Arc<dyn ObjectStore>) -> io::Result<()>) -> io::Result<()> {
+        write(self.store()).or_else(|error| match (&self.with_checksums, ServiceError::within(&error)) {
+            (Some((store, is_needed)), Some(ServiceError { cause: None, .. })) if write(store).is_ok() => {
+                is_needed.store(true, Ordering::Relaxed);
+                Ok(())
+            }
+            _ => Err(error),
+        })
     }
 
     pub(super) fn store(&self) -> &Arc<dyn ObjectStore> {
-        &self.store
+        self.with_checksums
+            .as_ref()
+            .filter(|(_, is_needed)| is_needed.load(Ordering::Relaxed))
+            .map_or(&self.store, |it| &it.0)
     }
 
     /// Runs a request. Gets the credentials first, so that a failure of the identity is not reported as a failure of

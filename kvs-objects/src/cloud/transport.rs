@@ -26,7 +26,7 @@ use tokio::net::TcpStream;
 use tower::ServiceExt as _;
 use tower::util::BoxCloneSyncService;
 
-use super::failure;
+use super::{failure, listing};
 
 /// The time limit for DNS, the connection and the TLS handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -95,8 +95,14 @@ impl Connections {
         let host = request.uri().authority().map(ToString::to_string).unwrap_or_default();
         let agent = HeaderValue::from_static(concat!("aryavarth-kvs/", env!("CARGO_PKG_VERSION")));
         request.headers_mut().insert(USER_AGENT, agent);
+        let is_listing = request.uri().query().is_some_and(listing::is_listing);
         let response = self.0.request(request).await.map_err(|error| failure::of_connection(&host, &error))?;
         let (head, body) = response.into_parts();
+        if head.status.is_success() && is_listing {
+            let text = body.collect().await.map_err(|error| failure::of_connection(&host, &error))?.to_bytes();
+            let text = listing::without_foreign_keys(&String::from_utf8_lossy(&text));
+            return Ok(HttpResponse::from_parts(head, text.into_bytes().into()));
+        }
         if head.status.is_success() {
             let body = body.map_err(move |error| failure::of_connection(&host, &error));
             return Ok(HttpResponse::from_parts(head, HttpResponseBody::new(body)));

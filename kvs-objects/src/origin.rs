@@ -1,0 +1,147 @@
+//! Reads whose data a backup holds, and chooses the newest backup of one store.
+//!
+//! Invariant: if two choices are plausible, none is made. The error then tells the user how to name one.
+
+use std::collections::BTreeSet;
+use std::io;
+
+use kvs_protocol::backup_record::MAX_CHECKSUMS_BYTES;
+use serde::{Deserialize, Serialize};
+
+use crate::error::ServiceError;
+use crate::location::Location;
+
+/// The name of the file that lists all files of a backup.
+pub const LIST_NAME: &str = "BACKUP";
+/// The file of a data directory that names its store, and its maximum size in bytes.
+const IDENTITY_NAME: &str = "identity.json";
+const MAX_IDENTITY_BYTES: u64 = 64 * 1024;
+
+/// Where the data of a backup comes from. A field is `None` if the backup does not say.
+#[derive(Debug, Clone, Default, Deserialize, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Origin {
+    /// The `namespace/name` of the store.
+    pub store: Option<String>,
+    /// The random id of the data. It changes when a store is restored, or starts empty.
+    pub store_id: Option<String>,
+    /// The number of the last write. A restored store continues from it, and an empty one begins at 0.
+    pub last_sequence: Option<u64>,
+}
+
+impl Origin {
+    /// Reads the origin of a backup. Fails only if the object storage fails.
+    pub fn of(backup: &Location) -> io::Result<Self> {
+        let identity = read(&backup.join(IDENTITY_NAME), MAX_IDENTITY_BYTES)?;
+        Ok(Self { last_sequence: last_sequence(backup)?, ..serde_json::from_slice(&identity).unwrap_or_default() })
+    }
+}
+
+/// The number of the last write in a backup; `None` if its file list is damaged.
+pub(crate) fn last_sequence(backup: &Location) -> io::Result<Option<u64>> {
+    let list = read(&backup.join(LIST_NAME), MAX_CHECKSUMS_BYTES)?;
+    Ok(String::from_utf8_lossy(&list)
+        .split_once("\"last\":")
+        .and_then(|(_, rest)| rest.split(',').next()?.parse().ok()))
+}
+
+/// The content of a file; empty if the file is missing or unreadable.
+fn read(file: &Location, max_bytes: u64) -> io::Result<Vec<u8>> {
+    file.read(max_bytes)
+        .or_else(|error| if ServiceError::within(&error).is_some() { Err(error) } else { Ok(Vec::new()) })
+}
+
+/// The store whose backup is wanted, as `namespace/name`.
+#[derive(Debug, Clone, Copy)]
+pub enum Wanted<'a> {
+    /// The user has named this store.
+    Named(&'a str),
+    /// The store that gets the data. Without a backup of its own, it takes that of the only other store, unless that
+    /// one has the same name: two namespaces then share a default directory.
+    Own(Option<&'a str>),
+}
+
+/// The position of the newest backup of a store. `backups` has paths and origins, oldest first, and is not empty.
+pub fn newest(backups: &[(&str, &Origin)], wanted: Wanted<'_>) -> Result<usize, String> {
+    let owners: BTreeSet<&str> = backups.iter().filter_map(|(_, origin)| origin.store.as_deref()).collect();
+    let name = |store: &str| store.rsplit('/').next().map(str::to_owned);
+    let is_unambiguous =
+        |own: Option<&str>| owners.len() <= 1 && !owners.iter().any(|other| name(other) == own.and_then(name));
+    let owner = match wanted {
+        Wanted::Named(store) | Wanted::Own(Some(store)) if owners.contains(store) => Some(store),
+        Wanted::Own(own) if is_unambiguous(own) => None,
+        Wanted::Named(store) | Wanted::Own(Some(store)) => {
+            return Err(format!("no backup is of the store {store}; {}", choose_among(&owners)));
+        }
+        Wanted::Own(None) => return Err(choose_among(&owners)),
+    };
+    let is_own = |index: &usize| owner.is_none() || backups[*index].1.store.as_deref() == owner;
+    let mut own = (0..backups.len()).rev().filter(is_own);
+    let index = own.next().ok_or("there is no backup")?;
+    let (path, newest) = backups[index];
+    // Data that was restored from any of the earlier backups has at least as many writes as that backup.
+    let former: Vec<_> =
+        own.map(|index| backups[index]).filter(|(_, origin)| origin.store_id != newest.store_id).collect();
+    match former.first() {
+        Some((last, _)) if former.iter().all(|(_, origin)| origin.last_sequence > newest.last_sequence) => {
+            Err(format!(
+                "the store has started empty after the backup {last}, so the newest backup, {path}, lacks that data; name \
+             one of the two by its path, or delete the backups that are obsolete"
+            ))
+        }
+        _ => Ok(index),
+    }
+}
+
+fn choose_among(owners: &BTreeSet<&str>) -> String {
+    let owners = if owners.is_empty() {
+        "a store without a name".to_owned()
+    } else {
+        Vec::from_iter(owners.iter().copied()).join(" and ")
+    };
+    format!(
+        "the backups are of {owners}; name one store (bootstrap.fromStore or --from-store), or one backup by its path"
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each backup is `STORE STORE_ID LAST_SEQUENCE`, with `-` for a store without a name.
+    fn choose(backups: &[&str], wanted: Wanted<'_>) -> Result<usize, String> {
+        let origin = |text: &&str| {
+            let words: Vec<_> = text.split(' ').collect();
+            let store = Some(words[0].to_owned()).filter(|store| store != "-");
+            Origin { store, store_id: Some(words[1].to_owned()), last_sequence: words[2].parse().ok() }
+        };
+        let origins: Vec<_> = backups.iter().map(origin).collect();
+        newest(&backups.iter().copied().zip(&origins).collect::<Vec<_>>(), wanted)
+    }
+
+    #[test]
+    fn a_store_never_gets_the_backup_of_its_namesake_unasked() {
+        let (prod, shared) =
+            (Wanted::Own(Some("prod/orders")), ["prod/orders a 5", "prod/orders a 7", "staging/orders b 9"]);
+        assert_eq!(choose(&shared, prod), Ok(1));
+        assert_eq!(choose(&shared, Wanted::Named("staging/orders")), Ok(2));
+        assert_eq!(choose(&shared[..2], Wanted::Own(Some("prod/copy"))), Ok(1));
+        assert_eq!(choose(&["- a 1", "- a 2"], prod), Ok(1));
+        for (backups, wanted) in [
+            (&shared[2..], prod),
+            (&shared[2..], Wanted::Named("prod/other")),
+            (&shared, Wanted::Own(Some("prod/copy"))),
+            (&shared, Wanted::Own(None)),
+        ] {
+            assert!(choose(backups, wanted).is_err_and(|error| error.contains("staging/orders")), "{wanted:?}");
+        }
+    }
+
+    #[test]
+    fn a_store_that_came_back_empty_differs_from_a_restored_one() {
+        let own = Wanted::Own(Some("n/s"));
+        assert_eq!(choose(&["n/s a 50", "n/s a 90", "n/s restored 50"], own), Ok(2));
+        let error = choose(&["n/s a 50", "n/s a 90", "n/s empty 0", "n/s empty 3"], own).unwrap_err();
+        assert!(error.contains("after the backup n/s a 90") && error.contains("n/s empty 3"), "{error}");
+    }
+}
