@@ -19,12 +19,14 @@ use serde_json::value::RawValue;
 use crate::channels::Channels;
 use crate::command::{self, Command};
 use crate::draft::Draft;
-use crate::encoding::{to_outcome, wrap, write_value};
+use crate::encoding::{to_outcome, unwrap, wrap, write_value};
 use crate::host::Host;
 use crate::limits::MAX_REPLY_BYTES;
 use crate::lua::{Script, Scripts};
 
 use crate::purpose::Purpose;
+use crate::scope::Scope;
+use crate::table::keys::FLUSH_KEYS;
 use crate::table::scripts::mentioned_scripts;
 use crate::value::{Failure, Result, Value};
 use step::Step;
@@ -39,20 +41,35 @@ pub struct Batch {
     channels: Option<Arc<Channels>>,
     /// The scripts that the leader of a replicated store receives with the batch.
     attached: Vec<Arc<Script>>,
+    /// The limits for the commands that a script calls. The server checks all other commands before they run.
+    scope: Scope,
 }
 
 impl Batch {
     /// A batch of one command that [needs a draft](Command::needs_draft).
     #[must_use]
     pub fn of_command(command: Command, version: Version, scripts: Arc<Scripts>) -> Self {
-        Self {
-            steps: vec![Step::Command(command)],
-            watched: None,
-            version,
-            scripts,
-            channels: None,
-            attached: Vec::new(),
-        }
+        Self::new(vec![Step::Command(command)], None, version, scripts)
+    }
+
+    /// A batch that removes some keys of a database for a flush, so without the notification `del`.
+    #[must_use]
+    pub fn of_flush(database: u8, keys: &[Vec<u8>], scripts: Arc<Scripts>) -> Self {
+        let words: Vec<&[u8]> =
+            [FLUSH_KEYS.name.as_bytes()].into_iter().chain(keys.iter().map(Vec::as_slice)).collect();
+        Self::of_command(Command::new(FLUSH_KEYS, database, &words), Version::Two, scripts)
+    }
+
+    /// Checks the outcome of a batch whose reply is not needed.
+    ///
+    /// # Errors
+    /// The error of the batch's command.
+    pub fn check(outcome: Outcome) -> Result<()> {
+        unwrap(outcome).map(drop)
+    }
+
+    fn new(steps: Vec<Step>, watched: Option<Vec<(Vec<u8>, u64)>>, version: Version, scripts: Arc<Scripts>) -> Self {
+        Self { steps, watched, version, scripts, channels: None, attached: Vec::new(), scope: Scope::ALL }
     }
 
     /// A transaction. Its commands that need no draft run at once.
@@ -75,16 +92,22 @@ impl Batch {
             Step::Reply(reply)
         };
         let steps = commands.into_iter().map(step_of).collect();
-        Self { steps, watched: Some(watched), version, scripts, channels: None, attached: Vec::new() }
+        Self::new(steps, Some(watched), version, scripts)
     }
 
     /// A batch without commands, which locks all keys. It therefore runs after every write that has begun.
     #[must_use]
     pub fn fence(scripts: Arc<Scripts>) -> Self {
-        Self { steps: Vec::new(), watched: None, version: Version::Two, scripts, channels: None, attached: Vec::new() }
+        Self::new(Vec::new(), None, Version::Two, scripts)
     }
 
-    /// Lets `PUBLISH` count the subscribers of its channel.
+    /// Limits the commands that the batch's scripts call.
+    #[must_use]
+    pub fn within(self, scope: Scope) -> Self {
+        Self { scope, ..self }
+    }
+
+    /// Lets `PUBLISH` count the subscribers of its channel, and lets writes send keyspace notifications.
     #[must_use]
     pub fn with_channels(self, channels: &Arc<Channels>) -> Self {
         Self { channels: Some(Arc::clone(channels)), ..self }
@@ -106,10 +129,10 @@ impl Batch {
     /// # Errors
     /// The text is not a batch.
     pub fn from_json(json: &RawValue, scripts: Arc<Scripts>) -> std::result::Result<Self, String> {
-        let (steps, watched, version) = wire::decode(json, &scripts)?;
+        let (steps, watched, version, scope) = wire::decode(json, &scripts)?;
         // An error would refuse the requests of other clients too, so an unknown command becomes a batch without steps.
         let watched = watched.filter(|_| steps.is_some());
-        Ok(Self { steps: steps.unwrap_or_default(), watched, version, scripts, channels: None, attached: Vec::new() })
+        Ok(Self::new(steps.unwrap_or_default(), watched, version, scripts).within(scope))
     }
 
     /// The stored keys whose values the reply may contain.
@@ -187,6 +210,8 @@ impl Program for Batch {
         let purpose = Purpose::default();
         let mut draft = Draft::new(keys, &self.scripts, command::call);
         (draft.channels, draft.purpose) = (self.channels.as_deref(), Some(&purpose));
+        draft.notified = draft.channels.map(|channels| channels.notifications.wanted()).unwrap_or_default();
+        draft.scope = self.scope;
         let outcome = match (&self.watched, &self.steps[..]) {
             (None, [Step::Command(command)]) => to_outcome(run_command(command, &mut draft), self.version),
             (None, _) => wrap(Err(old_leader::try_again())),
@@ -201,7 +226,7 @@ impl Program for Batch {
     }
 
     fn to_json(&self) -> Box<RawValue> {
-        wire::encode(&self.steps, self.watched.as_deref(), self.version, &self.attached)
+        wire::encode(&self.steps, self.watched.as_deref(), self.version, &self.attached, self.scope)
     }
 
     fn to_operation(&self) -> (Operation, Conversion) {

@@ -5,11 +5,13 @@
 //! a message is disconnected instead.
 
 mod inbox;
+pub(crate) mod notifications;
 mod subscriber;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::time::{Duration, Instant};
 
 use kvs_engine::database::split;
 use kvs_engine::feed::{Event, Feed, Subscriptions};
@@ -17,13 +19,17 @@ use kvs_protocol::resp::Pattern;
 use kvs_protocol::resp::write::{write_array, write_bulk};
 
 pub use inbox::{Inbox, Loss};
+use notifications::{Classes, Notification, PREFIX, Setting};
 pub use subscriber::Subscriber;
+
+use crate::scope::Scope;
 
 /// Shard channels are channels whose names get this prefix. Patterns never match them.
 const SHARD: &[u8] = b"\0kvs/shard/";
-/// The channels of keyspace notifications begin with these bytes. Only a pattern that begins with them too receives
-/// notifications, so that a subscriber of `*` gets only the messages of applications.
-const NOTIFICATIONS: &[u8] = b"__key";
+/// The channels on which members send messages to each other begin with these bytes. Clients can't use them.
+pub(crate) const HIDDEN: &[u8] = b"\0kvs/shard/\0";
+/// How long `CONFIG SET` waits for the other members. A member of an older version never adopts the setting.
+const ADOPTION_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What a subscription names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,8 +53,7 @@ pub struct Channels {
     lists: Mutex<Lists>,
     feed: OnceLock<Weak<Feed>>,
     subscribers: AtomicUsize,
-    /// The number of subscriptions to keyspace notifications.
-    notified: AtomicUsize,
+    pub(crate) notifications: Setting,
     published: AtomicU64,
     delivered: AtomicU64,
 }
@@ -89,18 +94,52 @@ impl Channels {
         self.feed.get_or_init(|| Arc::downgrade(feed));
     }
 
-    /// Delivers a message, or the notifications of a change.
+    /// Delivers the messages and the keyspace notifications of some requests.
     #[inline]
-    pub fn deliver(&self, event: &Event) {
-        match event {
-            Event::Message { channel, payload } => {
-                self.published.fetch_add(1, Ordering::Relaxed);
-                self.send(channel, payload, b"");
+    pub fn deliver(&self, events: &[Event]) {
+        let wanted = self.notifications.wanted();
+        let mut notifications = if wanted.is_empty() { Vec::new() } else { Notification::of_all(events) }.into_iter();
+        for event in events {
+            if let Some(notification) = notifications.next().flatten().filter(|it| wanted.has(it.class)) {
+                self.notify(notification, wanted);
             }
-            Event::Change { .. } if self.notified.load(Ordering::Relaxed) == 0 => {}
-            Event::Change { key, has_expired: true, .. } => self.notify(key, "expired"),
-            Event::Change { key, held: None, .. } => self.notify(key, "del"),
-            Event::Change { .. } => {}
+            if let Event::Message { channel, payload } = event
+                && !channel.starts_with(HIDDEN)
+            {
+                self.published.fetch_add(1, Ordering::Relaxed);
+                self.send(channel, payload, b"", Scope::NOTHING);
+            }
+        }
+    }
+
+    /// Whether a subscriber on any member may wait for the notification `del`.
+    #[must_use]
+    pub fn reports_removals(&self) -> bool {
+        self.notifications.wanted().has(b'g')
+    }
+
+    /// Takes note of what the other members have reported.
+    pub fn follow(&self, reports: &[Subscriptions]) {
+        self.notifications.follow(reports);
+        if self.notifications.is_chosen() {
+            self.feed().inspect(|feed| feed.keep_strings());
+        }
+    }
+
+    /// Chooses the classes of notifications.
+    pub(crate) fn choose_notifications(&self, classes: Classes) {
+        self.feed().inspect(|feed| feed.keep_strings());
+        if !self.notifications.is_chosen() || self.notifications.classes() != classes {
+            self.notifications.choose(classes);
+        }
+    }
+
+    /// Blocks until this many other members have adopted the classes of notifications, for a second at most.
+    pub(crate) fn await_adoption(&self, members: u64) {
+        let (began, choice) = (Instant::now(), self.notifications.choice());
+        let adopters = || self.remote().iter().filter(|member| member.notifications >= choice).count() as u64;
+        while adopters() < members && began.elapsed() < ADOPTION_TIMEOUT {
+            std::thread::sleep(ADOPTION_TIMEOUT / 100);
         }
     }
 
@@ -115,7 +154,9 @@ impl Channels {
     #[must_use]
     pub fn subscriptions(&self) -> Subscriptions {
         let lists = self.lock();
-        Subscriptions::new(counts(&lists.channels), counts(&lists.patterns))
+        let mut report = Subscriptions::new(counts(&lists.channels), counts(&lists.patterns));
+        report.notifications = self.notifications.choice();
+        report
     }
 
     /// The current counters.
@@ -167,8 +208,8 @@ impl Channels {
 
     fn add(&self, topic: Topic, name: &[u8], number: u64, inbox: &Arc<Inbox>) {
         let listed = topic.listed(name);
-        if listed.starts_with(NOTIFICATIONS) {
-            self.notified.fetch_add(1, Ordering::SeqCst);
+        if listed.starts_with(PREFIX.as_bytes()) {
+            self.notifications.listeners.fetch_add(1, Ordering::SeqCst);
             self.feed().inspect(|feed| feed.keep_strings());
         }
         let pattern = if topic == Topic::Pattern { Pattern::new(name) } else { None };
@@ -179,8 +220,8 @@ impl Channels {
 
     fn remove(&self, topic: Topic, name: &[u8], number: u64) {
         let listed = topic.listed(name);
-        if listed.starts_with(NOTIFICATIONS) {
-            self.notified.fetch_sub(1, Ordering::SeqCst);
+        if listed.starts_with(PREFIX.as_bytes()) {
+            self.notifications.listeners.fetch_sub(1, Ordering::SeqCst);
         }
         let mut lists = self.lock();
         let Some(audience) = lists.of(topic).get_mut(&listed) else { return };
@@ -198,20 +239,27 @@ impl Channels {
         };
     }
 
-    fn notify(&self, stored: &[u8], event: &str) {
-        let (database, key) = split(stored);
-        self.send(&[format!("__keyspace@{database}__:").as_bytes(), key].concat(), event.as_bytes(), NOTIFICATIONS);
-        self.send(format!("__keyevent@{database}__:{event}").as_bytes(), key, NOTIFICATIONS);
+    fn notify(&self, Notification { event, key, .. }: Notification, wanted: Classes) {
+        let (database, key) = split(key);
+        let prefix = if self.notifications.is_chosen() { "" } else { PREFIX }.as_bytes();
+        let send = |channel: &[u8], payload| self.send(channel, payload, prefix, Scope::database(database));
+        if wanted.has(b'K') {
+            send(&[format!("__keyspace@{database}__:").as_bytes(), key].concat(), event.as_bytes());
+        }
+        if wanted.has(b'E') {
+            send(format!("__keyevent@{database}__:{event}").as_bytes(), key);
+        }
     }
 
-    /// Sends a message to the subscribers of its channel, and of the matching patterns that begin with `prefix`.
-    fn send(&self, channel: &[u8], payload: &[u8], prefix: &[u8]) {
+    /// Sends a message to the subscribers of its channel, and of the matching patterns that begin with `prefix`. Skips
+    /// the subscribers whose scope does not cover `needed`.
+    fn send(&self, channel: &[u8], payload: &[u8], prefix: &[u8], needed: Scope) {
         let send = |audience: &Audience, words: &[&[u8]]| {
             let mut frame = Vec::new();
             write_array(&mut frame, words.len());
             words.iter().for_each(|word| write_bulk(&mut frame, word));
             let frame = Arc::new(frame);
-            audience.inboxes.values().for_each(|inbox| inbox.push_message(&frame));
+            audience.inboxes.values().for_each(|inbox| inbox.push_message(&frame, needed));
             self.delivered.fetch_add(audience.inboxes.len() as u64, Ordering::Relaxed);
         };
         let lists = self.lock();

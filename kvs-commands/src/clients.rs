@@ -5,36 +5,51 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
+use std::sync::atomic::Ordering::{Relaxed, SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU32, AtomicU64, AtomicUsize};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::task::Waker;
 use std::time::Instant;
 
 use kvs_protocol::resp::Version;
 
 use crate::channels::{Channels, Subscriber};
+use crate::scope::Scope;
+use crate::statistics::{CommandId, Statistics};
 
-/// The open connections, keyed by connection number.
-#[derive(Debug, Default)]
+/// The open connections, and the commands of all connections.
+#[derive(Debug)]
 pub struct Clients {
     open: Mutex<BTreeMap<u64, Weak<Client>>>,
-    last: AtomicU64,
+    /// The calls of each command.
+    pub statistics: Statistics,
 }
 
 /// One connection.
 #[derive(Debug)]
 pub struct Client {
-    /// The connection number. Numbers start at 1.
+    /// The number under which the server logs the connection.
     pub number: u64,
     /// The remote (client) and local (server) addresses.
     addresses: Option<(SocketAddr, SocketAddr)>,
     began: Instant,
     names: Mutex<Names>,
     is_resp3: AtomicBool,
-    /// A copy of the session's database, for `CLIENT LIST`.
+    scope: AtomicU32,
+    /// Copies of the session's state, for `CLIENT LIST`. `queued` is -1 outside of a transaction.
     database: AtomicU8,
+    last_command: AtomicU32,
+    queued: AtomicI64,
+    /// When the client last sent something, in seconds after `began`.
+    active_at_s: AtomicU64,
+    /// The unread input, the unsent output, and all memory of the connection, in bytes.
+    memory: [AtomicUsize; 3],
     is_blocked: AtomicBool,
+    /// The number of the connection that has killed this one; 0 if none has.
+    killed_by: AtomicU64,
+    connection: Waker,
     subscriber: OnceLock<Subscriber>,
-    all: Weak<Clients>,
+    pub(crate) all: Arc<Clients>,
 }
 
 /// The names that a client sets with `HELLO` and `CLIENT`. Each is empty if unset.
@@ -42,25 +57,53 @@ pub struct Client {
 pub(crate) struct Names {
     pub(crate) connection: Vec<u8>,
     pub(crate) library: Vec<u8>,
+    pub(crate) library_version: Vec<u8>,
 }
 
 impl Clients {
-    /// Registers a connection, with its remote and local addresses.
+    /// No connections yet, and counters for the commands with these names.
     #[must_use]
-    pub fn add(self: &Arc<Self>, addresses: Option<(SocketAddr, SocketAddr)>) -> Arc<Client> {
+    pub fn new(commands: impl Iterator<Item = &'static str>) -> Arc<Self> {
+        Arc::new(Self { open: Mutex::default(), statistics: Statistics::new(commands) })
+    }
+
+    /// Registers a connection, with its remote and local addresses. `connection` is woken when the client is killed.
+    #[must_use]
+    pub fn add(
+        self: &Arc<Self>,
+        number: u64,
+        addresses: Option<(SocketAddr, SocketAddr)>,
+        connection: Waker,
+    ) -> Arc<Client> {
         let client = Arc::new(Client {
-            number: self.last.fetch_add(1, Ordering::Relaxed) + 1,
+            number,
             addresses,
             began: Instant::now(),
             names: Mutex::default(),
             is_resp3: AtomicBool::new(false),
-            database: AtomicU8::new(0),
+            scope: Scope::ALL.to_bits().into(),
+            database: 0.into(),
+            last_command: CommandId::NONE.0.into(),
+            queued: (-1).into(),
+            active_at_s: 0.into(),
+            memory: Default::default(),
             is_blocked: AtomicBool::new(false),
+            killed_by: 0.into(),
+            connection,
             subscriber: OnceLock::new(),
-            all: Arc::downgrade(self),
+            all: Arc::clone(self),
         });
-        self.lock().insert(client.number, Arc::downgrade(&client));
+        self.lock().insert(number, Arc::downgrade(&client));
         client
+    }
+
+    /// The connections that were not killed, oldest first.
+    pub(crate) fn list(&self) -> Vec<Arc<Client>> {
+        // Release the lock before dropping any client. Dropping the last reference to a client locks the list, which
+        // would deadlock.
+        let mut clients: Vec<Arc<Client>> = self.lock().values().filter_map(Weak::upgrade).collect();
+        clients.retain(|client| client.killed_by().is_none());
+        clients
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Weak<Client>>> {
@@ -71,7 +114,12 @@ impl Clients {
 impl Client {
     /// The version of RESP in which the client receives replies.
     pub fn version(&self) -> Version {
-        if self.is_resp3.load(Ordering::Relaxed) { Version::Three } else { Version::Two }
+        if self.is_resp3.load(Relaxed) { Version::Three } else { Version::Two }
+    }
+
+    /// The name of the connection; empty if the client has not sent one.
+    pub fn name(&self) -> String {
+        self.names().connection.escape_ascii().to_string()
     }
 
     /// The name of the client's library; empty if the client has not sent one.
@@ -92,11 +140,44 @@ impl Client {
 
     /// Records whether the client waits in a blocking command.
     pub fn set_blocked(&self, is_blocked: bool) {
-        self.is_blocked.store(is_blocked, Ordering::Relaxed);
+        self.is_blocked.store(is_blocked, Relaxed);
+    }
+
+    /// Records that the client has sent something.
+    #[inline]
+    pub fn set_active(&self, now: Instant) {
+        self.active_at_s.store(now.duration_since(self.began).as_secs(), Relaxed);
+    }
+
+    /// Records the unread input, the unsent output, and all memory of the connection, in bytes.
+    #[inline]
+    pub fn set_memory(&self, bytes: [usize; 3]) {
+        self.memory.iter().zip(bytes).for_each(|(field, bytes)| field.store(bytes, Relaxed));
+    }
+
+    /// Limits the databases that the client learns about, in `INFO` and in keyspace notifications.
+    pub fn set_scope(&self, scope: Scope) {
+        self.scope.store(scope.to_bits(), Relaxed);
+        self.subscriber().inspect(|subscriber| subscriber.inbox().set_scope(scope));
+    }
+
+    /// The number of the connection whose `CLIENT KILL` has named this one.
+    #[inline]
+    pub fn killed_by(&self) -> Option<u64> {
+        Some(self.killed_by.load(SeqCst)).filter(|number| *number != 0)
+    }
+
+    pub(crate) fn kill(&self, killer: &Self) {
+        self.killed_by.store(killer.number, SeqCst);
+        self.connection.wake_by_ref();
+    }
+
+    pub(crate) fn scope(&self) -> Scope {
+        Scope::from_bits(self.scope.load(Relaxed))
     }
 
     pub(crate) fn subscriber_of(&self, channels: &Arc<Channels>) -> &Subscriber {
-        self.subscriber.get_or_init(|| Subscriber::new(self.number, Arc::clone(channels)))
+        self.subscriber.get_or_init(|| Subscriber::new(self.number, Arc::clone(channels), self.scope()))
     }
 
     /// Whether the client may send only commands about subscriptions, because it has subscribed in RESP2.
@@ -106,55 +187,66 @@ impl Client {
     }
 
     pub(crate) fn set_version(&self, version: Version) {
-        self.is_resp3.store(version == Version::Three, Ordering::Relaxed);
+        self.is_resp3.store(version == Version::Three, Relaxed);
     }
 
     pub(crate) fn set_database(&self, database: u8) {
-        self.database.store(database, Ordering::Relaxed);
+        self.database.store(database, Relaxed);
+    }
+
+    /// Records the command that was read last, and the number of commands in an open transaction.
+    #[inline]
+    pub(crate) fn set_command(&self, command: CommandId, queued: Option<usize>) {
+        self.last_command.store(command.0, Relaxed);
+        self.queued.store(queued.and_then(|count| count.try_into().ok()).unwrap_or(-1), Relaxed);
     }
 
     pub(crate) fn names(&self) -> MutexGuard<'_, Names> {
         self.names.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Describes the connection in the format of `CLIENT LIST`, with `command` as its last command. Older client
-    /// libraries require every numeric field, so the fields that this server does not track get fixed values.
-    pub(crate) fn describe(&self, command: &str) -> String {
-        let (id, age, db) = (self.number, self.began.elapsed().as_secs(), self.database.load(Ordering::Relaxed));
+    /// The fields of `CLIENT LIST`. Older client libraries require every numeric field, so those of buffers that this
+    /// server does not have are 0.
+    pub(crate) fn fields(&self) -> Vec<(&'static str, String)> {
         let (addr, laddr) = self.addresses.map(|(client, server)| (client.to_string(), server.to_string())).unzip();
-        let (addr, laddr) = (addr.unwrap_or_default(), laddr.unwrap_or_default());
         let [sub, psub, ssub] = self.subscriber().map(Subscriber::counts).unwrap_or_default();
-        let flags = match (sub + psub + ssub > 0, self.is_blocked.load(Ordering::Relaxed)) {
-            (false, false) => "N",
-            (false, true) => "b",
-            (true, false) => "P",
-            (true, true) => "Pb",
-        };
-        let Names { connection, library } = &*self.names();
-        let (name, library, resp) = (connection.escape_ascii(), library.escape_ascii(), self.version().number());
-        format!(
-            "id={id} addr={addr} laddr={laddr} name={name} age={age} idle=0 flags={flags} db={db} sub={sub} \
-             psub={psub} ssub={ssub} multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 obl=0 oll=0 omem=0 tot-mem=0 cmd={command} \
-             resp={resp} lib-name={library}\n"
-        )
-    }
-
-    /// Describes all connections of the server. Other connections show `NULL` as their last command, because the server
-    /// does not track it.
-    pub(crate) fn describe_all(&self, command: &str) -> String {
-        let Some(all) = self.all.upgrade() else { return self.describe(command) };
-        // Release the lock before dropping any client. Dropping the last reference to a client locks the list, which
-        // would deadlock.
-        let clients: Vec<Arc<Self>> = all.lock().values().filter_map(Weak::upgrade).collect();
-        let describe = |client: Arc<Self>| client.describe(if client.number == self.number { command } else { "NULL" });
-        clients.into_iter().map(describe).collect()
+        let [input, output, total] = self.memory.each_ref().map(|bytes| bytes.load(Relaxed));
+        let (age, queued) = (self.began.elapsed().as_secs(), self.queued.load(Relaxed));
+        let flags = [(sub + psub + ssub > 0, 'P'), (queued >= 0, 'x'), (self.is_blocked.load(Relaxed), 'b')];
+        let flags: String = flags.into_iter().filter_map(|(is_set, flag)| is_set.then_some(flag)).collect();
+        let command = self.all.statistics.name_of(CommandId(self.last_command.load(Relaxed)));
+        let Names { connection, library, library_version } = &*self.names();
+        vec![
+            ("id", self.number.to_string()),
+            ("addr", addr.unwrap_or_default()),
+            ("laddr", laddr.unwrap_or_default()),
+            ("name", connection.escape_ascii().to_string()),
+            ("age", age.to_string()),
+            ("idle", age.saturating_sub(self.active_at_s.load(Relaxed)).to_string()),
+            ("flags", if flags.is_empty() { "N".into() } else { flags }),
+            ("db", self.database.load(Relaxed).to_string()),
+            ("sub", sub.to_string()),
+            ("psub", psub.to_string()),
+            ("ssub", ssub.to_string()),
+            ("multi", queued.to_string()),
+            ("qbuf", input.to_string()),
+            ("qbuf-free", "0".into()),
+            ("argv-mem", "0".into()),
+            ("obl", "0".into()),
+            ("oll", "0".into()),
+            ("omem", output.to_string()),
+            ("tot-mem", total.to_string()),
+            ("cmd", command.unwrap_or("NULL").into()),
+            ("user", "default".into()),
+            ("resp", self.version().number().to_string()),
+            ("lib-name", library.escape_ascii().to_string()),
+            ("lib-ver", library_version.escape_ascii().to_string()),
+        ]
     }
 }
 
 impl Drop for Client {
     fn drop(&mut self) {
-        if let Some(all) = self.all.upgrade() {
-            all.lock().remove(&self.number);
-        }
+        self.all.lock().remove(&self.number);
     }
 }

@@ -3,16 +3,18 @@
 use std::borrow::Cow;
 
 use kvs_engine::Kind;
-use kvs_engine::database::stored_key;
+use kvs_engine::database::{DATABASES, stored_key};
 use zeroize::Zeroize as _;
 
-use crate::args::{self, Args, check_name};
+use crate::args::{self, Args, NO_KEY, check_name};
 use crate::channels::Channels;
 use crate::draft::{Caller, Draft};
+use crate::events::Done;
 use crate::host::Host;
 use crate::label::Label;
 use crate::lua::Scripts;
 use crate::row::{Control, Pace, Row, Run};
+use crate::scope::Scope;
 use crate::table::{self, FAMILIES};
 use crate::value::{Failure, OK, Result, Value};
 
@@ -85,10 +87,15 @@ impl Command {
     pub(crate) fn is_slow(&self, is_replicated: bool) -> bool {
         match self.row.pace {
             Pace::Fast => false,
-            Pace::NeedsLeader => is_replicated,
+            Pace::NeedsLeader | Pace::NeedsGroup => is_replicated,
             Pace::AllKeys => true,
             Pace::AllKeysWith(word) => self.ends.len() == 2 && self.word(1).eq_ignore_ascii_case(word.as_bytes()),
         }
+    }
+
+    /// What the client's token must permit, besides the role.
+    pub(crate) fn scope(&self) -> Scope {
+        scope_of(self.row, self.database, &self.words())
     }
 
     /// Whether the command runs on a draft, as part of a [`Batch`](crate::Batch).
@@ -186,6 +193,9 @@ pub(crate) fn call(draft: &mut Draft, caller: &mut Caller, words: &[&[u8]]) -> R
         false => Failure::invalid("Unknown Redis command called from script"),
     })?;
     let row = table::listing::atomic_form(row).unwrap_or(row);
+    if draft.scope != Scope::ALL {
+        draft.scope.check(scope_of(row, caller.database, words))?;
+    }
     if row.control == Some(Control::Select) {
         caller.database = args_of(row, caller.database, words)?.database_number()?;
         return Ok(OK);
@@ -217,9 +227,40 @@ fn run_on(draft: &mut Draft, row: &'static Row, database: u8, words: &[&[u8]]) -
         draft.check_key(&stored_key(database, words[position]))?;
     }
     draft.may_use_reserve(!row.access.flags.contains(&"denyoom"));
-    let reply = draft.atomically(|draft| run(draft, args))?;
+    let reply = draft.atomically(|draft| {
+        // The commands that a script calls have their own notifications.
+        if draft.notified.is_empty() || !row.access.flags.contains(&"write") {
+            return run(draft, args);
+        }
+        let (reply, changed) = draft.listing_changes(|draft| run(draft, args))?;
+        Done { name: row.name, database, words, reply: &reply, changed }.notify(draft).map(|()| reply)
+    })?;
     draft.purpose.inspect(|purpose| purpose.record(row.name, words, &reply));
     Ok(reply)
+}
+
+fn scope_of(row: &Row, database: u8, words: &[&[u8]]) -> Scope {
+    // A command refuses an invalid number itself.
+    let named = |word: &[u8]| {
+        let number = args::integer(word).ok().and_then(|number| u8::try_from(number).ok());
+        number.filter(|number| *number < DATABASES).map_or(Scope::NOTHING, Scope::database)
+    };
+    let own = Scope::database(database);
+    match row.name {
+        "select" => named(words[1]),
+        "move" => own.and(named(words[2])),
+        "copy" => {
+            let targets = words[3..].windows(2).filter(|pair| pair[0].eq_ignore_ascii_case(b"db"));
+            targets.fold(own, |scope, pair| scope.and(named(pair[1])))
+        }
+        "flushdb" => own.and(Scope::FLUSH),
+        "flushall" | "script|flush" => Scope::ALL,
+        "client|kill" => Scope::DATABASES,
+        // Such a message would pass for a notification.
+        "publish" if words[1].starts_with(b"__keyspace@") || words[1].starts_with(b"__keyevent@") => Scope::DATABASES,
+        _ if row.keys != NO_KEY || row.pace == Pace::AllKeys => own,
+        _ => Scope::NOTHING,
+    }
 }
 
 fn args_of<'a>(row: &'static Row, database: u8, words: &'a [&'a [u8]]) -> Result<Args<'a>> {

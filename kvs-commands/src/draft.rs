@@ -3,12 +3,14 @@
 
 use kvs_engine::collection::{self, Hash, List, Set, SortedSet, Stream};
 use kvs_engine::database::{is_internal, split, stored_key};
-use kvs_engine::{Action, Error, Expected, Held, Kind, Operation, Outcome, Source as _, WRONG_TYPE};
+use kvs_engine::{Action, ChangedKey, Error, Expected, Held, Kind, Operation, Outcome, Source as _, WRONG_TYPE};
 
 use crate::args::Key;
 use crate::channels::Channels;
+use crate::channels::notifications::{CARRIER, Classes, Notification};
 use crate::lua::Scripts;
 use crate::purpose::Purpose;
+use crate::scope::Scope;
 use crate::value::{Result, Value};
 
 /// Runs a command that a script calls.
@@ -29,6 +31,10 @@ pub(crate) struct Draft<'a, 's> {
     pub(crate) scripts: &'a Scripts,
     /// The subscriptions that `PUBLISH` counts.
     pub(crate) channels: Option<&'a Channels>,
+    /// The keyspace notifications that subscribers may wait for.
+    pub(crate) notified: Classes,
+    /// The limits of the client's token, which the commands of a script must keep.
+    pub(crate) scope: Scope,
     /// Records the commands of a batch.
     pub(crate) purpose: Option<&'a Purpose>,
     /// A pointer, because the table of commands depends on this module.
@@ -37,7 +43,7 @@ pub(crate) struct Draft<'a, 's> {
 
 impl<'a, 's> Draft<'a, 's> {
     pub(crate) fn new(keys: &'a mut kvs_engine::Draft<'s>, scripts: &'a Scripts, call: Call) -> Self {
-        Self { keys, scripts, channels: None, purpose: None, call }
+        Self { keys, scripts, channels: None, notified: Classes::default(), scope: Scope::ALL, purpose: None, call }
     }
 
     /// The time of the command, in milliseconds since 1970. It stays the same during a transaction or a script.
@@ -142,6 +148,24 @@ impl<'a, 's> Draft<'a, 's> {
         Ok(self.keys.check_size()?)
     }
 
+    /// Sends a keyspace notification about a stored key, if its class is wanted.
+    pub(crate) fn notify(&mut self, class: u8, event: &str, key: &[u8]) -> Result<()> {
+        if self.notified.is_empty() || !self.notified.has(class) {
+            return Ok(());
+        }
+        self.publish(CARRIER.into(), Notification { class, event, key }.encode())
+    }
+
+    /// See [`collection::estimate_bytes`].
+    pub(crate) fn estimate_bytes(&mut self, key: &Key, max_leaves: usize) -> Result<Option<u64>> {
+        Ok(collection::estimate_bytes(self.keys, key.stored(), max_leaves)?)
+    }
+
+    /// See [`collection::hash_seed`].
+    pub(crate) fn hash_seed(&mut self, key: &Key) -> Result<Option<u64>> {
+        Ok(collection::hash_seed(self.keys, key.stored())?)
+    }
+
     /// Sets whether the next changes are possible on a full disk, because they add no data.
     pub(crate) fn may_use_reserve(&mut self, may: bool) {
         self.keys.may_use_reserve(may);
@@ -172,8 +196,17 @@ impl<'a, 's> Draft<'a, 's> {
 
     /// Runs `work`, and undoes its changes if it fails.
     pub(crate) fn atomically<T>(&mut self, work: impl FnOnce(&mut Draft) -> Result<T>) -> Result<T> {
-        let Self { scripts, channels, purpose, call, .. } = *self;
-        self.keys.atomically(|keys| work(&mut Draft { keys, scripts, channels, purpose, call }))
+        let Self { scripts, channels, notified, scope, purpose, call, .. } = *self;
+        self.keys.atomically(|keys| work(&mut Draft { keys, scripts, channels, notified, scope, purpose, call }))
+    }
+
+    /// Like [`atomically`](Self::atomically), and also returns the keys that `work` has changed.
+    pub(crate) fn listing_changes<T>(
+        &mut self,
+        work: impl FnOnce(&mut Draft) -> Result<T>,
+    ) -> Result<(T, Vec<ChangedKey>)> {
+        let Self { scripts, channels, notified, scope, purpose, call, .. } = *self;
+        self.keys.listing_changes(|keys| work(&mut Draft { keys, scripts, channels, notified, scope, purpose, call }))
     }
 
     /// Refuses a key that is longer than the limit.

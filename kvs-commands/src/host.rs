@@ -26,8 +26,12 @@ pub struct SlowEntry {
     pub at_s: u64,
     /// The duration of the request, in microseconds.
     pub took_us: u64,
-    /// The label of the request.
-    pub operation: &'static str,
+    /// The name of the command, or the label of a request in JSON.
+    pub command: &'static str,
+    /// The address of the client.
+    pub address: String,
+    /// The name of the connection.
+    pub name: String,
 }
 
 /// The server, as one connection sees it.
@@ -39,6 +43,8 @@ pub trait Host {
     fn client(&self) -> &Client;
     /// Gives the connection the role of a token.
     fn authenticate(&self, token: &Token) -> Result<(), WireError>;
+    /// Whether the connection may write, in all databases.
+    fn has_all_rights(&self) -> bool;
     /// Makes the connection's next transaction fail if this stored key changes.
     fn watch(&self, key: &[u8]) -> Result<(), WireError>;
     /// Ends all watches of the connection.
@@ -58,10 +64,8 @@ pub trait Host {
     ) -> Result<(), WireError>;
     /// The number of keys in a database.
     fn count(&self, database: u8) -> Result<u64, WireError>;
-    /// Removes the keys of a database that match; returns their number.
-    fn clear(&self, database: u8, pattern: &Pattern) -> Result<u64, WireError>;
-    /// Removes the keys of all databases.
-    fn clear_all(&self) -> Result<(), WireError>;
+    /// Removes the keys of a database, or of all databases.
+    fn flush(&self, database: Option<u8>) -> Result<(), WireError>;
     /// The sections of `INFO`, except `keyspace`.
     fn info(&self) -> Vec<Section>;
     /// The statistics of the databases; `None` if they would take long and `may_block` is not set.

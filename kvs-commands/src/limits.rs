@@ -11,6 +11,8 @@ pub const KEYS_BYTES: usize = 4 * 1024 * 1024;
 pub const MAX_ATOMIC_KEYS: usize = 10_000;
 /// MGET of larger values, in bytes, runs one key at a time, so that the reply is never held in memory as a whole.
 pub const MAX_ATOMIC_VALUE_BYTES: usize = 1024 * 1024;
+/// A consumer gets or claims at most this many entries of a stream at once, because each is a write.
+pub const MAX_DELIVERED_ENTRIES: u64 = 10_000;
 /// The longest name of a connection, in bytes.
 pub const MAX_NAME_BYTES: usize = 256;
 /// A subscriber is disconnected when its unread messages exceed this size, in bytes, because they are held in memory.

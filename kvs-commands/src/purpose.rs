@@ -32,6 +32,7 @@ impl Purpose {
                 &self.has_taken
             }
             "zpopmin" | "zpopmax" | "zmpop" | "zrem" | "hdel" | "xdel" if has_found() => &self.has_taken,
+            "xreadgroup" | "xack" | "xclaim" if has_found() => &self.has_taken,
             "zremrangebyrank" | "zremrangebyscore" if has_found() => &self.has_trimmed,
             "lpush" | "rpush" | "lpushx" | "rpushx" | "linsert" => &self.has_pushed,
             "zadd" if has_found() => &self.has_scored,

@@ -8,6 +8,7 @@ use kvs_protocol::resp::Version;
 use kvs_protocol::resp::write::{write_array, write_bulk, write_integer};
 
 use crate::encoding::{unwrap, write_failure};
+use crate::statistics::CommandId;
 use crate::value::{Failure, Result};
 
 /// How to write the result of a request.
@@ -17,6 +18,8 @@ pub struct Format {
     /// Whether the result is that of a verb. Any other result carries an encoded reply.
     pub(crate) is_plain: bool,
     pub(crate) part: Part,
+    /// The command that the request counts as.
+    pub command: CommandId,
 }
 
 /// The share of a request in the reply to its command.
@@ -36,7 +39,7 @@ pub(crate) enum Part {
 
 impl Format {
     pub(crate) fn whole(version: Version) -> Self {
-        Self { version, is_plain: false, part: Part::Whole }
+        Self { version, is_plain: false, part: Part::Whole, command: CommandId::NONE }
     }
 
     /// Whether [`Replies::write_value`] can write the result.

@@ -8,6 +8,7 @@ use crate::draft::Draft;
 use crate::host::Host;
 use crate::label::Label;
 use crate::limits::MAX_OPTIONS;
+use crate::statistics::CommandId;
 use crate::value::{Result, Value};
 
 /// One command.
@@ -19,6 +20,7 @@ pub struct Row {
     pub arity: i64,
     /// The label of the metrics.
     pub label: Label,
+    pub(crate) id: CommandId,
     pub(crate) access: Access,
     pub(crate) keys: Keys,
     pub(crate) run: Run,
@@ -96,6 +98,8 @@ pub(crate) enum Pace {
     Fast,
     /// The command waits for the leader of a replicated store.
     NeedsLeader,
+    /// Outside of a transaction, the command waits until the other members have adopted its setting.
+    NeedsGroup,
     /// The command may visit all keys, so a transaction can't contain it.
     AllKeys,
     /// Like `AllKeys`, but the command is slow only with this one argument.
@@ -152,6 +156,7 @@ impl Row {
             name,
             arity,
             label: access.label,
+            id: CommandId::of(name),
             access,
             keys: NO_KEY,
             run,

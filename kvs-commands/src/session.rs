@@ -21,10 +21,13 @@ use kvs_protocol::resp::Words;
 pub use request::{Accepted, Request};
 
 use crate::args::{Args, NO_KEY};
+use crate::channels::Channels;
+use crate::channels::notifications::Classes;
 use crate::clients::Client;
 use crate::command::Command;
 use crate::replies::{Format, Part};
 use crate::row::{Control, Pace, Row};
+use crate::statistics::CommandId;
 use crate::table::{self, Refusal, listing, messages};
 use crate::value::Failure;
 use parts::Parts;
@@ -34,6 +37,7 @@ use queue::Queue;
 #[derive(Debug)]
 pub struct Session {
     client: Arc<Client>,
+    channels: Arc<Channels>,
     /// The selected database; `None` after a refused `SELECT`.
     database: Option<u8>,
     /// The commands after `MULTI`; `None` outside a transaction.
@@ -48,8 +52,16 @@ pub struct Session {
 impl Session {
     /// The session of a new connection.
     #[must_use]
-    pub fn new(client: Arc<Client>) -> Self {
-        Self { client, database: Some(0), transaction: None, is_watching: false, parts: None, has_own_clock: false }
+    pub fn new(client: Arc<Client>, channels: Arc<Channels>) -> Self {
+        Self {
+            client,
+            channels,
+            database: Some(0),
+            transaction: None,
+            is_watching: false,
+            parts: None,
+            has_own_clock: false,
+        }
     }
 
     /// Sets whether the clock of this server decides when keys expire. In a group, the leader's clock does.
@@ -69,14 +81,37 @@ impl Session {
         limit_bytes: usize,
         value_bytes: &dyn Fn(&[u8]) -> usize,
     ) -> Option<Accepted> {
-        if let Some(verb) = self.plain_verb(words.clone()) {
-            return Some(Accepted::new(Request::Verb(verb, 0), self.verb_format()));
-        }
+        let accepted = match self.plain_verb(words.clone()) {
+            Some(verb) => {
+                let format = self.verb_format(plain::command_of(&verb, words.left()));
+                Accepted::new(Request::Verb(verb, 0), format)
+            }
+            None => self.accept_row(words, limit_bytes, value_bytes)?,
+        };
+        self.record(accepted.format);
+        Some(accepted)
+    }
+
+    /// Records a command as the connection's latest, for `CLIENT LIST`.
+    #[doc(hidden)]
+    #[inline]
+    pub fn record(&self, format: Format) {
+        self.client.set_command(format.command, self.transaction.as_ref().map(Queue::len));
+    }
+
+    fn accept_row(
+        &mut self,
+        words: Words,
+        limit_bytes: usize,
+        value_bytes: &dyn Fn(&[u8]) -> usize,
+    ) -> Option<Accepted> {
         let command_bytes = words.command_bytes();
         let words: Vec<&[u8]> = words.collect();
         let name = words.first()?;
         let is_secret = name.eq_ignore_ascii_case(b"auth") || name.eq_ignore_ascii_case(b"hello");
-        let accepted = match table::find(&words).and_then(|row| self.read(row, &words, command_bytes, limit_bytes)) {
+        let row = table::find(&words);
+        let command = row.as_ref().map_or(CommandId::NONE, |row| row.id);
+        let accepted = match row.and_then(|row| self.read(row, &words, command_bytes, limit_bytes)) {
             Ok(Request::Command(command)) if parts::is_too_large(&command, value_bytes) => {
                 self.parts = Some(Parts::of(command));
                 return self.next_part();
@@ -92,7 +127,7 @@ impl Session {
                 self.refuse_with(refusal)
             }
         };
-        Some(Accepted { is_secret, ..accepted })
+        Some(Accepted { is_secret, format: Format { command, ..accepted.format }, ..accepted })
     }
 
     /// The keys of the GETs at the start of `input`, each with the end of its command. The caller may answer them
@@ -103,11 +138,16 @@ impl Session {
         self.leading(input, plain::split_off_get)
     }
 
-    /// Like [`leading_gets`](Self::leading_gets), for SETEX, and for SET without options or with EX or PX.
+    /// Like [`leading_gets`](Self::leading_gets), for SETEX, or for SET without options or with EX or PX. Also returns
+    /// the format of their replies.
     #[doc(hidden)]
     #[inline]
-    pub fn leading_sets<'a>(&self, input: &'a [u8]) -> impl Iterator<Item = (PlainSet<'a>, usize)> + use<'a> {
-        self.leading(input, plain::split_off_set)
+    pub fn leading_sets<'a>(&self, input: &'a [u8]) -> (impl Iterator<Item = (PlainSet<'a>, usize)> + use<'a>, Format) {
+        let command = plain::command_of_set(input);
+        let input = if self.channels.notifications.wanted().is_empty() { input } else { &[] };
+        let split_off =
+            move |rest: &mut &'a [u8]| (plain::command_of_set(rest) == command).then(|| plain::split_off_set(rest))?;
+        (self.leading(input, split_off), self.verb_format(command))
     }
 
     #[inline]
@@ -120,11 +160,16 @@ impl Session {
         std::iter::from_fn(move || Some((split_off(&mut rest)?, input.len() - rest.len())))
     }
 
-    /// The format of a reply that is made from the engine's outcome.
+    /// The format of the replies to the [leading GETs](Self::leading_gets).
     #[doc(hidden)]
     #[must_use]
-    pub fn verb_format(&self) -> Format {
-        Format { is_plain: true, ..self.format() }
+    pub fn get_format(&self) -> Format {
+        self.verb_format(plain::GET)
+    }
+
+    /// The format of a reply that is made from the engine's outcome.
+    fn verb_format(&self, command: CommandId) -> Format {
+        Format { is_plain: true, command, ..self.format() }
     }
 
     /// The request for the next key of a command that runs one key at a time.
@@ -166,7 +211,11 @@ impl Session {
 
     #[inline]
     fn plain_verb(&self, words: Words) -> Option<Verb> {
-        plain::verb_of(words, self.plain_database()?, self.has_own_clock)
+        // Only the rows send keyspace notifications. A SET with an expiry has one of the class `g` too.
+        let notified = self.channels.notifications.wanted();
+        let may_expire = self.has_own_clock && !notified.has_any(const { Classes::of(b"g") });
+        let verb = plain::verb_of(words, self.plain_database()?, may_expire)?;
+        (matches!(verb, Verb::Get { .. }) || !notified.has_any(const { Classes::of(b"$n") })).then_some(verb)
     }
 
     /// The selected database, if commands about keys run at once.

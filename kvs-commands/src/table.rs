@@ -4,13 +4,15 @@
 mod all_keys;
 mod bit_fields;
 mod bits;
+mod clients;
 mod collections;
 mod connection;
+mod counters;
 mod expiry;
 mod hashes;
 mod info;
 mod introspection;
-mod keys;
+pub(crate) mod keys;
 mod list_pops;
 pub(crate) mod listing;
 mod lists;
@@ -24,6 +26,9 @@ mod sort;
 mod sorted_set_algebra;
 mod sorted_set_ranges;
 mod sorted_sets;
+mod stream_claims;
+mod stream_groups;
+mod stream_info;
 mod streams;
 mod strings;
 mod time;
@@ -52,6 +57,10 @@ pub(crate) const FAMILIES: &[Family] = &[
     ("sorted-set", sorted_set_ranges::ROWS),
     ("sorted-set", sorted_set_algebra::ROWS),
     ("stream", streams::ROWS),
+    ("stream", stream_groups::ROWS),
+    ("stream", stream_claims::ROWS),
+    ("stream", stream_info::ROWS),
+    ("hyperloglog", counters::ROWS),
     ("generic", sort::ROWS),
     ("generic", keys::ROWS),
     ("generic", expiry::ROWS),
@@ -60,6 +69,7 @@ pub(crate) const FAMILIES: &[Family] = &[
     ("transactions", transactions::ROWS),
     ("scripting", scripts::ROWS),
     ("connection", connection::ROWS),
+    ("connection", clients::ROWS),
     ("server", info::ROWS),
     ("server", introspection::ROWS),
     ("server", server::ROWS),
@@ -89,6 +99,11 @@ impl From<Failure> for Refusal {
 /// All commands, without their subcommands.
 pub fn rows() -> impl Iterator<Item = &'static Row> {
     FAMILIES.iter().flat_map(|(_, rows)| *rows)
+}
+
+/// The names of all commands and subcommands.
+pub fn names() -> impl Iterator<Item = &'static str> {
+    rows().flat_map(|row| row.subcommands.iter().chain([row])).map(|row| row.name)
 }
 
 /// The row with this name, at compile time.

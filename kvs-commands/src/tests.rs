@@ -9,9 +9,9 @@ use std::sync::Arc;
 use kvs_engine::{Clock, Program as _};
 
 use crate::encoding::{format_double, unwrap};
-use crate::testing::connection::{Connection, Route, run_batch};
-use crate::testing::host::Store;
-use crate::{Batch, Request, rows};
+use crate::testing::connection::{Connection, Route};
+use crate::testing::host::{Store, run_batch};
+use crate::{Batch, CommandId, Request, Scope, names, rows};
 
 impl Connection {
     /// The reply in RESP2, with blanks in place of line ends.
@@ -80,6 +80,34 @@ fn each_row_is_found_by_its_name_and_declares_its_keys() {
             let reply = connection.ask(&words.join(" "));
             assert!(!reply.contains("unknown command"), "{words:?}: {reply}");
         }
+    }
+}
+
+#[test]
+fn each_command_has_an_id_of_its_own() {
+    let ids: std::collections::BTreeSet<_> = names().map(CommandId::of).chain([CommandId::NONE]).collect();
+    assert_eq!(ids.len(), names().count() + 1);
+}
+
+#[test]
+fn a_script_keeps_the_scope_of_its_client_on_the_leader() {
+    let run = |call: &str| {
+        let store = Store::new();
+        let line = format!("EVAL \"redis.call('set', 'k', 1) return redis.call({call})\" 0");
+        let Request::Command(command) = Connection::new(&store, Route::Direct).accept_line(&line).request else {
+            panic!()
+        };
+        let sent = Batch::of_command(command, kvs_protocol::resp::Version::Two, Arc::default());
+        let json = sent.within(Scope::database(0).and(Scope::database(2))).to_json();
+        let reply = unwrap(run_batch(&store.engine, Batch::from_json(&json, Arc::default()).unwrap()).unwrap());
+        reply.map_or_else(|failure| failure.text, |reply| String::from_utf8(reply).unwrap())
+    };
+    for call in ["'select', N", "'move', 'k', N", "'copy', 'k', 'k', 'replace', 'DB', N"] {
+        assert!(
+            run(&call.replace('N', "1")).contains("NOPERM this token is limited to the databases [0, 2]"),
+            "{call}"
+        );
+        assert!(matches!(&run(&call.replace('N', "2"))[..], "+OK\r\n" | ":1\r\n"), "{call}");
     }
 }
 

@@ -183,6 +183,7 @@ impl From<WireError> for Failure {
         let text = match code {
             // The messages of these two errors name the verbs of JSON.
             ErrorCode::Unauthenticated => "NOAUTH Authentication required.".to_owned(),
+            ErrorCode::Forbidden if !message.starts_with("the role") => format!("NOPERM {message}"),
             ErrorCode::Forbidden => {
                 "NOPERM the role `read` does not permit this command; use a token with the role `write`".to_owned()
             }

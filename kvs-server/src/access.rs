@@ -2,7 +2,8 @@
 //! the state of one client.
 //!
 //! Invariants:
-//! * every request has a row in the table of commands, and every row has a role;
+//! * every request has a row in the table of commands, and every row has a role. A token can also be
+//!   limited to a [`Scope`];
 //! * an unauthenticated client may use only `auth`, `ping` and RESP commands that do not access the store, such as
 //!   ECHO. A client whose token was revoked counts as unauthenticated;
 //! * the server limits an unauthenticated client's request size, pending requests, time to authenticate, and failed
@@ -11,10 +12,12 @@
 //! * a change of the tokens applies to open sessions.
 
 mod credentials;
+mod grant;
 
-use std::sync::atomic::{AtomicU8, AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
 
+use kvs_commands::Scope;
 use kvs_protocol::names::Role;
 use kvs_protocol::{ErrorCode, Token, WireError};
 use tokio::runtime::Handle;
@@ -24,7 +27,7 @@ use crate::limits::{FAILED_AUTH_DELAY, MAX_FAILED_AUTHS};
 use crate::metrics::Metrics;
 
 pub(crate) use credentials::Credentials;
-use credentials::{rank, role_of_rank};
+use grant::Grant;
 
 /// The error message for a client that has failed to authenticate too often.
 const LOCKED_OUT: &str = "invalid token; the connection is closed";
@@ -74,10 +77,10 @@ pub(crate) struct Session {
     /// The digest of the token that the client sent. The lock is held while the role is computed, so that a concurrent
     /// `auth` can't leave an outdated role in the cache.
     token: Mutex<Option<Digest>>,
-    /// The cached [`rank`] of the client's role. The cache is valid while the field `decided` equals
+    /// The client's [packed](Grant::pack) rights. They are valid while the field `decided` equals
     /// [`Access::generation`].
-    role: AtomicU8,
-    /// The generation of the credentials from which `role` was computed; 0 until the role is first computed.
+    grant: AtomicU32,
+    /// The generation of the credentials from which `grant` was computed; 0 until it is first computed.
     decided: AtomicU64,
     failed: AtomicU32,
 }
@@ -89,40 +92,61 @@ impl Session {
             access,
             certificate_names,
             token: Mutex::default(),
-            role: AtomicU8::new(0),
+            grant: AtomicU32::new(0),
             decided: AtomicU64::new(0),
             failed: AtomicU32::new(0),
         })
     }
 
-    /// Whether the client has this role now.
-    pub(crate) fn permits(&self, needed: Option<Role>) -> bool {
-        self.check(needed, || "").is_ok()
+    /// Whether the client has this role and this scope now.
+    #[inline]
+    pub(crate) fn permits(&self, role: Option<Role>, scope: impl FnOnce() -> Scope) -> bool {
+        self.check(role, scope, || "").is_ok()
     }
 
-    /// Checks whether the client has the role that a request needs, and counts a refusal in the metrics. `None` needs
-    /// no authentication. `verb` names the request in the error.
+    /// The limits of the client's token. A client without a valid token has none, because it has no role either.
+    #[inline]
+    pub(crate) fn scope(&self) -> Scope {
+        self.access.is_required.then(|| self.grant()).flatten().map_or(Scope::ALL, |grant| grant.scope)
+    }
+
+    /// Checks whether the client has the role and the scope that a request needs, and counts a refusal in the metrics.
+    /// The role `None` needs no authentication. `verb` names the request in the error.
     ///
     /// # Errors
     /// [`ErrorCode::Unauthenticated`] and [`ErrorCode::Forbidden`].
-    pub(crate) fn authorize(&self, needed: Option<Role>, verb: impl FnOnce() -> &'static str) -> Result<(), WireError> {
-        self.check(needed, verb).inspect_err(|_| self.access.metrics.auth_refusals.inc())
+    pub(crate) fn authorize(
+        &self,
+        role: Option<Role>,
+        scope: impl FnOnce() -> Scope,
+        verb: impl FnOnce() -> &'static str,
+    ) -> Result<(), WireError> {
+        self.check(role, scope, verb).inspect_err(|_| self.access.metrics.auth_refusals.inc())
     }
 
-    fn check(&self, needed: Option<Role>, verb: impl FnOnce() -> &'static str) -> Result<(), WireError> {
+    fn check(
+        &self,
+        needed: Option<Role>,
+        needed_scope: impl FnOnce() -> Scope,
+        verb: impl FnOnce() -> &'static str,
+    ) -> Result<(), WireError> {
         // The lockout also applies to requests that are already in the pipeline, so pipelining gives no extra guesses.
         if self.is_locked_out() {
             return Err(WireError::new(ErrorCode::Unauthenticated, LOCKED_OUT));
         }
-        let Some(needed) = needed.filter(|_| self.access.is_required) else { return Ok(()) };
-        match self.role() {
-            Some(role) if role == needed || role == Role::Write => Ok(()),
-            Some(role) => {
+        if !self.access.is_required {
+            return Ok(());
+        }
+        match (self.grant(), needed) {
+            (None, None) => Ok(()),
+            (Some(Grant { role, .. }), Some(needed)) if role != needed && role != Role::Write => {
                 let message =
                     format!("the role `{role}` does not permit `{}`; use a token with the role `{needed}`", verb());
                 Err(WireError::new(ErrorCode::Forbidden, message))
             }
-            None => {
+            (Some(Grant { scope: Scope::ALL, .. }), _) => Ok(()),
+            (Some(Grant { scope, .. }), _) => scope.check(needed_scope()),
+            (None, Some(_)) => {
                 let message = "authentication required: send `auth` with a token first";
                 Err(WireError::new(ErrorCode::Unauthenticated, message))
             }
@@ -164,7 +188,7 @@ impl Session {
     /// Whether the client still has to authenticate. Until it has authenticated, the client may send only small
     /// requests, one at a time.
     pub(crate) fn is_unauthenticated(&self) -> bool {
-        self.access.is_required && self.role().is_none()
+        self.access.is_required && self.grant().is_none()
     }
 
     /// Whether the client has failed to authenticate too often. The server then sends the `LOCKED_OUT` error and closes
@@ -173,8 +197,8 @@ impl Session {
         self.failed.load(Ordering::Relaxed) >= MAX_FAILED_AUTHS
     }
 
-    /// The client's role. The role is cached, and recomputed only after the credentials or the token have changed.
-    fn role(&self) -> Option<Role> {
+    /// The client's rights. They are cached, and recomputed only after the credentials or the token have changed.
+    fn grant(&self) -> Option<Grant> {
         let generation = self.access.generation.load(Ordering::SeqCst);
         if self.decided.load(Ordering::SeqCst) != generation {
             let token = self.token.lock().unwrap_or_else(PoisonError::into_inner);
@@ -183,10 +207,10 @@ impl Session {
             let by_certificate = self.certificate_names.as_ref().and_then(|names| credentials.of_certificate(names));
             // Store the role before the generation. In the opposite order, a concurrent call could find the new
             // generation and use the old role.
-            self.role.store(rank(by_token).max(rank(by_certificate)), Ordering::SeqCst);
+            self.grant.store(Grant::pack(by_token).max(Grant::pack(by_certificate)), Ordering::SeqCst);
             self.decided.store(generation, Ordering::SeqCst);
             drop(token);
         }
-        role_of_rank(self.role.load(Ordering::SeqCst))
+        Grant::unpack(self.grant.load(Ordering::SeqCst))
     }
 }

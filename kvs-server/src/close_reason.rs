@@ -31,6 +31,8 @@ pub(crate) enum CloseReason {
     OutcomeUnknown,
     /// This member has been without a leader for some seconds, so a Redis client should connect to another one.
     NoLeader,
+    /// A client has sent `CLIENT KILL` for this connection.
+    Killed,
     /// Reading or writing failed.
     Error,
 }

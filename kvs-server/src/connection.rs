@@ -41,6 +41,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use crate::close_reason::CloseReason;
 use crate::limits::TURN_TIME;
 use crate::responses::ResponseQueue;
+use crate::responses::peer::Peer;
+use crate::socket::canonical;
 
 use buffers::Buffers;
 use client::Client;
@@ -73,6 +75,9 @@ enum Event {
 impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     pub(crate) fn new(transport: Transport<S>, client: Arc<Client>, responses: Arc<ResponseQueue>) -> Self {
         let now = clock::now();
+        let address = transport.socket().and_then(|socket| socket.peer_addr().ok()).map(canonical);
+        responses.set_peer(Peer { connection: client.number, address, name: String::new() });
+        client.responses.get_or_init(|| Arc::downgrade(&responses));
         Self {
             transport,
             buffers: Buffers::new(Arc::clone(&client), responses, now),
@@ -98,6 +103,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 tokio::task::yield_now().await;
                 now = clock::now();
                 turn_began = Some(now);
+            }
+            if self.is_killed_by_another() {
+                return CloseReason::Killed;
             }
             if let Some(reason) = self.reason_to_leave() {
                 self.intake.stop(reason);
@@ -146,6 +154,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                     break Ok(Event::Woken);
                 }
                 self.buffers.record_memory();
+                self.buffers.describe_memory();
             };
             if matches!(event, Ok(Event::Read(_))) && cohort::is_shared(self.client.number) {
                 cohort::wait_for_others().await;
@@ -175,6 +184,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         }
         waits::update(&self.client, &mut self.intake, &mut self.buffers, blocked);
         self.buffers.record_memory();
+        self.buffers.describe_memory();
         self.report_activity(now);
         has_more
     }
@@ -233,11 +243,24 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         Poll::Ready(Ok(Event::Timer))
     }
 
-    /// Why the server wants the client to connect to another server.
+    /// The number of the connection whose `CLIENT KILL` has named this one.
+    fn killer(&self) -> Option<u64> {
+        self.buffers.pipeline.responses.resp_client.get()?.killed_by()
+    }
+
+    /// Whether the connection must end at once. A client that kills itself still gets its responses.
+    fn is_killed_by_another(&self) -> bool {
+        self.killer().is_some_and(|killer| killer != self.client.number)
+    }
+
+    /// Why the connection must close after its pending responses.
     fn reason_to_leave(&self) -> Option<CloseReason> {
         let connections = &self.client.shared.connections;
         if connections.is_draining() {
             return Some(CloseReason::Drain);
+        }
+        if self.killer().is_some() {
+            return Some(CloseReason::Killed);
         }
         (connections.is_dismissed(self.client.number) && self.buffers.is_resp()).then_some(CloseReason::NoLeader)
     }
@@ -248,6 +271,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         let must_drain = self.reason_to_leave().is_some() && self.intake.close_reason().is_none();
         pipeline.has_work(self.buffers.output_room_bytes() > 0, self.dispatcher.may_start_job())
             || must_drain
+            || self.is_killed_by_another()
             || self.deadlines.has_authentication_changed()
     }
 
@@ -257,6 +281,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             Ok(Event::Read(count)) => {
                 self.buffers.reader.buffer().filled(count);
                 self.client.shared.metrics.received_bytes.inc_by(count as u64);
+                self.buffers.pipeline.responses.resp_client.get().inspect(|client| client.set_active(now));
                 self.deadlines.record_progress(now);
             }
             Ok(Event::EndOfInput) => {

@@ -86,7 +86,7 @@ impl Handler {
         let options = PoolOptions { queue_jobs: SLOW_QUEUE_JOBS, ..PoolOptions::new(SLOW_THREADS) };
         let slow = SharedQueuePool::with_options(options)?;
         Ok(Self {
-            all_keys: AllKeys::new(Arc::clone(&store)),
+            all_keys: AllKeys::new(Arc::clone(&store), Arc::clone(&channels)),
             waiting: Waiting::new(store.feed(), channels),
             key_types: KeyTypes::default(),
             rounds: RoundQueue::default(),
@@ -162,7 +162,7 @@ impl Handler {
             let request = work.as_ref().ok().filter(|request| request.has_rehearsal())?;
             // A rehearsal that finds nothing, or that panics, is not repeated.
             let waits_left = std::mem::take(&mut pending.page_waits_left).checked_sub(1)?;
-            if !session.permits(request.role()) {
+            if !session.permits(request.role(), || request.scope()) {
                 return None;
             }
             let read = self.store.rehearse(&|draft| request.rehearse(draft, &self.scripts))?;
@@ -258,7 +258,7 @@ impl Handler {
     /// durable.
     pub(crate) fn handle(&self, request: Request, number: u64, session: &Session, responses: &Arc<ResponseQueue>) {
         let name = || if let Request::Verb(verb, _) = &request { verb.name().as_str() } else { "this command" };
-        if let Err(refusal) = session.authorize(request.role(), name) {
+        if let Err(refusal) = session.authorize(request.role(), || request.scope(), name) {
             if matches!(request, Request::Transaction(_)) {
                 responses.watched.take();
             }
@@ -299,7 +299,9 @@ impl Handler {
                 direct(self.all_keys.page(database, prefix, cursor.as_deref(), limit, values).map(Answer::Page))
             }
             Verb::Count => direct(self.all_keys.count(database).map(|count| Answer::Number(count.cast_signed()))),
-            Verb::Clear { prefix } => direct(self.all_keys.remove(database, prefix, |_| true).map(|_| Answer::Null)),
+            Verb::Clear { prefix } => {
+                direct(self.all_keys.remove(database, prefix, &responses.peer()).map(|()| Answer::Null))
+            }
             Verb::Info { section } => self.server_info.info(section.as_deref(), &*self.store, &self.slow_log),
             Verb::Backup => backup_stream::begin(&self.store, &self.backups).map_or_else(Reply::Refused, Reply::Backup),
             verb => return self.submit(verb, false, number, responses),
@@ -377,6 +379,8 @@ impl Handler {
         responses: &Arc<ResponseQueue>,
     ) -> Option<Reply> {
         let Some(client) = responses.resp_client.get() else { return Some(Reply::Refused(internal_error())) };
+        let scope = session.scope();
+        client.set_scope(scope);
         let Self { store, all_keys, server_info, scripts, slow_log, waiting, .. } = self;
         let host = ConnectionHost {
             store: &**store,
@@ -387,7 +391,7 @@ impl Handler {
             waiting,
             session,
             client,
-            watched: &responses.watched,
+            responses,
         };
         let scripts = || Arc::clone(scripts);
         let has_open_reply = (self.is_replicated || joins) && request.has_open_reply();
@@ -411,7 +415,7 @@ impl Handler {
                 return Some(request.run(&host).map_or_else(Reply::Failed, encode));
             }
         };
-        let mut batch = batch.with_channels(&waiting.channels);
+        let mut batch = batch.with_channels(&waiting.channels).within(scope);
         if self.is_replicated {
             batch.attach_scripts();
         }

@@ -11,6 +11,7 @@
 pub(crate) mod activity;
 mod atomic_instant;
 pub(crate) mod commit_groups;
+pub(crate) mod peer;
 pub(crate) mod pending;
 pub(crate) mod reply;
 pub(crate) mod watched;
@@ -18,8 +19,8 @@ pub(crate) mod watched;
 use std::collections::VecDeque;
 use std::mem::replace;
 use std::sync::atomic::{Ordering, fence};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
-use std::task::Waker;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::task::{Wake, Waker};
 use std::time::Instant;
 
 use futures::task::AtomicWaker;
@@ -33,6 +34,7 @@ use kvs_commands::{Client, Label};
 
 use activity::ClientActivity;
 use commit_groups::{CommitGroups, CommitTimes};
+use peer::Peer;
 use pending::{PendingRequest, ResponseFormat, WaitingRequests};
 use reply::{Reply, internal_error};
 use watched::Watched;
@@ -57,6 +59,17 @@ pub(crate) struct ResponseQueue {
     pub(crate) watched: Watched,
     /// The client, once it has turned out to use RESP.
     pub(crate) resp_client: OnceLock<Arc<Client>>,
+    /// The client, without its name.
+    peer: OnceLock<Peer>,
+}
+
+/// Wakes a connection, without keeping its queue.
+struct ConnectionWaker(Weak<ResponseQueue>);
+
+impl Wake for ConnectionWaker {
+    fn wake(self: Arc<Self>) {
+        self.0.upgrade().inspect(|responses| responses.connection.wake());
+    }
 }
 
 struct State {
@@ -103,7 +116,23 @@ impl ResponseQueue {
             activity: ClientActivity::default(),
             watched: Watched::default(),
             resp_client: OnceLock::new(),
+            peer: OnceLock::new(),
         })
+    }
+
+    pub(crate) fn set_peer(&self, peer: Peer) {
+        self.peer.get_or_init(|| peer);
+    }
+
+    /// The client, for a log.
+    pub(crate) fn peer(&self) -> Peer {
+        let name = self.resp_client.get().map(|client| client.name()).unwrap_or_default();
+        Peer { name, ..self.peer.get().cloned().unwrap_or_default() }
+    }
+
+    /// A waker that calls [`wake`](Self::wake).
+    pub(crate) fn waker(self: &Arc<Self>) -> Waker {
+        Arc::new(ConnectionWaker(Arc::downgrade(self))).into()
     }
 
     /// Adds a request that begins to run.

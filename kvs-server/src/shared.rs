@@ -64,7 +64,7 @@ impl Shared {
             unsupported: UnsupportedCommands::default(),
             unread_closed: LogThrottle::default(),
             lagged_closed: LogThrottle::default(),
-            resp_clients: Arc::default(),
+            resp_clients: Clients::new(kvs_commands::names()),
         })
     }
 

@@ -83,8 +83,8 @@ impl Listener for Waiting {
             {
                 self.waiters.wake(key, held.kind);
             }
-            self.channels.deliver(event);
         }
+        self.channels.deliver(events);
         self.wake_watchers();
     }
 
@@ -96,5 +96,9 @@ impl Listener for Waiting {
 
     fn subscriptions(&self) -> Subscriptions {
         self.channels.subscriptions()
+    }
+
+    fn remote_subscriptions(&self, reports: &[Subscriptions]) {
+        self.channels.follow(reports);
     }
 }

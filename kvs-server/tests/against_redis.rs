@@ -8,7 +8,10 @@
 mod chance;
 mod collections;
 mod connection;
+mod counters;
+mod events;
 mod generator;
+mod groups;
 mod leaks;
 mod pair;
 
@@ -61,7 +64,10 @@ fn compare_databases(pair: &mut Pair) {
                 b"+list" => ("LRANGE", "0 -1"),
                 b"+set" => ("SMEMBERS", ""),
                 b"+zset" => ("ZRANGE", "0 -1 WITHSCORES"),
-                b"+stream" => ("XRANGE", "- +"),
+                b"+stream" => {
+                    pair.compare(&Command::of("EVAL").and(groups::STATE).and("1").and(&key.payload));
+                    ("XRANGE", "- +")
+                }
                 _ => ("GET", ""),
             };
             pair.compare(&Command::of(name).and(&key.payload).and_all(rest));
@@ -90,7 +96,7 @@ fn compare_random_commands(subject: Subject, engine: &'static str, seed: u64) {
         pair.prepare("SELECT 0");
     }
     let directory = pair.finish();
-    if subject == Subject::Collections {
+    if subject != Subject::Strings {
         assert!(engine != "kvs" || compactions > 0.0, "the log was never compacted");
         leaks::assert_none(directory.path(), engine);
     }
@@ -125,10 +131,17 @@ fn random_commands_on_collections_get_the_replies_of_redis_with_sled() {
 }
 
 #[test]
+#[ignore = "needs Redis"]
+fn random_commands_on_consumer_groups_get_the_replies_of_redis() {
+    compare_random_commands(Subject::Groups, "kvs", seed_or(0));
+    compare_random_commands(Subject::Groups, "sled", seed_or(1));
+}
+
+#[test]
 #[ignore = "slow; make test-long SUITE=slow runs it"]
 fn random_commands_of_many_seeds_get_the_replies_of_redis() {
     for seed in 2..32 {
-        for subject in [Subject::Strings, Subject::Collections] {
+        for subject in [Subject::Strings, Subject::Collections, Subject::Groups] {
             compare_random_commands(subject, "kvs", seed);
             compare_random_commands(subject, "sled", seed);
         }

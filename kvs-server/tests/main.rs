@@ -7,6 +7,7 @@ mod against_redis;
 mod aliases;
 #[path = "../../kvs-engine/tests/support/before_each.rs"]
 mod before_each;
+mod clients;
 mod command_line;
 mod commands;
 mod configuration;
@@ -16,6 +17,7 @@ mod faults;
 #[path = "../../kvs-engine/tests/support/hooked.rs"]
 mod hooked;
 mod hostile;
+mod limited_tokens;
 mod logs;
 mod missing_files;
 mod ownership;

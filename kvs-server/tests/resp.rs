@@ -305,7 +305,7 @@ fn info_slowlog_and_the_metrics_count_what_happened() {
     assert!(info.ends_with("expired_keys:1\r\nevicted_keys:0\r\nkeyspace_hits:2\r\nkeyspace_misses:1\r\n"), "{info}");
     assert!(is_error(&client.ask(&["EVAL", "while true do end", "0"]), "ERR"));
     let Reply::Array(slow) = client.ask(&["SLOWLOG", "GET", "1"]) else { panic!("no array") };
-    assert!(matches!(&slow[..], [Reply::Array(entry)] if entry[3] == array([bulk("transaction")])), "{slow:?}");
+    assert!(matches!(&slow[..], [Reply::Array(entry)] if entry[3] == array([bulk("eval")])), "{slow:?}");
     assert_eq!((client.ask(&["SLOWLOG", "RESET"]), client.ask(&["WAIT", "1", "0"])), (ok(), Reply::Number(0)));
     server.stop();
 }
@@ -315,7 +315,7 @@ fn error_messages_match_those_of_redis() {
     let server = Embedded::start(MemoryEngine::new(), PoolStrategy::Inline);
     let mut client = Client::connect(server.addr);
     for (sent, beginning) in [
-        (&["PFADD", "n"][..], "ERR unknown command 'PFADD', with args beginning with: 'n'; count with a set"),
+        (&["GEOADD", "n"][..], "ERR unknown command 'GEOADD', with args beginning with: 'n'; "),
         (&["GET"], "ERR wrong number of arguments for 'get' command"),
         (&["get", "a", "b"], "ERR wrong number of arguments for 'get' command"),
         (&["MSET", "a", "1", "b"], "ERR wrong number of arguments for 'mset' command"),
@@ -326,7 +326,7 @@ fn error_messages_match_those_of_redis() {
         (&["HELLO", "two"], "ERR Protocol version is not an integer"),
         (&["HELLO", "2", "AUTH", "secret"], "ERR Syntax error in HELLO option 'AUTH'"),
         (&["SCAN", "0", "COUNT", "-1"], "ERR syntax error"),
-        (&["CLIENT", "KILL", "all"], "ERR unknown subcommand 'KILL'. Try CLIENT HELP."),
+        (&["CLIENT", "KILL", "all"], "ERR No such client"),
         (&["CLIENT", "setname"], "ERR wrong number of arguments for 'client|setname' command"),
         (
             &["CLIENT", "SETINFO", "lib-name", "a b"],
@@ -346,7 +346,7 @@ fn error_messages_match_those_of_redis() {
             &["AUTH", "secret"],
             "ERR AUTH <password> called without any password configured for the default user. Are you sure",
         ),
-        (&["HELLO", "2", "AUTH", "default", "secret"], "ERR AUTH <password> called without any password configured"),
+        (&["HELLO", "2", "AUTH", "ann", "secret"], "ERR AUTH <password> called without any password configured"),
         (&["SELECT", "16"], "ERR DB index is out of range"),
         (&["SELECT", "-1"], "ERR DB index is out of range"),
         (&["SELECT", "-"], "ERR value is not an integer or out of range"),
@@ -471,7 +471,7 @@ fn resp3_differs_only_in_nulls_and_maps() {
     assert_eq!(client.ask(&["RESET"]), Reply::Word("RESET".into()));
     assert_eq!(client.ask(&["GET", "nobody"]), Reply::Nil);
     // A refused HELLO changes neither the name nor the protocol version.
-    assert!(is_error(&client.ask(&["HELLO", "3", "AUTH", "default", "guess", "SETNAME", "bob"]), "ERR"));
+    assert!(is_error(&client.ask(&["HELLO", "3", "AUTH", "bob", "guess", "SETNAME", "bob"]), "ERR"));
     assert_eq!(client.ask(&["CLIENT", "GETNAME"]), Reply::Nil);
     assert!(matches!(client.ask(&["HELLO"]), Reply::Array(fields) if fields.len() == 14));
     assert_eq!(client.ask(&["GET", "nobody"]), Reply::Nil);

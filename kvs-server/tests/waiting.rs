@@ -158,18 +158,17 @@ fn in_resp3_messages_are_pushed_to_a_blocked_client() {
 }
 
 #[test]
-fn removals_and_expiries_are_notified() {
+fn removals_and_expiries_are_notified_by_default() {
     let (server, mut client, _directory) = start(&[]);
     let (mut subscriber, mut other) = (Client::connect(server.addr), Client::connect(server.addr));
-    assert_eq!(ask(&mut client, "CONFIG SET notify-keyspace-events Egx"), ok());
     ask(&mut subscriber, "PSUBSCRIBE __key*");
     ask(&mut other, "PSUBSCRIBE *");
     ["SELECT 1", "SET a v", "DEL a", "SET b v PX 1"].iter().for_each(|line| drop(ask(&mut client, line)));
     until("the key expires", || (ask(&mut client, "EXISTS b") == Reply::Number(0)).then_some(()));
-    for message in
-        ["__keyspace@1__:a del", "__keyevent@1__:del a", "__keyspace@1__:b expired", "__keyevent@1__:expired b"]
-    {
-        assert_eq!(subscriber.reply(), Some(array(&format!("pmessage __key* {message}"))));
+    for (key, event) in [("a", "del"), ("b", "expire"), ("b", "expired")] {
+        for message in [format!("__keyspace@1__:{key} {event}"), format!("__keyevent@1__:{event} {key}")] {
+            assert_eq!(subscriber.reply(), Some(array(&format!("pmessage __key* {message}"))));
+        }
     }
     assert_eq!(ask(&mut other, "PING x"), array("pong x"));
 }

@@ -14,11 +14,15 @@ use serde_json::value::{RawValue, to_raw_value};
 use super::step::Step;
 use crate::command::Command;
 use crate::lua::{Script, Scripts};
-use crate::table::{self, listing::atomic_form};
+use crate::scope::Scope;
+use crate::table::{self, keys::FLUSH_KEYS, listing::atomic_form};
 
 /// Precedes the words of KEYS and SCAN. An older leader would fail only these commands, and run the rest of their
 /// transaction. It refuses a whole batch that has an unknown command.
 const ATOMIC: &[u8] = b"ATOMIC";
+/// Precedes the words of a script whose client is limited to some databases, with the bits of that [`Scope`]. An older
+/// leader refuses the batch, instead of running it without the limit.
+const WITHIN: &[u8] = b"WITHIN";
 
 /// The watched keys of a transaction, each with its version.
 type Watched = Vec<(Vec<u8>, u64)>;
@@ -58,10 +62,14 @@ pub(super) fn encode(
     watched: Option<&[(Vec<u8>, u64)]>,
     version: Version,
     scripts: &[Arc<Script>],
+    scope: Scope,
 ) -> Box<RawValue> {
+    let bits = (!scope.covers(Scope::DATABASES)).then(|| scope.to_bits().to_string());
     let steps = steps.iter().map(|step| match step {
         Step::Command(command) => {
-            let words = atomic_form(command.row).map(|_| ATOMIC).into_iter().chain(command.words());
+            let limit = bits.iter().filter(|_| command.row.name.starts_with("eval"));
+            let limit = limit.flat_map(|bits| [WITHIN, bits.as_bytes()]);
+            let words = limit.chain(atomic_form(command.row).map(|_| ATOMIC)).chain(command.words());
             WireStep::Command { db: command.database, words: words.map(text).collect() }
         }
         Step::Reply(reply) => WireStep::Reply(text(reply)),
@@ -75,8 +83,8 @@ pub(super) fn encode(
     to_raw_value(&batch).expect("words and numbers can be written as JSON")
 }
 
-/// The steps of a batch, its watched keys, and the protocol of its reply.
-type Decoded = (Option<Vec<Step>>, Option<Watched>, Version);
+/// The steps of a batch, its watched keys, the protocol of its reply, and the scope of its scripts.
+type Decoded = (Option<Vec<Step>>, Option<Watched>, Version, Scope);
 
 /// Decodes a batch, and adds its scripts to the cache. The steps are `None` if a newer member has sent a command that
 /// this version does not know.
@@ -89,17 +97,25 @@ pub(super) fn decode(json: &RawValue, cache: &Scripts) -> Result<Decoded, String
             let _ = cache.load(&source);
         }
     }
+    let mut scope = Scope::ALL;
     let step_of = |step| match step {
         WireStep::Reply(Text(reply)) => Some(Step::Reply(reply.into_owned())),
         WireStep::Command { db, words } => {
-            let words: Vec<&[u8]> =
-                words.iter().map(|Text(word)| &word[..]).skip_while(|word| *word == ATOMIC).collect();
-            let row = (db < DATABASES && !words.is_empty()).then(|| table::find(&words).ok())??;
-            Some(Step::Command(Command::new(atomic_form(row).unwrap_or(row), db, &words)))
+            let words: Vec<&[u8]> = words.iter().map(|Text(word)| &word[..]).collect();
+            let words = match &words[..] {
+                [WITHIN, bits, words @ ..] => {
+                    scope = Scope::from_bits(str::from_utf8(bits).ok()?.parse().ok()?);
+                    words
+                }
+                [ATOMIC, words @ ..] | words => words,
+            };
+            let is_flush = *words.first().filter(|_| db < DATABASES)? == FLUSH_KEYS.name.as_bytes();
+            let row = if is_flush && words.len() > 1 { FLUSH_KEYS } else { table::find(words).ok()? };
+            Some(Step::Command(Command::new(atomic_form(row).unwrap_or(row), db, words)))
         }
     };
     let steps = steps.into_iter().map(step_of).collect();
     let watched =
         watched.map(|watched| watched.into_iter().map(|(Text(key), version)| (key.into_owned(), version)).collect());
-    Ok((steps, watched, if resp == 3 { Version::Three } else { Version::Two }))
+    Ok((steps, watched, if resp == 3 { Version::Three } else { Version::Two }, scope))
 }

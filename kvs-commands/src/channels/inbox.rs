@@ -7,6 +7,7 @@ use std::task::{Context, Poll, Waker};
 use kvs_protocol::resp::Version;
 
 use crate::limits::MAX_LAG_BYTES;
+use crate::scope::Scope;
 
 /// Why a subscriber has lost messages, and must be disconnected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,6 +35,8 @@ struct State {
     unread_bytes: usize,
     loss: Option<Loss>,
     waker: Option<Waker>,
+    /// The databases whose notifications the subscriber may receive.
+    scope: Scope,
 }
 
 impl Inbox {
@@ -64,8 +67,16 @@ impl Inbox {
         Poll::Pending
     }
 
-    pub(super) fn push_message(&self, frame: &Arc<Vec<u8>>) {
+    pub(crate) fn set_scope(&self, scope: Scope) {
+        self.lock().scope = scope;
+    }
+
+    /// Adds a message, if the subscriber has the scope that it needs.
+    pub(super) fn push_message(&self, frame: &Arc<Vec<u8>>, needed: Scope) {
         let mut state = self.lock();
+        if !state.scope.covers(needed) {
+            return;
+        }
         if state.queued_bytes + state.unread_bytes > MAX_LAG_BYTES {
             state.loss.get_or_insert(Loss::Lag);
         }

@@ -10,6 +10,7 @@ use super::inbox::Inbox;
 use super::{Channels, Topic};
 use crate::encoding::write_value;
 use crate::limits::MAX_SUBSCRIBED_BYTES;
+use crate::scope::Scope;
 use crate::value::{Failure, Result, Value};
 
 const TOPICS: [Topic; 3] = [Topic::Channel, Topic::Pattern, Topic::Shard];
@@ -32,8 +33,10 @@ pub struct Subscriber {
 }
 
 impl Subscriber {
-    pub(crate) fn new(number: u64, channels: Arc<Channels>) -> Self {
-        Self { number, channels, inbox: Arc::default(), names: Mutex::default(), bytes: AtomicUsize::new(0) }
+    pub(crate) fn new(number: u64, channels: Arc<Channels>, scope: Scope) -> Self {
+        let inbox = Arc::<Inbox>::default();
+        inbox.set_scope(scope);
+        Self { number, channels, inbox, names: Mutex::default(), bytes: AtomicUsize::new(0) }
     }
 
     /// The messages and confirmations for the connection.

@@ -43,6 +43,7 @@ impl Parts {
     pub(super) fn next(&mut self, format: Format) -> Accepted {
         self.done += 1;
         let (row, database, key) = (self.command.row, self.command.database, self.command.word(self.done));
+        let format = if self.done == 1 { Format { command: row.id, ..format } } else { format };
         if !row.returns_values {
             let command = Command::new(row, database, &[self.command.word(0), key]);
             let part = Part::Summand { is_last: self.is_complete() };

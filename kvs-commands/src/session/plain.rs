@@ -11,11 +11,17 @@ use kvs_protocol::resp::{Words, peek_command};
 use kvs_protocol::{Action, Expected, Expiry, Update, Verb};
 
 use crate::args::{check_name, integer};
+use crate::statistics::CommandId;
 
 /// The number of words in the longest plain command, `SET key value EX seconds`.
 const MAX_WORDS: usize = 5;
 /// The size up to which a command is split off the input, in bytes. It bounds the memory of a batch of such commands.
 const MAX_SPLIT_BYTES: usize = 10_000;
+
+pub(super) const GET: CommandId = CommandId::of("get");
+const INCR: CommandId = CommandId::of("incr");
+const SET: CommandId = CommandId::of("set");
+const SETEX: CommandId = CommandId::of("setex");
 
 /// A command that needs no table. Its key is as the client has sent it.
 enum Plain<'a> {
@@ -59,6 +65,23 @@ pub(super) fn verb_of(words: Words, database: u8, has_own_clock: bool) -> Option
         },
     };
     Some(Verb::Update(Box::new(Update { key: stored(key), condition: Expected::Anything, action })))
+}
+
+/// The command that a verb of [`verb_of`] stands for, given its number of words.
+#[inline]
+pub(super) fn command_of(verb: &Verb, words: usize) -> CommandId {
+    match (verb, words) {
+        (Verb::Get { .. }, _) => GET,
+        (_, 2) => INCR,
+        (_, 4) => SETEX,
+        _ => SET,
+    }
+}
+
+/// The command of the set at the start of `input`. Only SETEX has four words.
+#[inline]
+pub(super) fn command_of_set(input: &[u8]) -> CommandId {
+    if input.starts_with(b"*4") { SETEX } else { SET }
 }
 
 /// Removes a complete GET from the start of `input`, and returns its key in database 0.

@@ -32,6 +32,10 @@ impl Queue {
         self.command_bytes + self.commands.capacity() * size_of::<Command>()
     }
 
+    pub(super) fn len(&self) -> usize {
+        self.commands.len()
+    }
+
     pub(super) fn selected(&self) -> Option<u8> {
         self.selected
     }

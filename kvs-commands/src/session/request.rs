@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use kvs_engine::database::split;
 use kvs_protocol::Verb;
 use kvs_protocol::names::Role;
 use kvs_protocol::watch::Watch;
@@ -13,6 +14,7 @@ use crate::label::Label;
 use crate::lua::Scripts;
 use crate::replies::Format;
 use crate::row::{Control, Pace};
+use crate::scope::Scope;
 use crate::value::{Failure, Result, Value};
 
 /// A longer request is not rehearsed, because running it twice could take longer than reading its pages.
@@ -90,6 +92,19 @@ impl Request {
                 commands.iter().filter_map(|command| command.row.role()).max_by_key(|role| *role == Role::Write)
             }
             Self::Queued | Self::Refused(_) => None,
+        }
+    }
+
+    /// What the client's token must permit, besides the role.
+    #[must_use]
+    pub fn scope(&self) -> Scope {
+        match self {
+            Self::Verb(Verb::Ping | Verb::Auth { .. } | Verb::Info { .. }, _) => Scope::NOTHING,
+            Self::Verb(Verb::Backup, _) => Scope::DATABASES,
+            Self::Verb(Verb::Clear { .. }, database) => Scope::database(*database).and(Scope::FLUSH),
+            Self::Verb(_, database) => Scope::database(self.key_of_verb().map_or(*database, |key| split(key).0)),
+            Self::Watch(watch) => Scope::database(watch.database),
+            _ => self.commands().iter().map(Command::scope).fold(Scope::NOTHING, Scope::and),
         }
     }
 
@@ -219,6 +234,10 @@ impl Request {
     /// The error for the client.
     pub fn run(self, host: &dyn Host) -> Result<Value> {
         match self {
+            // A majority has half of the other members.
+            Self::Command(command) if command.row.pace == Pace::NeedsGroup => {
+                command.run(host).inspect(|_| host.channels().await_adoption(2 * host.replicas()))
+            }
             Self::Command(command) => command.run(host),
             Self::Queued => Ok(Value::status("QUEUED")),
             Self::Refused(failure) => Err(failure),

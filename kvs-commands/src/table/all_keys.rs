@@ -5,7 +5,7 @@ use std::hash::{BuildHasher as _, RandomState};
 
 use kvs_engine::Kind;
 
-use super::collections::{DEFAULT_COUNT, ScanOptions, cursor, everything, page};
+use super::collections::{DEFAULT_COUNT, ScanOptions, cursor, page};
 use crate::args::Args;
 use crate::host::Host;
 use crate::label::Label::{Clear, Count, Scan};
@@ -27,7 +27,7 @@ pub(super) const ROWS: &[Row] = &[
 /// `SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]`.
 fn scan(host: &dyn Host, mut args: Args) -> Result<Value> {
     let (cursor, database) = (cursor(&mut args)?, args.database);
-    let ScanOptions { pattern, count, kind } = ScanOptions::parse(args)?;
+    let ScanOptions { pattern, count, kind, .. } = ScanOptions::parse(args)?;
     let (keys, next) = host.scan(database, &pattern.prefix(), cursor, count)?;
     let matcher = pattern.matcher();
     let has_kind = |found: Kind| kind.is_none_or(|kind| Kind::named(kind) == Some(found));
@@ -67,14 +67,14 @@ fn dbsize(host: &dyn Host, args: Args) -> Result<Value> {
 /// `FLUSHDB [ASYNC | SYNC]`.
 fn flushdb(host: &dyn Host, mut args: Args) -> Result<Value> {
     skip_mode(&mut args)?;
-    host.clear(args.database, &everything())?;
+    host.flush(Some(args.database))?;
     Ok(OK)
 }
 
 /// `FLUSHALL [ASYNC | SYNC]`.
 fn flushall(host: &dyn Host, mut args: Args) -> Result<Value> {
     skip_mode(&mut args)?;
-    host.clear_all()?;
+    host.flush(None)?;
     Ok(OK)
 }
 

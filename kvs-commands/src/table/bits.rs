@@ -32,6 +32,9 @@ fn setbit(draft: &mut Draft, mut args: Args) -> Result<Value> {
     };
     let mut held = draft.padded_string(&key, offset / 8 + 1)?;
     let old = bit_at(&held.value, offset);
+    if old == (bit == 1) && draft.value(&key)?.is_some_and(|value| value.len() == held.value.len()) {
+        return Ok(Value::flag(old));
+    }
     set_bit(&mut held.value, offset, bit == 1);
     draft.put(&key, held).map(|()| Value::flag(old))
 }

@@ -43,16 +43,18 @@ pub(super) fn cursor(args: &mut Args) -> Result<u64> {
     digits.and_then(|digits| format!("0{digits}").parse().ok()).ok_or_else(|| Failure::invalid("invalid cursor"))
 }
 
-/// `[MATCH pattern] [COUNT count]`, and `[TYPE type]` for SCAN.
+/// `[MATCH pattern] [COUNT count]`, and `[TYPE type]` for SCAN, `[NOVALUES]` for HSCAN and `[NOSCORES]` for ZSCAN.
 pub(super) struct ScanOptions<'a> {
     pub(super) pattern: Pattern,
     pub(super) count: usize,
     pub(super) kind: Option<&'a [u8]>,
+    /// The number of words of an element in the reply, at most.
+    pub(super) words: usize,
 }
 
 impl<'a> ScanOptions<'a> {
     pub(super) fn parse(mut args: Args<'a>) -> Result<Self> {
-        let mut options = Self { pattern: everything(), count: DEFAULT_COUNT, kind: None };
+        let mut options = Self { pattern: everything(), count: DEFAULT_COUNT, kind: None, words: 2 };
         while let Some(option) = args.option() {
             match &option[..] {
                 "match" => options.pattern = args.pattern()?,
@@ -61,6 +63,8 @@ impl<'a> ScanOptions<'a> {
                     options.count = count.ok_or_else(Failure::syntax)?.min(MAX_PAGE_ENTRIES as usize);
                 }
                 "type" if args.command == "scan" => options.kind = Some(args.value()?),
+                "novalues" if args.command == "hscan" => options.words = 1,
+                "noscores" if args.command == "zscan" => options.words = 1,
                 _ => return Err(Failure::syntax()),
             }
         }

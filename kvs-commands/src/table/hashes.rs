@@ -140,9 +140,10 @@ fn hscan(draft: &mut Draft, mut args: Args) -> Result<Value> {
     if hash.len() == 0 {
         return Ok(page(0, []));
     }
-    let ScanOptions { pattern, count, .. } = ScanOptions::parse(args)?;
+    let ScanOptions { pattern, count, words, .. } = ScanOptions::parse(args)?;
     let ((entries, next), matcher) = (hash.scan(cursor, count)?, pattern.matcher());
-    Ok(page(next, entries.into_iter().filter(|(field, _)| matcher.matches(field)).flat_map(<[_; 2]>::from)))
+    let entries = entries.into_iter().filter(|(field, _)| matcher.matches(field));
+    Ok(page(next, entries.flat_map(|entry| <[_; 2]>::from(entry).into_iter().take(words))))
 }
 
 fn entries(draft: &mut Draft, mut args: Args) -> Result<Vec<Entry>> {

@@ -5,6 +5,7 @@ use kvs_engine::database::DatabaseStats;
 use crate::args::{Args, lower};
 use crate::host::{Host, Section};
 use crate::row::{INSPECT, Pace, Row, host_row};
+use crate::scope::Scope;
 use crate::value::{Result, Value};
 
 pub(super) const ROWS: &[Row] =
@@ -24,18 +25,22 @@ fn info(host: &dyn Host, args: Args) -> Result<Value> {
     if let Some((_, fields)) = sections.iter_mut().find(|(name, _)| *name == "server") {
         fields.insert(0, ("redis_version".to_owned(), REDIS_VERSION.to_owned()));
     }
+    if names.iter().any(|name| matches!(&name[..], "commandstats" | "all" | "everything")) {
+        sections.push(("commandstats", host.client().all.statistics.fields()));
+    }
     // Without statistics the section is omitted, because an empty section would mean "no keys".
     if wants("keyspace") {
-        sections.extend(host.databases(names == ["keyspace"])?.map(|databases| keyspace(&databases)));
+        sections.extend(host.databases(names == ["keyspace"])?.map(|all| keyspace(&all, host.client().scope())));
     }
     Ok(Value::bytes(sections.iter().map(text_of).collect::<Vec<_>>().join("\r\n")))
 }
 
-fn keyspace(databases: &[DatabaseStats]) -> Section {
+fn keyspace(databases: &[DatabaseStats], scope: Scope) -> Section {
     let field = |&DatabaseStats { database, keys, expiring_keys, mean_ttl_ms, .. }: &DatabaseStats| {
         (format!("db{database}"), format!("keys={keys},expires={expiring_keys},avg_ttl={mean_ttl_ms}"))
     };
-    ("keyspace", databases.iter().filter(|database| database.keys > 0).map(field).collect())
+    let is_shown = |stats: &&DatabaseStats| stats.keys > 0 && scope.covers(Scope::database(stats.database));
+    ("keyspace", databases.iter().filter(is_shown).map(field).collect())
 }
 
 fn text_of((name, fields): &Section) -> String {

@@ -9,6 +9,11 @@ use crate::row::{READ, REMOVE, Row, WRITE, parent_row, row};
 use crate::value::{Failure, OK, Result, Value};
 
 const SUBCOMMAND_KEY: Keys = Keys::at(2, 2, 1);
+/// `MEMORY USAGE` reads at least this many leaves of a collection. A leaf has about 50 short elements.
+const SAMPLED_LEAVES: usize = 64;
+
+/// Removes some keys for a flush, without the notification `del`. Clients can't send it.
+pub(crate) const FLUSH_KEYS: &Row = &row("flushkeys", -2, REMOVE, ALL_KEYS, del, "Removes keys for a flush.");
 
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
@@ -23,7 +28,8 @@ pub(super) const ROWS: &[Row] = &[
     row("move", 3, REMOVE, ONE_KEY.and_computed(), move_key, "Moves a key into another database."),
     parent_row("object", &[
         row("object|encoding", 3, READ, SUBCOMMAND_KEY, encoding, "Returns the encoding.").label(Label::Exists),
-    ], "Returns the encoding of a value, with OBJECT ENCODING."),
+        row("object|seed", 3, WRITE, SUBCOMMAND_KEY, seed, "Returns the key of the hash that orders the elements."),
+    ], "Describes how a value is stored."),
     parent_row("memory", &[
         row("memory|usage", -3, READ, SUBCOMMAND_KEY, usage, "Returns the size of a value.").label(Label::Length),
     ], "Returns the size of a value, with MEMORY USAGE."),
@@ -111,13 +117,25 @@ fn encoding(draft: &mut Draft, mut args: Args) -> Result<Value> {
     }))
 }
 
-/// `MEMORY USAGE key [SAMPLES count]`: the length of a string, or of the head of a collection.
+/// `OBJECT SEED key`. An import sorts the elements of a large collection by this hash, so that it writes each page once.
+/// A client could also choose names that collide, so the command needs the role `write`.
+fn seed(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    Ok(draft.hash_seed(&args.key())?.map_or(Value::Nil, |seed| Value::Integer(seed.cast_signed())))
+}
+
+/// `MEMORY USAGE key [SAMPLES count]`: the length of a string, or the size of a collection's elements.
 fn usage(draft: &mut Draft, mut args: Args) -> Result<Value> {
     let key = args.key();
-    if args.option().is_some_and(|option| option != "samples" || args.integer().is_err() || args.end().is_err()) {
-        return Err(Failure::syntax());
-    }
-    Ok(draft.get(&key)?.map_or(Value::Nil, |held| Value::count(held.value.len())))
+    let leaves = match args.option().as_deref() {
+        None => SAMPLED_LEAVES,
+        Some("samples") => match usize::try_from(args.integer()?).map_err(|_| Failure::syntax())? {
+            0 => usize::MAX,
+            samples => samples.max(SAMPLED_LEAVES),
+        },
+        Some(_) => return Err(Failure::syntax()),
+    };
+    args.end()?;
+    Ok(draft.estimate_bytes(&key, leaves)?.map_or(Value::Nil, Value::count))
 }
 
 fn same_objects() -> Failure {

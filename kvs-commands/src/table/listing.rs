@@ -44,7 +44,7 @@ fn scan(draft: &mut Draft, mut args: Args) -> Result<Value> {
         let failure = Failure::invalid("invalid cursor: it must come from a SCAN in a script or a transaction");
         return Err(Failure { code: kvs_protocol::ErrorCode::NotSupported, ..failure });
     }
-    let ScanOptions { pattern, count, kind } = ScanOptions::parse(args)?;
+    let ScanOptions { pattern, count, kind, .. } = ScanOptions::parse(args)?;
     let (matcher, mut names, mut end) = (pattern.matcher(), BTreeSet::new(), u64::MAX);
     draft.visit_names(database, |name| {
         let position = position_of(name);

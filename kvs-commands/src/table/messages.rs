@@ -3,8 +3,8 @@
 //! so the functions' own replies are not written.
 
 use crate::args::{Args, NO_KEY};
-use crate::channels::Channels;
 use crate::channels::Topic::{self, Channel, Pattern, Shard};
+use crate::channels::{Channels, HIDDEN};
 use crate::draft::Draft;
 use crate::host::Host;
 use crate::label::Label;
@@ -78,6 +78,9 @@ pub(crate) fn topic_of(command: &str) -> Topic {
 fn publish(draft: &mut Draft, mut args: Args) -> Result<Value> {
     let channel = topic_of(args.command).listed(args.word());
     draft.check_key(&channel)?;
+    if channel.starts_with(HIDDEN) {
+        return Err(Failure::invalid("shard channels that begin with \\0 are reserved"));
+    }
     let receivers = draft.channels.map_or(0, |channels| channels.receivers(&channel));
     draft.publish(channel, args.word().to_vec())?;
     Ok(Value::count(receivers))

@@ -5,8 +5,9 @@ use std::time::UNIX_EPOCH;
 use kvs_protocol::resp::Pattern;
 
 use crate::args::Args;
+use crate::channels::notifications::Classes;
 use crate::host::{Host, SlowEntry};
-use crate::row::{INSPECT, MANAGE, OPEN, Row, Run, host_row, parent_row};
+use crate::row::{INSPECT, MANAGE, OPEN, Pace, Row, Run, host_row, parent_row};
 use crate::value::{Failure, OK, Result, Value};
 
 #[rustfmt::skip]
@@ -15,7 +16,7 @@ pub(super) const ROWS: &[Row] = &[
     host_row("wait", 3, INSPECT, wait, "Returns how many replicas have every acknowledged write."),
     parent_row("config", &[
         host_row("config|get", -3, OPEN, config, "Returns the settings that match a pattern."),
-        host_row("config|set", -2, INSPECT, set_notifications, "Accepts notify-keyspace-events, which has no effect."),
+        host_row("config|set", -2, INSPECT, set_notifications, "Sets notify-keyspace-events.").pace(Pace::NeedsGroup),
     ], "Returns settings, with CONFIG GET."),
     parent_row("slowlog", &[
         host_row("slowlog|get", -2, INSPECT, slow_requests, "Returns the latest slow requests."),
@@ -25,13 +26,13 @@ pub(super) const ROWS: &[Row] = &[
 ];
 
 /// The settings that `CONFIG GET` returns, because client libraries request them when they connect. The values reflect
-/// that this server never evicts keys, and always sends the notifications `del` and `expired`.
+/// that this server never evicts keys.
 const SETTINGS: &[(&str, &str)] = &[
     ("appendonly", "yes"),
     ("databases", "16"),
     ("maxmemory", "0"),
     ("maxmemory-policy", "noeviction"),
-    (NOTIFICATIONS, "gxKE"),
+    (NOTIFICATIONS, ""),
     ("save", ""),
 ];
 const NOTIFICATIONS: &str = "notify-keyspace-events";
@@ -52,10 +53,13 @@ fn wait(host: &dyn Host, mut args: Args) -> Result<Value> {
 }
 
 /// `CONFIG GET pattern [pattern ...]`. A word that is too long for a pattern matches nothing.
-fn config(_: &dyn Host, args: Args) -> Result<Value> {
+fn config(host: &dyn Host, args: Args) -> Result<Value> {
     let patterns: Vec<Pattern> = args.filter_map(|word| Pattern::new(&word.to_ascii_lowercase())).collect();
     let found = SETTINGS.iter().filter(|(name, _)| patterns.iter().any(|pattern| pattern.matches(name.as_bytes())));
-    Ok(Value::fields(found.map(|(name, value)| (*name, Value::bytes(*value)))))
+    let classes = host.channels().notifications.classes().to_string();
+    Ok(Value::fields(
+        found.map(|&(name, value)| (name, Value::bytes(if name == NOTIFICATIONS { &classes } else { value }))),
+    ))
 }
 
 /// Whether a command is `CONFIG SET` for any setting but the notifications. The server does not support those.
@@ -63,25 +67,29 @@ pub(super) fn sets_other_setting(row: &Row, words: &[&[u8]]) -> bool {
     row.name == "config|set" && !matches!(words, [_, _, name, _] if name.eq_ignore_ascii_case(NOTIFICATIONS.as_bytes()))
 }
 
-/// `CONFIG SET notify-keyspace-events classes`. Libraries such as Spring Session send it before they subscribe.
-fn set_notifications(_: &dyn Host, mut args: Args) -> Result<Value> {
-    match args.nth(1).unwrap_or_default().iter().all(|class| b"Ag$lshzxeKEtmdn".contains(class)) {
-        true => Ok(OK),
-        false => Err(Failure::invalid("Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")),
-    }
+/// `CONFIG SET notify-keyspace-events classes`. The setting concerns all clients, so one with limited rights can only add
+/// classes.
+fn set_notifications(host: &dyn Host, mut args: Args) -> Result<Value> {
+    let classes = Classes::parse(args.nth(1).unwrap_or_default());
+    let classes = classes.ok_or_else(|| Failure::invalid("Invalid event class character. Use 'Ag$lshzxeKEtdn'."))?;
+    let channels = host.channels();
+    channels.choose_notifications(if host.has_all_rights() {
+        classes
+    } else {
+        classes.and(channels.notifications.classes())
+    });
+    Ok(OK)
 }
 
-/// `SLOWLOG GET [count]`. An entry has the label of its request in place of the words, and no client.
+/// `SLOWLOG GET [count]`. An entry has the name of its command, without the arguments.
 fn slow_requests(host: &dyn Host, mut args: Args) -> Result<Value> {
     let count = if args.rest().is_empty() { Ok(10) } else { args.integer() };
     let count = count.ok().filter(|count| *count >= -1);
     let count = count.ok_or_else(|| Failure::invalid("count should be greater than or equal to -1"))?;
     args.end()?;
-    let entry = |SlowEntry { number, at_s, took_us, operation }| {
-        let numbers = [number, at_s, took_us].map(Value::count);
-        Value::Array(
-            numbers.into_iter().chain([Value::strings([operation]), Value::bytes(""), Value::bytes("")]).collect(),
-        )
+    let entry = |SlowEntry { number, at_s, took_us, command, address, name }| {
+        let texts = [Value::strings(command.split('|')), Value::bytes(address), Value::bytes(name)];
+        Value::Array([number, at_s, took_us].map(Value::count).into_iter().chain(texts).collect())
     };
     Ok(Value::Array(host.slow_requests().into_iter().take(count.try_into().unwrap_or(usize::MAX)).map(entry).collect()))
 }

@@ -22,8 +22,8 @@ pub(super) const ROWS: &[Row] = &[
     row("zcard", 2, READ, ONE_KEY, zcard, "Returns the number of members."),
     row("zscore", 3, READ, ONE_KEY, zscore, "Returns the score of a member."),
     row("zmscore", -3, READ, ONE_KEY, zmscore, "Returns the scores of members."),
-    row("zrank", 3, READ, ONE_KEY, |draft, args| zrank(draft, args, MIN), "Returns the rank of a member."),
-    row("zrevrank", 3, READ, ONE_KEY, |draft, args| zrank(draft, args, MAX), "Returns the rank from the highest score."),
+    row("zrank", -3, READ, ONE_KEY, |draft, args| zrank(draft, args, MIN), "Returns the rank of a member."),
+    row("zrevrank", -3, READ, ONE_KEY, |draft, args| zrank(draft, args, MAX), "Returns the rank from the highest score."),
     row("zrandmember", -2, READ, ONE_KEY, zrandmember, "Returns random members."),
     row("zscan", -3, READ, ONE_KEY, zscan, "Returns a page of the members with their scores."),
     row("zpopmin", -2, REMOVE, ONE_KEY, |draft, args| zpop(draft, args, MIN), "Takes the lowest members."),
@@ -128,11 +128,23 @@ fn zmscore(draft: &mut Draft, mut args: Args) -> Result<Value> {
     Value::bounded(args.map(|member| Ok(set.score(member)?.map_or(Value::Nil, Value::Double))))
 }
 
-/// `ZRANK key member` and `ZREVRANK`.
+/// `ZRANK key member [WITHSCORE]` and `ZREVRANK`.
 fn zrank(draft: &mut Draft, mut args: Args, is_from_max: bool) -> Result<Value> {
-    let mut set = draft.sorted_set(&args.key())?;
-    let rank = set.rank(args.word())?.map(|rank| if is_from_max { set.len() - 1 - rank } else { rank });
-    Ok(rank.map_or(Value::Nil, Value::count))
+    let (key, member) = (args.key(), args.word());
+    let wants_score = match args.rest() {
+        [] => false,
+        [option] if option.eq_ignore_ascii_case(b"withscore") => true,
+        [_] => return Err(Failure::syntax()),
+        _ => return Err(Failure::wrong_count(args.command)),
+    };
+    let mut set = draft.sorted_set(&key)?;
+    let rank = set.rank(member)?.map(|rank| Value::count(if is_from_max { set.len() - 1 - rank } else { rank }));
+    if !wants_score {
+        return Ok(rank.unwrap_or(Value::Nil));
+    }
+    Ok(rank
+        .zip(set.score(member)?)
+        .map_or(Value::NilArray, |(rank, score)| Value::Array(vec![rank, Value::Double(score)])))
 }
 
 /// `ZRANDMEMBER key [count [WITHSCORES]]`.
@@ -155,10 +167,13 @@ fn zscan(draft: &mut Draft, mut args: Args) -> Result<Value> {
     if set.len() == 0 {
         return Ok(page(0, []));
     }
-    let ScanOptions { pattern, count, .. } = ScanOptions::parse(args)?;
+    let ScanOptions { pattern, count, words, .. } = ScanOptions::parse(args)?;
     let ((members, next), matcher) = (set.scan(cursor, count)?, pattern.matcher());
     let members = members.into_iter().filter(|(member, _)| matcher.matches(member));
-    Ok(page(next, members.flat_map(|(member, score)| [member, format_double(score).into_bytes()])))
+    Ok(page(
+        next,
+        members.flat_map(|(member, score)| [member, format_double(score).into_bytes()].into_iter().take(words)),
+    ))
 }
 
 /// `ZPOPMIN key [count]` and `ZPOPMAX`.

@@ -8,9 +8,9 @@ use kvs_engine::Clock;
 use kvs_engine::collection::Stream;
 
 use super::collections::{blocked, end_ranks, reversed_if};
-use crate::args::{Args, Keys, NO_KEY, ONE_KEY, lower};
+use crate::args::{Args, Key, NO_KEY, ONE_KEY, lower};
 use crate::draft::Draft;
-use crate::row::{READ, REMOVE, Row, WRITE, parent_row, row};
+use crate::row::{READ, REMOVE, Row, WRITE, row};
 use crate::value::{Blocked, Failure, OK, Result, Value};
 
 /// With `~`, a stream is trimmed once it has this many entries too many, or a tenth if that is less. Most appends then
@@ -27,10 +27,21 @@ pub(super) const ROWS: &[Row] = &[
     row("xrange", -4, READ, ONE_KEY, |draft, args| xrange(draft, args, false), "Returns the entries between ids."),
     row("xrevrange", -4, READ, ONE_KEY, |draft, args| xrange(draft, args, true), "XRANGE from the newest entry."),
     row("xread", -4, READ, NO_KEY.and_computed(), xread, "Returns the entries after ids, or waits for them.").blocks(),
-    parent_row("xinfo", &[
-        row("xinfo|stream", 3, READ, Keys::at(2, 2, 1), xinfo, "Returns the length, the last id and both ends."),
-    ], "Describes a stream, with XINFO STREAM."),
 ];
+
+/// An id, and its fields and values in turn.
+type Entry = (u128, Vec<Vec<u8>>);
+
+/// The options of XREAD and XREADGROUP, which the ids follow.
+pub(super) struct ReadOptions<'a> {
+    pub(super) keys: Vec<Key<'a>>,
+    pub(super) count: u64,
+    /// `None` without `BLOCK`.
+    pub(super) timeout: Option<Option<Duration>>,
+    /// The group and the consumer.
+    pub(super) reader: Option<(&'a [u8], &'a [u8])>,
+    pub(super) needs_ack: bool,
+}
 
 /// The options `MAXLEN | MINID [= | ~] threshold [LIMIT count]` and `NOMKSTREAM`.
 #[derive(Default)]
@@ -74,8 +85,13 @@ fn xadd(draft: &mut Draft, mut args: Args) -> Result<Value> {
     if id > highest {
         return Err(Failure::invalid("The ID specified in XADD is equal or smaller than the target stream top item"));
     }
+    let is_new = !stream.exists();
     stream.append(id, fields)?;
-    options.apply(&mut stream).map(|_| id_value(id))
+    let has_trimmed = options.apply(&mut stream)? > 0;
+    for (class, event, has_happened) in [(b'n', "new", is_new), (b't', "xadd", true), (b't', "xtrim", has_trimmed)] {
+        has_happened.then(|| draft.notify(class, event, key.stored())).transpose()?;
+    }
+    Ok(id_value(id))
 }
 
 /// `XTRIM key MAXLEN | MINID [= | ~] threshold [LIMIT count]`.
@@ -84,7 +100,15 @@ fn xtrim(draft: &mut Draft, mut args: Args) -> Result<Value> {
     let options = Options::parse(&mut args)?;
     args.end()?;
     options.check()?;
-    options.apply(&mut draft.stream(&key)?).map(Value::count)
+    let removed = options.apply(&mut draft.stream(&key)?)?;
+    report_removed(draft, "xtrim", &key, removed)
+}
+
+fn report_removed(draft: &mut Draft, event: &str, key: &Key, removed: u64) -> Result<Value> {
+    if removed > 0 {
+        draft.notify(b't', event, key.stored())?;
+    }
+    Ok(Value::count(removed))
 }
 
 impl Options {
@@ -143,7 +167,8 @@ impl Options {
 
 /// `XDEL key id [id ...]`.
 fn xdel(draft: &mut Draft, mut args: Args) -> Result<Value> {
-    let mut stream = draft.stream(&args.key())?;
+    let key = args.key();
+    let mut stream = draft.stream(&key)?;
     let before = stream.len();
     if stream.exists() {
         for id in args {
@@ -151,7 +176,8 @@ fn xdel(draft: &mut Draft, mut args: Args) -> Result<Value> {
             stream.remove_range(ranks)?;
         }
     }
-    Ok(Value::count(before - stream.len()))
+    let removed = before - stream.len();
+    report_removed(draft, "xdel", &key, removed)
 }
 
 /// `XSETID key id`.
@@ -166,7 +192,7 @@ fn xsetid(draft: &mut Draft, mut args: Args) -> Result<Value> {
         return Err(Failure::invalid("The ID specified in XSETID is smaller than the target stream top item"));
     }
     stream.set_last_id(id)?;
-    Ok(OK)
+    draft.notify(b't', "xsetid", key.stored()).map(|()| OK)
 }
 
 /// `XLEN key`.
@@ -191,34 +217,47 @@ fn xrange(draft: &mut Draft, mut args: Args, is_reversed: bool) -> Result<Value>
     }
     let all = between(&mut stream, first, last)?;
     let part = end_ranks(count, all.end - all.start, is_reversed);
-    let entries = entries(&mut stream, all.start + part.start..all.start + part.end)?;
+    let entries = entries(stream.range(all.start + part.start..all.start + part.end)?);
     Ok(Value::Array(reversed_if(is_reversed, entries)))
 }
 
-/// `XREAD [COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]`. The id `$` is the stream's last one.
-fn xread(draft: &mut Draft, mut args: Args) -> Result<Value> {
-    let (words, mut count, mut timeout) = (args.rest(), u64::MAX, None);
-    loop {
-        match (args.option().as_deref(), args.rest().len()) {
-            (Some("count"), 1..) => count = args.integer()?.try_into().ok().filter(|it| *it > 0).unwrap_or(u64::MAX),
-            (Some("block"), 1..) => timeout = Some(block_time(&mut args)?),
-            (Some("streams"), words @ 1..) if words % 2 == 0 => break,
-            (Some("streams"), 1..) => {
-                let advice = "for each stream key an ID or '$' must be specified.";
-                return Err(Failure::invalid(format_args!("Unbalanced XREAD list of streams: {advice}")));
+impl<'a> ReadOptions<'a> {
+    pub(super) fn parse(args: &mut Args<'a>) -> Result<Self> {
+        let mut options = Self { keys: Vec::new(), count: u64::MAX, timeout: None, reader: None, needs_ack: true };
+        let has_group = args.command == "xreadgroup";
+        loop {
+            match (args.option().as_deref(), args.rest().len()) {
+                (Some("count"), 1..) => {
+                    options.count = args.integer()?.try_into().ok().filter(|it| *it > 0).unwrap_or(u64::MAX);
+                }
+                (Some("block"), 1..) => options.timeout = Some(block_time(args)?),
+                (Some("group"), 2..) if has_group => options.reader = Some((args.word(), args.word())),
+                (Some("noack"), _) if has_group => options.needs_ack = false,
+                (Some("streams"), words @ 1..) if words % 2 == 0 => break,
+                (Some("streams"), 1..) => {
+                    let advice = "for each stream key an ID or '$' must be specified.";
+                    return Err(Failure::invalid(format_args!("Unbalanced XREAD list of streams: {advice}")));
+                }
+                _ => return Err(Failure::syntax()),
             }
-            _ => return Err(Failure::syntax()),
         }
+        Ok(Self { keys: args.computed_keys((args.rest().len() / 2).try_into().unwrap_or(i64::MAX))?, ..options })
     }
-    let keys = args.computed_keys((args.rest().len() / 2).try_into().unwrap_or(i64::MAX))?;
+}
+
+/// `XREAD [COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]`. The id `$` is the stream's last one, and
+/// `+` asks for its last entry.
+fn xread(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let (words, ReadOptions { keys, count, timeout, .. }) = (args.rest(), ReadOptions::parse(&mut args)?);
     let (mut found, mut ids) = (Vec::new(), Vec::new());
     for (key, id) in keys.iter().zip(args) {
         let mut stream = draft.stream(key)?;
-        let id = if id == b"$" { stream.last_id() } else { parse_id(id, 0)? };
-        let first = stream.count_below(id, true)?;
+        let wants_last = id == b"+";
+        let id = if wants_last || id == b"$" { stream.last_id() } else { parse_id(id, 0)? };
+        let first = if wants_last { stream.len().saturating_sub(1) } else { stream.count_below(id, true)? };
         let ranks = first..stream.len().min(first.saturating_add(count));
         if !ranks.is_empty() {
-            found.push((Value::bytes(key.name()), Value::Array(entries(&mut stream, ranks)?)));
+            found.push((Value::bytes(key.name()), Value::Array(entries(stream.range(ranks)?))));
         }
         ids.push(format_id(id));
     }
@@ -240,37 +279,28 @@ fn block_time(args: &mut Args) -> Result<Option<Duration>> {
     Ok((time > 0).then(|| Duration::from_millis(time)))
 }
 
-/// `XINFO STREAM key`.
-fn xinfo(draft: &mut Draft, mut args: Args) -> Result<Value> {
-    let mut stream = draft.stream(&args.key())?;
-    if !stream.exists() {
-        return Err(Failure::no_such_key());
-    }
-    let (len, last_id) = (stream.len(), stream.last_id());
-    let mut end =
-        |is_last| entries(&mut stream, end_ranks(1, len, is_last)).map(|mut it| it.pop().unwrap_or(Value::Nil));
-    Ok(Value::fields([
-        ("length", Value::count(len)),
-        ("last-generated-id", id_value(last_id)),
-        ("groups", Value::Integer(0)),
-        ("first-entry", end(false)?),
-        ("last-entry", end(true)?),
-    ]))
-}
-
 /// The ranks of the entries from `first` to `last`, inclusive.
 fn between(stream: &mut Stream, first: u128, last: u128) -> Result<Range<u64>> {
     let end = stream.count_below(last, true)?;
     Ok(stream.count_below(first, false)?.min(end)..end)
 }
 
-fn entries(stream: &mut Stream, ranks: Range<u64>) -> Result<Vec<Value>> {
-    let entry = |(id, fields): (u128, Vec<Vec<u8>>)| Value::Array(vec![id_value(id), Value::strings(fields)]);
-    Ok(stream.range(ranks)?.into_iter().map(entry).collect())
+/// The entry with this id.
+pub(super) fn entry(stream: &mut Stream, id: u128) -> Result<Option<Entry>> {
+    let ranks = between(stream, id, id)?;
+    Ok(stream.range(ranks)?.pop())
+}
+
+pub(super) fn entries(entries: Vec<Entry>) -> Vec<Value> {
+    entries.into_iter().map(entry_value).collect()
+}
+
+pub(super) fn entry_value((id, fields): Entry) -> Value {
+    Value::Array(vec![id_value(id), Value::strings(fields)])
 }
 
 /// Parses `time-sequence`, or a time alone, which gets the sequence number `missing`.
-fn parse_id(word: &[u8], missing: u64) -> Result<u128> {
+pub(super) fn parse_id(word: &[u8], missing: u64) -> Result<u128> {
     let parse = |text: &str| {
         let (time, sequence) = text.split_once('-').map_or((text, Ok(missing)), |(time, rest)| (time, rest.parse()));
         Some(u128::from(time.parse::<u64>().ok()?) << 64 | u128::from(sequence.ok()?))
@@ -280,7 +310,7 @@ fn parse_id(word: &[u8], missing: u64) -> Result<u128> {
 }
 
 /// Parses one end of a range: an id, `(id` to exclude it, `-` or `+`. Returns the outermost id of the range.
-fn parse_bound(word: &[u8], is_end: bool) -> Result<u128> {
+pub(super) fn parse_bound(word: &[u8], is_end: bool) -> Result<u128> {
     match (word, is_end) {
         (b"-", _) => Ok(0),
         (b"+", _) => Ok(u128::MAX),
@@ -298,7 +328,7 @@ fn format_id(id: u128) -> Vec<u8> {
     format!("{}-{}", id >> 64, id & u128::from(u64::MAX)).into_bytes()
 }
 
-fn id_value(id: u128) -> Value {
+pub(super) fn id_value(id: u128) -> Value {
     Value::Bytes(format_id(id))
 }
 

@@ -15,11 +15,6 @@ const GROUPS: &[Advice] = &[
          georadiusbymember_ro",
         "there is no index of places: use another server",
     ),
-    (
-        "xreadgroup xgroup xack xclaim xautoclaim xpending",
-        "streams have no consumer groups: read with XREAD, or use a list with BLMOVE",
-    ),
-    ("pfadd pfcount pfmerge", "count with a set and SCARD"),
     ("lcs", "do this in the client"),
     ("dump restore migrate", "use kvs-client export and kvs-client import"),
     ("fcall fcall_ro function", "there are no functions: use EVAL"),
@@ -50,9 +45,8 @@ const GROUPS: &[Advice] = &[
 const SUBCOMMANDS: &[Advice] = &[
     (
         "client caching,client getredir,client tracking,client trackinginfo",
-        "The server does not report changed keys: let cached values expire soon.",
+        "The server does not report changed keys: turn off the client's cache (rueidis: DisableCache).",
     ),
-    ("client kill", "End the connection in its client."),
     ("client pause,client unpause", "Stop the clients, or the server."),
     ("client reply", "Each command has a response."),
     ("command getkeys,command getkeysandflags", "The arguments are those of Redis."),
@@ -60,7 +54,6 @@ const SUBCOMMANDS: &[Advice] = &[
     ("config resetstat", "Metrics on the admin port count from the server's start."),
     ("memory doctor,memory malloc-stats,memory purge,memory stats", "Admin port metrics report memory usage."),
     ("object freq,object idletime,object refcount", "The server evicts no keys, so it does not count their use."),
-    ("xinfo consumers,xinfo groups", "Streams have no consumer groups."),
     ("script debug", "Return values from the script, or write them with redis.log."),
 ];
 
@@ -69,7 +62,7 @@ pub(super) fn find(name: &[u8]) -> Option<Advice> {
     find_in(GROUPS, ' ', name)
 }
 
-/// Like [`find`], for a command with its subcommand, such as `client kill`.
+/// Like [`find`], for a command with its subcommand, such as `client pause`.
 pub(super) fn find_subcommand(name: &str) -> Option<Advice> {
     find_in(SUBCOMMANDS, ',', name.as_bytes())
 }

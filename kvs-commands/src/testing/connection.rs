@@ -1,12 +1,12 @@
 //! `Connection` runs the requests of a session one after the other. A blocking command times out at once.
 
-use std::sync::{Arc, mpsc};
+use std::sync::Arc;
 
-use kvs_engine::{Completion, KvsEngine, Outcome, Program as _};
+use kvs_engine::{KvsEngine as _, Outcome, Program as _};
 use kvs_protocol::resp::Words;
 use kvs_protocol::{Action, Expiry, Verb};
 
-use super::host::{Store, TestHost};
+use super::host::{Store, TestHost, run_batch};
 use crate::json::operation_of;
 use crate::{Accepted, Batch, Host as _, Replies, Request, Session, Wait, to_outcome};
 
@@ -30,8 +30,9 @@ pub(crate) struct Connection {
 
 impl Connection {
     pub(crate) fn new(store: &Store, route: Route) -> Self {
-        let client = store.clients.add(None);
-        let session = Session::new(Arc::clone(&client)).with_own_clock(route == Route::Direct);
+        let client = store.connect();
+        let session =
+            Session::new(Arc::clone(&client), Arc::clone(&store.channels)).with_own_clock(route == Route::Direct);
         let host = TestHost::new(store.clone(), client);
         Self { store: store.clone(), host, session, replies: Replies::default(), route }
     }
@@ -107,11 +108,4 @@ impl Connection {
         }
         self.store.engine.execute(operation_of(verb).expect("a session makes only verbs about keys"))
     }
-}
-
-pub(crate) fn run_batch(engine: &impl KvsEngine, batch: Batch) -> kvs_engine::Result<Outcome> {
-    let (sender, result) = mpsc::channel();
-    engine.run(Box::new(batch), Completion::call(move |result| drop(sender.send(result))));
-    engine.kick();
-    result.recv().expect("the engine completes every batch")
 }

@@ -50,7 +50,7 @@ pub fn push(engine: &impl KvsEngine, stored: &[u8]) -> kvs_engine::Result<kvs_en
     let (database, key) = split(stored);
     let command = Command::new(table::named("rpush"), database, &[b"rpush", key, &[b'e'; 1000]]);
     let batch = crate::Batch::of_command(command, kvs_protocol::resp::Version::Two, std::sync::Arc::default());
-    super::connection::run_batch(engine, batch)
+    super::host::run_batch(engine, batch)
 }
 
 struct Run {
@@ -93,10 +93,10 @@ impl Run {
         let (session, Store { engine, clock, .. }) = (self.connection.session(), &self.store);
         let input = &input[..input.len().min(MAX_COMMAND_BYTES)];
         if let Some((key, end)) = session.leading_gets(input).next() {
-            Replies::write_value(session.verb_format(), engine.get(key).ok()?.as_deref(), &mut self.out);
+            Replies::write_value(session.get_format(), engine.get(key).ok()?.as_deref(), &mut self.out);
             return Some(end);
         }
-        let (PlainSet { key, value, lifetime_ms }, end) = session.leading_sets(input).next()?;
+        let (PlainSet { key, value, lifetime_ms }, end) = session.leading_sets(input).0.next()?;
         match lifetime_ms {
             Some(time) => engine.set_until(key, value, clock.now() + time.get()).ok()?,
             None => engine.set(key, value).ok()?,

@@ -1,15 +1,16 @@
 //! `Store` and `TestHost` stand in for the server. The keys are in memory, and by default only a test advances the clock.
 
 use std::cell::RefCell;
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
+use std::task::Waker;
 
-use kvs_engine::database::{DATABASES, DatabaseStats, stored_key};
+use kvs_engine::database::{DATABASES, DatabaseStats};
 use kvs_engine::feed::{Event, Listener, Subscriptions};
-use kvs_engine::{Clock, Kind, KvsEngine as _, MemoryEngine, Scan};
+use kvs_engine::{Clock, Completion, Kind, KvsEngine, MemoryEngine, Outcome, Program as _, Scan};
 use kvs_protocol::resp::Pattern;
 use kvs_protocol::{ErrorCode, Token, WireError};
 
-use crate::{Channels, Client, Clients, Host, KeyPage, Scripts, Section, SlowEntry, wire_error};
+use crate::{Batch, Channels, Client, Clients, Host, KeyPage, Scripts, Section, SlowEntry, names, wire_error};
 
 /// The time of a new store, in milliseconds since 1970.
 const START_MS: u64 = 2_000_000_000_000;
@@ -23,7 +24,7 @@ pub(crate) struct Store {
     pub(crate) clock: Clock,
     pub(crate) scripts: Arc<Scripts>,
     pub(crate) clients: Arc<Clients>,
-    channels: Arc<Channels>,
+    pub(crate) channels: Arc<Channels>,
 }
 
 impl Store {
@@ -37,7 +38,12 @@ impl Store {
         let feed = engine.feed().expect("the engine has a feed");
         channels.connect(&feed);
         feed.listen(Arc::new(Delivery(Arc::clone(&channels))));
-        Self { engine, clock, scripts: Arc::default(), clients: Arc::default(), channels }
+        Self { engine, clock, scripts: Arc::default(), clients: Clients::new(names()), channels }
+    }
+
+    pub(crate) fn connect(&self) -> Arc<Client> {
+        let number = self.clients.list().last().map_or(1, |client| client.number + 1);
+        self.clients.add(number, None, Waker::noop().clone())
     }
 
     fn keys(&self, database: u8, prefix: &[u8]) -> Vec<(Vec<u8>, Kind)> {
@@ -53,11 +59,18 @@ impl Store {
     }
 }
 
+pub(crate) fn run_batch(engine: &impl KvsEngine, batch: Batch) -> kvs_engine::Result<Outcome> {
+    let (sender, result) = mpsc::channel();
+    engine.run(Box::new(batch), Completion::call(move |result| drop(sender.send(result))));
+    engine.kick();
+    result.recv().expect("the engine completes every batch")
+}
+
 struct Delivery(Arc<Channels>);
 
 impl Listener for Delivery {
     fn receive(&self, events: &[Event]) {
-        events.iter().for_each(|event| self.0.deliver(event));
+        self.0.deliver(events);
     }
 
     fn gap(&self) {
@@ -79,7 +92,8 @@ pub(crate) struct TestHost {
 
 impl TestHost {
     pub(crate) fn new(store: Store, client: Arc<Client>) -> Self {
-        let slow = SlowEntry { number: 0, at_s: START_MS / 1000, took_us: 25_000, operation: "set" };
+        let (address, name) = ("127.0.0.1:50000".to_owned(), "shop".to_owned());
+        let slow = SlowEntry { number: 0, at_s: START_MS / 1000, took_us: 25_000, command: "set", address, name };
         Self { store, client, watched: RefCell::default(), slow_log: vec![slow].into() }
     }
 
@@ -99,6 +113,10 @@ impl Host for TestHost {
 
     fn authenticate(&self, token: &Token) -> Result<(), WireError> {
         if token.as_bytes() == TOKEN { Ok(()) } else { Err(WireError::new(ErrorCode::Unauthenticated, "wrong token")) }
+    }
+
+    fn has_all_rights(&self) -> bool {
+        true
     }
 
     fn watch(&self, key: &[u8]) -> Result<(), WireError> {
@@ -139,14 +157,17 @@ impl Host for TestHost {
         Ok(self.store.keys(database, b"").len() as u64)
     }
 
-    fn clear(&self, database: u8, pattern: &Pattern) -> Result<u64, WireError> {
-        let remove = |count, key: Vec<u8>| self.store.engine.remove(stored_key(database, &key)).map(|()| count + 1);
-        self.matching(database, pattern).try_fold(0, remove).map_err(|error| wire_error(&error))
-    }
-
-    fn clear_all(&self) -> Result<(), WireError> {
-        let all = Pattern::new(b"*").expect("the pattern is short");
-        (0..DATABASES).try_for_each(|database| self.clear(database, &all).map(drop))
+    fn flush(&self, database: Option<u8>) -> Result<(), WireError> {
+        for database in database.map_or(0..DATABASES, |database| database..database + 1) {
+            let keys: Vec<_> = self.store.keys(database, b"").into_iter().map(|(key, _)| key).collect();
+            if !keys.is_empty() {
+                let batch = Batch::of_flush(database, &keys, Arc::default()).to_json();
+                let batch = Batch::from_json(&batch, Arc::default()).expect("a batch can be read back");
+                run_batch(&self.store.engine, batch.with_channels(self.channels()))
+                    .map_err(|error| wire_error(&error))?;
+            }
+        }
+        Ok(())
     }
 
     fn info(&self) -> Vec<Section> {

@@ -92,7 +92,7 @@ impl Body {
                 "cursor" => put(&mut fields.cursor, map.next_value()?, "cursor")?,
                 "limit" => put(&mut fields.limit, map.next_value_seed(Seed(Limit))?, "limit")?,
                 "values" => put(&mut fields.values, map.next_value_seed(Seed(Flag("values")))?, "values")?,
-                "db" => put(&mut database, map.next_value_seed(Seed(Database))?, "db")?,
+                "db" => put(&mut database, map.next_value_seed(Seed(Database { takes_null: is_entry }))?, "db")?,
                 "section" => put(&mut fields.section, map.next_value()?, "section")?,
                 "token" => put(&mut fields.token, Token::new(map.next_value::<String>()?), "token")?,
                 _ => put(&mut fields.token, Token::new(map.next_value::<Base64>()?.0), "token")?,

@@ -172,7 +172,7 @@ impl<'de> Visitor<'de> for EnvelopeVisitor {
                 }
                 OuterName::Database if self.is_change => return Err(Error::custom(DATABASE_IN_BATCH)),
                 OuterName::Database => {
-                    put(&mut envelope.database, map.next_value_seed(Seed(Database))?, "db")?;
+                    put(&mut envelope.database, map.next_value_seed(Seed(Database { takes_null: false }))?, "db")?;
                     continue;
                 }
                 OuterName::Unknown(word) => {

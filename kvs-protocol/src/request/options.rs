@@ -45,7 +45,10 @@ impl<'de> Visitor<'de> for If {
 }
 
 /// Reads the number of a database.
-pub(super) struct Database;
+pub(super) struct Database {
+    /// Whether null means database 0. Files have such nulls, but in a request it would hide a mistake.
+    pub(super) takes_null: bool,
+}
 
 impl Visitor<'_> for Database {
     type Value = u8;
@@ -57,6 +60,10 @@ impl Visitor<'_> for Database {
     fn visit_u64<E: Error>(self, number: u64) -> Result<u8, E> {
         let database = u8::try_from(number).ok().filter(|database| *database < DATABASES);
         database.ok_or_else(|| E::custom(format_args!("`db` is out of range: it is 0 to {}", DATABASES - 1)))
+    }
+
+    fn visit_unit<E: Error>(self) -> Result<u8, E> {
+        if self.takes_null { Ok(0) } else { Err(E::invalid_type(serde::de::Unexpected::Unit, &self)) }
     }
 
     fn visit_str<E: Error>(self, _: &str) -> Result<u8, E> {

@@ -72,7 +72,7 @@ impl<'de> Visitor<'de> for Envelope<'_> {
                     *self.is_watch = true;
                     put(&mut watch, map.next_value_seed(Seed(Arguments))?, "watch")?;
                 }
-                "db" => put(&mut database, map.next_value_seed(Seed(Database))?, "db")?,
+                "db" => put(&mut database, map.next_value_seed(Seed(Database { takes_null: false }))?, "db")?,
                 "id" => put(&mut id, map.next_value()?, "id")?,
                 _ => {
                     map.next_value::<IgnoredAny>()?;

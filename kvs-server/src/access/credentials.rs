@@ -1,4 +1,4 @@
-//! Reads the file of accepted tokens and client certificates into `Credentials`, which looks up the role of a client.
+//! Reads the file of accepted tokens and client certificates into `Credentials`, which looks up the rights of a client.
 //!
 //! Invariants:
 //! * errors never quote the file, because any text in it may be a secret;
@@ -8,12 +8,15 @@
 use std::collections::HashSet;
 use std::path::Path;
 
+use kvs_commands::Scope;
 use kvs_protocol::backup_record::is_sha256;
+use kvs_protocol::limits::DATABASES;
 use kvs_protocol::names::Role;
 use serde::{Deserialize, Deserializer};
 use subtle::{ConditionallySelectable as _, ConstantTimeEq as _};
 use zeroize::Zeroizing;
 
+use super::grant::Grant;
 use crate::digest::{Digest, digest};
 use crate::error::ServerError;
 use crate::settings::Settings;
@@ -28,17 +31,17 @@ const MAX_TOKEN_BYTES: usize = 1024;
 const GOOD_TOKEN_BYTES: usize = 16;
 /// Describes the format of an entry. Error messages include this text.
 const FORM: &str = "an entry of `tokens` has `name`, `role` (read or write) and `token` or `sha256`, an entry of \
-    `certificates` has `name`, `role` and `dns` or `uri`";
+    `certificates` has `name`, `role` and `dns` or `uri`; both may have `databases` (a list of numbers) and `flush: false`";
 
-/// The tokens and certificates that the server accepts, each with its role.
+/// The tokens and certificates that the server accepts, each with its rights.
 #[derive(Default)]
 pub(crate) struct Credentials {
     /// The digests of the tokens, in the order of the file.
-    tokens: Vec<(Digest, Role)>,
+    tokens: Vec<(Digest, Grant)>,
     /// DNS names and URIs of certificates.
-    certificates: Vec<(String, Role)>,
-    /// The role of every client certificate that the CA has signed. It is set only if no token file is configured.
-    any_certificate: Option<Role>,
+    certificates: Vec<(String, Grant)>,
+    /// The rights of every client certificate that the CA has signed. It is set only if no token file is configured.
+    any_certificate: Option<Grant>,
     /// The number of tokens that are short enough to be guessed.
     short_tokens: usize,
 }
@@ -58,6 +61,8 @@ struct File {
 struct TokenEntry {
     name: String,
     role: Role,
+    databases: Option<Vec<u8>>,
+    flush: Option<bool>,
     #[serde(default, deserialize_with = "secret")]
     token: Option<Zeroizing<String>>,
     sha256: Option<String>,
@@ -73,6 +78,8 @@ fn secret<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Zeroizing
 struct CertificateEntry {
     name: String,
     role: Role,
+    databases: Option<Vec<u8>>,
+    flush: Option<bool>,
     dns: Option<String>,
     uri: Option<String>,
 }
@@ -95,7 +102,7 @@ impl Credentials {
     }
 
     fn of_any_certificate() -> Self {
-        Self { any_certificate: Some(Role::Write), ..Self::default() }
+        Self { any_certificate: Some(Grant::ALL), ..Self::default() }
     }
 
     /// Reads and parses a token file.
@@ -125,7 +132,7 @@ impl Credentials {
             if is_empty_document(word) {
                 return Err(format!("the file has no entries; {FORM}"));
             }
-            credentials.add_token(Some(word), None, Role::Write)?;
+            credentials.add_token(Some(word), None, Grant::ALL)?;
             return Ok(credentials);
         }
         let file: File = serde_yaml::from_str(text).map_err(|error| {
@@ -136,23 +143,25 @@ impl Credentials {
             return Err(format!("the file has more than the limit of {MAX_ENTRIES} entries; remove some"));
         }
         let mut names = HashSet::new();
-        for (number, TokenEntry { name, role, token, sha256 }) in (1..).zip(file.tokens) {
+        for (number, TokenEntry { name, role, databases, flush, token, sha256 }) in (1..).zip(file.tokens) {
             check_name(name, &mut names)
-                .and_then(|()| credentials.add_token(token.as_ref().map(|token| token.as_str()), sha256, role))
+                .and_then(|()| grant_of(role, databases, flush))
+                .and_then(|grant| credentials.add_token(token.as_ref().map(|token| token.as_str()), sha256, grant))
                 .map_err(|cause| format!("entry {number} of `tokens`: {cause}"))?;
         }
         names.clear();
-        for (number, CertificateEntry { name, role, dns, uri }) in (1..).zip(file.certificates) {
+        for (number, CertificateEntry { name, role, databases, flush, dns, uri }) in (1..).zip(file.certificates) {
             let wrong = |cause: &str| format!("entry {number} of `certificates`: {cause}");
-            check_name(name, &mut names).map_err(|cause| wrong(&cause))?;
+            let grant = check_name(name, &mut names).and_then(|()| grant_of(role, databases, flush));
+            let grant = grant.map_err(|cause| wrong(&cause))?;
             let name = dns.xor(uri).filter(|name| !name.is_empty());
-            credentials.certificates.push((name.ok_or_else(|| wrong("it needs one of `dns` and `uri`"))?, role));
+            credentials.certificates.push((name.ok_or_else(|| wrong("it needs one of `dns` and `uri`"))?, grant));
         }
         Ok(credentials)
     }
 
     /// Adds a token that is given either as its text or as its SHA-256.
-    fn add_token(&mut self, token: Option<&str>, sha256: Option<String>, role: Role) -> Result<(), String> {
+    fn add_token(&mut self, token: Option<&str>, sha256: Option<String>, grant: Grant) -> Result<(), String> {
         let digest = match (token, sha256) {
             (Some(token), None) if token.is_empty() || token.len() > MAX_TOKEN_BYTES => {
                 return Err(format!(
@@ -164,30 +173,33 @@ impl Credentials {
                 .ok_or("`sha256` is not 64 hexadecimal digits; compute it with printf %s TOKEN | sha256sum")?,
             _ => return Err("it needs one of `token` and `sha256`".to_owned()),
         };
-        if let Some(index) = self.tokens.iter().position(|other| other.0 == digest && other.1 != role) {
-            return Err(format!("it has the token of entry {}, but another role; use different tokens", index + 1));
+        if let Some(index) = self.tokens.iter().position(|other| other.0 == digest && other.1 != grant) {
+            return Err(format!(
+                "it has the token of entry {}, but another role or other limits; use different tokens",
+                index + 1
+            ));
         }
         self.short_tokens += usize::from(token.is_some_and(|token| token.len() < GOOD_TOKEN_BYTES));
-        self.tokens.push((digest, role));
+        self.tokens.push((digest, grant));
         Ok(())
     }
 
-    /// The role of the token with this digest. Always compares all tokens, so that the duration does not reveal which
+    /// The rights of the token with this digest. Always compares all tokens, so that the duration does not reveal which
     /// token matched.
-    pub(crate) fn of_token(&self, digest: &Digest) -> Option<Role> {
-        let mut found = 0_u8;
-        for (known, role) in &self.tokens {
-            found.conditional_assign(&rank(Some(*role)), known.ct_eq(digest));
+    pub(crate) fn of_token(&self, digest: &Digest) -> Option<Grant> {
+        let mut found = Grant::pack(None);
+        for (known, grant) in &self.tokens {
+            found.conditional_assign(&Grant::pack(Some(*grant)), known.ct_eq(digest));
         }
-        role_of_rank(found)
+        Grant::unpack(found)
     }
 
-    /// Returns the highest role that is granted to any of the names in a verified certificate.
-    pub(crate) fn of_certificate(&self, names: &[String]) -> Option<Role> {
+    /// Returns the highest rights that are granted to any of the names in a verified certificate.
+    pub(crate) fn of_certificate(&self, names: &[String]) -> Option<Grant> {
         let matches =
             |known: &str| names.iter().any(|name| name.eq_ignore_ascii_case(known) && path_of(name) == path_of(known));
-        let roles = self.certificates.iter().filter(|(known, _)| matches(known)).map(|(_, role)| *role);
-        self.any_certificate.or_else(|| roles.max_by_key(|role| rank(Some(*role))))
+        let grants = self.certificates.iter().filter(|(known, _)| matches(known)).map(|(_, grant)| *grant);
+        self.any_certificate.or_else(|| grants.max_by_key(|grant| Grant::pack(Some(*grant))))
     }
 
     /// Returns `(number of tokens, number of certificate names)`.
@@ -202,18 +214,16 @@ fn path_of(name: &str) -> &str {
     rest.strip_prefix("//").map_or(rest, |rest| rest.split_once('/').map_or("", |(_, path)| path))
 }
 
-/// A role as a number, for atomic variables and constant-time selection. A higher rank has more permissions.
-pub(super) const fn rank(role: Option<Role>) -> u8 {
-    match role {
-        None => 0,
-        Some(Role::Read) => 1,
-        Some(Role::Write) => 2,
-    }
-}
-
-/// The inverse of [`rank`].
-pub(super) fn role_of_rank(rank: u8) -> Option<Role> {
-    [None, Some(Role::Read), Some(Role::Write)][usize::from(rank)]
+/// The rights of an entry.
+fn grant_of(role: Role, databases: Option<Vec<u8>>, flush: Option<bool>) -> Result<Grant, String> {
+    let scope = match databases {
+        None => Scope::DATABASES,
+        Some(numbers) if numbers.is_empty() || numbers.iter().any(|number| *number >= DATABASES) => {
+            return Err(format!("`databases` is a list of numbers from 0 to {}", DATABASES - 1));
+        }
+        Some(numbers) => numbers.into_iter().map(Scope::database).fold(Scope::NOTHING, Scope::and),
+    };
+    Ok(Grant { role, scope: if flush == Some(false) { scope } else { scope.and(Scope::FLUSH) } })
 }
 
 /// Whether a word is a token file without blanks, or the beginning of one, and not a token that contains a colon.
@@ -252,14 +262,31 @@ fn from_hex(text: &str) -> Option<Digest> {
 mod tests {
     use super::*;
 
+    fn unlimited(role: Role) -> Option<Grant> {
+        Some(Grant { role, scope: Scope::ALL })
+    }
+
+    #[test]
+    fn limits_are_read_or_refused() {
+        let scope = |limits: &str| {
+            let credentials = Credentials::parse(&format!("tokens: [{{name: a, role: write, token: t, {limits}}}]"))?;
+            Ok::<_, String>(credentials.of_token(&digest(b"t")).unwrap().scope)
+        };
+        assert_eq!(scope("databases: [15, 1]"), Ok(Scope::database(1).and(Scope::database(15)).and(Scope::FLUSH)));
+        assert_eq!(scope("flush: false"), Ok(Scope::DATABASES));
+        for wrong in ["databases: []", "databases: [16]", "databases: 1", "database: [1]", "flush: never"] {
+            assert!(scope(wrong).is_err_and(|error| error.contains("`databases`")), "{wrong}");
+        }
+    }
+
     #[test]
     fn only_the_exact_token_grants_its_role() {
         let text = "tokens:\n- {name: a, role: write, token: one-of-some-length}\n\
             - {name: b, role: read, sha256: 2333c02a42fff984c3d1eb34b94d4a445e861a79493831ef6ffe695c4b31f6bf}\n";
         let credentials = Credentials::parse(text).unwrap();
-        assert_eq!(credentials.of_token(&digest(b"one-of-some-length")), Some(Role::Write));
+        assert_eq!(credentials.of_token(&digest(b"one-of-some-length")), unlimited(Role::Write));
         // printf %s second-token-of-some-length | sha256sum
-        assert_eq!(credentials.of_token(&digest(b"second-token-of-some-length")), Some(Role::Read));
+        assert_eq!(credentials.of_token(&digest(b"second-token-of-some-length")), unlimited(Role::Read));
         for wrong in [&b""[..], b"one-of-some-lengt", b"one-of-some-length\n", b"One-of-some-length"] {
             assert_eq!(credentials.of_token(&digest(wrong)), None);
         }
@@ -279,7 +306,7 @@ mod tests {
             let credentials = Credentials::parse(&(first + &entry("old", "read", proof))).unwrap();
             assert_eq!(
                 credentials.of_token(&digest(b"one-of-some-length")),
-                Some(Role::Read),
+                unlimited(Role::Read),
                 "the same token and role may appear twice"
             );
         }
@@ -298,15 +325,15 @@ mod tests {
             let other = "- {name: b, role: read, token: another-of-some-length}";
             let text = format!("tokens:\n{other}\n- name: a\n  token: {spelled}\n  role: write\n");
             let credentials = Credentials::parse(&text).unwrap();
-            assert_eq!(credentials.of_token(&digest(token.as_bytes())), Some(Role::Write), "{text}");
-            assert_eq!(credentials.of_token(&digest(b"another-of-some-length")), Some(Role::Read), "{text}");
+            assert_eq!(credentials.of_token(&digest(token.as_bytes())), unlimited(Role::Write), "{text}");
+            assert_eq!(credentials.of_token(&digest(b"another-of-some-length")), unlimited(Role::Read), "{text}");
         }
     }
 
     #[test]
     fn a_file_with_one_word_is_a_token() {
         let credentials = Credentials::parse("0123456789012345678901234567890\n").unwrap();
-        assert_eq!(credentials.of_token(&digest(b"0123456789012345678901234567890")), Some(Role::Write));
+        assert_eq!(credentials.of_token(&digest(b"0123456789012345678901234567890")), unlimited(Role::Write));
         assert_eq!(Credentials::parse("short").unwrap().short_tokens, 1);
         assert_eq!(Credentials::parse("*no-yaml-but-a-token").unwrap().counts(), (1, 0));
         for nothing in ["{}", "[]", "null", "~", "---", "\"\"", "''", "false", "\u{feff}"] {
@@ -319,10 +346,10 @@ mod tests {
     #[test]
     fn a_token_may_contain_a_colon() {
         for token in ["shop:0123456789abcdef", "v1:a:b"] {
-            assert_eq!(Credentials::parse(token).unwrap().of_token(&digest(token.as_bytes())), Some(Role::Write));
+            assert_eq!(Credentials::parse(token).unwrap().of_token(&digest(token.as_bytes())), unlimited(Role::Write));
         }
         let json = Credentials::parse(r#"{"tokens":[{"name":"a","role":"read","token":"b:c"}]}"#).unwrap();
-        assert_eq!(json.of_token(&digest(b"b:c")), Some(Role::Read));
+        assert_eq!(json.of_token(&digest(b"b:c")), unlimited(Role::Read));
         for yaml in ["tokens:[]", "token:", "{tokens:"] {
             assert!(Credentials::parse(yaml).is_err(), "{yaml} was accepted as a token");
         }
@@ -334,7 +361,7 @@ mod tests {
         for text in ["one-of-some-length", "tokens:\r\n- {name: a, role: write, token: one-of-some-length}"] {
             std::fs::write(&file, format!("\u{feff}{text}\r\n")).unwrap();
             let credentials = Credentials::read(file.path()).unwrap();
-            assert_eq!(credentials.of_token(&digest(b"one-of-some-length")), Some(Role::Write), "{text}");
+            assert_eq!(credentials.of_token(&digest(b"one-of-some-length")), unlimited(Role::Write), "{text}");
         }
     }
 
@@ -344,11 +371,11 @@ mod tests {
         let credentials = Credentials::parse(text).unwrap();
         let of =
             |names: &[&str]| credentials.of_certificate(&names.iter().map(ToString::to_string).collect::<Vec<_>>());
-        assert_eq!(of(&["a.example"]), Some(Role::Read));
-        assert_eq!(of(&["a.example", "X://H/b"]), Some(Role::Write));
+        assert_eq!(of(&["a.example"]), unlimited(Role::Read));
+        assert_eq!(of(&["a.example", "X://H/b"]), unlimited(Role::Write));
         assert_eq!((of(&[]), of(&["b.a.example"]), of(&["*.example"])), (None, None, None));
         assert_eq!(of(&["x://h/B"]), None, "the path of a URI is case-sensitive");
-        assert_eq!(Credentials::of_any_certificate().of_certificate(&[]), Some(Role::Write));
+        assert_eq!(Credentials::of_any_certificate().of_certificate(&[]), unlimited(Role::Write));
     }
 
     #[test]

@@ -10,7 +10,7 @@ use kvs_protocol::version::commit;
 use serde_json::{Value, json};
 
 use crate::data_dir::DataDir;
-use crate::data_dir::volume::{MISSING, Volume};
+use crate::data_dir::volume::{MISSING, Volume, VolumeState};
 use crate::health::{Health, State};
 use crate::metrics::{Figures, Metrics};
 use crate::opening::Opened;
@@ -92,6 +92,11 @@ impl AdminState {
         });
         let fields = status.as_object_mut().expect("the status is an object");
         fields.extend(commit().map(|commit| ("commit".to_owned(), commit.into())));
+        if figures.volume.capacity_bytes > 0 {
+            let VolumeState { capacity_bytes, available_bytes, .. } = figures.volume;
+            let volume = json!({"capacityBytes": capacity_bytes, "availableBytes": available_bytes});
+            fields.insert("volume".to_owned(), volume);
+        }
         fields.extend(figures.replication.map(|replication| ("replication".to_owned(), replication)));
         fields.extend(figures.engine.figures());
         status

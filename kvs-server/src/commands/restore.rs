@@ -8,6 +8,7 @@ use clap::Args;
 use kvs_engine::backup::Restored;
 use kvs_objects::Location;
 use kvs_protocol::backup_record::is_sha256;
+use serde::Serialize;
 use serde_json::json;
 
 use super::data_dir::{DataDirArguments, require_kvs};
@@ -25,10 +26,14 @@ pub struct Restore {
     #[arg(long, value_name = "DIR")]
     from: PathBuf,
 
-    /// Restore the newest complete backup in DIR. If the data directory was already restored from any backup, change
-    /// nothing
+    /// Restore the newest complete backup of one store in DIR. If the data directory was already restored from any
+    /// backup, change nothing
     #[arg(long, conflicts_with = "sha256")]
     newest: bool,
+
+    /// With --newest, the store whose backup to restore [default: that of --store, or the only one in DIR]
+    #[arg(long, value_name = "NAMESPACE/NAME", requires = "newest")]
+    from_store: Option<String>,
 
     /// Has no effect. The operator passes this flag with a URL, so that a server without object storage exits with a
     /// usage error
@@ -44,13 +49,23 @@ pub struct Restore {
     #[arg(long, value_name = "NAMESPACE/NAME")]
     store: Option<String>,
 
-    /// Write one line with the cause into this file if the restore fails
+    /// Write one line into this file: the cause if the restore fails, or else the name of the backup that --newest chose
     #[arg(long, value_name = "FILE")]
     pub(super) termination_log: Option<PathBuf>,
 
     /// Print the result as one JSON object
     #[arg(long)]
     json: bool,
+}
+
+/// The result of `--json`.
+#[derive(Serialize)]
+struct Report {
+    #[serde(flatten)]
+    totals: Restored,
+    /// The name of the backup that `--newest` chose.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    backup: Option<String>,
 }
 
 impl Restore {
@@ -62,12 +77,19 @@ impl Restore {
         let data_dir = require_kvs(self.data_dir.choose_or_new()?, "restore")?;
         let (sha256, store, name) = (self.sha256.as_deref(), self.store.as_deref(), data_dir.display());
         let from = Location::parse(&self.from).map_err(|error| ServerError::Configuration(error.to_string()))?;
-        let restored = RestoreRequest { from: &from, newest: self.newest, to: &data_dir, sha256, store }.run()?;
-        let line = match restored {
-            Some(restored) if self.json => to_json(&restored),
+        let (newest, from_store) = (self.newest, self.from_store.as_deref());
+        let restored = RestoreRequest { from: &from, newest, from_store, to: &data_dir, sha256, store }.run()?;
+        let chosen = restored.as_ref().filter(|_| newest).map(|(backup, _)| backup.name());
+        if let Some((file, chosen)) = self.termination_log.as_ref().zip(chosen.as_ref()) {
+            // The data is restored, so a failure to name the backup must not fail the pod.
+            let _ = std::fs::write(file, format!("{}\n", json!({"backup": chosen})));
+        }
+        let line = match restored.map(|(_, totals)| totals) {
+            Some(totals) if self.json => to_json(&Report { totals, backup: chosen }),
             None if self.json => json!({"restoredBefore": true}).to_string(),
             Some(Restored { last_sequence, files, bytes, records }) => format!(
-                "restored into {name}: {records} records up to sequence {last_sequence}, {files} files of {bytes} bytes, all verified"
+                "restored into {name}: {records} records up to sequence {last_sequence}, {files} files of {bytes} bytes, all verified{}",
+                chosen.map(|backup| format!("; the backup is {backup}")).unwrap_or_default()
             ),
             None => format!(
                 "nothing was done: {name} was already restored from {} backup, and keeps all later writes; to get the data of the backup, restore it into another directory",

@@ -88,6 +88,13 @@ impl Buffers {
         self.memory.set_replies(self.writer.output.held_bytes());
     }
 
+    /// Updates the figures of `CLIENT LIST`.
+    pub(super) fn describe_memory(&self) {
+        if let Some(client) = self.pipeline.responses.resp_client.get() {
+            client.set_memory([self.reader.pending_bytes(), self.writer.output.unread().len(), self.used_bytes()]);
+        }
+    }
+
     /// Whether the memory pool of all connections is nearly used up.
     pub(super) fn is_memory_short(&self) -> bool {
         self.memory.pool().is_short()

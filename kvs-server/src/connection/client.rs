@@ -1,10 +1,10 @@
 //! Holds the constant data of a connection in `Client`, and records the connection's completed requests in the metrics
 //! and the logs.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Instant;
 
-use kvs_commands::Label;
+use kvs_commands::{Ending, Label};
 use kvs_protocol::ErrorCode;
 
 use crate::access::Session;
@@ -12,6 +12,8 @@ use crate::diagnostics::failed_requests::{RequestName, exceeds_limit};
 use crate::diagnostics::slowlog::{Latency, SlowRequest, Times};
 use crate::limits::Limits;
 use crate::metrics::Reads;
+use crate::responses::ResponseQueue;
+use crate::responses::peer::Peer;
 use crate::responses::pending::{PendingRequest, ResponseFormat};
 use crate::shared::Shared;
 
@@ -23,11 +25,13 @@ pub(crate) struct Client {
     /// The limits at the time when the client connected.
     pub(super) limits: Arc<Limits>,
     pub(super) session: Arc<Session>,
+    /// The queue of the connection, which has the client's address and name.
+    pub(super) responses: OnceLock<Weak<ResponseQueue>>,
 }
 
 impl Client {
     pub(crate) fn new(number: u64, shared: Arc<Shared>, session: Arc<Session>) -> Arc<Self> {
-        Arc::new(Self { number, limits: shared.limits(), shared, session })
+        Arc::new(Self { number, limits: shared.limits(), shared, session, responses: OnceLock::new() })
     }
 
     /// Records a response in the metrics and the logs. `stalled_until` is the last time at which the request was
@@ -44,6 +48,15 @@ impl Client {
         let server_time = if stalled_until > request.received { now.duration_since(stalled_until) } else { took };
         let code = error.map(|(code, _)| code);
         self.shared.metrics.requests.ended(request.operation, request.weight, code, server_time);
+        if let ResponseFormat::Resp(format) = request.format {
+            let ending = match code {
+                None => Ending::Done,
+                Some(ErrorCode::Unauthenticated | ErrorCode::Forbidden | ErrorCode::Busy) => Ending::Rejected,
+                Some(_) => Ending::Failed,
+            };
+            let ran = times.ended.duration_since(times.began) * request.count;
+            self.shared.resp_clients.statistics.record(format.command, request.count.into(), ending, ran);
+        }
         if let Some((code, message)) = error {
             if exceeds_limit(code) {
                 self.shared.metrics.requests.exceeded_limit(message);
@@ -78,12 +91,15 @@ impl Client {
         let now = Instant::now();
         let server_times = gets.clone().map(|(_, received, _)| now.duration_since(received.max(stalled_until)));
         self.shared.metrics.requests.gets_completed(hits, server_times);
+        if let Some((_, _, ResponseFormat::Resp(format))) = gets.clone().next() {
+            self.shared.resp_clients.statistics.record(format.command, gets.len() as u64, Ending::Done, now - began);
+        }
         // The oldest gets come first.
         let slow = gets.take_while(|(_, received, _)| now.duration_since(*received) >= self.limits.slow_request);
         for (request, received, format) in slow {
             let name = RequestName { connection: self.number, request, id: format.id() };
             let latency = Latency::new(received, Times { began, ended: now, sync: None }, now);
-            self.note_slow(SlowRequest { operation: Label::Get, error: None, name, latency });
+            self.note_slow(Label::Get, format, None, name, latency);
         }
     }
 
@@ -92,13 +108,26 @@ impl Client {
         for number in (request.number..).take(request.count as usize) {
             let name = RequestName { request: number, ..self.name_of(request) };
             let latency = Latency::new(request.received, times, now);
-            self.note_slow(SlowRequest { operation: request.operation, error, name, latency });
+            self.note_slow(request.operation, &request.format, error, name, latency);
         }
     }
 
-    fn note_slow(&self, request: SlowRequest) {
+    fn note_slow(
+        &self,
+        operation: Label,
+        format: &ResponseFormat,
+        error: Option<ErrorCode>,
+        name: RequestName,
+        latency: Latency,
+    ) {
+        let command = match format {
+            ResponseFormat::Resp(format) => self.shared.resp_clients.statistics.name_of(format.command),
+            ResponseFormat::Json(..) => None,
+        };
+        let peer = self.responses.get().and_then(Weak::upgrade).map(|responses| responses.peer());
+        let client = peer.map(|Peer { address, name, .. }| (address, name)).unwrap_or_default();
         self.shared.metrics.requests.was_slow();
-        self.shared.handler.slow_log().note(request);
+        self.shared.handler.slow_log().note(SlowRequest { operation, command, client, error, name, latency });
     }
 
     fn name_of(&self, request: &PendingRequest) -> RequestName {

@@ -8,6 +8,7 @@
 
 use std::time::Instant;
 
+use kvs_commands::Scope;
 use kvs_commands::json::{GET, SET};
 use kvs_engine::DiskRead;
 
@@ -37,7 +38,8 @@ pub(super) enum Rest {
     WaitsForDisk(Box<dyn DiskRead>),
 }
 
-/// Whether the order of requests, the limits and the client's role let a run begin.
+/// Whether the order of requests, the limits and the client's rights let a run begin. A client that is limited to some
+/// databases takes no shortcut.
 #[inline]
 fn admit(shortcut: Shortcut, client: &Client, buffers: &Buffers, now: Instant) -> bool {
     let pipeline = &buffers.pipeline;
@@ -49,7 +51,7 @@ fn admit(shortcut: Shortcut, client: &Client, buffers: &Buffers, now: Instant) -
             (SET, pipeline.have_all_begun() && pipeline.responses.waiting_writes() == 0 && buffers.may_accept_request())
         }
     };
-    let is_admitted = fits && client.shared.pool.is_inline() && client.session.permits(row.role());
+    let is_admitted = fits && client.shared.pool.is_inline() && client.session.permits(row.role(), || Scope::DATABASES);
     if is_admitted && shortcut != Shortcut::WaitingGets {
         // These requests are not in the pipeline yet. If the engine hangs, the metrics must show a waiting client.
         pipeline.responses.activity.set_oldest_pending(pipeline.oldest().or(Some(now)));
@@ -94,10 +96,11 @@ pub(super) fn serve_waiting_gets(client: &Client, buffers: &mut Buffers, now: In
 }
 
 fn serve_input_gets(client: &Client, buffers: &mut Buffers, now: Instant) -> bool {
-    if !admit(Shortcut::InputGets, client, buffers, now) {
+    let Some(resp_format) = buffers.reader.get_format().filter(|_| admit(Shortcut::InputGets, client, buffers, now))
+    else {
         return false;
-    }
-    let (mut run, format, mut bytes) = (Gets::new(client, buffers, now), buffers.reader.plain_format(), 0);
+    };
+    let (mut run, format, mut bytes) = (Gets::new(client, buffers, now), ResponseFormat::Resp(resp_format), 0);
     let Buffers { reader, pipeline, writer, memory, .. } = buffers;
     client.shared.pool.run_here(|| {
         let Some(mut gets) = reader.leading_gets() else { return };
@@ -112,7 +115,7 @@ fn serve_input_gets(client: &Client, buffers: &mut Buffers, now: Instant) -> boo
     let first = pipeline.skip(run.done);
     let gets = (0..run.done).map(|get| (first + get as u64, now, &format));
     client.record_gets(gets, run.hits, now, writer.stalled_until());
-    reader.skip_commands(run.done, bytes);
+    reader.skip_commands(run.done, bytes, resp_format);
     run.done > 0
 }
 
@@ -143,7 +146,7 @@ fn begin_batch_of_sets(client: &Client, buffers: &mut Buffers, now: Instant) -> 
             buffers.pipeline.begin_sets(count, bytes, format, now)
         });
     });
-    buffers.reader.skip_commands(begun, bytes);
+    buffers.reader.skip_commands(begun, bytes, format);
     Some(begun)
 }
 
@@ -214,7 +217,7 @@ impl<'a> Gets<'a> {
         let (client, wanted, is_last) = (self.client, self.done + keys.len(), keys.len() < PREFETCHED_REQUESTS);
         client.shared.handler.show_values(keys, &mut |value| {
             // The token can be revoked while a value is read from the disk.
-            if !client.session.permits(GET.role()) {
+            if !client.session.permits(GET.role(), || Scope::DATABASES) {
                 return false;
             }
             let bytes = value.map_or(0, <[u8]>::len);

@@ -128,16 +128,23 @@ impl RequestReader {
 
     /// See [`Session::leading_sets`]. Also returns the format of their replies.
     pub(super) fn leading_sets(&self) -> Option<(impl Iterator<Item = (PlainSet<'_>, usize)>, Format)> {
-        self.resp.as_deref().map(|(_, session)| (session.leading_sets(self.frames.pending()), session.verb_format()))
+        self.resp.as_deref().map(|(_, session)| session.leading_sets(self.frames.pending()))
+    }
+
+    /// See [`Session::get_format`]; `None` unless the connection uses RESP.
+    pub(super) fn get_format(&self) -> Option<Format> {
+        self.resp.as_deref().map(|(_, session)| session.get_format())
     }
 
     /// Removes `count` leading GETs or SETs, which take `bytes` bytes, from the input.
-    pub(super) fn skip_commands(&mut self, count: usize, bytes: usize) {
+    pub(super) fn skip_commands(&mut self, count: usize, bytes: usize, format: Format) {
         if count == 0 {
             return;
         }
+        let (splitter, session) = &mut **self.resp.as_mut().expect("the protocol is RESP");
         // The splitter may have scanned the start of the first one.
-        self.resp.as_mut().expect("the protocol is RESP").0 = Splitter::default();
+        *splitter = Splitter::default();
+        session.record(format);
         self.frames.consume(bytes);
         self.received += count as u64;
         self.has_sent_command = true;

@@ -43,6 +43,7 @@ pub(super) fn resume(
     if client.session.is_unauthenticated() {
         return Some(CloseReason::Unauthenticated);
     }
+    buffers.pipeline.responses.resp_client.get()?.set_scope(client.session.scope());
     report_loss(
         client,
         subscriber.inbox().loss().or_else(|| blocks_others(buffers, now).then_some(Loss::Lag))?,
@@ -83,9 +84,9 @@ pub(super) fn update(
     if is_closing && buffers.pipeline.is_empty() && !buffers.reader.has_input() {
         buffers.subscriber().inspect(|subscriber| subscriber.clear());
     }
-    if buffers.writer.is_watching() {
+    if let Some(scope) = buffers.writer.watched_scope() {
         buffers.reader.discard();
-        if let Err(error) = client.session.authorize(WATCH.role(), || WATCH.name) {
+        if let Err(error) = client.session.authorize(WATCH.role(), || scope, || WATCH.name) {
             intake.stop(buffers.writer.end_watch(Some(error), CloseReason::Unauthenticated));
         } else if let Some(reason) = intake.close_reason() {
             let message = "the server is shutting down; resume the watch at its last position";

@@ -6,8 +6,8 @@ use std::task::{Context, Poll, ready};
 use std::time::Instant;
 
 use futures::future::{BoxFuture, FutureExt as _};
-use kvs_commands::json::BACKUP;
-use kvs_commands::{Format, Replies, Wait};
+use kvs_commands::json::{BACKUP, WATCH};
+use kvs_commands::{Format, Replies, Scope, Wait};
 use kvs_protocol::watch::WatchLine;
 use kvs_protocol::{Answer, BackupPart, ErrorCode, RequestId, Response, WireError};
 
@@ -48,6 +48,8 @@ struct BackupResponse {
 struct WatchResponse {
     next: NextLines,
     id: Option<RequestId>,
+    /// The database of the watch.
+    scope: Scope,
 }
 
 /// Waits for the next lines of a watch, and hands the watcher back with them.
@@ -104,7 +106,11 @@ impl ResponseWriter {
                 Err(Streamed::Watch(watcher)) => {
                     pipeline.release(&request);
                     self.client.record_response(&request, times, None, self.stalled_until, now);
-                    self.watch = Some(WatchResponse { next: next_lines(watcher), id: request.format.id() });
+                    self.watch = Some(WatchResponse {
+                        scope: watcher.scope(),
+                        next: next_lines(watcher),
+                        id: request.format.id(),
+                    });
                 }
             }
         }
@@ -160,7 +166,9 @@ impl ResponseWriter {
         let has_room = self.output.unread().len() < STREAM_OUTPUT_BYTES;
         let Some(backup) = self.backup.as_mut().filter(|_| has_room) else { return Poll::Pending };
         let part = ready!(backup.parts.poll_recv(context)).unwrap_or_else(|| Err(internal_error()));
-        let part = part.and_then(|part| self.client.session.authorize(BACKUP.role(), || BACKUP.name).map(|()| part));
+        let part = part.and_then(|part| {
+            self.client.session.authorize(BACKUP.role(), || Scope::DATABASES, || BACKUP.name).map(|()| part)
+        });
         if let Ok(part @ (BackupPart::File(_) | BackupPart::Data(_))) = part {
             Response { body: Ok(Answer::Part(part)), id: backup.request.format.id() }.encode(self.output.tail());
         } else if let Some(BackupResponse { request, times, .. }) = self.backup.take() {
@@ -179,7 +187,7 @@ impl ResponseWriter {
         Poll::Ready(match lines {
             Ok(lines) => {
                 // If the token was just revoked, the next pass of the connection ends the watch.
-                if !self.client.session.is_unauthenticated() {
+                if self.client.session.permits(WATCH.role(), || watch.scope) {
                     self.turn_bytes += lines.len();
                     self.output.tail().extend_from_slice(&lines);
                 }
@@ -202,6 +210,11 @@ impl ResponseWriter {
             Response { body: Err(error), id }.encode(self.output.tail());
         }
         reason
+    }
+
+    /// The scope that the watch needs; `None` if there is no watch.
+    pub(super) fn watched_scope(&self) -> Option<Scope> {
+        self.watch.as_ref().map(|watch| watch.scope)
     }
 
     pub(super) fn is_watching(&self) -> bool {

@@ -33,6 +33,7 @@ use kvs_engine::backup::Restored;
 use kvs_engine::storage::{RealStorage, Storage as _, create_directory};
 use kvs_objects::Location;
 use kvs_objects::backups::{self, LIST_NAME};
+use kvs_objects::origin::{self, Origin, Wanted};
 use kvs_protocol::backup_record::{Checksums, to_hex};
 use kvs_protocol::names::EngineName;
 use serde::{Deserialize, Serialize};
@@ -74,6 +75,8 @@ pub(crate) struct RestoreRequest<'a> {
     pub(crate) from: &'a Location,
     /// Whether to restore the newest backup in `from`. Any earlier restore then counts as a restore of that backup.
     pub(crate) newest: bool,
+    /// With `newest`, the store whose backup is wanted. By default it is `store`.
+    pub(crate) from_store: Option<&'a str>,
     /// The data directory.
     pub(crate) to: &'a Path,
     /// The expected SHA-256 of the backup's checksum file. The user keeps this value separately from the backup.
@@ -83,12 +86,12 @@ pub(crate) struct RestoreRequest<'a> {
 }
 
 impl RestoreRequest<'_> {
-    /// Restores the backup. Returns `None` if the data directory was already restored from this backup.
+    /// Restores the backup, and returns it with its totals. Returns `None` if the data directory was already restored from this backup.
     ///
     /// # Errors
     /// [`ServerError::DamagedBackup`] and [`ServerError::Engine`] if the backup is damaged or missing,
     /// [`ServerError::NotEmpty`] if the data directory contains something else, [`ServerError::Io`].
-    pub(crate) fn run(&self) -> Result<Option<Restored>, ServerError> {
+    pub(crate) fn run(&self) -> Result<Option<(Location, Restored)>, ServerError> {
         let id = match (self.sha256, self.from) {
             _ if self.newest => None,
             // The user may have deleted the backup after an earlier run restored it.
@@ -116,7 +119,7 @@ impl RestoreRequest<'_> {
             return Ok(None);
         }
         self.check_target()?;
-        let backup = if self.newest { newest_in(self.from)? } else { self.from.clone() };
+        let backup = if self.newest { self.find_newest()? } else { self.from.clone() };
         let id = id.map_or_else(|| self.id_of(&backup), Ok)?;
         let checksums = checksums::read(&backup, self.sha256)?;
         // The lock prevents a server from creating an empty store in the data directory during the restore.
@@ -140,7 +143,25 @@ impl RestoreRequest<'_> {
                 .and_then(|()| sync_parent(self.to))
                 .map_err(failed("cannot create", self.to))?;
         }
-        Ok(Some(restored))
+        Ok(Some((backup, restored)))
+    }
+
+    /// The newest complete backup of the wanted store. Subdirectories are not searched, because they belong to other
+    /// stores.
+    fn find_newest(&self) -> Result<Location, ServerError> {
+        let (directory, shown) = (self.from, self.from.shown());
+        let mut found = backups::find(directory, 0).map_err(failed("cannot list", &shown))?;
+        if found.is_empty() {
+            let advice = "name the directory that directly contains the backups; `kvs-client backups` lists them";
+            return Err(ServerError::Configuration(format!("{directory} holds no complete backup; {advice}")));
+        }
+        let origins = found.iter().map(|backup| Origin::of(&backup.location)).collect::<io::Result<Vec<_>>>();
+        let origins = origins.map_err(failed("cannot read", &shown))?;
+        let named: Vec<_> = found.iter().map(|backup| backup.path.as_str()).zip(&origins).collect();
+        let chosen = origin::newest(&named, self.from_store.map_or(Wanted::Own(self.store), Wanted::Named));
+        let chosen = chosen
+            .map_err(|cause| ServerError::Configuration(format!("cannot choose a backup in {directory}: {cause}")))?;
+        Ok(found.swap_remove(chosen).location)
     }
 
     /// Writes the restored files and `restored.json` into the scratch directory.
@@ -225,15 +246,6 @@ impl RestoreRequest<'_> {
         }
         fs::remove_dir(scratch).and_then(|()| sync_directory(self.to)).map_err(failed)
     }
-}
-
-/// The newest complete backup in a directory. Subdirectories are not searched, because they belong to other stores.
-fn newest_in(directory: &Location) -> Result<Location, ServerError> {
-    let newest = backups::find(directory, 0).map_err(failed("cannot list", &directory.shown()))?.pop();
-    newest.map(|backup| backup.location).ok_or_else(|| {
-        let advice = "name the directory that directly contains the backups; `kvs-client backups` lists them";
-        ServerError::Configuration(format!("{directory} holds no complete backup; {advice}"))
-    })
 }
 
 fn names_in(directory: &Path) -> io::Result<Vec<OsString>> {

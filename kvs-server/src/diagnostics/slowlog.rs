@@ -16,6 +16,7 @@
 //! | response | between completing the request and writing its response: waiting for earlier responses and the client |
 
 use std::collections::VecDeque;
+use std::net::SocketAddr;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -69,6 +70,10 @@ impl Latency {
 #[derive(Debug, Clone)]
 pub(crate) struct SlowRequest {
     pub(crate) operation: Label,
+    /// The name of the Redis command; `None` for a request in JSON.
+    pub(crate) command: Option<&'static str>,
+    /// The address of the client, and the name of its connection.
+    pub(crate) client: (Option<SocketAddr>, String),
     pub(crate) error: Option<ErrorCode>,
     pub(crate) name: RequestName,
     pub(crate) latency: Latency,
@@ -110,12 +115,14 @@ impl SlowLog {
                 slow,
                 number,
                 op = request.operation.into_str(),
+                command = request.command,
                 took_us,
                 queue_us,
                 index_us,
                 log_us,
                 sync_us,
                 answer_us = response_us,
+                client = request.client.0.map(tracing::field::display),
                 connection = request.name.connection,
                 request = request.name.request,
                 id = request.name.id.as_ref().map(tracing::field::display),
@@ -130,7 +137,9 @@ impl SlowLog {
             number: *number,
             at_s: at.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs(),
             took_us: request.latency.took_us,
-            operation: request.operation.into_str(),
+            command: request.command.unwrap_or(request.operation.into_str()),
+            address: request.client.0.map(|address| address.to_string()).unwrap_or_default(),
+            name: request.client.1.clone(),
         };
         self.last.lock().unwrap_or_else(PoisonError::into_inner).requests.iter().rev().map(entry).collect()
     }
@@ -157,6 +166,8 @@ impl SlowRequest {
             "number": number,
             "atMs": micros(at.duration_since(UNIX_EPOCH).unwrap_or_default()) / 1_000,
             "op": self.operation.into_str(),
+            "command": self.command,
+            "client": self.client.0,
             "outcome": self.error.map_or("ok", ErrorCode::as_str),
             "connection": self.name.connection,
             "request": self.name.request,
@@ -191,7 +202,7 @@ mod tests {
         let times = Times { began: at(began_ms), ended: at(ended_ms), sync: sync_ms.map(Duration::from_millis) };
         let name = RequestName { connection: 3, request: 9, id: Some(RequestId::Number(7)) };
         let latency = Latency::new(received, times, at(took_ms));
-        SlowRequest { operation: Label::Set, error: None, name, latency }
+        SlowRequest { operation: Label::Set, command: None, client: Default::default(), error: None, name, latency }
     }
 
     fn parts_ms(request: SlowRequest) -> [u64; 5] {

@@ -1,25 +1,27 @@
 //! `AllKeys` runs the requests that may visit every key of a database: it scans, counts and removes keys. Its methods
 //! block until their data is durable.
 
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 
-use kvs_commands::{KeyPage, wire_error};
+use kvs_commands::{Batch, Channels, KeyPage, wire_error};
 use kvs_engine::database::{DATABASES, DatabaseStats, split, stored_key};
 use kvs_engine::dynamic::Store;
 use kvs_engine::limits::{CLEAR_BATCH_KEYS, DEFAULT_PAGE_KEYS, MAX_PAGE_KEYS};
-use kvs_engine::{Clock, Mutation, Scan};
+use kvs_engine::{Clock, Completion, Mutation, Scan};
 use kvs_protocol::limits::MAX_PAGE_BYTES;
 use kvs_protocol::{Entry, ErrorCode, Page, WireError};
 
 use super::clear_lock::ClearLock;
 use super::cursors::Cursors;
 use crate::limits::NUMBERED_PAGE_BYTES;
+use crate::responses::peer::Peer;
 
 type Result<T> = std::result::Result<T, WireError>;
 
 /// Access to all keys of a store.
 pub(super) struct AllKeys {
     store: Arc<dyn Store>,
+    channels: Arc<Channels>,
     cursors: Cursors,
     clear_lock: ClearLock,
 }
@@ -29,8 +31,8 @@ fn for_client<T>(result: kvs_engine::Result<T>) -> Result<T> {
 }
 
 impl AllKeys {
-    pub(super) fn new(store: Arc<dyn Store>) -> Self {
-        Self { store, cursors: Cursors::default(), clear_lock: ClearLock::default() }
+    pub(super) fn new(store: Arc<dyn Store>, channels: Arc<Channels>) -> Self {
+        Self { store, channels, cursors: Cursors::default(), clear_lock: ClearLock::default() }
     }
 
     /// One page of a scan, for a JSON client.
@@ -111,31 +113,57 @@ impl AllKeys {
         }
     }
 
-    /// Durably removes the keys with `prefix` for which `is_wanted` is true, and returns their number. Writes one batch
-    /// for each page of the scan, so the removal is not atomic.
-    pub(super) fn remove(&self, database: u8, prefix: Vec<u8>, is_wanted: impl Fn(&[u8]) -> bool) -> Result<u64> {
-        self.alone(|| {
-            let mut removed = 0;
-            self.visit(database, prefix, CLEAR_BATCH_KEYS, |keys| {
-                let remove = |key: &Vec<u8>| Mutation::Remove { key: stored_key(database, key).into_owned() };
-                let batch: Vec<Mutation> = keys.iter().filter(|key| is_wanted(key)).map(remove).collect();
-                removed += batch.len() as u64;
-                for_client(self.store.write_batch(batch)).map(|()| true)
-            })?;
-            for_client(self.store.flush()).map(|()| removed)
-        })
+    /// Durably removes the keys with `prefix`. Writes one batch for each page of the scan, so the removal is not atomic.
+    pub(super) fn remove(&self, database: u8, prefix: Vec<u8>, peer: &Peer) -> Result<()> {
+        let _alone = self.begin_flush(Some(database), !prefix.is_empty(), peer)?;
+        self.remove_pages(database, prefix)
     }
 
     /// Durably removes the keys of all databases.
-    pub(super) fn remove_all(&self) -> Result<()> {
-        self.alone(|| for_client(self.store.clear()))
+    pub(super) fn remove_all(&self, peer: &Peer) -> Result<()> {
+        let _alone = self.begin_flush(None, false, peer)?;
+        if !self.channels.reports_removals() {
+            return for_client(self.store.clear());
+        }
+        (0..DATABASES).try_for_each(|database| self.remove_pages(database, Vec::new()))
     }
 
-    /// Runs a request that removes many keys. Releases the `ClearLock` before the response is sent, so that the client
-    /// may then send the next `clear`.
-    fn alone<T>(&self, clear: impl FnOnce() -> Result<T>) -> Result<T> {
+    /// Takes the `ClearLock`, and logs the flush before it can be interrupted. The caller releases the lock before the
+    /// response is sent, so that the client may then send the next `clear`.
+    fn begin_flush(&self, database: Option<u8>, has_prefix: bool, peer: &Peer) -> Result<impl Sized> {
         let busy = || WireError::new(ErrorCode::Busy, "another clear request is in progress; try again later");
-        let _guard = self.clear_lock.acquire().ok_or_else(busy)?;
-        clear()
+        let guard = self.clear_lock.acquire().ok_or_else(busy)?;
+        let keys = match (database, has_prefix) {
+            (None, _) => "all keys of all databases",
+            (Some(_), false) => "all keys of a database",
+            (Some(_), true) => "the keys with a prefix",
+        };
+        let (client, connection) = (peer.address.map(tracing::field::display), peer.connection);
+        let client_name = Some(&peer.name).filter(|name| !name.is_empty());
+        tracing::info!(client, client_name, connection, database, "a client flushes {keys}");
+        Ok(guard)
+    }
+
+    fn remove_pages(&self, database: u8, prefix: Vec<u8>) -> Result<()> {
+        // Like a loop of DEL, a removal by prefix is reported to subscribers.
+        let is_flush = prefix.is_empty();
+        self.visit(database, prefix, CLEAR_BATCH_KEYS, |keys| {
+            if is_flush && !keys.is_empty() && self.channels.reports_removals() {
+                return self.remove_quietly(database, &keys).map(|()| true);
+            }
+            let remove = |key: &Vec<u8>| Mutation::Remove { key: stored_key(database, key).into_owned() };
+            for_client(self.store.write_batch(keys.iter().map(remove).collect())).map(|()| true)
+        })?;
+        for_client(self.store.flush())
+    }
+
+    /// Removes keys without the notification `del`, which Redis does not send for a flush.
+    fn remove_quietly(&self, database: u8, keys: &[Vec<u8>]) -> Result<()> {
+        let (sender, result) = mpsc::channel();
+        let batch = Batch::of_flush(database, keys, Arc::default()).with_channels(&self.channels);
+        self.store.run(Box::new(batch), Completion::call(move |result| drop(sender.send(result))));
+        self.store.kick();
+        let outcome = for_client(result.recv().unwrap_or(Err(kvs_engine::Error::Closed)))?;
+        Batch::check(outcome).map_err(|failure| WireError::new(failure.code, failure.text))
     }
 }

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use kvs_commands::{Channels, Client, Host, KeyPage, Scripts, Section, SlowEntry, wire_error};
+use kvs_commands::{Channels, Client, Host, KeyPage, Scope, Scripts, Section, SlowEntry, wire_error};
 use kvs_engine::database::DatabaseStats;
 use kvs_engine::dynamic::Store;
 use kvs_engine::limits::MAX_PAGE_KEYS;
+use kvs_protocol::names::Role;
 use kvs_protocol::resp::Pattern;
 use kvs_protocol::{Token, WireError};
 
@@ -14,7 +15,7 @@ use super::redis_info;
 use super::server_info::ServerInfo;
 use crate::access::Session;
 use crate::diagnostics::slowlog::SlowLog;
-use crate::responses::watched::Watched;
+use crate::responses::ResponseQueue;
 use crate::waiting::Waiting;
 
 /// The server, as one connection sees it.
@@ -27,7 +28,7 @@ pub(super) struct ConnectionHost<'a> {
     pub(super) waiting: &'a Waiting,
     pub(super) session: &'a Session,
     pub(super) client: &'a Client,
-    pub(super) watched: &'a Watched,
+    pub(super) responses: &'a ResponseQueue,
 }
 
 impl Host for ConnectionHost<'_> {
@@ -39,12 +40,16 @@ impl Host for ConnectionHost<'_> {
         self.session.authenticate(token)
     }
 
+    fn has_all_rights(&self) -> bool {
+        self.session.permits(Some(Role::Write), || Scope::DATABASES)
+    }
+
     fn watch(&self, key: &[u8]) -> Result<(), WireError> {
-        self.watched.add(key.to_vec(), self.store.version(key).map_err(|error| wire_error(&error))?)
+        self.responses.watched.add(key.to_vec(), self.store.version(key).map_err(|error| wire_error(&error))?)
     }
 
     fn unwatch(&self) {
-        self.watched.take();
+        self.responses.watched.take();
     }
 
     fn channels(&self) -> &Arc<Channels> {
@@ -74,13 +79,11 @@ impl Host for ConnectionHost<'_> {
         self.all_keys.count(database)
     }
 
-    fn clear(&self, database: u8, pattern: &Pattern) -> Result<u64, WireError> {
-        let matcher = pattern.matcher();
-        self.all_keys.remove(database, pattern.prefix(), |key| matcher.matches(key))
-    }
-
-    fn clear_all(&self) -> Result<(), WireError> {
-        self.all_keys.remove_all()
+    fn flush(&self, database: Option<u8>) -> Result<(), WireError> {
+        match database {
+            Some(database) => self.all_keys.remove(database, Vec::new(), &self.responses.peer()),
+            None => self.all_keys.remove_all(&self.responses.peer()),
+        }
     }
 
     fn info(&self) -> Vec<Section> {

@@ -32,7 +32,8 @@ pub(crate) struct Connections {
 
 #[derive(Default)]
 struct Open {
-    next: u64,
+    /// The number of the latest connection. The first has 1, as in Redis.
+    last: u64,
     /// The connections by number. Numbers increase in the order in which the connections were accepted.
     clients: BTreeMap<u64, Entry>,
 }
@@ -48,8 +49,8 @@ struct Entry {
 impl Connections {
     pub(crate) fn add(&self, responses: &Arc<ResponseQueue>) -> u64 {
         let mut open = self.lock();
-        let number = open.next;
-        open.next += 1;
+        open.last += 1;
+        let number = open.last;
         let entry = Entry { responses: Arc::clone(responses), task: None, is_evicted: false };
         open.clients.insert(number, entry);
         number
@@ -113,7 +114,7 @@ impl Connections {
 
     /// Makes the open connections of Redis clients close after their pending responses.
     pub(crate) fn dismiss(&self) {
-        self.dismissed_below.store(self.lock().next, Ordering::SeqCst);
+        self.dismissed_below.store(self.lock().last + 1, Ordering::SeqCst);
         self.wake_all();
     }
 

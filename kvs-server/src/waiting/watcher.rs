@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use kvs_commands::Scope;
 use kvs_engine::Kind;
 use kvs_engine::database::split;
 use kvs_engine::feed::{Event, Feed, Position, Reading};
@@ -41,6 +42,11 @@ impl Watcher {
     pub(crate) fn new(watch: Watch, feed: Arc<Feed>, changes: Receiver<u64>) -> Self {
         let interruptions = *changes.borrow();
         Self { watch, feed, changes, interruptions, position: None, due_at: None }
+    }
+
+    /// The database of the watch.
+    pub(crate) fn scope(&self) -> Scope {
+        Scope::database(self.watch.database)
     }
 
     /// Waits for the next lines. There may be none, if the changes that were read have other keys.

@@ -1,4 +1,5 @@
-//! Removes from a reply what Redis leaves to chance: the order of keys, fields and members, and random picks.
+//! Removes from a reply what Redis leaves to chance: the order of keys, fields and members, random picks, and idle
+//! times.
 
 use super::connection::{Command, Frame};
 
@@ -10,6 +11,7 @@ pub(super) fn normalize(command: &Command, reply: &mut Frame) {
         }
         "HGETALL" | "HSCAN" | "ZSCAN" => sort(reply, 2),
         "HRANDFIELD" | "SRANDMEMBER" | "ZRANDMEMBER" => keep_shape(reply),
+        "XPENDING" => drop_idle_times(reply),
         _ => {}
     }
 }
@@ -31,4 +33,12 @@ fn keep_shape(reply: &mut Frame) {
         reply.payload.clear();
     }
     reply.items.iter_mut().for_each(keep_shape);
+}
+
+/// Empties the third of the four fields of each pending entry.
+fn drop_idle_times(reply: &mut Frame) {
+    match &mut reply.items[..] {
+        [id, _, idle, _] if id.head.starts_with(b"$") => idle.head.truncate(1),
+        items => items.iter_mut().for_each(drop_idle_times),
+    }
 }

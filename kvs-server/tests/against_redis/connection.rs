@@ -101,7 +101,7 @@ impl Connection {
         self.read().unwrap_or_else(|| panic!("no complete reply to {command}"))
     }
 
-    fn read(&mut self) -> Option<Frame> {
+    pub(super) fn read(&mut self) -> Option<Frame> {
         let mut line = Vec::new();
         self.0.read_until(b'\n', &mut line).ok()?;
         let head = line.strip_suffix(b"\r\n")?.to_vec();
@@ -113,7 +113,7 @@ impl Connection {
                 self.0.read_exact(&mut bytes).ok()?;
                 payload = bytes.strip_suffix(b"\r\n")?.to_vec();
             }
-            (b'*' | b'~', Some(count)) => items = (0..count).map(|_| self.read()).collect::<Option<_>>()?,
+            (b'*' | b'~' | b'>', Some(count)) => items = (0..count).map(|_| self.read()).collect::<Option<_>>()?,
             (b'%', Some(pairs)) => items = (0..2 * pairs).map(|_| self.read()).collect::<Option<_>>()?,
             _ => {}
         }

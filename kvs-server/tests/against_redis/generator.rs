@@ -10,6 +10,7 @@ use kvs_testing::Random;
 
 use super::collections::{self, ELEMENTS, element};
 use super::connection::Command;
+use super::groups;
 
 pub(super) const DATABASES: u64 = 16;
 /// Expiry times in the year 2100 that commands set as absolute times, so both servers must return them exactly.
@@ -84,6 +85,7 @@ const PHASE_STEPS: u64 = 350;
 pub(super) enum Subject {
     Strings,
     Collections,
+    Groups,
 }
 
 pub(super) struct Generator {
@@ -105,6 +107,10 @@ impl Generator {
         match self.subject {
             Subject::Strings => self.step_of_strings(),
             Subject::Collections => self.step_of_collections(),
+            Subject::Groups => match self.one_in(12) {
+                true => self.transaction(),
+                false => vec![Command::of("SELECT 0"), self.command()],
+            },
         }
     }
 
@@ -145,7 +151,7 @@ impl Generator {
 
     fn transaction(&mut self) -> Vec<Command> {
         let mut commands = Vec::new();
-        let is_watching = self.one_in(3);
+        let is_watching = self.subject != Subject::Groups && self.one_in(3);
         if is_watching && self.subject == Subject::Collections {
             commands.push(self.fill("WATCH list set"));
             commands.push(self.fill("RPUSH_list_unique|SADD_set_unique|LLEN_list"));
@@ -171,6 +177,7 @@ impl Generator {
         let (forms, time_form, rarity) = match self.subject {
             Subject::Strings => (FORMS, TIME_FORM, 10),
             Subject::Collections => (collections::FORMS, "TTL any", 30),
+            Subject::Groups => (groups::FORMS, "TTL stream", 100),
         };
         if self.one_in(rarity) {
             return self.perhaps_wrong(time_form);
@@ -180,6 +187,7 @@ impl Generator {
         let call = match self.random.below(40) {
             // Redis 7.0 refuses blocking commands in scripts. The server runs them without waiting.
             _ if command.0.iter().any(|word| word == b"BLOCK") || form.contains("timeout") => return command,
+            _ if form.starts_with("EVAL") => return command,
             0..4 => Command::of("EVAL").and(self.pick(&SCRIPTS)),
             4 => Command::of("EVAL_RO").and(self.pick(&SCRIPTS)),
             5 => self.fill("EVALSHA|EVALSHA_RO").and(DIGEST),
@@ -197,6 +205,8 @@ impl Generator {
         match self.random.below(30) {
             // Without their counts, SPOP and the scans would choose other elements on each server.
             0 if !form.contains("10000") => words.truncate(place + 1),
+            // Redis ignores a surplus word of XPENDING.
+            1 if form.starts_with("XPENDING") => {}
             1 => words.push(wrong),
             2 if place > 1 => words[place] = wrong,
             3..6 => words[0].make_ascii_lowercase(),
@@ -271,7 +281,9 @@ impl Generator {
     }
 
     fn expand_for_collections(&mut self, name: &str, is_edge: bool) -> Command {
-        if let Some(form) = collections::form(name, is_edge, is_edge && self.one_in(4)) {
+        // The errors of groups quote their key, and ours escape binary keys.
+        let is_rare = is_edge && self.one_in(4) && self.subject != Subject::Groups;
+        if let Some(form) = collections::form(name, is_edge, is_rare).or(groups::form(name)) {
             return self.fill(form);
         }
         let word = match name {
@@ -287,6 +299,11 @@ impl Generator {
                 format!("{}{}", self.count - self.random.below(self.count.min(9) + 1), self.pick(&["", "-3", "-40"]))
                     .into()
             }
+            // An id that the script `append` has used.
+            "known" => {
+                format!("{}-{}", self.count - self.random.below(self.count.min(3) + 1), 2 + self.random.below(6)).into()
+            }
+            "groups" => groups::STATE.into(),
             "after" => [b"(", &self.fill("id").0[0][..]].concat(),
             "match" => self.pick(&["*", "e1*", "e?", "*.", "[^e]*"]).into(),
             "weights" => self.pick(&["w*", "h*->f", "missing*"]).into(),

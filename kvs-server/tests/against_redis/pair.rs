@@ -113,6 +113,11 @@ impl Pair {
         self.to_redis.ask(&Command::of("SCRIPT FLUSH"));
     }
 
+    /// New connections to Redis and to the server.
+    pub(super) fn connect(&self) -> [Connection; 2] {
+        [self.redis.addr, self.server().addr].map(Connection::open)
+    }
+
     pub(super) fn server(&self) -> &Process {
         self.server.as_ref().unwrap()
     }

@@ -95,3 +95,47 @@ fn a_queue_messages_and_a_watch_continue_after_the_leader_is_killed() {
         assert_eq!(command(&members, leader, &["LRANGE", list, "0", "-1"]), jobs);
     }
 }
+
+#[test]
+fn an_entry_that_was_not_acknowledged_survives_the_loss_of_the_leader() {
+    let members = Members::start();
+    let leader = members.leader();
+    let follower = (leader + 1) % MEMBERS;
+    let run = |member, line: &str| command(&members, member, &line.split(' ').collect::<Vec<_>>());
+    let entry = |id, name| Reply::Array(vec![bulk(id), Reply::Array(vec![bulk("job"), bulk(name)])]);
+    let of_jobs = |entry| Reply::Array(vec![Reply::Array(vec![bulk("jobs"), Reply::Array(vec![entry])])]);
+    for line in
+        ["XGROUP CREATE jobs mail 0 MKSTREAM", "XADD jobs 1-1 job a", "XADD jobs 2-1 job b", "XADD jobs 3-1 job c"]
+    {
+        run(follower, line);
+    }
+    for (id, name) in [("1-1", "a"), ("2-1", "b")] {
+        assert_eq!(run(leader, "XREADGROUP GROUP mail ann COUNT 1 STREAMS jobs >"), of_jobs(entry(id, name)));
+    }
+    assert_eq!(run(leader, "XACK jobs mail 1-1"), Reply::Number(1));
+
+    members.take(leader).kill();
+    let claimed = Reply::Array(vec![bulk("0-0"), Reply::Array(vec![entry("2-1", "b")]), Reply::Array(Vec::new())]);
+    assert_eq!(run(follower, "XAUTOCLAIM jobs mail bob 0 0"), claimed);
+    assert_eq!(run(follower, "XREADGROUP GROUP mail bob STREAMS jobs >"), of_jobs(entry("3-1", "c")));
+}
+
+#[test]
+fn keyspace_events_reach_a_subscriber_of_another_member() {
+    let members = Members::start();
+    let leader = members.leader();
+    let [follower, other] = [1, 2].map(|distance| (leader + distance) % MEMBERS);
+    let mut subscriber = Client::connect(members.addrs[follower]);
+    assert_eq!(subscriber.run("CONFIG SET notify-keyspace-events Elg"), resp::ok());
+    subscriber.run("PSUBSCRIBE __keyevent@0__:*");
+    poll("the leader has the setting", || {
+        let setting = command(&members, leader, &["CONFIG", "GET", "notify-keyspace-events"]);
+        (setting == Reply::Array(vec![bulk("notify-keyspace-events"), bulk("glE")])).then_some(())
+    });
+    command(&members, other, &["RPUSH", "a", "x"]);
+    command(&members, other, &["RENAME", "a", "b"]);
+    for (event, key) in [("rpush", "a"), ("rename_from", "a"), ("rename_to", "b")] {
+        let message = ["pmessage", "__keyevent@0__:*", &format!("__keyevent@0__:{event}"), key].map(bulk);
+        assert_eq!(subscriber.reply(), Some(Reply::Array(message.into())));
+    }
+}

@@ -91,6 +91,11 @@ impl Client {
         self.reply().expect("the server responds")
     }
 
+    /// Like `ask`, with the words of a line.
+    pub fn run(&mut self, line: &str) -> Reply {
+        self.ask(&line.split(' ').collect::<Vec<_>>())
+    }
+
     /// Like `ask`, but returns `None` if the server has closed the connection.
     pub fn try_ask<W: AsRef<[u8]>>(&mut self, words: &[W]) -> Option<Reply> {
         self.stream.write_all(&command(words)).ok()?;

@@ -57,7 +57,7 @@ def commands(r):
     assert r.set("large", b"x" * 1_000_000) is True
     assert r.strlen("large") == 1_000_000 and r.get("large") == b"x" * 1_000_000
     refused(lambda: r.set("larger", b"x" * 5_242_881), "larger than the limit")
-    refused(lambda: r.pfadd("k", "v"), "unknown command 'PFADD")
+    refused(lambda: r.dump("k"), "unknown command 'DUMP")
     refused(lambda: r.execute_command("SET", "k", "v", "PX", 10, "KEEPTTL"), "syntax error")
     refused(lambda: r.execute_command("GET"), "wrong number of arguments")
     assert r.flushdb(asynchronous=True) is True
@@ -86,12 +86,12 @@ def pipelines(r):
     assert replies[1::2] == [b"%d" % number for number in range(1_000)]
     # An error in a pipeline affects only its own command.
     with r.pipeline(transaction=False) as pipe:
-        pipe.set("n", 1).pfadd("n", 2).get("n")
+        pipe.set("n", 1).dump("n").get("n")
         replies = pipe.execute(raise_on_error=False)
     assert replies[0] is True and isinstance(replies[1], redis.ResponseError) and replies[2] == b"1"
     with r.pipeline(transaction=True) as pipe:
         assert pipe.set("n", 2).incr("n").execute() == [True, 3]
-        refused(pipe.set("n", 4).pfadd("n", 5).execute, "unknown command")
+        refused(pipe.set("n", 4).dump("n").execute, "unknown command")
     assert r.get("n") == b"3"
 
 

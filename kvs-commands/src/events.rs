@@ -1,0 +1,115 @@
+//! Derives the keyspace notifications of a command from its name and from the keys that it has changed. The commands
+//! of streams send their own.
+
+use kvs_engine::ChangedKey;
+use kvs_engine::database::stored_key;
+
+use crate::channels::notifications::FLUSHED;
+use crate::draft::Draft;
+use crate::value::{Result, Value};
+
+/// A command that has succeeded.
+pub(crate) struct Done<'a> {
+    /// The name of its row.
+    pub(crate) name: &'static str,
+    pub(crate) database: u8,
+    pub(crate) words: &'a [&'a [u8]],
+    pub(crate) reply: &'a Value,
+    pub(crate) changed: Vec<ChangedKey>,
+}
+
+impl Done<'_> {
+    /// Adds the notifications to the draft, in the order of Redis.
+    pub(crate) fn notify(mut self, draft: &mut Draft) -> Result<()> {
+        let Some((class, event)) = self.event() else { return Ok(()) };
+        let first = stored_key(self.database, self.words[1]);
+        // These commands have an event even if the elements stay the same.
+        let is_unconditional = matches!(event, "hset" | "hincrby" | "hincrbyfloat" | "lset" | "ltrim" | "lmove")
+            && self.name != "hsetnx"
+            && !matches!(self.reply, Value::Nil | Value::Blocked(_))
+            || self.name.contains("expire") && matches!(self.reply, Value::Integer(1));
+        if self.changed.is_empty() && is_unconditional && draft.kind_of(self.database, self.words[1])?.is_some() {
+            self.changed.push(ChangedKey { key: first.to_vec(), existed: true, exists: true });
+        }
+        for ChangedKey { key, .. } in self.changed.iter().filter(|it| it.exists && !it.existed) {
+            draft.notify(b'n', "new", key)?;
+        }
+        // A command with two keys reports its source first, except that a list gets its element first.
+        self.changed.sort_by_key(|it| (it.key == *first) == (event == "lmove"));
+        for ChangedKey { key, existed, exists } in &self.changed {
+            let is_first = *key == *first;
+            let events: &[&str] = match event {
+                "lmove" if self.changed.len() == 1 => &self.moves(),
+                "lmove" => &[self.moves()[usize::from(is_first)]],
+                "smove" => &[if is_first { "srem" } else { "sadd" }],
+                "rename" => &[if is_first { "rename_from" } else { "rename_to" }],
+                "move" => &[if is_first { "move_from" } else { "move_to" }],
+                FLUSHED => &[FLUSHED],
+                // The command has removed the key instead of writing it.
+                _ if !exists && (matches!(class, b'g' | b'$') || event.ends_with("store")) => &[],
+                _ => &[event],
+            };
+            events.iter().try_for_each(|event| draft.notify(class, event, key))?;
+            if *existed && !exists && !matches!(event, "rename" | "move" | FLUSHED) {
+                draft.notify(b'g', "del", key)?;
+            } else if *exists && self.sets_expiry() {
+                draft.notify(b'g', "expire", key)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The class and the event of the changed keys. For a command with two keys, the event names the command.
+    fn event(&self) -> Option<(u8, &'static str)> {
+        let name = self.name;
+        Some(match name {
+            "del" | "unlink" | "getdel" => (b'g', "del"),
+            "flushkeys" => (b'g', FLUSHED),
+            "getex" if self.has_option(2, &["persist"]) => (b'g', "persist"),
+            "expire" | "pexpire" | "expireat" | "pexpireat" | "getex" => (b'g', "expire"),
+            "persist" | "move" => (b'g', name),
+            "rename" | "renamenx" => (b'g', "rename"),
+            "copy" => (b'g', "copy_to"),
+            "set" | "setnx" | "setex" | "psetex" | "getset" | "mset" | "msetnx" | "bitop" => (b'$', "set"),
+            "incr" | "decr" | "incrby" | "decrby" => (b'$', "incrby"),
+            "incrbyfloat" | "append" | "setrange" => (b'$', name),
+            "setbit" | "bitfield" => (b'$', "setbit"),
+            "pfadd" | "pfmerge" => (b'$', "pfadd"),
+            "hset" | "hmset" | "hsetnx" => (b'h', "hset"),
+            "hincrby" | "hincrbyfloat" | "hdel" => (b'h', name),
+            "lpush" | "lpushx" | "rpush" | "rpushx" => (b'l', name.trim_end_matches('x')),
+            "lpop" | "rpop" | "blpop" | "brpop" => (b'l', name.trim_start_matches('b')),
+            "lmpop" | "blmpop" => (b'l', if self.last_of(["left", "right"]) { "rpop" } else { "lpop" }),
+            "lmove" | "blmove" | "rpoplpush" | "brpoplpush" => (b'l', "lmove"),
+            "linsert" | "lset" | "lrem" | "ltrim" => (b'l', name),
+            "sort" => (b'l', "sortstore"),
+            "sadd" | "srem" | "spop" | "smove" | "sinterstore" | "sunionstore" | "sdiffstore" => (b's', name),
+            "zadd" if !matches!(self.reply, Value::Integer(_)) => (b'z', "zincr"),
+            "zincrby" => (b'z', "zincr"),
+            "zmpop" | "bzmpop" => (b'z', if self.last_of(["min", "max"]) { "zpopmax" } else { "zpopmin" }),
+            _ if name.starts_with('z') || name.starts_with("bz") => (b'z', name.trim_start_matches('b')),
+            _ => return None,
+        })
+    }
+
+    /// The push and the pop of a command that moves an element between lists.
+    fn moves(&self) -> [&'static str; 2] {
+        let is_left = |position: usize| self.words[position].eq_ignore_ascii_case(b"left");
+        let (from_left, to_left) = if self.name.ends_with("lmove") { (is_left(3), is_left(4)) } else { (false, true) };
+        [if to_left { "lpush" } else { "rpush" }, if from_left { "lpop" } else { "rpop" }]
+    }
+
+    fn sets_expiry(&self) -> bool {
+        self.name.ends_with("setex") || self.name == "set" && self.has_option(3, &["ex", "px", "exat", "pxat"])
+    }
+
+    fn has_option(&self, first: usize, names: &[&str]) -> bool {
+        self.words.iter().skip(first).any(|word| names.iter().any(|name| word.eq_ignore_ascii_case(name.as_bytes())))
+    }
+
+    /// Whether the second of two options is the one that follows the keys.
+    fn last_of(&self, options: [&str; 2]) -> bool {
+        let position = |word: &&[u8]| options.iter().position(|name| word.eq_ignore_ascii_case(name.as_bytes()));
+        self.words.iter().rev().find_map(position) == Some(1)
+    }
+}

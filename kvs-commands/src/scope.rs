@@ -1,0 +1,69 @@
+//! Defines `Scope`, which limits a token beyond its role. The same type says what a request needs.
+
+use kvs_engine::database::DATABASES;
+use kvs_protocol::{ErrorCode, WireError};
+
+/// The bit above those of the databases.
+const FLUSH: u32 = 1 << DATABASES;
+
+/// Some databases, and whether all keys of one may be removed at once.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Scope(u32);
+
+impl Scope {
+    /// No database.
+    pub const NOTHING: Self = Self(0);
+    /// All databases, without flushes.
+    pub const DATABASES: Self = Self(FLUSH - 1);
+    /// Flushes, without a database.
+    pub const FLUSH: Self = Self(FLUSH);
+    /// The scope of a token without limits.
+    pub const ALL: Self = Self::DATABASES.and(Self::FLUSH);
+
+    /// One database, which must be valid.
+    #[must_use]
+    pub const fn database(number: u8) -> Self {
+        Self(1 << number)
+    }
+
+    /// The union of two scopes.
+    #[must_use]
+    pub const fn and(self, other: Self) -> Self {
+        Self(self.0 | other.0)
+    }
+
+    /// Whether this scope includes all of another.
+    #[must_use]
+    pub const fn covers(self, needed: Self) -> bool {
+        needed.0 & !self.0 == 0
+    }
+
+    /// Like [`covers`](Self::covers), with an error for the client.
+    ///
+    /// # Errors
+    /// [`ErrorCode::Forbidden`].
+    pub fn check(self, needed: Self) -> Result<(), WireError> {
+        let message = match needed.0 & !self.0 {
+            0 => return Ok(()),
+            FLUSH => "this token may not flush; remove single keys, or use another token".to_owned(),
+            _ => {
+                let own = (0..DATABASES).filter(|number| self.covers(Self::database(*number)));
+                let own = own.map(|number| number.to_string()).collect::<Vec<_>>().join(", ");
+                format!("this token is limited to the databases [{own}]; select one of them, or use another token")
+            }
+        };
+        Err(WireError::new(ErrorCode::Forbidden, message))
+    }
+
+    /// The scope as a number below 2^17, for atomic variables and for other members.
+    #[must_use]
+    pub const fn to_bits(self) -> u32 {
+        self.0
+    }
+
+    /// The inverse of [`to_bits`](Self::to_bits). Ignores higher bits.
+    #[must_use]
+    pub const fn from_bits(bits: u32) -> Self {
+        Self(bits & Self::ALL.0)
+    }
+}

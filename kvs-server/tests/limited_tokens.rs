@@ -1,0 +1,119 @@
+//! A token that is limited to databases, or that may not flush, keeps its limits on every path to the data.
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
+
+use tempfile::{TempDir, tempdir};
+
+use crate::support::resp::{Client, Reply, bulk, error, is_error, ok};
+use crate::support::{Process, Wire, code_of};
+
+const ADMIN: &str = "token-of-the-administrator";
+/// The token for the databases 1 and 2, without flushes.
+const SHOP: &str = "token-of-the-web-shop";
+/// The token for database 1, with flushes.
+const CACHE: &str = "token-of-the-page-cache";
+
+/// A server with the key `secret` in database 0.
+fn start() -> (Process, TempDir) {
+    let here = tempdir().unwrap();
+    let tokens = format!(
+        "tokens:\n- {{name: admin, role: write, token: {ADMIN}}}\n\
+         - {{name: shop, role: write, token: {SHOP}, databases: [1, 2], flush: false}}\n\
+         - {{name: cache, role: write, token: {CACHE}, databases: [1]}}\n"
+    );
+    std::fs::write(here.path().join("tokens"), tokens).unwrap();
+    let server = Process::start(here.path(), &["--data-dir", "data", "--auth-tokens", "tokens"]);
+    assert_eq!(connect(&server, ADMIN, 0).run("SET secret hidden"), ok());
+    (server, here)
+}
+
+fn connect(server: &Process, token: &str, database: u8) -> Client {
+    let mut client = Client::connect(server.addr);
+    assert_eq!([client.ask(&["AUTH", token]), client.run(&format!("SELECT {database}"))], [ok(), ok()]);
+    client
+}
+
+#[track_caller]
+fn assert_refused(client: &mut Client, line: &str) {
+    let reply = client.run(line);
+    assert!(error(&reply).is_some_and(|text| text.contains("NOPERM")), "{line}: {reply:?}");
+}
+
+#[test]
+fn commands_scripts_and_transactions_stay_in_the_databases_of_the_token() {
+    let (server, _here) = start();
+    let mut client = Client::connect(server.addr);
+    assert_eq!(client.ask(&["AUTH", SHOP]), ok());
+    for line in ["GET secret", "SET secret x", "KEYS *", "SCAN 0", "DBSIZE", "WATCH secret", "BLPOP secret 1"] {
+        assert_refused(&mut client, line);
+    }
+    assert_refused(&mut client, "EVAL return(redis.call('get','secret')) 0");
+    assert_eq!([client.run("SELECT 1"), client.run("SET secret mine")], [ok(), ok()]);
+    for line in
+        ["SELECT 0", "MOVE secret 0", "COPY secret secret DB 0 REPLACE", "EVAL return(redis.call('select',0)) 0"]
+    {
+        assert_refused(&mut client, line);
+        assert_eq!(client.run("SELECT 1"), ok());
+    }
+    assert_eq!(client.run("COPY secret secret DB 2"), Reply::Number(1));
+    for line in ["MULTI", "SELECT 0", "DEL secret"] {
+        client.run(line);
+    }
+    assert!(error(&client.run("EXEC")).is_some());
+    assert_eq!([client.run("SELECT 1"), client.run("GET secret")], [ok(), bulk("mine")]);
+    assert_eq!(connect(&server, ADMIN, 0).run("GET secret"), bulk("hidden"));
+}
+
+#[test]
+fn a_flush_needs_its_right_and_all_its_databases() {
+    let (server, _here) = start();
+    let (mut shop, mut cache) = (connect(&server, SHOP, 1), connect(&server, CACHE, 1));
+    assert_eq!(shop.run("SET cart 1"), ok());
+    assert_refused(&mut shop, "FLUSHDB");
+    assert_refused(&mut shop, "FLUSHALL");
+    assert!(error(&shop.run("EVAL return(redis.call('flushdb')) 0")).is_some());
+    assert_refused(&mut cache, "FLUSHALL");
+    assert_eq!(
+        [shop.run("EXISTS cart"), cache.run("FLUSHDB"), shop.run("EXISTS cart")],
+        [Reply::Number(1), ok(), Reply::Number(0)]
+    );
+    assert_eq!(connect(&server, ADMIN, 0).run("GET secret"), bulk("hidden"));
+}
+
+#[test]
+fn json_requests_watches_and_backups_keep_the_limits() {
+    let (server, _here) = start();
+    for request in [
+        r#"{"get":{"key":"secret"}}"#,
+        r#"{"scan":{}}"#,
+        r#"{"watch":{"prefix":""}}"#,
+        r#"{"backup":{}}"#,
+        r#"{"clear":{},"db":1}"#,
+        r#"{"batch":[{"rm":{"key":"secret"}}]}"#,
+    ] {
+        let mut wire = Wire::connect(server.addr);
+        wire.ask(&format!(r#"{{"auth":{{"token":"{SHOP}"}}}}"#));
+        assert_eq!(wire.ask(r#"{"set":{"key":"k","value":"v"},"db":2}"#), r#"{"ok":null}"#);
+        assert_eq!(code_of(&wire.ask(request)), "forbidden", "{request}");
+    }
+}
+
+#[test]
+fn notifications_of_other_databases_are_not_delivered() {
+    let (server, _here) = start();
+    let (mut admin, mut subscriber) = (connect(&server, ADMIN, 0), connect(&server, SHOP, 1));
+    assert_eq!(admin.run("CONFIG SET notify-keyspace-events E$"), ok());
+    subscriber.run("PSUBSCRIBE *");
+    for line in ["SET secret again", "SELECT 2", "SET cart 1"] {
+        assert_eq!(admin.run(line), ok());
+    }
+    let message = ["pmessage", "*", "__keyevent@2__:set", "cart"];
+    assert_eq!(subscriber.reply(), Some(Reply::Array(message.map(bulk).into())));
+}
+
+#[test]
+fn a_limited_token_can_not_close_other_connections() {
+    let (server, _here) = start();
+    let mut admin = connect(&server, ADMIN, 0);
+    assert!(is_error(&connect(&server, SHOP, 1).run("CLIENT KILL TYPE normal"), "NOPERM"));
+    assert_eq!(admin.run("GET secret"), bulk("hidden"));
+}
