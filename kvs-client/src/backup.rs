@@ -66,7 +66,7 @@ async fn make(session: &mut Session, flags: &BackupFlags) -> Result<CompletedBac
         return Ok(backup);
     } else if job::is_set(job::EXISTING_ONLY) {
         return Err(Error::Data(format!(
-            "{} holds no backup of this name; a new backup is impossible, because the store is missing or \
+            "{} holds no backup of this name and store; a new backup is impossible, because the store is missing or \
              is waiting to be restored from this backup",
             location.parent()
         )));

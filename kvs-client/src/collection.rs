@@ -5,14 +5,18 @@
 //! Invariant: the parts of a collection follow each other directly, and end with one that is marked as the last.
 
 mod endpoint;
+mod groups;
 mod kind;
 pub(crate) mod line;
 mod part;
 mod reader;
+mod sorter;
+mod word;
 mod writer;
 
-pub(crate) use endpoint::StoreEndpoint;
+pub(crate) use endpoint::{Endpoint, StoreEndpoint, refusal};
 pub(crate) use kind::Kind;
 pub(crate) use part::Part;
 pub(crate) use reader::{ExpiryForm, Reader};
+pub(crate) use word::word_to_json;
 pub(crate) use writer::Writer;

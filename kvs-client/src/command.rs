@@ -1,6 +1,8 @@
 //! Runs `check` and the commands that read or change keys. Each command sends its requests and prints the results.
 
 mod change;
+mod largest;
+mod redis;
 
 use std::ffi::OsString;
 use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
@@ -49,6 +51,10 @@ pub(crate) async fn run(
             let count = Scan::new(session.database, prefix.into_vec(), false).count(session).await?;
             output.report(&count.to_string(), &json!({ "count": count }))
         }
+        DataCommand::Largest { prefix, limit } => largest::run(session, prefix.into_vec(), limit, output).await,
+        DataCommand::Redis { words } => {
+            redis::run(session, &words.into_iter().map(OsString::into_vec).collect::<Vec<_>>(), output).await
+        }
         DataCommand::Watch(flags) => watch::run(session, flags, output).await,
         DataCommand::Batch { changes, literal } => {
             let changes = match changes.is_empty() {
@@ -87,7 +93,7 @@ async fn describe_collection(session: &mut Session, key: &[u8]) -> Option<String
     let database = session.database;
     let kind = StoreEndpoint::new(session).kinds(session, database, &[key.to_vec()]).await.ok()?.pop()??;
     Some(format!(
-        "'{}' is a {}, not a string; read it with `kvs-client export --prefix KEY`, or with `{}` in a Redis client",
+        "'{}' is a {}, not a string; read it with `kvs-client export --prefix KEY`, or with `kvs-client redis {}`",
         escape::excerpt(key),
         kind.name(),
         kind.reading_command()

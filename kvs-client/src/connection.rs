@@ -49,6 +49,8 @@ pub(crate) trait Protocol: Sized {
     async fn probe(&mut self) -> Result<(), Error>;
 }
 
+/// A part of the error for a server that refuses a token, because it has no authentication.
+pub(crate) const NEEDS_NO_TOKEN: &str = "requires no token";
 /// The key that a probe asks for.
 pub(crate) const PROBED_KEY: &[u8] = b"kvs-client";
 
@@ -79,7 +81,7 @@ impl Connection {
         response.body.map(|_| ()).map_err(|error| match error.code {
             // A server that has no tokens configured refuses `auth` with `invalid_request`.
             ErrorCode::InvalidRequest => Error::Security(format!(
-                "{} requires no token; leave --token-file and KVS_TOKEN_FILE out, or check the address",
+                "{} {NEEDS_NO_TOKEN}; leave --token-file and KVS_TOKEN_FILE out, or check the address",
                 self.place
             )),
             _ => Error::Refused { place: self.place.clone(), error },

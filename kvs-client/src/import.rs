@@ -1,4 +1,4 @@
-//! `import`: stores the entries of a file or of a Redis server. A task reads the source into a queue, while the session
+//! `import`: stores the entries of a file, of an RDB file or of a Redis server. A task reads the source into a queue, while the session
 //! stores the previous batch of entries as one pipeline. Collections take a second connection (see `collection`).
 //! Existing keys are replaced, except with `--if-missing`. With `--resume`, the import writes the checkpoint
 //! FILE.resume, and deletes it on success.
@@ -14,6 +14,7 @@ mod csv;
 mod file;
 mod json;
 mod queue;
+mod rdb;
 mod redis;
 
 use std::path::Path;
@@ -27,6 +28,7 @@ use crate::error::{Error, is_about_data};
 use crate::escape;
 use crate::idempotency::Idempotency;
 use crate::input::{self, Lines, Position};
+use crate::interrupt::DeferredSignals;
 use crate::output::{Output, print_info};
 use crate::progress::Progress;
 use crate::resume::{Checkpoint, database_flag};
@@ -34,6 +36,7 @@ use crate::session::Session;
 
 use file::FileSource;
 use queue::{Batch, BatchedPart, Batches, Origin, Queue, key_of};
+use rdb::RdbReader;
 use redis::RedisSource;
 
 /// `--resume` rereads the imported part of the input to verify it. If that part is larger than this many bytes, a
@@ -48,10 +51,32 @@ pub(crate) async fn run(
     output: Output,
 ) -> Result<(), Error> {
     let (queue, batches) = queue::new(if flags.if_missing { Expected::Missing } else { Expected::Anything });
-    let mut import = match &flags.redis.from_redis {
-        Some(url) => Import::of_redis(session, chosen, url, &flags, queue).await?,
-        None => Import::of_file(session, chosen, &flags, queue).await?,
+    let rdb_file = flags.file.as_deref().filter(|file| flags.format.is_none() && rdb::is_file(file));
+    if flags.redis.from_redis.is_none() && rdb_file.is_none() {
+        let import = Import::of_file(session, chosen, &flags, queue).await?;
+        return complete(import, session, batches, output).await;
+    }
+    session.call(Verb::Ping).await?;
+    let mut store = StoreEndpoint::new(session);
+    let Some(file) = rdb_file else {
+        let url = flags.redis.from_redis.as_deref().unwrap_or_default();
+        let source = RedisSource::open(session, chosen, url, &flags, &mut store).await?;
+        return complete(Import::of_redis(source, store, &flags, queue), session, batches, output).await;
     };
+    if flags.resume {
+        return Err(Error::Usage("--resume does not work for an RDB file; importing it again is safe".into()));
+    }
+    let importing = async {
+        let (_reader, redis) = RdbReader::load(file, flags.rdb_reader.as_deref(), session.timeout).await?;
+        let source = RedisSource::of_file(session, chosen, redis, &mut store).await?;
+        complete(Import::of_redis(source, store, &flags, queue), session, batches, output).await
+    };
+    // A signal must end the reader too.
+    DeferredSignals::begin().interruptible(importing).await
+}
+
+/// Stores all entries, and reports the result.
+async fn complete(mut import: Import, session: &mut Session, batches: Batches, output: Output) -> Result<(), Error> {
     let result = import.store_all(session, batches).await;
     import.progress.finish();
     result.iter().flatten().for_each(|skipped| print_info(skipped));
@@ -88,18 +113,9 @@ struct Import {
 
 impl Import {
     /// Starts reading a Redis server.
-    async fn of_redis(
-        session: &mut Session,
-        chosen: Option<u8>,
-        url: &str,
-        flags: &ImportFlags,
-        queue: Queue,
-    ) -> Result<Self, Error> {
-        session.call(Verb::Ping).await?;
-        let (mut store, writer) = (StoreEndpoint::new(session), Writer::for_store(flags.if_missing));
-        let source = RedisSource::open(session, chosen, url, flags, store.has_collections().await?).await?;
-        let progress = Progress::new("imported", 0, source.total);
-        Ok(Self {
+    fn of_redis(source: RedisSource, store: StoreEndpoint, flags: &ImportFlags, queue: Queue) -> Self {
+        let (writer, progress) = (Writer::for_store(flags.if_missing), Progress::new("imported", 0, source.total));
+        Self {
             reader: tokio::spawn(source.read(queue)),
             name: None,
             checkpoint: None,
@@ -107,7 +123,7 @@ impl Import {
             store,
             writer,
             progress,
-        })
+        }
     }
 
     /// Starts reading a file, or standard input. With `--resume`, continues where an earlier run stopped.

@@ -21,7 +21,7 @@ use tokio::io::{AsyncRead, AsyncReadExt as _};
 use crate::error::{Error, cannot_read};
 use crate::output::print_info;
 
-pub(crate) use decode::decoded;
+pub(crate) use decode::{decoded, is_rdb};
 pub(crate) use lines::{Lines, MAX_LINE_BYTES, Position};
 
 /// Whether a command can read standard input.

@@ -5,6 +5,8 @@
 //! the port forwarding. After an error, the prompt continues. Ctrl-C cancels the running command and discards the input
 //! that was typed ahead, but does not end the prompt.
 //!
+//! A line whose command the prompt lacks is a command of Redis, and so is every line after `MULTI`.
+//!
 //! After a refused `select`, no command runs until a `select` succeeds. Otherwise the next lines of a script would
 //! change the wrong database.
 
@@ -41,8 +43,8 @@ use editor::{Editor, Read};
 
 /// The commands that end the prompt.
 const QUIT_COMMANDS: [&str; 2] = ["quit", "exit"];
-/// The commands that change the store.
-const CHANGES: [&str; 7] = ["set", "rm", "del", "expire", "add", "clear", "batch"];
+/// The commands that may change the store, besides those of Redis.
+const CHANGES: [&str; 8] = ["set", "rm", "del", "expire", "add", "clear", "batch", "redis"];
 /// How long to search the remaining input for commands that change the store. If the prompt stops because it can't
 /// write a result, it must report that these commands were not run. The search needs a time limit, because the input
 /// may pause or never end.
@@ -146,11 +148,17 @@ impl Prompt {
     /// Runs one line, and returns `Break` if it ends the prompt. If the command fails, its error is printed. `Err`
     /// means that the output could not be written.
     async fn line(&mut self, line: &str, session: &mut Session) -> Result<ControlFlow<()>, Error> {
+        // The error to print if Redis has no such command either.
+        let mut unknown = None;
         let parsed = match words::split(line) {
             Ok(words) if words.is_empty() => Ok(None),
             Ok(words) if is_quit(&words) => return Ok(Break(())),
-            Ok(words) => {
+            Ok(mut words) => {
                 words::notice(&words).inspect(|notice| print_info(notice));
+                if let Some(position) = position_of_redis_command(&words, session.is_in_transaction) {
+                    unknown = (!session.is_in_transaction).then(|| PromptLine::parse(words.clone()).err()).flatten();
+                    words.insert(position, ("redis".into(), false));
+                }
                 PromptLine::parse(words)
             }
             Err(cause) => Err(Error::Usage(cause)),
@@ -175,11 +183,18 @@ impl Prompt {
         // Raw output has no final newline. Add one on a terminal, because the editor would otherwise erase the last
         // line of the output.
         let is_raw = output == Output::Raw
-            && matches!(command, DataCommand::Get { .. } | DataCommand::Scan(_) | DataCommand::Keys(_));
+            && matches!(
+                command,
+                DataCommand::Get { .. } | DataCommand::Scan(_) | DataCommand::Keys(_) | DataCommand::Redis { .. }
+            );
         match command::run(command, session, Input::Prompt, output).await {
             Ok(()) if is_raw && self.is_drawn => output::write(&[b"\n"])?,
             Ok(()) => {}
             Err(error @ Error::Output(_)) => return Err(error),
+            // After a semicolon, the server names the alternative to a command that it lacks.
+            Err(Error::Data(text)) if text.contains("ERR unknown command") && !text.contains("; ") => {
+                self.fail(&unknown.unwrap_or(Error::Data(text)), output);
+            }
             Err(error) => self.fail(&error, output),
         }
         Ok(Continue(()))
@@ -215,11 +230,18 @@ async fn has_change(lines: &mut Lines) -> bool {
             return false;
         }
         let name = command_name(words.iter().filter_map(|(word, _)| word.to_str()));
-        if name.is_some_and(|name| CHANGES.contains(&name.as_str())) {
+        if name.is_some_and(|name| CHANGES.contains(&name.as_str()) || !PromptLine::has_command(&name)) {
             return true;
         }
     }
     false
+}
+
+/// Where the word `redis` is missing in a line; `None` if the line has a command of the prompt.
+fn position_of_redis_command(words: &[(OsString, bool)], is_in_transaction: bool) -> Option<usize> {
+    let name = command_name(words.iter().filter_map(|(word, _)| word.to_str()))?;
+    let is_own = if is_in_transaction { matches!(&name[..], "redis" | "help") } else { PromptLine::has_command(&name) };
+    words.iter().position(|(word, _)| !is_own && word.eq_ignore_ascii_case(&name))
 }
 
 /// The name of a line's command, in lower case. The only flag that can precede it is the output format.

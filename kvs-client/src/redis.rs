@@ -64,6 +64,24 @@ impl Redis {
         Self { connection, database: 0 }
     }
 
+    /// Uses a stream to a server that needs no password.
+    pub(crate) fn over_stream(stream: Box<dyn Stream>, place: String, limit: Duration) -> Self {
+        Self::over(RedisConnection::new(stream, place, limit, "import again"))
+    }
+
+    /// The sum of the numbers with one of these names in `INFO`; 0 if Redis refuses that command.
+    pub(crate) async fn figure(&mut self, names: &[&str]) -> Result<u64, Error> {
+        let info =
+            self.connection.all([vec![&b"INFO"[..]]]).await?.pop().and_then(Reply::into_bytes).unwrap_or_default();
+        let info = String::from_utf8_lossy(&info);
+        let words: Vec<&str> = info.split(['\r', '\n', ':', ',', '=']).collect();
+        Ok(words
+            .windows(2)
+            .filter(|pair| names.contains(&pair[0]))
+            .filter_map(|pair| pair[1].parse::<u64>().ok())
+            .sum())
+    }
+
     /// Chooses the database of later commands.
     pub(crate) async fn select(&mut self, database: u32) -> Result<(), Error> {
         if database != self.database {

@@ -102,7 +102,7 @@ pub(crate) fn parse_token(bytes: &[u8]) -> Result<Token, &'static str> {
 }
 
 /// Parses a token from a store's Secret, which holds either a single token or the server's token file. In a token file,
-/// a token with write access is preferred to a read-only one. The client can't use an entry that has only the SHA-256
+/// a token for all databases is preferred, and then one with write access. The client can't use an entry that has only the SHA-256
 /// hash of a token.
 pub(crate) fn parse_token_file(bytes: &[u8]) -> Result<Token, &'static str> {
     #[derive(Deserialize)]
@@ -113,13 +113,15 @@ pub(crate) fn parse_token_file(bytes: &[u8]) -> Result<Token, &'static str> {
     struct Entry {
         role: String,
         token: Option<String>,
+        databases: Option<Vec<u8>>,
+        flush: Option<bool>,
     }
     // Some editors add a byte order mark, which the server ignores too.
     let bytes = without_byte_order_mark(bytes);
     let alone = parse_token(bytes);
     // Don't return the parser's error, because it could quote a token.
     let Ok(File { mut tokens }) = serde_yaml::from_slice(bytes) else { return alone };
-    tokens.sort_by_key(|entry| entry.role != "write");
+    tokens.sort_by_key(|entry| (entry.databases.is_some(), entry.role != "write", entry.flush == Some(false)));
     let token = tokens.into_iter().find_map(|entry| entry.token).ok_or("holds no token that can be sent")?;
     parse_token(token.as_bytes())
 }

@@ -31,6 +31,7 @@ use crate::address::Address;
 use crate::connection::{Connection, Protocol, broken, send_all};
 use crate::error::Error;
 use crate::idempotency::Idempotency;
+use crate::redis::Redis;
 use crate::retry::Retry;
 use crate::store::Store;
 
@@ -60,6 +61,10 @@ pub(crate) struct Session {
     /// The database of requests that name none.
     pub(crate) database: u8,
     connection: Option<Connection>,
+    /// The connection of the user's Redis commands, and whether those have begun a transaction or have watched keys.
+    pub(crate) redis: Option<Redis>,
+    pub(crate) is_in_transaction: bool,
+    pub(crate) is_watching: bool,
     /// The time of the last response on any connection.
     last_response: Option<Instant>,
     /// The time to wait for a response through a forwarded port. It doubles after each timeout; otherwise a large value
@@ -86,6 +91,9 @@ impl Session {
             timeout,
             database: 0,
             connection: None,
+            redis: None,
+            is_in_transaction: false,
+            is_watching: false,
             last_response: None,
             forwarded_timeout: FORWARDED_RESPONSE_TIMEOUT,
         }

@@ -5,6 +5,7 @@
 use std::fs;
 use std::io::{self, Read as _, Write as _};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::path::Path;
 use std::thread;
 
 use crate::support::redis::{run_commands, servers};
@@ -75,17 +76,19 @@ fn large_collections_travel_from_redis_through_a_file_and_back() {
     let fill = "for i = 1, 300 do local v = string.rep('v', 4000) .. i; redis.call('HSET', 'h', i, v); \
                 redis.call('RPUSH', 'l', v); redis.call('SADD', 's', v); redis.call('ZADD', 'z', i / 7, v); \
                 redis.call('XADD', 'x', i .. '-1', 'f', v) end";
-    run_commands(redis.addr, &format!("EVAL \"{fill}\" 0\nXDEL x 300-1\nXGROUP CREATE x workers 0\nEXPIRE l 5000"));
+    run_commands(
+        redis.addr,
+        &format!(
+            "EVAL \"{fill}\" 0\nXDEL x 300-1\nXGROUP CREATE x workers 0\nXREADGROUP GROUP workers ann COUNT 7 STREAMS x >\nEXPIRE l 5000"
+        ),
+    );
     let state = "local all = {} for _, read in ipairs({{'HVALS', 'h'}, {'SMEMBERS', 's'}, {'LRANGE', 'l', 0, -1}, \
                  {'ZRANGE', 'z', 0, -1, 'WITHSCORES'}, {'XRANGE', 'x', '-', '+'}}) do local found = redis.call(unpack(read)) \
                  if #read == 2 then table.sort(found) end table.insert(all, redis.sha1hex(cjson.encode(found))) end return all";
-    let state = || run_commands(redis.addr, &format!("EVAL \"{state}\" 0\nDBSIZE"));
+    let state = || run_commands(redis.addr, &format!("EVAL \"{state}\" 0\nDBSIZE\nXPENDING x workers"));
     let before = state();
     let messages = first.succeed(&format!("import --from-redis {}", redis.addr));
-    assert!(
-        messages.starts_with("imported 5 keys") && messages.contains("1 streams were copied without"),
-        "{messages}"
-    );
+    assert!(messages.starts_with("imported 5 keys"), "{messages}");
     let file = directory.path().join("all.jsonl");
     assert!(first.succeed(&format!("export {} --resume", file.display())).starts_with("exported 5 keys"));
     let text = fs::read_to_string(&file).unwrap();
@@ -115,6 +118,86 @@ fn an_interrupted_import_keeps_the_old_list_and_resumes_at_its_first_line() {
     fs::write(&file, start + &queue_line("c", CONTINUED)).unwrap();
     assert!(server.succeed(&command).contains("continuing after line 1 "));
     assert_eq!(exported(&server), queue_line(r#"a","b","c"#, "") + "{\"key\":\"text\",\"value\":\"v\"}\n");
+}
+
+#[test]
+fn an_export_that_is_cut_between_two_lines_replaces_no_collection() {
+    let (server, _directory) = server();
+    run_commands(
+        server.addr,
+        "EVAL \"for i = 1, 3000 do redis.call('RPUSH', 'queue', string.rep('j', 1000) .. i) end\" 0",
+    );
+    let export = server.run(["export"]);
+    let first = export.text().split_inclusive('\n').next().unwrap();
+    for rest in ["", "{\"key\":\"text\",\"value\":\"v\"}\n"] {
+        let outcome = with_input(&server, &["import", "-"], [first, rest].concat().as_bytes());
+        assert!(outcome.code == Some(7) && outcome.errors.contains("'queue'"), "{}", outcome.errors);
+        assert!(run_commands(server.addr, "LLEN queue").starts_with(":3000"));
+    }
+}
+
+#[test]
+fn a_sorted_set_with_unordered_scores_is_imported_at_any_size() {
+    let (server, _directory) = server();
+    let members: Vec<_> = (0..120_000_u64).map(|n| format!("[\"member:{n}\",{}]", n * 7_919 % 100_003)).collect();
+    let lines = members.chunks(20_000).enumerate().map(|(index, chunk)| {
+        let rest = if index > 0 { CONTINUED } else { "" };
+        format!("{{\"key\":\"z\",\"type\":\"zset\",\"db\":null,\"elements\":[{}]{rest}}}\n", chunk.join(","))
+    });
+    import(&server, &[], &lines.chain(["{\"key\":\"k\",\"value\":\"v\",\"db\":null}\n".into()]).collect::<String>());
+    assert!(
+        run_commands(server.addr, "ZCARD z\nZSCORE z member:2\nDBSIZE").starts_with(":120000\r\n$5\r\n15838\r\n:2")
+    );
+}
+
+#[test]
+fn consumer_groups_survive_export_and_import() {
+    let ((first, _one), (second, _two)) = (server(), server());
+    run_commands(
+        first.addr,
+        "XADD x 1-1 f a\nXADD x 2-1 f b\nXADD x 3-1 f c\nXGROUP CREATE x mail 0\nXGROUP CREATE x idle $\n\
+         XGROUP CREATECONSUMER x idle cyd\nXREADGROUP GROUP mail ann COUNT 2 STREAMS x >\nXCLAIM x mail bob 0 2-1",
+    );
+    let lines = first.run(["export"]).text().to_owned();
+    assert!(lines.contains("\"groups\":"), "{lines}");
+    import(&second, &[], &lines);
+    let state = |server: &Server| {
+        run_commands(server.addr, "XINFO GROUPS x\nXPENDING x mail\nXREADGROUP GROUP mail ann STREAMS x >")
+    };
+    assert_eq!(state(&second), state(&first));
+}
+
+#[test]
+#[ignore = "needs Redis"]
+fn an_rdb_file_is_read_by_an_installed_redis() {
+    let (redis, server, directory) = servers(&[]);
+    run_commands(
+        redis.addr,
+        "SET text v PXAT 4102444800000\nRPUSH l a b\nPFADD visits a b c\nXADD x 1-1 f v\nXGROUP CREATE x mail 0\n\
+         XREADGROUP GROUP mail ann STREAMS x >\nSELECT 2\nZADD z 1.5 m\nSAVE",
+    );
+    let (file, reader) = (directory.path().join("dump.rdb"), Path::new("redis-check-rdb"));
+    let import = |reader: &Path| run(server.client(["import", "--rdb-reader"]).args([reader, &file]));
+    assert!(import(reader).errors.starts_with("imported 5 keys"));
+    let read = "PEXPIRETIME text\nLRANGE l 0 -1\nPFCOUNT visits\nXPENDING x mail\nSELECT 2\nZSCORE z m";
+    assert_eq!(run_commands(server.addr, read), run_commands(redis.addr, read));
+
+    import(Path::new("missing-program")).assert_fails_naming(7, &["dump.rdb", "not installed", "--from-redis"]);
+    let bytes = fs::read(&file).unwrap();
+    fs::write(&file, &bytes[..bytes.len() - 20]).unwrap();
+    import(reader).assert_fails_naming(7, &["cannot read the RDB file"]);
+}
+
+#[test]
+fn any_command_runs_from_the_shell_and_the_largest_keys_are_listed() {
+    let (server, _directory) = server();
+    server.run(["redis", "RPUSH", "jobs", &"j".repeat(900), "-1"]).assert_prints("2\n");
+    server.run(["set", "small", "v"]).assert_prints("");
+    server.run(["redis", "LRANGE", "jobs", "-1", "-1"]).assert_prints("1) -1\n");
+    server.run(["redis", "GET", "jobs"]).assert_fails_naming(7, &["WRONGTYPE"]);
+    let largest = server.run(["largest", "--limit", "1", "-o", "json"]);
+    let largest: serde_json::Value = serde_json::from_str(largest.text()).unwrap();
+    assert!(largest["key"] == "jobs" && largest["type"] == "list" && largest["elements"] == 2, "{largest}");
 }
 
 #[test]

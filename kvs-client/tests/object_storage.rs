@@ -209,6 +209,7 @@ fn a_large_file_survives_brief_faults_and_a_failed_upload_is_aborted() {
         ("partNumber=1", Action::error(503, "SlowDown")),
         ("partNumber=2", Action::Close),
         ("PUT /backups/orders/monday/MANIFEST", Action::error(500, "InternalError")),
+        ("PUT /backups/orders/monday/BACKUP", Action::error(520, "Unknown")),
         ("GET /backups/orders/monday/0", Action::Cut(700)),
     ];
     let (unsteady, requests) = scene.proxy(move |head| {
@@ -421,4 +422,43 @@ fn invalid_urls_and_variables_are_refused_and_line_breaks_are_trimmed() {
     }
     scene.backup("s3://backups/a+b/ü%20?#", &[("AWS_ACCESS_KEY_ID", &format!("{KEY}\n"))]);
     assert_eq!(scene.listed("s3://backups"), ["a+b/ü%20?#"]);
+}
+
+#[test]
+#[ignore = "needs an S3 server"]
+fn a_bucket_with_object_lock_gets_checksums() {
+    let scene = Scene::new();
+    let (locked, _requests) = scene.proxy(|head| match head.starts_with("PUT") && !head.contains("x-amz-checksum-") {
+        true => Action::error(400, "InvalidRequest"),
+        false => Action::Pass,
+    });
+    scene.backup("s3://backups/orders/monday", &[("AWS_ENDPOINT_URL", &locked)]);
+    scene.restore("s3://backups/orders/monday --data-dir copy", &[]);
+    assert_eq!(scene.day_in("copy"), "monday");
+}
+
+#[test]
+#[ignore = "needs an S3 server"]
+fn the_newest_backup_is_never_that_of_another_store_unless_it_is_named() {
+    let scene = Scene::new();
+    for (store, day) in [("prod/orders", "monday"), ("staging/orders", "friday")] {
+        let server = Server::start_with(&scene.path(day), &["--store", store]);
+        server.run(["set", "day", day]).assert_prints("");
+        server.run(["set", "other", day]).assert_prints("");
+        scene.backup(&format!("s3://backups/orders/{day}"), &[("KVS_ADDR", &server.addr.to_string())]);
+    }
+    let newest = |flags: &str| format!("s3://backups/orders --newest {flags}");
+    assert_eq!(scene.restore(&newest("--data-dir own --store prod/orders"), &[])["backup"], "monday");
+    assert_eq!(scene.day_in("own"), "monday");
+    let line = format!("kvs-server restore --from {}", newest("--data-dir copy --store test/orders"));
+    scene.run(&line, &[]).assert_fails_naming(2, &["prod/orders and staging/orders", "--from-store"]);
+    scene.restore(&newest("--data-dir copy --store test/orders --from-store staging/orders"), &[]);
+    assert_eq!(scene.day_in("copy"), "friday");
+
+    // The store comes back empty, and its schedule makes a backup.
+    let empty = Server::start_with(&scene.path("empty"), &["--store", "prod/orders"]);
+    scene.backup("s3://backups/orders/sunday", &[("KVS_ADDR", &empty.addr.to_string())]);
+    fs::File::open(scene.s3.file("orders/monday.sha256")).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
+    let line = format!("kvs-server restore --from {}", newest("--data-dir again --store prod/orders"));
+    scene.run(&line, &[]).assert_fails_naming(2, &["started empty", "monday", "sunday"]);
 }

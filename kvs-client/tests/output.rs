@@ -127,7 +127,8 @@ fn the_slow_log_shows_the_duration_of_each_step() {
     let columns = "took queue index log sync answer connection request what".split(' ').collect::<Vec<_>>();
     assert!(lines[1].split_whitespace().collect::<Vec<_>>().ends_with(&columns), "{lines:?}");
     // The connection number and the request number identify the request in the server's log.
-    let named = format!(" {} {} set ok", request["connection"], request["request"]);
+    let named =
+        format!(" {} {} set ok {}", request["connection"], request["request"], request["client"].as_str().unwrap());
     let is_it = |line: &&str| line.split_whitespace().collect::<Vec<_>>().join(" ").ends_with(&named);
     assert!(lines[2..].iter().any(is_it), "{named}: {lines:?}");
     assert!(!text.text().contains("secret"), "{lines:?}");

@@ -3,11 +3,12 @@
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt as _;
 
-use clap::builder::BoolishValueParser;
+use clap::builder::{BoolishValueParser, OsStringValueParser, TypedValueParser as _};
 use clap::{Args, Subcommand};
 use kvs_protocol::{Expected, Expiry};
 
 use super::expiry::expiry;
+use super::parser::without_mark;
 
 /// The commands that are also available at the prompt.
 #[derive(Debug, Subcommand)]
@@ -113,6 +114,26 @@ Examples:
         /// The prefix of the keys; by default all keys
         #[arg(value_name = "PREFIX", default_value = "", hide_default_value = true, allow_negative_numbers = true)]
         prefix: OsString,
+    },
+    /// Print the largest keys, with their sizes, types and numbers of elements
+    #[command(after_help = "Examples:\n  kvs-client largest\n  kvs-client largest bull: --limit 5")]
+    Largest {
+        /// The prefix of the keys; by default all keys
+        #[arg(value_name = "PREFIX", default_value = "", hide_default_value = true, allow_negative_numbers = true)]
+        prefix: OsString,
+        /// The number of keys to print
+        #[arg(long, value_name = "NUMBER", default_value_t = 20, env = "KVS_LARGEST_LIMIT")]
+        limit: usize,
+    },
+    /// Run any command of Redis, such as HGETALL; at the prompt, the word `redis` is optional
+    #[command(
+        after_help = "Examples:\n  kvs-client redis LLEN jobs\n  kvs-client redis CLIENT LIST --store default/quickstart"
+    )]
+    Redis {
+        /// The command and its arguments; write `--` before words that begin with a hyphen, except numbers
+        #[arg(value_name = "WORD", required = true, allow_negative_numbers = true,
+              value_parser = OsStringValueParser::new().map(without_mark))]
+        words: Vec<OsString>,
     },
     /// Print each change of the keys that begin with a prefix, with its position; end with Ctrl-C
     #[command(

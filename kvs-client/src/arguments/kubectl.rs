@@ -226,6 +226,9 @@ pub(crate) struct RestoreFlags {
     /// Restore the newest backup in --path; without this flag, --path is the directory of one backup
     #[arg(long, env = "KVS_KUBECTL_RESTORE_NEWEST", value_parser = BoolishValueParser::new(), conflicts_with = "from")]
     pub(crate) newest: bool,
+    /// With --newest, the store whose backup to restore, if --path has backups of several stores
+    #[arg(long, value_name = "NAMESPACE/NAME", env = "KVS_RESTORE_FROM_STORE", requires = "newest")]
+    pub(crate) from_store: Option<String>,
     /// Copy the spec of this store; with --from, by default the spec of the store that was backed up
     #[arg(long, value_name = "STORE", env = "KVS_RESTORE_LIKE")]
     pub(crate) like: Option<String>,
@@ -243,6 +246,9 @@ pub(crate) struct DrillFlags {
     pub(crate) store: StoreFlags,
     #[command(flatten)]
     pub(crate) target: Box<TargetFlags>,
+    /// The store whose backup to restore; by default the store itself
+    #[arg(long, value_name = "NAMESPACE/NAME", env = "KVS_DRILL_FROM_STORE")]
+    pub(crate) from_store: Option<String>,
     /// The server image that reads and restores the backup; by default that of the store or the operator
     #[arg(long, value_name = "IMAGE", env = "KVS_KUBECTL_IMAGE")]
     pub(crate) image: Option<String>,

@@ -6,16 +6,46 @@
 //! commands.
 
 use std::ffi::{OsStr, OsString};
+use std::os::unix::ffi::OsStringExt as _;
 
 use clap::Parser;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 use crate::error::Error;
 
+/// A mark before a word with a leading hyphen, so that clap does not parse the word as a flag. Unicode reserves this
+/// character for internal use by programs. The prompt also marks a word that begins with this character, so removing one
+/// mark restores the original word.
+pub(super) const QUOTED: &str = "\u{fdd0}";
+
+/// Removes one leading `QUOTED` mark from `word`.
+pub(super) fn without_mark(word: OsString) -> OsString {
+    match word.as_encoded_bytes().strip_prefix(QUOTED.as_bytes()) {
+        Some(typed) => OsString::from_vec(typed.to_vec()),
+        None => word,
+    }
+}
+
+/// Marks the score `-inf` after `redis`, because clap does not take it for a negative number.
+fn with_marked_infinity(words: &[OsString]) -> Vec<OsString> {
+    let first = words.iter().position(|word| word == "redis").unwrap_or(words.len());
+    let mark = |(index, word): (usize, &OsString)| match index > first + 1 && word.eq_ignore_ascii_case("-inf") {
+        true => [OsStr::new(QUOTED), word].into_iter().collect(),
+        false => word.clone(),
+    };
+    words.iter().enumerate().map(mark).collect()
+}
+
 /// Parses the arguments with the definition that `command` builds. Returns `None` after printing the help or the
 /// version.
 pub(super) fn parse<P: Parser>(command: impl Fn() -> clap::Command, words: &[OsString]) -> Result<Option<P>, Error> {
-    let matches = without_empty_variables(command()).try_get_matches_from(words);
+    let matches = match without_empty_variables(command()).try_get_matches_from(words) {
+        Err(error) if error.kind() == ErrorKind::UnknownArgument => {
+            let marked = without_empty_variables(command()).try_get_matches_from(with_marked_infinity(words));
+            marked.ok().filter(|matches| matches.subcommand_name() == Some("redis")).ok_or(error)
+        }
+        matches => matches,
+    };
     let error = match matches.and_then(|mut matches| P::from_arg_matches_mut(&mut matches)) {
         Ok(parsed) => return Ok(Some(parsed)),
         Err(error) => error,
@@ -45,7 +75,9 @@ pub(super) fn parse<P: Parser>(command: impl Fn() -> clap::Command, words: &[OsS
             with_variable(line, &error, &command, |name| std::env::var(name).ok())
         }
     };
-    Err(Error::Usage(format!("{line} (see --help)")))
+    let has_redis = error.kind() == ErrorKind::InvalidSubcommand && names.contains("redis") && command.get_name() != "";
+    let hint = if has_redis { "; `kvs-client redis COMMAND` runs a command of Redis" } else { "" };
+    Err(Error::Usage(format!("{line}{hint} (see --help)")))
 }
 
 /// If clap refused a command that has capital letters, such as `SET`, returns the words with that command in lower case.

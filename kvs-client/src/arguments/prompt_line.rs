@@ -4,14 +4,13 @@
 
 use std::any::TypeId;
 use std::ffi::{OsStr, OsString};
-use std::os::unix::ffi::OsStringExt as _;
 
 use clap::builder::{OsStringValueParser, TypedValueParser as _};
 use clap::{CommandFactory as _, Parser, Subcommand};
 
 use super::connection::database;
 use super::data::DataCommand;
-use super::parser;
+use super::parser::{self, QUOTED, without_mark};
 use crate::error::Error;
 use crate::output::Output;
 
@@ -40,12 +39,12 @@ pub(crate) enum PromptCommand {
     },
 }
 
-/// A mark that `parse` puts before a quoted word with a leading hyphen, so that clap does not parse the word as a flag.
-/// Unicode reserves this character for internal use by programs. If the user types a word that begins with this
-/// character, `parse` marks that word too. So removing one mark always restores the original word.
-const QUOTED: &str = "\u{fdd0}";
-
 impl PromptLine {
+    /// Whether the prompt has a command of its own with this name in lower case.
+    pub(crate) fn has_command(name: &str) -> bool {
+        name == "help" || Self::command().find_subcommand(name).is_some()
+    }
+
     /// Parses the words of a line. The `bool` of a word is true if the word was quoted. A quoted word is never a flag.
     /// Returns `None` after printing the help.
     pub(crate) fn parse(words: impl IntoIterator<Item = (OsString, bool)>) -> Result<Option<Self>, Error> {
@@ -68,14 +67,6 @@ impl PromptLine {
             Error::Usage(line) => Error::Usage(line.replace(QUOTED, "")),
             error => error,
         })
-    }
-}
-
-/// Removes one leading `QUOTED` mark from `word`.
-fn without_mark(word: OsString) -> OsString {
-    match word.as_encoded_bytes().strip_prefix(QUOTED.as_bytes()) {
-        Some(typed) => OsString::from_vec(typed.to_vec()),
-        None => word,
     }
 }
 

@@ -56,7 +56,7 @@ impl FileName {
 /// The arguments of `import`.
 #[derive(Debug, Default, Args)]
 pub(crate) struct ImportFlags {
-    /// The file, or `-` for standard input; can be compressed with gzip
+    /// The file, or `-` for standard input; JSON and CSV can be compressed with gzip
     #[arg(value_name = "FILE", required_unless_present = "from_redis", conflicts_with = "from_redis")]
     pub(crate) file: Option<PathBuf>,
     /// The format of the file; by default its name and its content decide
@@ -68,6 +68,9 @@ pub(crate) struct ImportFlags {
     /// Keep the values of keys that exist already
     #[arg(long, env = "KVS_IMPORT_IF_MISSING", value_parser = BoolishValueParser::new())]
     pub(crate) if_missing: bool,
+    /// The server that reads an RDB file [default: valkey-server, then redis-server]
+    #[arg(long, value_name = "PROGRAM", env = "KVS_IMPORT_RDB_READER")]
+    pub(crate) rdb_reader: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) redis: RedisFlags,
 }

@@ -40,7 +40,7 @@ pub(super) struct CompletedBackup {
 
 impl CompletedBackup {
     pub(super) fn new(report: BackupReport, location: &Location) -> Result<Self, Error> {
-        Ok(Self { store_id: job::store_id(location)?, report, made_at: None, kept: Vec::new() })
+        Ok(Self { store_id: job::origin(location)?.store_id, report, made_at: None, kept: Vec::new() })
     }
 
     /// Verifies and reports a backup that exists already.
@@ -119,7 +119,7 @@ fn is_backup(location: &Location) -> Result<bool, Error> {
 /// another store if its store id differs from `store_id`, or if either id is missing.
 pub(super) fn is_of_another_store(new: &Location, name: &str, store_id: Option<&str>) -> Result<bool, Error> {
     let old = new.parent().join(name);
-    Ok(exists(&old)? && (store_id.is_none() || job::store_id(&old)?.as_deref() != store_id))
+    Ok(exists(&old)? && (store_id.is_none() || job::origin(&old)?.store_id.as_deref() != store_id))
 }
 
 /// Calls `read`, and adds the location to its error.

@@ -4,7 +4,7 @@
 //! The Job runs the client from the store's image, which may be older than the operator. An older client rejects an
 //! unknown flag but ignores an unknown environment variable, so the Job passes these options as environment variables.
 //!
-//! Invariants: if an earlier KvsBackup of the same name left a backup, that backup is reported and never changed. With
+//! Invariants: if an earlier KvsBackup of the same name and store left a backup, that backup is reported and never changed. With
 //! [`SAME_STORE`], an old backup is removed only if it has the same storeId as the new backup.
 
 use std::fs;
@@ -13,7 +13,8 @@ use std::path::Path;
 use std::time::SystemTime;
 
 use jiff::Timestamp;
-use kvs_objects::{Location, ServiceError, backups};
+use kvs_objects::origin::Origin;
+use kvs_objects::{Location, backups};
 use serde_json::Value;
 
 use crate::error::{Error, cannot_read, cannot_write};
@@ -26,13 +27,11 @@ pub(super) const REPORT_EXISTING: &str = "KVS_BACKUP_REPORT_EXISTING";
 pub(super) const EXISTING_ONLY: &str = "KVS_BACKUP_EXISTING_ONLY";
 /// If this variable is `true`, `--remove` keeps backups of other stores.
 pub(super) const SAME_STORE: &str = "KVS_BACKUP_REMOVE_SAME_STORE";
+/// The `namespace/name` of the store. An earlier backup of another store is never reported.
+const STORE: &str = "KVS_BACKUP_OF_STORE";
 
 /// The name of a backup's directory ends with this many digits of the KvsBackup's uid.
 const UID_DIGITS: usize = 8;
-/// The file in a data directory that holds the id of the store.
-const IDENTITY_NAME: &str = "identity.json";
-/// The maximum size of [`IDENTITY_NAME`], in bytes.
-const MAX_IDENTITY_BYTES: u64 = 64 * 1024;
 
 /// Whether the Job has set this option. Without a Job, all options are unset.
 pub(super) fn is_set(option: &str) -> bool {
@@ -44,8 +43,8 @@ pub(super) fn write_termination_log(path: &Path, message: &Value) -> Result<(), 
     fs::write(path, format!("{message}\n")).map_err(|error| cannot_write(path, &error))
 }
 
-/// Finds the newest backup that an earlier KvsBackup of the same name made in the parent of `location`. The directory
-/// of such a backup is named `NAME-` followed by eight digits of a uid.
+/// Finds the newest backup that an earlier KvsBackup of the same name and store made in the parent of `location`. The
+/// directory of such a backup is named `NAME-` followed by eight digits of a uid.
 pub(super) fn earlier_backup(location: &Location) -> Result<Option<Location>, Error> {
     let (own, parent) = (location.name(), location.parent());
     let Some(name) = name_of(&own) else { return Ok(None) };
@@ -53,8 +52,13 @@ pub(super) fn earlier_backup(location: &Location) -> Result<Option<Location>, Er
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         found => found.map_err(|error| cannot_read(parent.shown(), &error))?,
     };
-    let earlier = found.into_iter().rfind(|backup| backup.path != own && name_of(&backup.path) == Some(name));
-    Ok(earlier.map(|backup| backup.location))
+    let wanted = std::env::var(STORE).ok();
+    for backup in found.into_iter().rev().filter(|backup| backup.path != own && name_of(&backup.path) == Some(name)) {
+        if origin(&backup.location)?.store.zip(wanted.as_ref()).is_none_or(|(store, wanted)| store == *wanted) {
+            return Ok(Some(backup.location));
+        }
+    }
+    Ok(None)
 }
 
 /// Extracts the name of the KvsBackup from the name of its backup directory.
@@ -69,15 +73,9 @@ pub(super) fn time_text(time: SystemTime) -> Option<String> {
     Some(Timestamp::try_from(time).ok()?.strftime("%FT%TZ").to_string())
 }
 
-/// The storeId of a backup, if the backup has a readable one. Fails only if the object storage fails.
-pub(super) fn store_id(location: &Location) -> Result<Option<String>, Error> {
-    let file = location.join(IDENTITY_NAME);
-    let text = match file.read(MAX_IDENTITY_BYTES) {
-        Err(error) if ServiceError::within(&error).is_some() => return Err(cannot_read(file.shown(), &error)),
-        text => text.unwrap_or_default(),
-    };
-    let identity: Value = serde_json::from_slice(&text).unwrap_or_default();
-    Ok(identity["storeId"].as_str().map(str::to_owned))
+/// Whose data a backup holds. Fails only if the object storage fails.
+pub(super) fn origin(location: &Location) -> Result<Origin, Error> {
+    Origin::of(location).map_err(|error| cannot_read(location.shown(), &error))
 }
 
 #[cfg(test)]

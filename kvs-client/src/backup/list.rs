@@ -4,6 +4,7 @@ use std::path::Path;
 
 use kvs_objects::Location;
 use kvs_objects::backups::{self, Backup};
+use kvs_objects::origin::Origin;
 use serde_json::{Value, json};
 
 use super::job;
@@ -29,10 +30,16 @@ pub(crate) fn run(flags: &BackupsFlags, output: Output) -> Result<(), Error> {
 fn lines(location: &Path) -> Result<Vec<(String, Value)>, Error> {
     let found = backups::find(&Location::parse(location)?, 1).map_err(|error| cannot_read(location, &error))?;
     let line = |Backup { location, path, completed, bytes }| {
-        let (completed, store_id) = (job::time_text(completed), job::store_id(&location)?);
+        let (completed, Origin { store, store_id, last_sequence }) =
+            (job::time_text(completed), job::origin(&location)?);
         let (time, id) = (completed.as_deref().unwrap_or("-"), store_id.as_deref().unwrap_or("-"));
-        let text = escape::line(&format!("{time}  {bytes:>12} bytes  store {id}  {path}"));
-        Ok((text, json!({"path": path, "completed": completed, "bytes": bytes, "storeId": store_id})))
+        let owner = store.as_ref().map(|store| format!("  of {store}")).unwrap_or_default();
+        let text = escape::line(&format!("{time}  {bytes:>12} bytes  store {id}  {path}{owner}"));
+        let object = json!({
+            "path": path, "completed": completed, "bytes": bytes,
+            "store": store, "storeId": store_id, "lastSequence": last_sequence,
+        });
+        Ok((text, object))
     };
     found.into_iter().map(line).collect()
 }

@@ -14,7 +14,7 @@ use crate::retry::Retry;
 use crate::session::Session;
 
 /// The words of a command.
-pub(super) type Command = Vec<Vec<u8>>;
+pub(crate) type Command = Vec<Vec<u8>>;
 
 /// Builds a command from its words.
 pub(super) fn command(words: &[&[u8]]) -> Command {
@@ -89,6 +89,13 @@ impl StoreEndpoint {
         Ok(self.has_collections)
     }
 
+    /// The time of the store, in milliseconds since 1970; `None` if the server does not tell.
+    pub(crate) async fn time_ms(&mut self) -> Result<Option<u64>, Error> {
+        let time = self.send(0, &[command(&[b"TIME"])]).await?.pop().and_then(Reply::into_pair);
+        let number = |reply: &Reply| str::from_utf8(reply.bytes()?).ok()?.parse::<u64>().ok();
+        Ok(time.and_then(|[seconds, micros]| number(&seconds)?.checked_mul(1000)?.checked_add(number(&micros)? / 1000)))
+    }
+
     /// The type of each key that is a collection. As long as `session` finds only strings, no connection is opened.
     pub(crate) async fn kinds(
         &mut self,
@@ -112,8 +119,9 @@ impl StoreEndpoint {
             Some(redis) => redis,
             None => {
                 let limit = self.session.timeout;
-                let connection: RedisConnection = self.session.connect(Idempotency::Idempotent, limit).await?;
-                Redis::over(connection.with_limit(limit))
+                let mut connection: RedisConnection = self.session.connect(Idempotency::Idempotent, limit).await?;
+                connection.set_limit(limit);
+                Redis::over(connection)
             }
         };
         let replies = redis.send(database, commands).await?;
@@ -148,11 +156,17 @@ impl Endpoint for StoreEndpoint {
     }
 
     fn refused(&self, text: &str) -> Error {
-        let (place, message) = (self.session.target_name(), text.split_once(' ').map_or(text, |(_, rest)| rest));
-        match code_of(text) {
-            Some(code) => Error::Refused { place, error: WireError::new(code, message) },
-            None => Error::Data(format!("{place} refused: {text}")),
+        refusal(self.session.target_name(), text)
+    }
+}
+
+/// Converts the error reply of a store.
+pub(crate) fn refusal(place: String, text: &str) -> Error {
+    match code_of(text) {
+        Some(code) => {
+            Error::Refused { place, error: WireError::new(code, text.split_once(' ').map_or(text, |it| it.1)) }
         }
+        None => Error::Data(format!("{place} refused: {text}")),
     }
 }
 

@@ -32,6 +32,17 @@ impl Kind {
         }
     }
 
+    /// The command of Redis that counts the elements.
+    pub(crate) const fn counting_command(self) -> &'static str {
+        match self {
+            Self::Hash => "HLEN",
+            Self::List => "LLEN",
+            Self::Set => "SCARD",
+            Self::SortedSet => "ZCARD",
+            Self::Stream => "XLEN",
+        }
+    }
+
     /// The command of Redis with which a user reads all elements.
     pub(crate) const fn reading_command(self) -> &'static str {
         match self {

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! {"key":"k","type":"hash","elements":[["field","value"]],"expiresAtMs":1767225600000,"db":1}
-//! {"key":"k","type":"list","elements":["a",{"base64":"/w=="}]}
+//! {"key":"k","type":"list","elements":["a",{"base64":"/w=="}],"more":true}
 //! {"key":"k","type":"list","elements":["b"],"continued":true}
 //! {"key":"k","type":"zset","elements":[["member","1.5"]]}
 //! {"key":"k","type":"stream","elements":[["1-0",["field","value"]]],"lastId":"5-0"}
@@ -16,22 +16,29 @@ use base64::engine::general_purpose::STANDARD;
 use kvs_protocol::limits::DATABASES;
 use kvs_protocol::{Expiry, write_bytes_field};
 use serde::Deserialize;
-use serde::de::IgnoredAny;
+use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
+use super::groups::{GroupFields, GroupPart};
 use super::kind::Kind;
-use super::part::{Element, PIECE_BYTES, Part, StreamId, split};
+use super::part::{Element, PIECE_BYTES, Part, split};
+use super::word::{StreamId, word_from_json, word_to_json};
 use crate::escape::excerpt;
 
 /// Appends the lines of a part.
 pub(crate) fn encode(database: u8, part: &Part, out: &mut Vec<u8>) {
-    for (index, elements) in split(&part.elements, PIECE_BYTES, 0).into_iter().enumerate() {
+    let pieces = split(&part.elements, PIECE_BYTES, 0);
+    for (index, elements) in pieces.iter().enumerate() {
+        let is_last_piece = index + 1 == pieces.len();
+        let has_groups = is_last_piece && !part.groups.is_empty();
         let elements: Value = elements.iter().map(|element| element_to_json(part.kind, element)).collect();
         let fields = [
             ("type", Some(json!(part.kind.name()))),
             ("elements", Some(elements)),
             ("lastId", part.last_id.map(|id| json!(id.to_string()))),
+            ("groups", has_groups.then(|| part.groups.iter().map(GroupPart::to_json).collect())),
             ("continued", (part.before > 0 || index > 0).then_some(json!(true))),
+            ("more", (!is_last_piece || !part.is_last).then_some(json!(true))),
             ("expiresAtMs", if let Expiry::At(time) = part.expiry { Some(json!(time)) } else { None }),
             ("db", (database != 0).then(|| json!(database))),
         ];
@@ -45,8 +52,7 @@ pub(crate) fn encode(database: u8, part: &Part, out: &mut Vec<u8>) {
 }
 
 fn element_to_json(kind: Kind, element: &Element) -> Value {
-    let word =
-        |bytes: &Vec<u8>| str::from_utf8(bytes).map_or_else(|_| json!({"base64": STANDARD.encode(bytes)}), Value::from);
+    let word = |bytes: &Vec<u8>| word_to_json(bytes);
     match kind {
         Kind::List | Kind::Set => word(&element[0]),
         Kind::Hash | Kind::SortedSet => element.iter().map(word).collect(),
@@ -60,6 +66,8 @@ pub(crate) struct Line {
     pub(crate) database: u8,
     pub(crate) part: Part,
     pub(crate) is_continued: bool,
+    /// Whether the line announces another one. The lines of older exports never do.
+    pub(crate) has_more: bool,
     /// The id of a stream's last entry in this line or an earlier one.
     highest_id: StreamId,
 }
@@ -67,36 +75,44 @@ pub(crate) struct Line {
 /// The JSON fields of a line.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
-struct Fields {
+struct Fields<'a> {
     key: Option<String>,
     key64: Option<String>,
     #[serde(rename = "type")]
     kind: Kind,
-    elements: Vec<Value>,
+    #[serde(borrow)]
+    elements: Vec<&'a RawValue>,
     last_id: Option<String>,
-    #[serde(default)]
-    continued: bool,
+    groups: Option<Vec<GroupFields>>,
+    continued: Option<bool>,
+    more: Option<bool>,
     expires_at_ms: Option<u64>,
-    #[serde(default)]
-    db: u8,
+    db: Option<u8>,
 }
 
 impl Line {
-    /// Decodes an object; `None` if it has no field `elements`, and so is not meant as a collection.
+    /// Decodes an object. Returns `None` if it has neither the field `elements` nor the type of a collection.
     pub(crate) fn decode(object: &[u8]) -> Option<Result<Self, String>> {
-        #[derive(Deserialize)]
-        struct OnlyElements {
-            elements: Option<IgnoredAny>,
-        }
-        serde_json::from_slice::<OnlyElements>(object).ok()?.elements?;
-        let fields = serde_json::from_slice(object)
-            .map_err(|error| error.to_string().replace(" at line 1 column ", ", at byte "));
-        Some(fields.and_then(Self::of))
+        let error = match serde_json::from_slice(object) {
+            Ok(fields) => return Some(Self::of(fields)),
+            Err(error) => error,
+        };
+        // The object may not be JSON, so this searches its text.
+        let text = String::from_utf8_lossy(object).replace(' ', "");
+        let named =
+            text.split_once(r#""type":""#).and_then(|(_, rest)| Kind::named(rest.split('"').next()?.as_bytes()));
+        let advice = match named {
+            None if !text.contains(r#""elements":"#) => return None,
+            _ if !error.is_data() => "; the line is cut off or malformed".to_owned(),
+            Some(kind) => format!("; the `elements` of a {} are an array of {}", kind.name(), example(kind)),
+            None => String::new(),
+        };
+        Some(Err(error.to_string().replace(" at line 1 column ", ", at byte ") + &advice))
     }
 
-    fn of(
-        Fields { key, key64, kind, elements, last_id, continued, expires_at_ms, db }: Fields,
-    ) -> Result<Self, String> {
+    fn of(fields: Fields<'_>) -> Result<Self, String> {
+        let Fields { key, key64, kind, elements, last_id, groups, continued, more, expires_at_ms, db } = fields;
+        let db = db.unwrap_or(0);
         let key = match (key, key64) {
             (Some(key), None) => key.into_bytes(),
             (None, Some(key)) => STANDARD.decode(key).map_err(|cause| format!("`key64` is not base64: {cause}"))?,
@@ -113,8 +129,15 @@ impl Line {
         };
         let elements = elements.into_iter().enumerate().map(element).collect::<Result<_, _>>()?;
         let (expiry, last_id) = (expires_at_ms.map_or(Expiry::Never, Expiry::At), last_id.transpose()?);
-        let part = Part { key, kind, elements, before: 0, is_last: true, expiry, last_id };
-        let mut line = Self { database: db, part, is_continued: continued, highest_id: StreamId::default() };
+        let groups =
+            groups.into_iter().flatten().map(|part| GroupPart::from_json(part).filter(|_| kind == Kind::Stream));
+        let groups = groups.collect::<Option<_>>().ok_or(
+            "`groups` is for streams; each part has `group`, and `lastId` or `consumer`; a pending entry also has `id`, \
+             `deliveredAtMs` and `deliveries`",
+        )?;
+        let part = Part { key, kind, elements, groups, before: 0, is_last: true, expiry, last_id };
+        let (is_continued, has_more) = (continued == Some(true), more == Some(true));
+        let mut line = Self { database: db, part, is_continued, has_more, highest_id: StreamId::default() };
         line.check_ids(StreamId::default()).map(|()| line)
     }
 
@@ -130,7 +153,7 @@ impl Line {
             ));
         };
         previous.part.is_last = false;
-        self.part.before = previous.part.before + previous.part.elements.len();
+        self.part.before = previous.part.end();
         self.part.last_id = self.part.last_id.or(previous.part.last_id);
         if self.part.expiry == Expiry::Never {
             self.part.expiry = previous.part.expiry;
@@ -152,11 +175,19 @@ impl Line {
     }
 }
 
-fn element_from_json(kind: Kind, value: Value) -> Option<Element> {
+fn element_from_json(kind: Kind, text: &RawValue) -> Option<Element> {
+    let value = serde_json::from_str(text.get()).ok()?;
     let pair = |value| if let Value::Array(values) = value { <[Value; 2]>::try_from(values).ok() } else { None };
     let words = match kind {
         Kind::List | Kind::Set => vec![value],
-        Kind::Hash | Kind::SortedSet => pair(value)?.into(),
+        Kind::Hash => pair(value)?.into(),
+        Kind::SortedSet => match pair(value)? {
+            // The digits are passed on unchanged, because parsing them here could round them differently.
+            [member, Value::Number(_)] => {
+                vec![member, serde_json::from_str::<[&RawValue; 2]>(text.get()).ok()?[1].get().into()]
+            }
+            pair => pair.into(),
+        },
         Kind::Stream => match pair(value)? {
             [id, Value::Array(fields)] if !fields.is_empty() && fields.len() % 2 == 0 => {
                 [id].into_iter().chain(fields).collect()
@@ -166,14 +197,6 @@ fn element_from_json(kind: Kind, value: Value) -> Option<Element> {
     };
     let element: Element = words.into_iter().map(word_from_json).collect::<Option<_>>()?;
     (kind != Kind::SortedSet || is_score(&element[1])).then_some(element)
-}
-
-fn word_from_json(value: Value) -> Option<Vec<u8>> {
-    match value {
-        Value::String(text) => Some(text.into_bytes()),
-        Value::Object(fields) if fields.len() == 1 => STANDARD.decode(fields.get("base64")?.as_str()?).ok(),
-        _ => None,
-    }
 }
 
 /// Whether Redis accepts a score. It refuses a number that is too large or too small for a float.
@@ -213,6 +236,10 @@ mod tests {
             (r#""type":"list","elements":["a",5]"#, "element 2"),
             (r#""type":"list","elements":[{"base64":"?"}]"#, "element 1"),
             (r#""type":"hash","elements":[["f"]]"#, "element 1"),
+            (r#""type":"hash","elements":{"f":"v"}"#, r#"an array of ["field","value"]"#),
+            (r#""type": "list","value":["a"]"#, "unknown field `value`"),
+            (r#""type":"list","elements":["a"],"#, "trailing comma"),
+            (r#""type":"stream","elements":[],"groups":[{"group":"g"}]"#, "`lastId` or `consumer`"),
             (r#""type":"zset","elements":[["a","-inf"],["b","0e5"],["c","nan"]]"#, "element 3"),
             (r#""type":"zset","elements":[["a","1e999"]]"#, "element 1"),
             (r#""type":"stream","elements":[["1-0",["f"]]]"#, "element 1"),
@@ -223,6 +250,13 @@ mod tests {
             let error = decode(fields).unwrap_err();
             assert!(error.contains(cause), "{fields}: {error}");
         }
+    }
+
+    #[test]
+    fn numeric_scores_keep_their_digits_and_null_counts_as_missing() {
+        let line = decode(r#""type":"zset","elements":[["a", 1767225600000.1237],["b",-2]],"db":null"#).unwrap();
+        let scores: Vec<_> = line.part.elements.iter().map(|element| &element[1][..]).collect();
+        assert_eq!((line.database, scores), (0, vec![&b"1767225600000.1237"[..], b"-2"]));
     }
 
     #[test]

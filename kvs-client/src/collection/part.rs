@@ -1,15 +1,17 @@
 //! `Part`: consecutive elements of one collection.
 
-use std::fmt;
-
 use kvs_protocol::Expiry;
 
+use super::groups::GroupPart;
 use super::kind::Kind;
+use super::word::StreamId;
 
 /// The size of a line in a file, and of a transaction, in bytes. A longer element gets one of its own.
 pub(super) const PIECE_BYTES: usize = 1024 * 1024;
 /// What a word costs besides its bytes: its length in a command, or its quotes in a line.
 const WORD_BYTES: usize = 16;
+/// About the size of a part of a group.
+const GROUP_PART_BYTES: usize = 128;
 
 /// The words of an element.
 ///
@@ -27,7 +29,9 @@ pub(crate) struct Part {
     pub(crate) key: Vec<u8>,
     pub(crate) kind: Kind,
     pub(super) elements: Vec<Element>,
-    /// The number of elements in earlier parts.
+    /// Parts of the consumer groups of a stream.
+    pub(super) groups: Vec<GroupPart>,
+    /// The number of elements and of parts of groups in earlier parts.
     pub(super) before: usize,
     pub(crate) is_last: bool,
     /// The expiry in the last part is that of the collection.
@@ -39,7 +43,12 @@ pub(crate) struct Part {
 impl Part {
     /// The size of the key and the elements, in bytes.
     pub(crate) fn bytes(&self) -> usize {
-        self.key.len() + bytes_of(&self.elements)
+        self.key.len() + bytes_of(&self.elements) + self.groups.len() * GROUP_PART_BYTES
+    }
+
+    /// The value of `before` in the next part.
+    pub(super) fn end(&self) -> usize {
+        self.before + self.elements.len() + self.groups.len()
     }
 }
 
@@ -62,29 +71,6 @@ pub(super) fn split(elements: &[Element], max_bytes: usize, extra_bytes: usize) 
     }
     runs.push(&elements[start..]);
     runs
-}
-
-/// The id of a stream's entry. The upper half is the time in milliseconds, the lower half the sequence number.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct StreamId(u128);
-
-impl StreamId {
-    /// Parses an id such as `1526919030474-0`.
-    pub(super) fn parse(word: &[u8]) -> Option<Self> {
-        let (time, sequence) = str::from_utf8(word).ok()?.split_once('-')?;
-        Some(Self(u128::from(time.parse::<u64>().ok()?) << 64 | u128::from(sequence.parse::<u64>().ok()?)))
-    }
-
-    /// The next higher id; `None` after the highest.
-    pub(super) fn next(self) -> Option<Self> {
-        self.0.checked_add(1).map(Self)
-    }
-}
-
-impl fmt::Display for StreamId {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{}-{}", self.0 >> 64, self.0 & u128::from(u64::MAX))
-    }
 }
 
 #[cfg(test)]

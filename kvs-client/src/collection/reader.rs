@@ -46,8 +46,7 @@ pub(crate) struct Reader {
     large: VecDeque<Reading>,
     /// The number of keys in the next pipeline.
     pipeline_keys: usize,
-    /// The streams with consumer groups, and the lists whose length has changed between two pages.
-    with_groups: Tally,
+    /// The lists whose length has changed between two pages.
     shifted: Tally,
 }
 
@@ -79,8 +78,8 @@ impl Tally {
 
 impl Reader {
     pub(crate) fn new(form: ExpiryForm) -> Self {
-        let (waiting, large, with_groups, shifted) = Default::default();
-        Self { form, database: 0, waiting, large, pipeline_keys: 8, with_groups, shifted }
+        let (waiting, large, shifted) = Default::default();
+        Self { form, database: 0, waiting, large, pipeline_keys: 8, shifted }
     }
 
     /// Names the next keys to read. The earlier ones must be complete.
@@ -103,11 +102,9 @@ impl Reader {
 
     /// Warnings about the collections that were read.
     pub(crate) fn warnings(&self) -> Vec<String> {
-        let groups = "streams were copied without their consumer groups, which a store does not have";
-        let shifted = "long lists changed while they were copied, so their copies may lack or repeat elements";
-        let tallies =
-            [(&self.with_groups, groups), (&self.shifted, shifted)].into_iter().filter(|(tally, _)| tally.0 > 0);
-        tallies.map(|(Tally(count, key), text)| format!("{count} {text} (such as '{key}')")).collect()
+        let (Tally(count, key), text) =
+            (&self.shifted, "long lists changed while they were copied, so their copies may lack or repeat elements");
+        (*count > 0).then(|| format!("{count} {text} (such as '{key}')")).into_iter().collect()
     }
 
     async fn read_first_pages(&mut self, endpoint: &mut impl Endpoint) -> Result<Vec<Part>, Error> {
@@ -123,7 +120,7 @@ impl Reader {
             let count = match page {
                 Ok(None) => continue,
                 Ok(Some(page)) if page.next.is_none() => {
-                    parts.push(self.part(key, kind, 0, page));
+                    parts.push(part_of(key, kind, 0, page));
                     continue;
                 }
                 Ok(Some(page)) if fits_one_reply(&page) => ALL,
@@ -156,6 +153,7 @@ impl Reader {
                     key,
                     kind,
                     elements,
+                    groups: Vec::new(),
                     before,
                     is_last: true,
                     expiry,
@@ -172,22 +170,19 @@ impl Reader {
         let key = reading.key.clone();
         match page.next.clone() {
             Some(start) => {
-                let (count, before) = (count_after(&page), before + page.elements.len());
+                let (count, before) = (count_after(&page), before + page.elements.len() + page.groups.len());
                 self.large.push_front(Reading { start, count, before, length: page.length, ..reading });
             }
             None if reading.has_shifted => self.shifted.add(&key),
             None => {}
         }
-        Ok(Some(self.part(key, kind, before, page)).filter(|part| part.is_last || !part.elements.is_empty()))
+        Ok(Some(part_of(key, kind, before, page)).filter(|part| part.is_last || part.end() > before))
     }
+}
 
-    fn part(&mut self, key: Vec<u8>, kind: Kind, before: usize, page: Page) -> Part {
-        if page.has_groups {
-            self.with_groups.add(&key);
-        }
-        let Page { elements, next, expiry, last_id, .. } = page;
-        Part { key, kind, elements, before, is_last: next.is_none(), expiry, last_id }
-    }
+fn part_of(key: Vec<u8>, kind: Kind, before: usize, page: Page) -> Part {
+    let Page { elements, next, expiry, last_id, groups, .. } = page;
+    Part { key, kind, elements, groups, before, is_last: next.is_none(), expiry, last_id }
 }
 
 /// The average size of a page's elements, in bytes; `None` for an empty page.

@@ -12,6 +12,7 @@ use kvs_protocol::limits::MAX_TIME_MS;
 use super::endpoint::{Command, Endpoint, command, transact};
 use super::kind::Kind;
 use super::part::{Element, PIECE_BYTES, Part, split};
+use super::sorter::Sorter;
 use crate::error::Error;
 use crate::escape::excerpt;
 use crate::redis::Reply;
@@ -25,8 +26,11 @@ const COMMAND_BYTES: usize = 256 * 1024;
 /// The limits of a pipeline of small collections. It must be stored within the time limit of one exchange.
 const PIPELINE_KEYS: usize = 1_000;
 const PIPELINE_BYTES: usize = 4 * 1024 * 1024;
-/// The errors that a repeated transaction causes: the stream has the entry already, or the staging key was renamed.
-const REPETITIONS: [&str; 2] = ["ERR The ID specified in XADD is equal or smaller", "ERR no such key"];
+/// The errors that a repeated transaction causes: the stream has the entry or the group already, or the staging key was
+/// renamed.
+const REPETITIONS: [&str; 3] = ["ERR The ID specified in XADD is equal or smaller", "BUSYGROUP", "ERR no such key"];
+/// A store's error contains this if a transaction rewrites too many pages.
+const TOO_MANY_CHANGES: &str = "batch of ";
 
 /// Stores collections.
 pub(crate) struct Writer {
@@ -37,16 +41,31 @@ pub(crate) struct Writer {
     /// The length of the longest word that the server is known to accept. A store refuses a longer element than its
     /// `maxValueBytes` only within the transaction, after the old key is removed. So longer words are staged.
     accepted_bytes: usize,
+    is_store: bool,
+    /// The size of a transaction for a staging key. It shrinks when a store refuses one as too large.
+    piece_bytes: usize,
+    /// Whether the server may tell the order of a collection's elements.
+    has_seeds: bool,
+    /// The elements of the staged collection that are not written yet.
+    sorter: Option<Sorter>,
 }
 
 impl Writer {
     pub(crate) const fn for_store(keeps_existing: bool) -> Self {
-        Self { keeps_existing, kept: 0, accepted_bytes: 0 }
+        Self {
+            keeps_existing,
+            kept: 0,
+            accepted_bytes: 0,
+            is_store: true,
+            piece_bytes: PIECE_BYTES,
+            has_seeds: true,
+            sorter: None,
+        }
     }
 
     /// Redis refuses a word that is too long before it runs the transaction.
-    pub(crate) const fn for_redis() -> Self {
-        Self { keeps_existing: false, kept: 0, accepted_bytes: usize::MAX }
+    pub(crate) fn for_redis() -> Self {
+        Self { accepted_bytes: usize::MAX, is_store: false, has_seeds: false, ..Self::for_store(false) }
     }
 
     /// Writes parts, each into its database. `written` must be 0, and counts the parts up to the first that failed.
@@ -66,6 +85,7 @@ impl Writer {
             let transactions: Vec<_> = small.map(|(_, part)| self.replace(part)).collect();
             if transactions.is_empty() {
                 self.stage(endpoint, database, first).await?;
+                // A word that waits in the sorter is not accepted yet, but its refusal would end the copy.
                 self.accepted_bytes = self.accepted_bytes.max(longest_word(first));
                 *written += 1;
                 continue;
@@ -84,6 +104,7 @@ impl Writer {
         let key = if self.keeps_existing { staging_key(part) } else { part.key.clone() };
         let mut commands = vec![command(&[b"DEL", &key])];
         commands.extend(add(part.kind, &key, &part.elements));
+        commands.extend(part.groups.iter().map(|group| group.command(&key, self.is_store)));
         commands.extend(complete(part, &key));
         if self.keeps_existing {
             commands.extend(self.rename(part, &key));
@@ -95,22 +116,22 @@ impl Writer {
     /// transaction is a pipeline of its own: if an earlier one were repeated after the rename, the collection would be
     /// replaced with its end.
     async fn stage(&mut self, endpoint: &mut impl Endpoint, database: u32, part: &Part) -> Result<(), Error> {
-        let (key, mut length) = (staging_key(part), part.before);
-        for piece in pieces(part) {
-            let mut commands = match (length, part.kind) {
-                (0, _) => vec![command(&[b"DEL", &key])],
-                // Removes what an earlier attempt of this transaction has appended.
-                (_, Kind::List) => vec![command(&[b"LTRIM", &key, b"0", (length - 1).to_string().as_bytes()])],
-                _ => Vec::new(),
-            };
-            commands.extend(add(part.kind, &key, piece).into_iter().chain([expire(&key, STAGING_EXPIRY)]));
-            commands.extend((part.kind == Kind::List).then(|| command(&[b"LLEN", &key])));
-            length += piece.len();
-            let replies = run(endpoint, database, commands).await?;
-            if part.kind == Kind::List && replies.last().and_then(Reply::count) != Some(length) {
-                let key = excerpt(&key);
-                return Err(Error::Data(format!("another client has changed '{key}'; copy again, one copy at a time")));
+        let key = staging_key(part);
+        match self.sorter.as_mut().filter(|_| part.before > 0) {
+            Some(sorter) => {
+                if sorter.add(&part.elements) || part.is_last {
+                    let elements = sorter.take();
+                    self.append(endpoint, database, part, &elements).await?;
+                }
             }
+            None => {
+                self.append(endpoint, database, part, &part.elements).await?;
+                self.sorter = self.sorter_for(endpoint, database, part).await?;
+            }
+        }
+        if !part.groups.is_empty() {
+            let groups = part.groups.iter().map(|group| group.command(&key, self.is_store));
+            run(endpoint, database, groups.chain([expire(&key, STAGING_EXPIRY)]).collect()).await?;
         }
         if part.is_last {
             let mut commands = vec![expire(&key, Expiry::Never)];
@@ -119,6 +140,61 @@ impl Writer {
             self.count_kept(&replies);
         }
         Ok(())
+    }
+
+    /// Adds elements to the staging key, in place of those of `part`.
+    async fn append(
+        &mut self,
+        endpoint: &mut impl Endpoint,
+        database: u32,
+        part: &Part,
+        elements: &[Element],
+    ) -> Result<(), Error> {
+        let (key, mut length) = (staging_key(part), part.before);
+        let mut waiting = pieces(part, elements, self.piece_bytes).into_iter();
+        while let Some(piece) = waiting.next() {
+            let mut commands = match (length, part.kind) {
+                (0, _) => vec![command(&[b"DEL", &key])],
+                // Removes what an earlier attempt of this transaction has appended.
+                (_, Kind::List) => vec![command(&[b"LTRIM", &key, b"0", (length - 1).to_string().as_bytes()])],
+                _ => Vec::new(),
+            };
+            commands.extend(add(part.kind, &key, piece).into_iter().chain([expire(&key, STAGING_EXPIRY)]));
+            commands.extend((part.kind == Kind::List).then(|| command(&[b"LLEN", &key])));
+            let replies = match run(endpoint, database, commands).await {
+                Err(Error::Data(text)) if text.contains(TOO_MANY_CHANGES) && piece.len() > 1 => {
+                    self.piece_bytes /= 2;
+                    waiting = pieces(part, &elements[length - part.before..], self.piece_bytes).into_iter();
+                    continue;
+                }
+                replies => replies?,
+            };
+            length += piece.len();
+            if part.kind == Kind::List && replies.last().and_then(Reply::count) != Some(length) {
+                let key = excerpt(&key);
+                return Err(Error::Data(format!("another client has changed '{key}'; copy again, one copy at a time")));
+            }
+        }
+        Ok(())
+    }
+
+    /// The sorter for the parts after this one; `None` if their order does not matter, or is not known.
+    async fn sorter_for(
+        &mut self,
+        endpoint: &mut impl Endpoint,
+        database: u32,
+        part: &Part,
+    ) -> Result<Option<Sorter>, Error> {
+        if part.is_last || !self.has_seeds || matches!(part.kind, Kind::List | Kind::Stream) {
+            return Ok(None);
+        }
+        let reply = endpoint.send(database, &[command(&[b"OBJECT", b"SEED", &staging_key(part)])]).await?.pop();
+        self.has_seeds = !matches!(reply, Some(Reply::Error(_)));
+        Ok(if let Some(Reply::Number(seed)) = reply {
+            Some(Sorter::new(part.kind, seed.cast_unsigned()))
+        } else {
+            None
+        })
     }
 
     /// The commands that turn the staging key into the collection's key.
@@ -143,16 +219,12 @@ fn longest_word(part: &Part) -> usize {
 
 /// Whether a part is a whole collection that fits into one transaction.
 fn is_small(part: &Part) -> bool {
-    part.before == 0 && part.is_last && pieces(part).len() == 1
+    part.before == 0 && part.is_last && pieces(part, &part.elements, PIECE_BYTES).len() == 1
 }
 
 /// The elements of each transaction. Each entry of a stream is a command of its own, which repeats the key.
-fn pieces(part: &Part) -> Vec<&[Element]> {
-    split(
-        &part.elements,
-        PIECE_BYTES,
-        if part.kind == Kind::Stream { part.key.len() + STAGING_SUFFIX.len() } else { 0 },
-    )
+fn pieces<'a>(part: &Part, elements: &'a [Element], max_bytes: usize) -> Vec<&'a [Element]> {
+    split(elements, max_bytes, if part.kind == Kind::Stream { part.key.len() + STAGING_SUFFIX.len() } else { 0 })
 }
 
 /// The commands that add elements.
@@ -180,7 +252,7 @@ fn add(kind: Kind, key: &[u8], elements: &[Element]) -> Vec<Command> {
 /// The commands that follow the last element: they set the last id of a stream, and the expiry.
 fn complete(part: &Part, key: &[u8]) -> Vec<Command> {
     let (mut commands, mut last_id) = (Vec::new(), part.last_id);
-    if part.kind == Kind::Stream && part.before + part.elements.len() == 0 {
+    if part.kind == Kind::Stream && part.end() == 0 {
         // A stream exists without entries, but only XADD creates one.
         commands.push(command(&[b"XADD", key, b"MAXLEN", b"0", b"0-1", b"", b""]));
         last_id.get_or_insert_default();

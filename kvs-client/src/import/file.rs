@@ -2,7 +2,7 @@
 //!
 //! Invariants: the position that is queued with an entry is directly after that entry, so an import can resume there.
 //! Entries of different databases are never merged into one. A line of a collection is queued only once the next entry
-//! shows whether it is the last; so an invalid line never ends a collection early.
+//! shows whether it is the last; so neither an invalid line nor a missing one ends a collection early.
 
 use std::time::UNIX_EPOCH;
 
@@ -14,6 +14,7 @@ use super::queue::{Entry, Origin, Queue};
 use crate::arguments::FileFormat;
 use crate::collection::line::Line;
 use crate::error::Error;
+use crate::escape::excerpt;
 use crate::input::{Lines, Position};
 
 /// The entries of a file or of standard input.
@@ -68,6 +69,12 @@ impl FileSource {
                 && line.is_continued
             {
                 line.continue_from(held.as_mut().map(|(line, _)| line)).map_err(|cause| self.lines.error(&cause))?;
+            }
+            if let Some((Line { part, has_more: true, .. }, _)) = held.as_ref().filter(|(line, _)| line.part.is_last) {
+                let key = excerpt(&part.key);
+                return Err(self.lines.error(&format!(
+                    "the rest of '{key}' is missing, so that key was not changed; check that the file is complete"
+                )));
             }
             if let Some((Line { database, part, .. }, origin)) = held.take().filter(|_| !is_skipped) {
                 queue.push_part(database, part, origin).await;

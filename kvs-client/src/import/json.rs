@@ -4,8 +4,8 @@
 //! {"key":"k","value":"v"}    {"key64":"/w==","value64":"AAE="}    {"key":"k","value":"v","expiresAtMs":1767225600000}
 //! {"key":"k","value":"v","db":1}
 //! ```
-//! This module only finds the end of each object; the protocol's decoder parses it, or `collection::line` if it has
-//! `elements`.
+//! This module only finds the end of each object; the protocol's decoder parses it, or `collection::line` if it is a
+//! collection.
 //!
 //! Invariants: one object at a time is in memory. An array that is not closed is an error, because the file may be
 //! truncated. After each object, the state is the same as after the first one, so an import can resume there.
@@ -122,10 +122,7 @@ fn parse_record(object: &[u8]) -> Result<Record, String> {
 fn parse(object: &[u8]) -> Result<Entry, String> {
     let (entry, database) = kvs_protocol::Entry::decode_in_database(object).map_err(|cause| {
         // `arrays[] // .` takes arrays as well as lines. `values` drops a missing field instead of converting its null.
-        let advice = if cause.starts_with("unknown field `type`") && object.windows(10).any(|it| it == b"\"elements\"")
-        {
-            "if this is a collection, its line is cut off or malformed; docs/client.md has its form"
-        } else if cause.starts_with("unknown field") {
+        let advice = if cause.starts_with("unknown field") {
             "keep only key and value with `jq -c 'arrays[] // . | {key: (.key // .Key), value: (.value // .Value)}'`, \
              or convert a map of keys with `jq -c 'to_entries[]'`"
         } else if cause.starts_with("invalid type") && !cause.contains("`db`") {

@@ -3,18 +3,20 @@
 //!
 //! Invariants: the value and the expiry of a string are read in one transaction. Each transaction has one key, as Redis
 //! Cluster requires. Redis has to buffer at most [`GROUP_BYTES`] of strings at a time, unless a single value is larger.
-//! A key that exists during the whole import is read at least once.
+//! A key that exists during the whole import is read at least once. A time to live becomes a time on the store's clock
+//! as soon as it is read, so waiting in the queue does not prolong it.
 
 mod routes;
 
 use std::collections::BTreeMap;
+use std::time::{Instant, UNIX_EPOCH};
 
 use kvs_protocol::Expiry;
 use kvs_protocol::limits::HIGHEST_MAX_VALUE_BYTES;
 
 use super::queue::{Entry, Origin, Queue};
 use crate::arguments::ImportFlags;
-use crate::collection::{ExpiryForm, Kind, Reader};
+use crate::collection::{ExpiryForm, Kind, Reader, StoreEndpoint};
 use crate::databases;
 use crate::error::Error;
 use crate::input::Position;
@@ -25,6 +27,15 @@ use routes::Routes;
 
 /// The maximum size of the values in one pipeline, in bytes.
 const GROUP_BYTES: i64 = 4 * 1024 * 1024;
+
+/// What a store does not have, each with the fields of `INFO` that count it.
+const LEFT_BEHIND: [(&[&str], &str); 2] = [
+    (
+        &["subexpiry", "keys_with_volatile_items"],
+        "hashes in Redis have fields that expire; in the store, these fields stay",
+    ),
+    (&["number_of_libraries"], "libraries of functions were not copied, because a store has none"),
+];
 
 /// The keys of a Redis server.
 pub(super) struct RedisSource {
@@ -41,6 +52,8 @@ pub(super) struct RedisSource {
     /// Whether the store can hold collections.
     has_collections: bool,
     reader: Reader,
+    /// The time of the store at some moment, in milliseconds since 1970.
+    store_time: (Instant, u64),
 }
 
 impl RedisSource {
@@ -50,7 +63,7 @@ impl RedisSource {
         chosen: Option<u8>,
         url: &str,
         flags: &ImportFlags,
-        has_collections: bool,
+        store: &mut StoreEndpoint,
     ) -> Result<Self, Error> {
         let (address, prefix) = (RedisAddress::parse(url)?, flags.redis.prefix.as_encoded_bytes().to_vec());
         if flags.redis.all_databases && chosen.is_some() {
@@ -63,6 +76,39 @@ impl RedisSource {
             true => Routes::all(&mut redis).await?,
             false => Routes::one(&mut redis, session, (address.database.unwrap_or(0), chosen), flags).await?,
         };
+        Self::of(session, store, redis, routes, prefix).await
+    }
+
+    /// The keys of the program that has loaded an RDB file.
+    pub(super) async fn of_file(
+        session: &mut Session,
+        chosen: Option<u8>,
+        mut redis: Redis,
+        store: &mut StoreEndpoint,
+    ) -> Result<Self, Error> {
+        let mut routes = Routes::of_file(&mut redis, chosen).await?;
+        if let expired @ 1.. = redis.figure(&["rdb_last_load_keys_expired"]).await? {
+            routes.notices.push(format!("{expired} entries were skipped, because they have expired"));
+        }
+        Self::of(session, store, redis, routes, Vec::new()).await
+    }
+
+    async fn of(
+        session: &mut Session,
+        store: &mut StoreEndpoint,
+        mut redis: Redis,
+        mut routes: Routes,
+        prefix: Vec<u8>,
+    ) -> Result<Self, Error> {
+        let has_collections = store.has_collections().await?;
+        let own_time = || UNIX_EPOCH.elapsed().map_or(0, |now| now.as_millis().try_into().unwrap_or(0));
+        let time_ms = store.time_ms().await?.unwrap_or_else(own_time);
+        let store_time = (Instant::now(), time_ms);
+        for (fields, text) in LEFT_BEHIND {
+            routes.notices.extend(
+                Some(redis.figure(fields).await?).filter(|count| *count > 0).map(|count| format!("{count} {text}")),
+            );
+        }
         let mut total = 0;
         for &(from, to) in &routes.pairs {
             if to != 0 {
@@ -76,7 +122,17 @@ impl RedisSource {
             total += keys.unsigned_abs();
         }
         let (total, reader) = (prefix.is_empty().then_some(total), Reader::new(ExpiryForm::TimeLeft));
-        Ok(Self { redis, routes, total, prefix, skipped: BTreeMap::new(), copied: 0, has_collections, reader })
+        Ok(Self {
+            redis,
+            routes,
+            total,
+            prefix,
+            skipped: BTreeMap::new(),
+            copied: 0,
+            has_collections,
+            reader,
+            store_time,
+        })
     }
 
     /// Adds all keys to the queue. Returns messages about what was not copied.
@@ -86,14 +142,18 @@ impl RedisSource {
             while let Some(keys) = scan.next_page(&mut self.redis).await? {
                 let (groups, others) = self.group_strings(&keys).await?;
                 for group in groups {
-                    for entry in read_strings(&mut self.redis.connection, &group, to).await? {
+                    let mut entries = read_strings(&mut self.redis.connection, &group, to).await?;
+                    entries.iter_mut().for_each(|entry| self.fix(&mut entry.expiry));
+                    for entry in entries {
                         queue.push(entry, self.count(true)).await;
                     }
                 }
                 let collections = self.collections(others).await?;
                 self.reader.begin(from, collections);
                 while !self.reader.is_idle() {
-                    for part in self.reader.next(&mut self.redis).await? {
+                    let mut parts = self.reader.next(&mut self.redis).await?;
+                    parts.iter_mut().for_each(|part| self.fix(&mut part.expiry));
+                    for part in parts {
                         let origin = self.count(part.is_last);
                         queue.push_part(to, part, origin).await;
                     }
@@ -101,6 +161,15 @@ impl RedisSource {
             }
         }
         Ok(self.messages())
+    }
+
+    /// Converts a time to live that was just read to a point in time.
+    fn fix(&self, expiry: &mut Expiry) {
+        let (moment, time_ms) = self.store_time;
+        if let Expiry::After(left) = *expiry {
+            let now = time_ms.saturating_add(moment.elapsed().as_millis().try_into().unwrap_or(u64::MAX));
+            *expiry = Expiry::At(now.saturating_add(left));
+        }
     }
 
     /// Counts a key if it is complete, and returns its origin. For a Redis source, progress is measured in keys.

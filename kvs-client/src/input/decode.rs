@@ -21,6 +21,11 @@ const UNSUPPORTED: [(&[u8], &str); 4] = [
 /// The number of bytes of UTF-16 that are converted at a time.
 const UTF16_CHUNK_BYTES: usize = 64 * 1024;
 
+/// Whether these are the first bytes of an RDB file of Redis or Valkey.
+pub(crate) fn is_rdb(start: &[u8]) -> bool {
+    start.starts_with(b"REDIS00") || start.starts_with(b"VALKEY0")
+}
+
 /// Returns the text of `source`. Blocks until the first two bytes have arrived.
 pub(crate) fn decoded(source: Source) -> io::Result<Source> {
     let (start, source) = match peek(source)? {
@@ -29,6 +34,10 @@ pub(crate) fn decoded(source: Source) -> io::Result<Source> {
     };
     if let Some((_, advice)) = UNSUPPORTED.iter().find(|(magic, _)| start.starts_with(magic)) {
         return Err(io::Error::new(ErrorKind::Unsupported, *advice));
+    }
+    if is_rdb(&start) {
+        let advice = "this is an RDB file; import it from a regular file that is not compressed";
+        return Err(io::Error::new(ErrorKind::Unsupported, advice));
     }
     // Without a byte order mark, the zero byte of the first ASCII character shows the byte order.
     let unit = match start[..] {

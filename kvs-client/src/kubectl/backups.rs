@@ -10,6 +10,7 @@ use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::Pod;
 use kube::Api;
 use kube::api::{ListParams, LogParams};
+use kvs_objects::origin::Origin;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -38,7 +39,8 @@ pub(super) struct Listed {
     pub(super) path: String,
     pub(super) completed: String,
     pub(super) bytes: u64,
-    store_id: Option<String>,
+    #[serde(flatten)]
+    pub(super) origin: Origin,
 }
 
 /// Prints the backups, the oldest first.
@@ -53,15 +55,16 @@ pub(super) async fn run(cluster: &Cluster, flags: &KubectlBackupsFlags, output: 
         return Ok(());
     }
     let width = backups.iter().map(|backup| backup.path.len()).max().unwrap_or(0).max("PATH".len());
-    let row = |[path, completed, bytes, store_id]: [&str; 4]| {
-        escape::line(&format!("{path:width$}  {completed:20}  {bytes:>13}  {store_id}"))
+    let row = |[path, completed, bytes, store_id, store]: [&str; 5]| {
+        escape::line(&format!("{path:width$}  {completed:20}  {bytes:>13}  {store_id:32}  {store}"))
     };
     if output != Output::Json {
-        output.report(&row(["PATH", "COMPLETED", "BYTES", "STORE ID"]), &Value::Null)?;
+        output.report(&row(["PATH", "COMPLETED", "BYTES", "STORE ID", "STORE"]), &Value::Null)?;
     }
     backups.iter().try_for_each(|backup| {
-        let Listed { path, completed, bytes, store_id } = backup;
-        output.report(&row([path, completed, &bytes.to_string(), store_id.as_deref().unwrap_or("-")]), &json!(backup))
+        let Listed { path, completed, bytes, origin } = backup;
+        let [store_id, store] = [&origin.store_id, &origin.store].map(|text| text.as_deref().unwrap_or("-"));
+        output.report(&row([path, completed, &bytes.to_string(), store_id, store]), &json!(backup))
     })
 }
 

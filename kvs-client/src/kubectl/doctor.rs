@@ -118,6 +118,7 @@ fn degraded(store: &Value, id: &StoreName) -> Option<Finding> {
         // For compatibility, these two causes are named differently from their condition reasons.
         "ImagePullFailed" => ("ImageMissing", id.kubectl_on(EDIT)),
         "NoStorageClass" => ("StorageClassMissing", "kubectl get storageclasses".to_owned()),
+        "VolumeFull" if unreported::waits_for_restart(store) => (reason, unreported::restart(id)),
         "VolumeFull" | "WrongEngine" | "ConfigurationRefused" | "OutOfMemory" => (reason, id.kubectl_on(EDIT)),
         "CertificateExpired" | "CertificateUnusable" | "CertificateMismatch" => (reason, create_certificate(store, id)),
         "TokenUnusable" => (reason, create_token(store, id)),

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::ListParams;
+use kvs_objects::origin::{self, Wanted};
 use serde_json::{Value, json};
 
 use super::backups::{self, Listed};
@@ -27,6 +28,10 @@ use crate::store::secrets::NamedSecrets;
 const NAME_PREFIX_BYTES: usize = 24;
 /// The time limit for the deletion of the scratch store's PVC.
 const CLEAN_UP_LIMIT: Duration = Duration::from_secs(60);
+/// The reasons of `Degraded` that Kubernetes may still resolve, for example by adding a node or by mounting a volume
+/// again. They say nothing about the backup.
+const PASSING_REASONS: [&str; 6] =
+    ["Unschedulable", "ContainerNotStarted", "Stalled", "NodeSilent", "NodeLost", "ApplyFailed"];
 
 /// Runs the drill.
 pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &DrillFlags, output: Output) -> Result<(), Error> {
@@ -36,13 +41,14 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &DrillFlags, o
     let target = target.at(directory);
     let store = backups::store_if_any(cluster, Some(&id.name)).await?;
     let listed = backups::list(cluster, &store, &target, flags.image.as_deref(), limit).await?;
-    // A subdirectory may hold the backups of another store.
-    let is_own = |backup: &Listed| backup.path.rsplit_once('/').is_some_and(|(parent, _)| parent == directory);
-    let Some(backup) = listed.into_iter().rfind(is_own) else {
-        let cause =
-            format!("there is no complete backup in {}; `{}` makes one", target.describe(), id.plugin("backup"));
-        return Err(ClusterError::WrongState(cause).into());
-    };
+    let backup = choose(listed, directory, &store, id, flags.from_store.as_deref()).map_err(|cause| {
+        ClusterError::WrongState(match cause {
+            Some(cause) => format!("cannot choose a backup in {}: {cause}", target.describe()),
+            None => {
+                format!("there is no complete backup in {}; `{}` makes one", target.describe(), id.plugin("backup"))
+            }
+        })
+    })?;
     let (source, scratch) = (target.at(&backup.path), scratch_name(&id.name, Timestamp::now()));
     let (signals, began) = (DeferredSignals::begin(), Instant::now());
     cluster.create(STORE, &scratch, scratch_spec(&store, &source, &backup, flags.image.as_deref())).await?;
@@ -55,14 +61,36 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &DrillFlags, o
     let keys = verified?;
     let Listed { completed, bytes, .. } = &backup;
     let served = keys.map_or_else(|| "its server started".to_owned(), |keys| format!("its server has {keys} keys"));
+    let owner = backup.origin.store.as_ref().filter(|owner| **owner != id.to_string());
+    let owner = owner.map(|owner| format!("; it is a backup of the store {owner}")).unwrap_or_default();
     let text = format!(
         "ok: the backup {} of {completed} was restored in {seconds} s: {bytes} bytes match their checksums, \
-         and {served}",
+         and {served}{owner}",
         source.describe()
     );
     let object = json!({"ok": true, "store": id.to_string(), "backup": backup, "keys": keys, "seconds": seconds});
     output.report(&escape::line(&text), &object)?;
     deleted
+}
+
+/// Chooses the backup as `bootstrap.newest` does. The error is `None` if `directory` has no backup.
+fn choose(
+    mut listed: Vec<Listed>,
+    directory: &str,
+    store: &Value,
+    id: &StoreName,
+    from_store: Option<&str>,
+) -> Result<Listed, Option<String>> {
+    // A subdirectory may hold the backups of another store.
+    listed.retain(|backup| backup.path.rsplit_once('/').is_some_and(|(parent, _)| parent == directory));
+    if listed.is_empty() {
+        return Err(None);
+    }
+    let namespace = store["spec"]["storage"]["movedFromNamespace"].as_str().unwrap_or(&id.namespace);
+    let own = format!("{namespace}/{}", id.name);
+    let backups: Vec<_> = listed.iter().map(|backup| (backup.path.as_str(), &backup.origin)).collect();
+    let index = origin::newest(&backups, from_store.map_or(Wanted::Own(Some(&own)), Wanted::Named))?;
+    Ok(listed.swap_remove(index))
 }
 
 fn scratch_name(store: &str, now: Timestamp) -> String {
@@ -99,8 +127,8 @@ fn scratch_spec(store: &Value, source: &Target, backup: &Listed, image: Option<&
 async fn verify(cluster: &Cluster, scratch: &str, source: &Target, limit: Duration) -> Result<Option<u64>, Error> {
     let poll = async || {
         let store = cluster.get(STORE, scratch).await?;
-        // An autoscaler may still add a node for an unschedulable pod.
-        match Condition::find(&store, "Degraded").filter(|found| found.holds && found.reason != "Unschedulable") {
+        let is_final = |found: &Condition| found.holds && !PASSING_REASONS.contains(&found.reason.as_str());
+        match Condition::find(&store, "Degraded").filter(is_final) {
             Some(degraded) => {
                 let cause = format!("the backup {} was not restored: {}", source.describe(), degraded.summary());
                 Err(ClusterError::WrongState(cause).into())
@@ -130,4 +158,23 @@ async fn delete(cluster: &Cluster, id: &StoreName, scratch: &str, signals: &Defe
     // Kubernetes completes the deletion even if this wait fails.
     let _ = signals.interruptible(cluster.wait_or_give_up("the PVC is deleted", CLEAN_UP_LIMIT, poll)).await;
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_drill_takes_the_backup_of_its_own_store() {
+        let chosen = |namespace: &str, from_store| {
+            let backup = |(path, store)| json!({"path": path, "completed": "", "bytes": 1, "store": store});
+            let listed = [("orders/own", "prod/orders"), ("orders/later", "staging/orders")].map(backup);
+            let id = StoreName { namespace: namespace.into(), name: "orders".into() };
+            choose(serde_json::from_value(json!(listed)).unwrap(), "orders", &Value::Null, &id, from_store)
+                .map(|it| it.path)
+        };
+        assert_eq!(chosen("prod", None).unwrap(), "orders/own");
+        assert!(chosen("test", None).unwrap_err().unwrap().contains("prod/orders and staging/orders"));
+        assert_eq!(chosen("test", Some("staging/orders")).unwrap(), "orders/later");
+    }
 }

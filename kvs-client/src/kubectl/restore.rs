@@ -54,6 +54,9 @@ async fn of_target(cluster: &Cluster, name: &str, flags: &RestoreFlags) -> Resul
     if flags.newest {
         bootstrap["newest"] = true.into();
     }
+    if let Some(store) = &flags.from_store {
+        bootstrap["fromStore"] = store.as_str().into();
+    }
     let model = match &flags.like {
         Some(like) => cluster.get(STORE, like).await?,
         None => Value::Null,

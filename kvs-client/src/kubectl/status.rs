@@ -56,6 +56,9 @@ pub(super) fn text(store: &Value, id: &StoreName) -> String {
             at("/status/storage/storageClassName")
         ),
     ];
+    let restored = &store["status"]["restored"];
+    let backup = restored["newestPath"].as_str().or(restored["path"].as_str());
+    lines.extend(backup.map(|path| format!("restored from the backup {path}")));
     for member in store["status"]["members"].as_array().into_iter().flatten() {
         let at = |field: &str| member[field].as_str().unwrap_or("-");
         let ready = if member["ready"] == true { "ready" } else { "not ready" };

@@ -6,6 +6,7 @@
 use std::io::{self, ErrorKind};
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use kvs_protocol::ConnectOptions;
 use tokio::io::{
     AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWriteExt as _, BufReader, ReadHalf, WriteHalf,
@@ -35,6 +36,16 @@ pub(crate) enum Reply {
 impl Reply {
     pub(crate) fn into_bytes(self) -> Option<Vec<u8>> {
         if let Self::Bytes(bytes) = self { Some(bytes) } else { None }
+    }
+
+    pub(crate) fn bytes(&self) -> Option<&[u8]> {
+        if let Self::Bytes(bytes) = self { Some(bytes) } else { None }
+    }
+
+    /// The value after `name`, in an array of names and values.
+    pub(crate) fn field(&self, name: &str) -> Option<&Self> {
+        let Self::Array(fields) = self else { return None };
+        fields.chunks_exact(2).find(|pair| pair[0].bytes() == Some(name.as_bytes())).map(|pair| &pair[1])
     }
 
     pub(crate) fn into_array(self) -> Option<Vec<Self>> {
@@ -68,7 +79,7 @@ pub(crate) struct RedisConnection {
     advice: &'static str,
 }
 
-/// Connects to a store. The caller limits the time of both methods, and then calls [`RedisConnection::with_limit`].
+/// Connects to a store. The caller limits the time of both methods, and then calls [`RedisConnection::set_limit`].
 impl Protocol for RedisConnection {
     async fn open(
         stream: impl Stream + 'static,
@@ -78,7 +89,8 @@ impl Protocol for RedisConnection {
     ) -> Result<Self, Error> {
         let mut connection = Self::new(secure(stream, host, options, &place).await?, place, Duration::MAX, COPY_AGAIN);
         if let Some(token) = &options.token {
-            connection.one(&[b"AUTH", token.as_bytes()]).await?;
+            // A member that does not require a token yet accepts this form.
+            connection.one(&[b"AUTH", b"default", token.as_bytes()]).await?;
         }
         Ok(connection)
     }
@@ -96,8 +108,29 @@ impl RedisConnection {
     }
 
     /// Changes the time limit of each exchange.
-    pub(crate) fn with_limit(self, limit: Duration) -> Self {
-        Self { limit, ..self }
+    pub(crate) fn set_limit(&mut self, limit: Duration) {
+        self.limit = limit;
+    }
+
+    /// Whether the connection is still open and has no unread data. This check does not block.
+    pub(crate) fn is_idle(&mut self) -> bool {
+        self.reader.fill_buf().now_or_never().is_none()
+    }
+
+    /// Sends a command of the user, and returns its reply. `advice` explains a failure of the connection.
+    pub(crate) async fn ask(&mut self, command: &[Vec<u8>], advice: &'static str) -> Result<Reply, Error> {
+        self.advice = advice;
+        Ok(self.all([command.iter().map(Vec::as_slice).collect()]).await?.pop().unwrap_or(Reply::Nothing))
+    }
+
+    /// Waits for the next message of a subscription.
+    pub(crate) async fn next_message(&mut self) -> Result<Reply, Error> {
+        let broken = |cause: io::Error| Error::Broken {
+            place: self.place.clone(),
+            cause: cause.to_string(),
+            advice: "subscribe again",
+        };
+        read_reply(&mut self.reader, 0).await.map_err(broken)
     }
 
     /// Sends a command, and returns its reply. An error reply becomes an `Err`.
@@ -165,6 +198,8 @@ impl RedisConnection {
         let refusal = format!("{place} refused: {text}");
         match text.split(' ').next().unwrap_or_default() {
             "NOAUTH" => Error::Security(format!("{refusal}; give its password with --redis-password-file FILE")),
+            // The limits of a store's token.
+            "NOPERM" if text.contains("this token") => Error::Security(refusal),
             "WRONGPASS" | "NOPERM" => Error::Security(format!("{refusal}; check user and password")),
             "READONLY" => Error::Data(format!("{refusal}; use the address of the primary")),
             "MOVED" => Error::Data(format!("{refusal}; the key belongs to another primary of a Redis Cluster")),

@@ -49,7 +49,9 @@ fn text(place: &str, total: u64, requests: &[Value]) -> String {
         let times = TIMES.map(|name| format!(" {:>9}", time(request[name].as_f64().map(|us| us / 1e6)))).concat();
         let number = |name: &str| request[name].as_u64().map_or_else(|| "-".to_owned(), |number| number.to_string());
         let (at, connection, id) = (at(&request["atMs"]), number("connection"), number("request"));
-        let words = ["op", "outcome", "id"].iter().map(|name| &request[name]).filter(|word| !word.is_null());
+        let what = if request["command"].is_string() { "command" } else { "op" };
+        let words =
+            [what, "outcome", "id", "client"].into_iter().map(|name| &request[name]).filter(|word| !word.is_null());
         let words: String = words.map(|word| format!(" {}", plain(word))).collect();
         text += &format!("\n{at:<23}{times}  {connection:>10}  {id:>7} {}", escape::line(&words));
     }

@@ -4,12 +4,13 @@
 use std::time::Duration;
 
 use futures::future::select_ok;
+use kvs_protocol::ConnectOptions;
 use kvs_protocol::config::CLIENT_PORT;
 use serde_json::Value;
 
 use super::secrets;
 use crate::cluster::{Cluster, Condition, STORE, name_of, selector};
-use crate::connection::Protocol;
+use crate::connection::{NEEDS_NO_TOKEN, Protocol};
 use crate::error::Error;
 use crate::idempotency::Idempotency;
 use crate::kubernetes::{ClusterError, StoreName};
@@ -41,8 +42,17 @@ pub(super) async fn connect<C: Protocol>(
     let host = format!("{}.{}.svc", name.name, name.namespace);
     let options = security.options_with(secrets, Some(&host))?;
     let open = async |pod: &str| {
-        let (stream, place) = (cluster.forward(pod, CLIENT_PORT).await?, format!("store {name} (pod {pod})"));
-        let mut connection = C::open(stream, &host, &options, place.clone()).await?;
+        let place = format!("store {name} (pod {pod})");
+        let open_with =
+            async |options| C::open(cluster.forward(pod, CLIENT_PORT).await?, &host, options, place.clone()).await;
+        let without_token = ConnectOptions { token: None, ..options.clone() };
+        let mut connection = match open_with(&options).await {
+            // Authentication was just turned on, and this pod has not been replaced yet.
+            Err(Error::Security(text)) if text.contains(NEEDS_NO_TOKEN) && security.token_file.is_none() => {
+                open_with(&without_token).await?
+            }
+            opened => opened?,
+        };
         if ready.len() > 1 || !idempotency.is_repeatable() {
             probe(&mut connection, place).await?;
         }

@@ -30,9 +30,15 @@ impl NamedSecrets {
             (_, "", _) => Some(format!("{}-tls", text("/metadata/name"))),
             (_, secret, _) => Some(secret.to_owned()),
         };
-        let token = (text("/spec/auth/tokenSecretRef/name"), text("/spec/auth/tokenSecretRef/key"));
-        let has_token = text("/spec/auth/mode") == "Token" && !token.0.is_empty();
-        Self { certificate, token: has_token.then(|| (token.0.to_owned(), token.1.to_owned())) }
+        let token = match (text("/spec/auth/tokenSecretRef/name"), text("/spec/auth/tokenSecretRef/key")) {
+            // The operator chooses these names.
+            ("", _) if store["spec"]["auth"]["generateToken"] == true => {
+                Some((format!("{}-token", text("/metadata/name")), "token".to_owned()))
+            }
+            ("", _) => None,
+            (name, key) => Some((name.to_owned(), key.to_owned())),
+        };
+        Self { certificate, token: token.filter(|_| text("/spec/auth/mode") == "Token") }
     }
 }
 

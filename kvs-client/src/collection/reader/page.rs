@@ -3,9 +3,14 @@
 use kvs_protocol::Expiry;
 
 use crate::collection::endpoint::{Command, command};
+use crate::collection::groups::GroupPart;
 use crate::collection::kind::Kind;
-use crate::collection::part::{Element, StreamId};
+use crate::collection::part::Element;
+use crate::collection::word::StreamId;
 use crate::redis::Reply;
+
+/// The number of pending entries in a page.
+const PENDING_COUNT: usize = 5000;
 
 /// How the expiry of a key is read.
 #[derive(Debug, Clone, Copy)]
@@ -23,8 +28,13 @@ pub(super) enum Start {
     Index(usize),
     /// The cursor of HSCAN, SSCAN or ZSCAN.
     Cursor(&'static [u8], Vec<u8>),
-    /// The lowest id in a stream. From the second page on, also the highest, so that a growing stream has an end.
-    Id(StreamId, Option<StreamId>),
+    /// The lowest id in a stream. From the second page on, also the highest, so that a growing stream has an end, and
+    /// whether the stream has consumer groups.
+    Id(StreamId, Option<(StreamId, bool)>),
+    /// The groups of a stream with this last id.
+    Groups(StreamId),
+    /// The pending entries of the last of these groups, from an id on. The first page has its consumers too.
+    Members { last_id: StreamId, groups: Vec<Vec<u8>>, first: StreamId },
 }
 
 impl Start {
@@ -50,12 +60,20 @@ impl Start {
             }
             Self::Cursor(name, cursor) => vec![expiry, command(&[name, key, cursor, b"COUNT", &word(count)])],
             Self::Id(first, last) => {
-                let (first, end) = (first.to_string(), last.map_or_else(|| "+".to_owned(), |id| id.to_string()));
+                let (first, end) = (first.to_string(), last.map_or_else(|| "+".to_owned(), |(id, _)| id.to_string()));
                 let range = command(&[b"XRANGE", key, first.as_bytes(), end.as_bytes(), b"COUNT", &word(count)]);
                 [expiry, range]
                     .into_iter()
                     .chain(last.is_none().then(|| command(&[b"XINFO", b"STREAM", key])))
                     .collect()
+            }
+            Self::Groups(_) => vec![expiry, command(&[b"XINFO", b"GROUPS", key])],
+            Self::Members { groups, first, .. } => {
+                let group = groups.last().expect("a group is left");
+                let pending =
+                    command(&[b"XPENDING", key, group, first.to_string().as_bytes(), b"+", &word(PENDING_COUNT)]);
+                let consumers = (*first == StreamId::default()).then(|| command(&[b"XINFO", b"CONSUMERS", key, group]));
+                [expiry, pending].into_iter().chain(consumers).collect()
             }
         }
     }
@@ -69,9 +87,9 @@ pub(super) struct Page {
     pub(super) expiry: Expiry,
     /// The length of a list.
     pub(super) length: Option<usize>,
-    /// The last id of a stream, and whether its first page has found consumer groups.
+    /// The last id of a stream.
     pub(super) last_id: Option<StreamId>,
-    pub(super) has_groups: bool,
+    pub(super) groups: Vec<GroupPart>,
 }
 
 impl Page {
@@ -102,7 +120,7 @@ impl Page {
             (Ok(left), ExpiryForm::TimeLeft) => Expiry::After(left),
         };
         let mut page =
-            Self { elements: Vec::new(), next: None, expiry, length: None, last_id: None, has_groups: false };
+            Self { elements: Vec::new(), next: None, expiry, length: None, last_id: None, groups: Vec::new() };
         match start {
             Start::Index(first) => {
                 page.elements = grouped(words(replies.next()?)?, 1)?;
@@ -118,14 +136,32 @@ impl Page {
             }
             Start::Id(_, last) => {
                 page.elements = replies.next()?.into_array()?.into_iter().map(entry).collect::<Option<_>>()?;
-                (page.last_id, page.has_groups) = match last {
-                    Some(last) => (Some(*last), false),
-                    None => stream_info(replies.next()?).map(|(id, has_groups)| (Some(id), has_groups))?,
-                };
+                let end @ (last_id, has_groups) = last.or_else(|| stream_info(&replies.next()?))?;
                 if page.elements.len() >= count {
                     let next = StreamId::parse(&page.elements.last()?[0])?.next();
-                    page.next = next.filter(|id| Some(*id) <= page.last_id).map(|id| Start::Id(id, page.last_id));
+                    page.next = next.filter(|id| *id <= last_id).map(|id| Start::Id(id, Some(end)));
                 }
+                (page.last_id, page.next) = (Some(last_id), page.next.or(has_groups.then_some(Start::Groups(last_id))));
+            }
+            Start::Groups(last_id) => {
+                page.groups = replies.next()?.into_array()?.iter().map(GroupPart::of_group).collect::<Option<_>>()?;
+                let groups = page.groups.iter().rev().map(|part| part.group().to_vec()).collect();
+                (page.last_id, page.next) = (Some(*last_id), first_members(*last_id, groups));
+            }
+            Start::Members { last_id, groups, .. } => {
+                let (group, others) = groups.split_last()?;
+                let pending =
+                    replies.next()?.into_array()?.into_iter().map(|reply| GroupPart::of_pending(group, reply));
+                let pending: Vec<_> = pending.collect::<Option<_>>()?;
+                let rest = match pending.get(PENDING_COUNT - 1) {
+                    Some(GroupPart::Pending { id, .. }) => id.next(),
+                    _ => None,
+                };
+                let rest = rest.map(|first| Start::Members { last_id: *last_id, groups: groups.clone(), first });
+                let consumers = replies.next().map_or(Some(Vec::new()), Reply::into_array)?;
+                let consumers = consumers.iter().map(|reply| GroupPart::of_consumer(group, reply));
+                page.groups = pending.into_iter().map(Some).chain(consumers).collect::<Option<_>>()?;
+                (page.last_id, page.next) = (Some(*last_id), rest.or_else(|| first_members(*last_id, others.to_vec())));
             }
         }
         Some(page)
@@ -149,10 +185,11 @@ fn entry(reply: Reply) -> Option<Element> {
 }
 
 /// The last id of a stream and whether it has consumer groups, from the reply to XINFO STREAM.
-fn stream_info(reply: Reply) -> Option<(StreamId, bool)> {
-    let fields = reply.into_array()?;
-    let field =
-        |name: &[u8]| fields.chunks_exact(2).find(|pair| pair[0] == Reply::Bytes(name.to_vec())).map(|pair| &pair[1]);
-    let Reply::Bytes(id) = field(b"last-generated-id")? else { return None };
-    Some((StreamId::parse(id)?, field(b"groups")?.count()? > 0))
+fn stream_info(reply: &Reply) -> Option<(StreamId, bool)> {
+    Some((StreamId::parse(reply.field("last-generated-id")?.bytes()?)?, reply.field("groups")?.count()? > 0))
+}
+
+/// The first page of the last of these groups.
+fn first_members(last_id: StreamId, groups: Vec<Vec<u8>>) -> Option<Start> {
+    (!groups.is_empty()).then(|| Start::Members { last_id, groups, first: StreamId::default() })
 }

@@ -36,6 +36,17 @@ impl Routes {
         Ok(Self { pairs, notices: Vec::new() })
     }
 
+    /// Routes each database of an RDB file into its own, or its only database into that of `--db`.
+    pub(super) async fn of_file(redis: &mut Redis, chosen: Option<u8>) -> Result<Self, Error> {
+        let Some(to) = chosen else { return Self::all(redis).await };
+        match redis.all_databases().await?[..] {
+            [first, second, ..] => Err(Error::Usage(format!(
+                "--db {to} would merge the databases {first} and {second} of this file; import without --db and KVS_DB"
+            ))),
+            ref only => Ok(Self { pairs: only.iter().map(|from| (*from, to)).collect(), notices: Vec::new() }),
+        }
+    }
+
     /// Routes the database `from` into the database of `--db`, or else into database 0.
     pub(super) async fn one(
         redis: &mut Redis,

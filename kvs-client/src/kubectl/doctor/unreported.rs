@@ -52,13 +52,22 @@ fn refused_pod(collected: &Collected, id: &StoreName) -> Option<Finding> {
 /// Detects a running server that refuses writes, even if the operator can't reach the server.
 fn full_volume(collected: &Collected, id: &StoreName) -> Option<Finding> {
     let server = collected.servers.iter().flatten().find(|server| server.status["readOnly"] == true)?;
-    let description = "the volume is full: writes are refused; raise spec.storage.size, or remove keys";
-    Some(Finding::new(
-        "VolumeFull",
-        description,
-        format!("{} is read-only", server.pod),
-        id.kubectl_on("edit kvsstore"),
-    ))
+    let (advice, next) = match waits_for_restart(&collected.store) {
+        true => ("the larger size takes effect when the pod restarts", restart(id)),
+        false => ("raise spec.storage.size, or remove keys", id.kubectl_on("edit kvsstore")),
+    };
+    let description = format!("the volume is full: writes are refused; {advice}");
+    Some(Finding::new("VolumeFull", description, format!("{} is read-only", server.pod), next))
+}
+
+/// Whether a volume has grown, but its file system has not. Some drivers grow it only when the pod starts.
+pub(super) fn waits_for_restart(store: &Value) -> bool {
+    Condition::find(store, "StorageResized").is_some_and(|resized| resized.reason == "FileSystemResizePending")
+}
+
+/// The command that restarts the pods of a store, one after the other.
+pub(super) fn restart(id: &StoreName) -> String {
+    id.kubectl_on("rollout restart statefulset")
 }
 
 /// Finds the operator's event about a failed fsync during the current outage. A failed fsync makes the server restart,

@@ -1,0 +1,124 @@
+//! `redis`: sends any command of Redis to the store, and prints the reply.
+//!
+//! Invariants: a command is sent only once. After `MULTI` or `WATCH`, no command goes to a new connection, where it
+//! would run outside of its transaction.
+
+use std::io::IsTerminal as _;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::collection::{refusal, word_to_json};
+use crate::error::Error;
+use crate::escape;
+use crate::idempotency::Idempotency;
+use crate::output::{self, Output};
+use crate::redis::{Redis, RedisConnection, Reply};
+use crate::session::Session;
+
+/// The commands that would change the connection behind the client's back, each with the alternative.
+const REFUSED: [(&str, &str); 4] = [
+    ("select", "use --db, or `select` at the prompt"),
+    ("auth", "use --token-file"),
+    ("hello", "the client speaks RESP2"),
+    ("reset", "use DISCARD or UNWATCH"),
+];
+/// The commands that wait for other clients, so that `--timeout` does not apply.
+const WAITING: [&str; 10] =
+    ["blpop", "brpop", "blmove", "brpoplpush", "blmpop", "bzpopmin", "bzpopmax", "bzmpop", "xread", "xreadgroup"];
+
+/// Runs a command. After a subscription, prints messages until Ctrl-C.
+pub(super) async fn run(session: &mut Session, words: &[Vec<u8>], output: Output) -> Result<(), Error> {
+    let name = String::from_utf8_lossy(&words[0]).to_ascii_lowercase();
+    if let Some((_, advice)) = REFUSED.iter().find(|(refused, _)| *refused == name) {
+        return Err(Error::Usage(format!("the client sends no {}; {advice}", name.to_ascii_uppercase())));
+    }
+    let (was_queued, was_watching) = (session.is_in_transaction, session.is_watching);
+    let ends = matches!(&name[..], "exec" | "discard");
+    session.is_in_transaction = name == "multi" || was_queued && !ends;
+    session.is_watching = name == "watch" || was_watching && !ends && (was_queued || name != "unwatch");
+    let mut redis = match session.redis.take().and_then(|mut redis| redis.connection.is_idle().then_some(redis)) {
+        Some(redis) => redis,
+        None if was_queued || was_watching => {
+            let cause = "the transaction was lost with its connection".to_owned();
+            return Err(Error::Broken {
+                place: session.target_name(),
+                cause,
+                advice: "end it with DISCARD, and begin again",
+            });
+        }
+        None => Redis::over(session.connect::<RedisConnection>(Idempotency::NotIdempotent, session.timeout).await?),
+    };
+    redis.connection.set_limit(session.timeout);
+    redis.select(session.database.into()).await?;
+    let is_subscription = name.ends_with("subscribe") && !name.ends_with("unsubscribe");
+    if is_subscription || WAITING.contains(&&name[..]) {
+        redis.connection.set_limit(Duration::MAX);
+    }
+    let mut reply = redis.connection.ask(words, "the command may have run; check before you send it again").await?;
+    while is_subscription && reply.error().is_none() {
+        print(&reply, output)?;
+        reply = redis.connection.next_message().await?;
+    }
+    // Each name of an UNSUBSCRIBE has a reply of its own.
+    session.redis = (!name.ends_with("unsubscribe")).then_some(redis);
+    reply.error().map_or_else(|| print(&reply, output), |text| Err(refusal(session.target_name(), text)))
+}
+
+fn print(reply: &Reply, output: Output) -> Result<(), Error> {
+    match (output, reply) {
+        (Output::Json, _) => output.done(&json!({"reply": to_json(reply)})),
+        (Output::Raw, Reply::Bytes(bytes)) => output::write(&[bytes]),
+        (Output::Raw, _) => output::write(&[&raw(reply)]),
+        (Output::Text, Reply::Bytes(bytes)) if std::io::stdout().is_terminal() => {
+            // INFO ends its lines with CR LF.
+            let text = str::from_utf8(bytes)
+                .map_or_else(|_| escape::bytes(bytes), |text| escape::lines(&text.replace("\r\n", "\n")));
+            output::write(&[text.as_bytes(), b"\n"])
+        }
+        (Output::Text, Reply::Bytes(bytes)) => output::write(&[bytes, b"\n"]),
+        (Output::Text, _) => output::write(&[lines(reply).join("\n").as_bytes(), b"\n"]),
+    }
+}
+
+/// A reply as text. The elements of an array are numbered, as in redis-cli.
+fn lines(reply: &Reply) -> Vec<String> {
+    let elements = match reply {
+        Reply::Array(elements) if !elements.is_empty() => elements,
+        Reply::Array(_) => return vec!["(empty array)".into()],
+        Reply::Bytes(bytes) => return vec![escape::bytes(bytes)],
+        Reply::Number(number) => return vec![number.to_string()],
+        Reply::Nothing => return vec!["(nil)".into()],
+        Reply::Error(text) => return vec![format!("(error) {}", escape::line(text))],
+    };
+    let width = elements.len().to_string().len();
+    let numbered = |(number, element): (usize, &Reply)| {
+        let starts = [format!("{number:>width$}) ")].into_iter().chain(std::iter::repeat(" ".repeat(width + 2)));
+        starts.zip(lines(element)).map(|(start, line)| start + &line)
+    };
+    (1..).zip(elements).flat_map(numbered).collect()
+}
+
+/// The values of a reply. In an array, each ends with a zero byte.
+fn raw(reply: &Reply) -> Vec<u8> {
+    match reply {
+        Reply::Array(elements) => {
+            let ended = |element| raw(element).into_iter().chain((!matches!(element, &Reply::Array(_))).then_some(0));
+            elements.iter().flat_map(ended).collect()
+        }
+        Reply::Bytes(bytes) => bytes.clone(),
+        Reply::Number(number) => number.to_string().into(),
+        Reply::Nothing => Vec::new(),
+        Reply::Error(text) => text.clone().into(),
+    }
+}
+
+fn to_json(reply: &Reply) -> Value {
+    match reply {
+        Reply::Array(elements) => elements.iter().map(to_json).collect(),
+        Reply::Bytes(bytes) => word_to_json(bytes),
+        Reply::Number(number) => json!(number),
+        Reply::Nothing => Value::Null,
+        Reply::Error(text) => json!({"error": text}),
+    }
+}
