@@ -33,7 +33,7 @@ storage: {}
 resources: {}
 # Service for clients: {type: ClusterIP, port: 4000, annotations: {}}.
 service: {}
-# Authentication of clients: {mode: Token, tokenSecretRef: {name: orders-token, key: token}}.
+# Authentication of clients: {mode: Token, generateToken: true}, or tokenSecretRef for a Secret of your own.
 auth: {}
 # TLS for clients: {mode: Server, secretName: orders-tls} or {mode: Mutual, issuerRef: {name: my-issuer}}.
 tls: {}

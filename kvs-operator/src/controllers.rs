@@ -115,7 +115,7 @@ pub async fn run(
             if let Err(error) = relabel_claims(&cluster, watch_namespace.as_deref(), &stores).await {
                 tracing::warn!(%error, "can't relabel the PVCs of deleted stores");
             }
-            poller.run(stores).await;
+            future::join(poller.run(stores), poller.watch_secrets(&cluster)).await;
         }
     };
     // The watches make progress only while the controllers are polled.

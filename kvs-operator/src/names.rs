@@ -88,6 +88,11 @@ pub fn tls_secret(store: &str) -> String {
     format!("{store}-tls")
 }
 
+/// The Secret with a generated token.
+pub(crate) fn token_secret(store: &str) -> String {
+    format!("{store}-token")
+}
+
 /// The pod of a member. Ordinals start at 0.
 #[must_use]
 pub fn member(store: &str, ordinal: u8) -> String {

@@ -32,6 +32,8 @@ pub const PEERS_MOUNT: &str = "/etc/kvs-peers";
 pub const PEERS_VOLUME: &str = "kvs-peers";
 /// The name of the Secret entry that holds the members' shared key. The mounted file has the same name.
 pub const PEERS_KEY: &str = "key";
+/// The key of the token in a Secret that the operator generates.
+pub(crate) const GENERATED_TOKEN_KEY: &str = "token";
 /// The operator adds this key to the ConfigMap when the members have formed their Raft group.
 pub const FOUNDED_KEY: &str = "founded";
 /// The name of the data volume. The names of the data PVCs start with this name.

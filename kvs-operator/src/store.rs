@@ -9,7 +9,9 @@ mod claim_metadata;
 mod evidence;
 #[cfg(test)]
 mod fixture;
+mod generated_secret;
 pub mod group;
+mod growth;
 pub mod member_poller;
 pub mod members;
 mod members_secret;
@@ -62,8 +64,15 @@ pub struct StoreReconciler {
 impl Reconcile<KvsStore> for StoreReconciler {
     async fn reconcile(&self, store: &KvsStore, failures: u32) -> Result<Action, Error> {
         let validation = validate(store, &self.settings);
+        // The Secret comes first, so that no status reports it as missing.
+        let token = match &validation {
+            Ok(valid) => generated_secret::create_token(&self.cluster, valid).await,
+            Err(_) => Ok(()),
+        };
         let mut observed = self.observer.observe(store, validation.as_ref().ok()).await?;
-        let validation = validation.map(|valid| next_members(valid, &observed));
+        let wanted_bytes = self.observer.poller.wanted_bytes(store);
+        let validation =
+            validation.map(|valid| growth::next_size(next_members(valid, &observed), &observed.claims, wanted_bytes));
         let evidence = match &validation {
             Ok(valid) => Evidence::collect(&self.observer, store, valid, &observed).await?,
             Err(_) => Evidence::default(),
@@ -72,6 +81,7 @@ impl Reconcile<KvsStore> for StoreReconciler {
             Ok(valid) => apply_with(&self.cluster, valid, &mut observed, &evidence).await,
             Err(_) => Outcome::default(),
         };
+        outcome.failure = outcome.failure.or(token.err());
         if validation.as_ref().is_ok_and(|valid| !valid.is_paused()) {
             record(&self.cluster, store, change_events(&observed, &outcome)).await;
         }
@@ -92,7 +102,7 @@ impl Reconcile<KvsStore> for StoreReconciler {
         record(&self.cluster, store, report.events).await;
         let has_several = |valid: &ValidStore| valid.group.is_some() || valid.spec.replicas > 1;
         let has_several = validation.as_ref().is_ok_and(has_several);
-        let mut next = jittered(next_reconcile(&observed, &outcome, has_several, report.is_progressing));
+        let mut next = jittered(next_reconcile(&observed, &evidence, &outcome, has_several, report.is_progressing));
         if report.is_progressing || !evidence.is_whole && validation.as_ref().is_ok_and(ValidStore::is_running) {
             next = evidence.until_next_check().map_or(next, |check| check.min(next));
         }
@@ -129,8 +139,16 @@ impl StoreReconciler {
 }
 
 /// The time until the next reconcile if no watch triggers it earlier.
-fn next_reconcile(observed: &Observed, outcome: &Outcome, has_several: bool, is_progressing: bool) -> Duration {
-    let waits = observed.source.problem().is_some() || observed.secrets.problems().next().is_some();
+fn next_reconcile(
+    observed: &Observed,
+    evidence: &Evidence,
+    outcome: &Outcome,
+    has_several: bool,
+    is_progressing: bool,
+) -> Duration {
+    let waits = observed.source.problem().is_some()
+        || observed.secrets.problems().next().is_some()
+        || evidence.missing_secret.is_some();
     let has_secrets = observed.secrets.token.is_some() || observed.secrets.certificate.is_some();
     Duration::from_secs(if outcome.waits_for_former_store() || has_several && is_progressing {
         // Poll, because no watch reports the members' replication progress.

@@ -263,7 +263,10 @@ fn a_store_and_its_bootstrap_backup_do_not_deadlock() {
         let variables: Vec<_> =
             pod.containers[0].env.iter().flatten().map(|one| (one.name.as_str(), one.value.as_deref())).collect();
         let before = ("KVS_BACKUP_REPORT_EXISTING", Some("true"));
-        assert_eq!(variables, [before, ("KVS_BACKUP_EXISTING_ONLY", Some("true"))]);
+        assert_eq!(
+            variables,
+            [before, ("KVS_BACKUP_OF_STORE", Some("shop/orders")), ("KVS_BACKUP_EXISTING_ONLY", Some("true"))]
+        );
         assert_eq!(pod.volumes.unwrap().len(), 1);
     }
     // If the Job finds no backup, the KvsBackup does not fail, and the search is repeated.
@@ -506,8 +509,12 @@ fn the_job_of_a_schedule_removes_only_backups_of_the_same_store() {
         let container = job.spec.unwrap().template.spec.unwrap().containers.remove(0);
         container.env.into_iter().flatten().map(|variable| variable.name).collect::<Vec<_>>()
     };
-    assert_eq!(variables(&made), ["KVS_BACKUP_REMOVE_SAME_STORE"]);
-    assert_eq!(variables(&monday()), ["KVS_BACKUP_REPORT_EXISTING"], "backups that a user names are removed");
+    assert_eq!(variables(&made), ["KVS_BACKUP_REMOVE_SAME_STORE", "KVS_BACKUP_OF_STORE"]);
+    assert_eq!(
+        variables(&monday()),
+        ["KVS_BACKUP_REPORT_EXISTING", "KVS_BACKUP_OF_STORE"],
+        "backups that a user names are removed"
+    );
 }
 
 #[test]

@@ -234,3 +234,20 @@ fn the_server_does_not_keep_the_identity_of_a_bucket() {
     let spec = pod_spec(&done, SPEC);
     assert_eq!((spec.service_account_name.as_deref(), spec.init_containers), (Some("orders-server"), None));
 }
+
+#[test]
+fn the_status_names_the_backup_that_was_chosen_as_the_newest() {
+    let spec = "{bootstrap: {newest: true, fromStore: prod/orders, persistentVolumeClaim: {claimName: backups, path: orders}}}";
+    let source =
+        Restored { claim_name: "backups".into(), path: "orders".into(), newest: Some(true), ..Restored::default() };
+    let mut observed = Observed { source: BootstrapSource::Backup(source), ..Observed::default() };
+    let mut set = stateful_set(&valid(&store_with(spec)), &observed);
+    set.metadata.uid = Some(SET_UID.into());
+    observed.stateful_set = Some(set);
+    let mut done = json!(pod(&observed, "Running", Some(0)));
+    let command = done["spec"]["initContainers"][0]["command"].to_string();
+    assert!(command.contains(r#""--newest","--from-store","prod/orders""#), "{command}");
+    done["status"]["initContainerStatuses"][0]["state"]["terminated"]["message"] = r#"{"backup":"monday"}"#.into();
+    let restored = observed.source.restored(observed.stateful_set.as_ref(), &[serde_json::from_value(done).unwrap()]);
+    assert_eq!(restored.unwrap().newest_path.as_deref(), Some("orders/monday"));
+}

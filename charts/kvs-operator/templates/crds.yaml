@@ -69,6 +69,12 @@ spec:
                 - maxProperties: 0
                 description: 'Authentication of clients. Unset: every client that can reach the store can read and write all keys.'
                 properties:
+                  generateToken:
+                    description: |-
+                      If true, the operator creates the Secret NAME-token with a random token, and with the keys token, url, host and
+                      port for applications. It does so in mode None too, so that applications can get the token before the store
+                      requires it.
+                    type: boolean
                   mode:
                     description: |-
                       None: every client that can reach the store can read and write all keys. Token: clients authenticate with a
@@ -100,8 +106,10 @@ spec:
                     type: object
                 type: object
                 x-kubernetes-validations:
-                - message: 'auth.tokenSecretRef is required when auth.mode is Token: name a Secret of this namespace and a key of it'
-                  rule: '!has(self.mode) || self.mode != ''Token'' || has(self.tokenSecretRef)'
+                - message: 'auth.tokenSecretRef is required when auth.mode is Token: name a Secret of this namespace and a key of it, or set auth.generateToken'
+                  rule: '!has(self.mode) || self.mode != ''Token'' || has(self.tokenSecretRef) || (has(self.generateToken) && self.generateToken)'
+                - message: auth must have either tokenSecretRef or generateToken
+                  rule: '!has(self.tokenSecretRef) || !has(self.generateToken) || !self.generateToken'
               bootstrap:
                 description: Backup to restore into a new store. Immutable.
                 properties:
@@ -117,10 +125,18 @@ spec:
                     required:
                     - name
                     type: object
+                  fromStore:
+                    description: |-
+                      With newest, the store whose backup is restored, as namespace/name. Needed if the directory has backups of
+                      several other stores, or of a store with this name in another namespace.
+                    maxLength: 127
+                    minLength: 3
+                    pattern: ^[a-z0-9][-a-z0-9]*/[a-z0-9][-a-z0-9]*$
+                    type: string
                   newest:
                     description: |-
                       If true, the path of persistentVolumeClaim or objectStorage is a directory that contains backups, and the
-                      newest complete one is restored.
+                      newest complete one of this store is restored.
                     type: boolean
                   objectStorage:
                     description: |-
@@ -234,6 +250,8 @@ spec:
                   rule: '!has(self.backupRef) || !has(self.newest) || !self.newest'
                 - message: set bootstrap.objectStorage.path to the directory of a backup, or set bootstrap.newest to true
                   rule: '!has(self.objectStorage) || has(self.objectStorage.path) || (has(self.newest) && self.newest)'
+                - message: bootstrap.fromStore needs bootstrap.newest
+                  rule: '!has(self.fromStore) || (has(self.newest) && self.newest)'
               commonMetadata:
                 description: Labels and annotations of all objects that the operator creates for the store. A change restarts the server.
                 properties:
@@ -942,6 +960,15 @@ spec:
                   size: 1Gi
                 description: Storage of the data.
                 properties:
+                  growUpTo:
+                    description: |-
+                      If set, the volumes grow by half whenever one of them is 80% full, up to this size. Their storage class must
+                      allow volume expansion.
+                    maxLength: 20
+                    x-kubernetes-int-or-string: true
+                    x-kubernetes-validations:
+                    - message: storage.growUpTo must be a positive quantity, such as 20Gi
+                      rule: '(self != string(self) || isQuantity(self)) && (self == string(self) ? quantity(self) : quantity(''0'').add(self)).isGreaterThan(quantity(''0''))'
                   movedFromNamespace:
                     description: |-
                       The namespace in which the volumes were created, if they were moved or restored from there. Without this field,
@@ -1220,6 +1247,9 @@ spec:
                   newest:
                     description: True if path contains several backups, and the newest one was restored.
                     type: boolean
+                  newestPath:
+                    description: With newest, the directory of the backup that was restored.
+                    type: string
                   objectStorage:
                     description: The bucket with the backup.
                     properties:

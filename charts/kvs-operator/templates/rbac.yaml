@@ -51,7 +51,7 @@ rules:
   - apiGroups: [policy]
     resources: [poddisruptionbudgets]
     verbs: [get, list, watch, create, patch, delete]
-  # Created once for the members of a store, never changed.
+  # Created once for the members of a store and for a generated token, never changed.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get, create]

@@ -47,6 +47,8 @@ const REPORT_EXISTING: &str = "KVS_BACKUP_REPORT_EXISTING";
 const EXISTING_ONLY: &str = "KVS_BACKUP_EXISTING_ONLY";
 /// If this environment variable is set, the client keeps old backups whose storeId differs from that of the store.
 const REMOVE_SAME_STORE: &str = "KVS_BACKUP_REMOVE_SAME_STORE";
+/// Names the store, so that the client never reports another store's backup as the existing one.
+const OF_STORE: &str = "KVS_BACKUP_OF_STORE";
 
 /// The annotation of a Job whose pods the operator deletes (see `pods.rs`).
 pub(super) const CLEAN_UP: &str = "kvs.aryavarth.io/clean-up";
@@ -77,12 +79,12 @@ pub(super) fn root(backup: &KvsBackup) -> String {
 /// Builds the Job that backs up `store`.
 #[must_use]
 pub fn build(backup: &KvsBackup, store: &ValidStore) -> Job {
-    build_with(backup, store, environment(backup), CA_KEY)
+    build_with(backup, store, environment(backup, store), CA_KEY)
 }
 
 /// Builds the Job for a store whose TLS Secret has no CA. The client then trusts the certificate in that Secret.
 pub(super) fn build_without_ca(backup: &KvsBackup, store: &ValidStore) -> Job {
-    build_with(backup, store, environment(backup), CERTIFICATE_KEY)
+    build_with(backup, store, environment(backup, store), CERTIFICATE_KEY)
 }
 
 /// Builds a Job that only searches for a backup made by an earlier KvsBackup of this name. `store` is the store that
@@ -90,7 +92,7 @@ pub(super) fn build_without_ca(backup: &KvsBackup, store: &ValidStore) -> Job {
 /// `SEARCH_TTL_SECONDS`. The next Job then searches again or makes a backup.
 #[must_use]
 pub fn build_search(backup: &KvsBackup, store: &ValidStore) -> Job {
-    let mut variables = environment(backup);
+    let mut variables = environment(backup, store);
     variables.push(enabled(EXISTING_ONLY));
     let mut job = build_with(backup, &ValidStore { token_secret: None, tls: None, ..store.clone() }, variables, CA_KEY);
     if let Some(spec) = &mut job.spec {
@@ -213,11 +215,12 @@ fn command(backup: &KvsBackup, store: &ValidStore, trusted: &str) -> Vec<String>
     command
 }
 
-fn environment(backup: &KvsBackup) -> Vec<EnvVar> {
+fn environment(backup: &KvsBackup, store: &ValidStore) -> Vec<EnvVar> {
     // Schedules of two clusters may share a volume and use the same backup names. A scheduled backup therefore never
     // adopts an existing backup, and removes only backups of its own store.
     let is_scheduled = backup.labels().contains_key(names::BACKUP_SCHEDULE);
-    vec![enabled(if is_scheduled { REMOVE_SAME_STORE } else { REPORT_EXISTING })]
+    let owner = EnvVar { value: store.config.store.clone(), ..enabled(OF_STORE) };
+    vec![enabled(if is_scheduled { REMOVE_SAME_STORE } else { REPORT_EXISTING }), owner]
 }
 
 fn enabled(name: &str) -> EnvVar {

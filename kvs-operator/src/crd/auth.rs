@@ -7,8 +7,13 @@ use serde::{Deserialize, Serialize};
 /// Authentication of clients.
 #[derive(KubeSchema, Deserialize, Serialize, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = Rule::new("!has(self.mode) || self.mode != 'Token' || has(self.tokenSecretRef)").message(
-    "auth.tokenSecretRef is required when auth.mode is Token: name a Secret of this namespace and a key of it"
+#[x_kube(validation = Rule::new(
+    "!has(self.mode) || self.mode != 'Token' || has(self.tokenSecretRef) || (has(self.generateToken) && self.generateToken)"
+).message(
+    "auth.tokenSecretRef is required when auth.mode is Token: name a Secret of this namespace and a key of it, or set auth.generateToken"
+))]
+#[x_kube(validation = Rule::new("!has(self.tokenSecretRef) || !has(self.generateToken) || !self.generateToken").message(
+    "auth must have either tokenSecretRef or generateToken"
 ))]
 pub struct Auth {
     /// None: every client that can reach the store can read and write all keys. Token: clients authenticate with a
@@ -20,6 +25,12 @@ pub struct Auth {
     /// Secret without a restart.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token_secret_ref: Option<SecretKeyRef>,
+
+    /// If true, the operator creates the Secret NAME-token with a random token, and with the keys token, url, host and
+    /// port for applications. It does so in mode None too, so that applications can get the token before the store
+    /// requires it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub generate_token: Option<bool>,
 }
 
 /// How clients authenticate.

@@ -19,6 +19,9 @@ use super::object_storage::ObjectStorage;
 #[x_kube(validation = Rule::new(
     "!has(self.objectStorage) || has(self.objectStorage.path) || (has(self.newest) && self.newest)"
 ).message("set bootstrap.objectStorage.path to the directory of a backup, or set bootstrap.newest to true"))]
+#[x_kube(validation = Rule::new("!has(self.fromStore) || (has(self.newest) && self.newest)").message(
+    "bootstrap.fromStore needs bootstrap.newest"
+))]
 pub struct Bootstrap {
     /// A KvsBackup in the same namespace. The store starts when the backup is complete and restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -35,9 +38,15 @@ pub struct Bootstrap {
     pub object_storage: Option<ObjectStorage>,
 
     /// If true, the path of persistentVolumeClaim or objectStorage is a directory that contains backups, and the
-    /// newest complete one is restored.
+    /// newest complete one of this store is restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub newest: Option<bool>,
+
+    /// With newest, the store whose backup is restored, as namespace/name. Needed if the directory has backups of
+    /// several other stores, or of a store with this name in another namespace.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 3, max = 127), regex(pattern = r"^[a-z0-9][-a-z0-9]*/[a-z0-9][-a-z0-9]*$"))]
+    pub from_store: Option<String>,
 }
 
 /// A KvsBackup in the same namespace.

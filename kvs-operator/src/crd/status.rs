@@ -126,6 +126,9 @@ pub struct Restored {
     /// True if path contains several backups, and the newest one was restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub newest: Option<bool>,
+    /// With newest, the directory of the backup that was restored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub newest_path: Option<String>,
 }
 
 /// A member of a store.

@@ -16,6 +16,12 @@ pub struct Storage {
     #[schemars(schema_with = "size_schema")]
     pub size: String,
 
+    /// If set, the volumes grow by half whenever one of them is 80% full, up to this size. Their storage class must
+    /// allow volume expansion.
+    #[serde(default, deserialize_with = "values::optional_quantity", skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "grow_up_to_schema")]
+    pub grow_up_to: Option<String>,
+
     /// Storage class of the PVC. Defaults to the default storage class of the cluster. As in a PVC, an empty name
     /// selects volumes without a class.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -37,6 +43,7 @@ impl Default for Storage {
     fn default() -> Self {
         Self {
             size: default_size(),
+            grow_up_to: None,
             storage_class_name: None,
             moved_from_namespace: None,
             retention_policy: RetentionPolicy::default(),
@@ -73,6 +80,10 @@ fn cel_has_status(field: &str) -> String {
 
 fn size_schema(_generator: &mut SchemaGenerator) -> Schema {
     values::positive_bytes_schema("storage.size", ", such as 1Gi")
+}
+
+fn grow_up_to_schema(_generator: &mut SchemaGenerator) -> Schema {
+    values::positive_bytes_schema("storage.growUpTo", ", such as 20Gi")
 }
 
 /// The default of `size`.

@@ -94,6 +94,14 @@ pub(super) fn of_restore(end: &ContainerStateTerminated) -> Option<Problem> {
         let message = format!("{}; check the path in spec.bootstrap with kubectl kvs backups", first_clause(&text));
         return Some(Problem::degrades("BackupMissing", message));
     }
+    if text.contains("cannot choose a backup") {
+        let message = format!(
+            "{}; kubectl kvs backups lists them; create the store again with the path of one backup in spec.bootstrap, \
+             or with the name of one store in bootstrap.fromStore",
+            text.rsplit_once("; name one").map_or(text.as_str(), |(cause, _)| cause)
+        );
+        return Some(Problem::degrades("BackupAmbiguous", message));
+    }
     if text.contains(BACKUP_MOUNT) && text.contains("(os error 13)") {
         let message = format!(
             "{}; only the user id that made a backup can read it: set that id as runAsUser in \

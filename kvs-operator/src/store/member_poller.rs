@@ -23,7 +23,7 @@ use http_body_util::{BodyExt, Empty, Limited};
 use hyper::body::Bytes;
 use hyper::{Request, StatusCode, header};
 use hyper_util::rt::TokioIo;
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::ResourceExt;
 use kube::runtime::reflector::{ObjectRef, Store};
 use kvs_protocol::config::ADMIN_PORT;
@@ -31,12 +31,17 @@ use serde::Deserialize;
 use tokio::net::TcpStream;
 
 use super::group::{Group, View, is_replicated};
+use super::growth::Volume;
+use super::members_secret::mounted_by;
 use super::stopwatch::Stopwatch;
 use crate::crd::{KvsStore, MemberRole};
 use crate::diagnosis::{has_started, is_ready};
+use crate::runtime::cluster::Cluster;
 
 /// The interval between polls of a member.
 const INTERVAL: Duration = Duration::from_secs(15);
+/// The interval between checks of the Secret that the members of a store share.
+const SECRET_INTERVAL: Duration = Duration::from_secs(10);
 /// A volume counts as full after this many consecutive responses report it. One response is not enough, because a
 /// compaction may be about to free space.
 const RESPONSES_FOR_FULL: u32 = 2;
@@ -68,6 +73,8 @@ struct ServerStatus {
     keys: Option<u64>,
     /// `None` if the server does not replicate its data, or is still opening it.
     replication: Option<View>,
+    /// `None` while the server opens its data, or if it is too old to report its volume.
+    volume: Option<Volume>,
 }
 
 /// The combined reports of a store's members.
@@ -92,6 +99,8 @@ struct Member {
     store_name: String,
     /// The longest usual round trip to the pod, if the spec sets one; otherwise zero.
     round_trip: Duration,
+    /// The Secret with which the member authenticates to the others.
+    secret: Option<String>,
     is_replicated: bool,
     is_ready: bool,
     is_full: bool,
@@ -101,6 +110,8 @@ struct Member {
     responds: bool,
     /// The view of the group in that response.
     view: Option<View>,
+    /// The size that its volume should grow to, by that response.
+    wanted_bytes: Option<u64>,
 }
 
 impl Member {
@@ -111,12 +122,14 @@ impl Member {
             address,
             store_name: String::new(),
             round_trip: Duration::ZERO,
+            secret: None,
             is_replicated: false,
             is_ready: false,
             is_full: false,
             contradictions: 0,
             responds: false,
             view: None,
+            wanted_bytes: None,
         }
     }
 
@@ -129,13 +142,16 @@ impl Member {
         self.view.as_ref().filter(|view| view.group.role(&self.pod) == Some(MemberRole::Leader))
     }
 
-    /// Stores the view from a response. Returns whether it differs from the last one in more than its counters.
+    /// Stores the view and the wanted size from a response. Returns whether they differ from the last ones in more
+    /// than their counters.
     fn update_view(&mut self, status: Option<&ServerStatus>) -> bool {
         let has_keys = status.is_some_and(|status| status.keys > Some(0));
         let view = status.and_then(|status| status.replication.clone()).map(|view| view.with_keys(has_keys));
         self.responds = status.is_some();
         let before = std::mem::replace(&mut self.view, view);
-        before.as_ref().map(View::outline) != self.view.as_ref().map(View::outline)
+        let wanted_bytes = status.and_then(|status| status.volume?.wanted_bytes(status.read_only));
+        let wants_other_size = std::mem::replace(&mut self.wanted_bytes, wanted_bytes) != wanted_bytes;
+        wants_other_size || before.as_ref().map(View::outline) != self.view.as_ref().map(View::outline)
     }
 
     /// Records whether one response reported a full volume. Returns whether the member's `is_full` changed.
@@ -162,7 +178,7 @@ pub struct MemberPoller {
 impl MemberPoller {
     /// Creates a poller. The returned receiver triggers the reconcile of a store when a member reports one of these
     /// changes:
-    /// * a volume is full, or has space again;
+    /// * a volume is full or almost full, or has space again;
     /// * the leader or the membership of the group has changed;
     /// * a member has become unreachable, or reachable again.
     #[must_use]
@@ -193,8 +209,9 @@ impl MemberPoller {
             let member = found.unwrap_or_else(|| Member::new(uid, pod.name_any(), address));
             let (is_replicated, is_ready) = (is_replicated(pod), is_ready(pod));
             let store_name = store_name.clone();
+            let secret = pod.spec.as_ref().and_then(mounted_by).map(str::to_owned);
             Some((
-                Member { address, store_name, round_trip, is_replicated, is_ready, ..member },
+                Member { address, store_name, round_trip, secret, is_replicated, is_ready, ..member },
                 is_ready && !was_ready,
             ))
         });
@@ -227,6 +244,11 @@ impl MemberPoller {
         (members.into_iter().filter_map(|member| Some((member.pod, member.view?))).collect(), opening)
     }
 
+    /// The largest size that a member's volume should grow to, in bytes; `None` if all have enough room.
+    pub(super) fn wanted_bytes(&self, store: &KvsStore) -> Option<u64> {
+        self.members().get(&ObjectRef::from_obj(store))?.iter().filter_map(|member| member.wanted_bytes).max()
+    }
+
     /// The times that the stores have spent in their states. `run` forgets deleted stores.
     pub(super) fn stopwatch(&self) -> &Stopwatch {
         &self.stopwatch
@@ -244,6 +266,22 @@ impl MemberPoller {
             stream::iter(members)
                 .for_each_concurrent(CONCURRENT_POLLS, |(store, member)| self.poll_again(store, member))
                 .await;
+        }
+    }
+
+    /// Triggers the reconcile of each store whose members' Secret is missing. The operator may not watch Secrets, so it
+    /// asks for each one by name.
+    pub(crate) async fn watch_secrets(&self, cluster: &Cluster) {
+        loop {
+            tokio::time::sleep(SECRET_INTERVAL).await;
+            let stores = self.members().clone().into_iter();
+            let secrets = stores.filter_map(|(store, members)| Some((store, members.get(1)?.secret.clone()?)));
+            for (store, name) in secrets {
+                let secrets = cluster.objects::<Secret>(store.namespace.as_deref().unwrap_or_default());
+                if matches!(secrets.get(&name).await, Ok(None)) {
+                    let _ = self.wake.clone().send(store).await;
+                }
+            }
         }
     }
 

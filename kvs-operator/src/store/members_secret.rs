@@ -4,11 +4,10 @@
 //! therefore keeps the Secret that its pods name, and a deleted Secret is not recreated while a pod has its key. An
 //! existing Secret is never overwritten, so an administrator may change it.
 
-use k8s_openapi::api::core::v1::{Pod, PodSpec, Secret};
+use k8s_openapi::api::core::v1::{Pod, PodSpec};
 use kube::ResourceExt;
-use kvs_protocol::backup_record::to_hex;
-use rustls::crypto::ring::default_provider;
 
+use super::generated_secret;
 use super::validate::ValidStore;
 use crate::error::Error;
 use crate::names;
@@ -25,7 +24,8 @@ pub(super) fn name(store: &ValidStore, template: Option<&PodSpec>, pods: &[Pod])
     mounted.map_or_else(|| names::peers_secret(&store.name, &store.owner.uid), str::to_owned)
 }
 
-fn mounted_by(pod: &PodSpec) -> Option<&str> {
+/// The name of the Secret that a pod mounts.
+pub(super) fn mounted_by(pod: &PodSpec) -> Option<&str> {
     let volume = pod.volumes.as_ref()?.iter().find(|volume| volume.name == PEERS_VOLUME)?;
     volume.secret.as_ref()?.secret_name.as_deref()
 }
@@ -58,16 +58,5 @@ pub(super) fn restart_all(store: &ValidStore) -> String {
 
 /// Creates the Secret `name` with a new key, if it does not exist.
 pub(super) async fn create(cluster: &Cluster, store: &ValidStore, name: &str) -> Result<(), Error> {
-    let secrets = cluster.objects::<Secret>(&store.namespace);
-    if secrets.get(name).await?.is_some() {
-        return Ok(());
-    }
-    let mut key = [0; 32];
-    default_provider().secure_random.fill(&mut key).expect("the system has random numbers");
-    let secret = Secret {
-        metadata: store.metadata(name.to_owned()),
-        string_data: Some([(PEERS_KEY.to_owned(), to_hex(&key))].into()),
-        ..Secret::default()
-    };
-    secrets.create(name, &secret).await
+    generated_secret::create(cluster, store, name, |key| vec![(PEERS_KEY, key)]).await
 }

@@ -25,7 +25,7 @@ use crate::names;
 use crate::problem::Effect;
 
 /// The pod label in which Kubernetes records the revision of the pod's template.
-const REVISION: &str = "controller-revision-hash";
+pub(super) const REVISION: &str = "controller-revision-hash";
 
 /// The next pod to delete, so that Kubernetes recreates it with the new template; `None` if no pod may be deleted yet.
 /// For a store with one pod, the result is always `None`, because Kubernetes replaces that pod itself. This function

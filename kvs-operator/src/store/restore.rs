@@ -113,7 +113,7 @@ impl BootstrapSource {
                     claim_name,
                     path,
                     object_storage,
-                    newest: None,
+                    ..Restored::default()
                 })
             }
             (_, status) => {
@@ -142,7 +142,7 @@ impl BootstrapSource {
 
     /// Determines the source for a store whose `spec.bootstrap` names a directory on a volume or in a bucket.
     pub(super) fn of_location(store: &str, bootstrap: &Bootstrap, restored: Option<&Restored>) -> Self {
-        let Bootstrap { backup_ref: _, persistent_volume_claim, object_storage, newest } = bootstrap;
+        let Bootstrap { persistent_volume_claim, object_storage, newest, .. } = bootstrap;
         let (claim_name, path) = match (persistent_volume_claim.clone(), object_storage) {
             (Some(BackupDirectory { claim_name, path }), _) => (claim_name, path),
             (None, Some(storage)) => (String::new(), storage.path.as_deref().unwrap_or(store).to_owned()),
@@ -154,7 +154,8 @@ impl BootstrapSource {
     }
 
     fn unless_restored(source: Restored, restored: Option<&Restored>) -> Self {
-        if restored == Some(&source) { Self::Restored(source) } else { Self::Backup(source) }
+        let restored = restored.filter(|restored| Restored { newest_path: None, ..(*restored).clone() } == source);
+        restored.cloned().map_or(Self::Backup(source), Self::Restored)
     }
 
     /// If the KvsBackup was deleted or recreated, continues with the backup that the store's pods are already
@@ -207,7 +208,9 @@ impl BootstrapSource {
             Self::None | Self::Unavailable(_) => None,
             Self::Restored(restored) => Some(restored.clone()),
             Self::Backup(source) => {
-                pods.iter().any(|pod| is_of_set(pod) && has_restored(pod, source)).then(|| source.clone())
+                let pod = pods.iter().find(|pod| is_of_set(pod) && has_restored(pod, source))?;
+                let newest_path = chosen_backup(pod).map(|name| format!("{}/{name}", source.path));
+                Some(Restored { newest_path, ..source.clone() })
             }
         }
     }
@@ -282,6 +285,12 @@ fn has_restored(pod: &Pod, source: &Restored) -> bool {
     is_of_source && end.is_some_and(|end| end.exit_code == 0)
 }
 
+/// The name of the backup that the init container has chosen as the newest one.
+fn chosen_backup(pod: &Pod) -> Option<String> {
+    let message = restore_status(pod)?.state.as_ref()?.terminated.as_ref()?.message.as_deref()?;
+    serde_json::from_str::<Value>(message).ok()?["backup"].as_str().map(str::to_owned)
+}
+
 fn restore_status(pod: &Pod) -> Option<&ContainerStatus> {
     pod.status.as_ref()?.init_container_statuses.as_ref()?.iter().find(|status| status.name == RESTORE_CONTAINER)
 }
@@ -322,6 +331,9 @@ fn command(store: &ValidStore, source: &Restored) -> Vec<String> {
     // An older server rejects this flag. Without it, that server would report the URL as a damaged backup.
     command.extend(source.object_storage.as_ref().map(|_| "--object-storage"));
     command.extend(source.newest.map(|_| "--newest"));
+    if let Some(other) = store.spec.bootstrap.as_ref().and_then(|bootstrap| bootstrap.from_store.as_deref()) {
+        command.extend(["--from-store", other]);
+    }
     command.extend(["--data-dir", DATA_DIRECTORY, "--engine", "kvs", "--store", name]);
     command.extend(["--termination-log", TERMINATION_LOG]);
     command.into_iter().map(str::to_owned).collect()

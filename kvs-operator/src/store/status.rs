@@ -29,7 +29,7 @@ use super::observe::Observed;
 use super::restore::BootstrapSource;
 use super::validate::{ValidStore, ValidationError, image_tag};
 use super::volumes;
-use crate::crd::{ConditionType, Endpoints, KvsStore, KvsStoreStatus, Member, StorageStatus};
+use crate::crd::{ConditionType, Endpoints, KvsStore, KvsStoreSpec, KvsStoreStatus, Member, StorageStatus};
 use crate::diagnosis::{VOLUME_FULL, explain, is_ready};
 use crate::names;
 use crate::problem::{Effect, PodFailure, Problem};
@@ -103,7 +103,7 @@ pub(super) fn report_with(input: &StatusInput<'_>, evidence: &Evidence) -> Repor
         image: image.map(str::to_owned),
         endpoints: Some(endpoints(store)),
         tls: valid.map_or(previous_tls, |valid| certificate::status(valid, &observed.secrets)),
-        storage: Some(storage_status(store, observed)),
+        storage: Some(storage_status(valid.map_or(&store.spec, |valid| &valid.spec), observed)),
         restored: observed.source.restored(observed.stateful_set.as_ref(), &observed.pods),
         members: members(store, valid.map_or(names::MOST_MEMBERS, |valid| valid.members), observed),
     };
@@ -244,22 +244,22 @@ fn fault(
         .or_else(|| evidence.missing_secret.clone())
         .or_else(|| stall?.lost_majority())
         .or_else(|| cause.filter(|cause| cause.effect != Effect::Waits).cloned())
-        .or_else(|| full_volume(own))
+        .or_else(|| full_volume(own, valid))
         .or_else(|| stall?.find(pending.filter(|_| !has_written), *now))
         // Problems with Secrets and certificate validity come last, because running servers keep working.
         .or_else(unusable)
         .or_else(old_certificate)
 }
 
-fn full_volume(observed: &Observed) -> Option<Problem> {
+fn full_volume(observed: &Observed, store: Option<&ValidStore>) -> Option<Problem> {
     let pod = observed.pods.iter().find(|pod| observed.reports.full_volumes.contains(&pod.name_any()))?;
     let claim = claim_of(pod, &observed.claims);
     let size = claim.and_then(capacity).map_or("all", |size| size.0.as_str());
     let message = format!(
-        "{}: the volume is full ({size} of PVC {}): writes fail, reads and deletions work; increase spec.storage.size, or delete \
-         keys",
+        "{}: the volume is full ({size} of PVC {}): writes fail, reads and deletions work; {}",
         pod.name_any(),
-        claim.map(ResourceExt::name_any).unwrap_or_default()
+        claim.map(ResourceExt::name_any).unwrap_or_default(),
+        storage::advice_when_full(store, pod, claim)
     );
     Some(Problem::degrades(VOLUME_FULL, message))
 }
@@ -332,10 +332,10 @@ fn endpoints(store: &KvsStore) -> Endpoints {
     }
 }
 
-fn storage_status(store: &KvsStore, observed: &Observed) -> StorageStatus {
+fn storage_status(spec: &KvsStoreSpec, observed: &Observed) -> StorageStatus {
     let capacities = observed.claims.iter().filter_map(capacity);
     StorageStatus {
-        requested: store.spec.storage.size.clone(),
+        requested: spec.storage.size.clone(),
         capacity: capacities.min_by_key(|size| Amount::parse(&size.0).ok()).map(|size| size.0.clone()),
         storage_class_name: observed.claims.first().and_then(|claim| claim.spec.as_ref()?.storage_class_name.clone()),
     }

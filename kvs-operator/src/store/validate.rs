@@ -45,7 +45,7 @@ pub fn validate(store: &KvsStore, settings: &Settings) -> Result<ValidStore, Vec
         checks.add("spec.replicas", "must be 1, 3 or 5; an even number is no safer than the odd number below it");
         1
     });
-    let token_secret = checks.token(spec.auth.as_ref());
+    let token_secret = checks.token(&name, spec.auth.as_ref());
     let tls = checks.tls(&name, spec.tls.as_ref());
     let config = server_config::build(store.name_on_volumes(), &spec, token_secret.is_some(), tls.as_ref());
     if members > 1 && spec.engine != EngineName::Kvs {

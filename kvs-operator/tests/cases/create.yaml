@@ -103,8 +103,18 @@
 - {title: a token, spec: {auth: {mode: Token, tokenSecretRef: {name: t, key: token}}}, accept: true}
 - title: a token without a Secret
   spec: {auth: {mode: Token}}
-  reject: "auth.tokenSecretRef is required when auth.mode is Token: name a Secret of this namespace and a key of it"
+  reject: "auth.tokenSecretRef is required when auth.mode is Token: name a Secret of this namespace and a key of it, or set auth.generateToken"
 - {title: empty authentication and TLS, spec: {auth: {}, tls: {}}, accept: true}
+- {title: a generated token, spec: {auth: {mode: Token, generateToken: true}}, accept: true}
+- {title: a generated token before it is required, spec: {auth: {mode: None, generateToken: true}}, accept: true}
+- title: a generated token beside a Secret
+  spec: {auth: {mode: Token, generateToken: true, tokenSecretRef: {name: t, key: token}}}
+  reject: auth must have either tokenSecretRef or generateToken
+- {title: a limit for growth, spec: {storage: {growUpTo: 20Gi}}, accept: true}
+- {title: a limit for growth that is no size, spec: {storage: {growUpTo: much}}, reject: "storage.growUpTo must be a positive quantity, such as 20Gi"}
+- title: the store of a backup without newest
+  spec: {bootstrap: {persistentVolumeClaim: {claimName: backups, path: orders/monday}, fromStore: prod/orders}}
+  reject: bootstrap.fromStore needs bootstrap.newest
 - {title: a token without a mode, spec: {auth: {tokenSecretRef: {name: t, key: token}}}, reject: mode, by: schema}
 - {title: a certificate without a mode, spec: {tls: {secretName: s}}, reject: mode, by: schema}
 - {title: an unknown authentication mode, spec: {auth: {mode: Password}}, reject: mode, by: schema}

@@ -57,6 +57,8 @@ spec:
         env:
         - name: KVS_BACKUP_REPORT_EXISTING
           value: 'true'
+        - name: KVS_BACKUP_OF_STORE
+          value: shop/orders
         - name: AWS_ENDPOINT_URL
           value: https://s3.example
         - name: AWS_REGION

@@ -56,6 +56,8 @@ spec:
         env:
         - name: KVS_BACKUP_REPORT_EXISTING
           value: 'true'
+        - name: KVS_BACKUP_OF_STORE
+          value: shop/orders
         image: localhost/aryavarth/kvs-server:0.1.0
         imagePullPolicy: IfNotPresent
         name: kvs-backup

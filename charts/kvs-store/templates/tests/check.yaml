@@ -61,8 +61,9 @@ spec:
     {{- if $token }}
     - name: auth
       secret:
-        secretName: {{ $auth.tokenSecretRef.name | quote }}
-        items: [{key: {{ $auth.tokenSecretRef.key | quote }}, path: token}]
+        {{- $reference := default (dict "name" (printf "%s-token" $name) "key" "token") (get $auth "tokenSecretRef") }}
+        secretName: {{ $reference.name | quote }}
+        items: [{key: {{ $reference.key | quote }}, path: token}]
         defaultMode: {{ $mode }}
     {{- end }}
   {{- end }}

@@ -10,6 +10,7 @@ use crate::quantity::capacity;
 use crate::runtime::condition::ConditionValue;
 use crate::store::members::former_claims;
 use crate::store::observe::Observed;
+use crate::store::restarts::REVISION;
 
 /// The condition reason while outdated pods wait for a user to delete them.
 pub(super) const WAITING_FOR_DELETION: &str = "WaitingForDeletion";
@@ -91,6 +92,15 @@ pub(super) fn decide(
     }
 }
 
+/// Whether a change of the pod template is under way. A pod that is only missing or being deleted does not count as
+/// updated either.
+fn has_other_template(observed: &Observed) -> bool {
+    let status = observed.stateful_set.as_ref().and_then(|set| set.status.as_ref());
+    let Some(wanted) = status.and_then(|status| status.update_revision.as_ref()) else { return true };
+    let is_other = |revision: Option<&String>| revision.is_some_and(|revision| revision != wanted);
+    observed.pods.iter().any(|pod| is_other(pod.labels().get(REVISION)))
+}
+
 /// The activity of the members, ignoring problems that need manual action. `held` contains the pending changes of a
 /// paused store, and `cause` is the reason why a member is not ready.
 pub(super) fn of_members(
@@ -140,7 +150,7 @@ pub(super) fn of_members(
             format!("Removing {} of the members; their volumes are kept", rollout.wanted - store.spec.replicas);
         return Progress::new(Changing, "ChangingMembers", message);
     }
-    if rollout.updated < rollout.wanted {
+    if rollout.updated < rollout.wanted && has_other_template(observed) {
         let count = format!("{}/{} members run the new pod template", rollout.updated, rollout.wanted);
         return match (update.rollout, update.strategy) {
             (RolloutMode::Paused, _) => {
@@ -168,4 +178,21 @@ pub(super) fn of_members(
         return Progress::new(Changing, "ChangingMembers", message);
     }
     Progress::new(Stable, "Stable", "Everything matches the spec")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::fixture::World;
+
+    #[test]
+    fn a_missing_pod_is_no_rolling_update() {
+        for (revision, reason) in [("new", WAITING_FOR_MEMBERS), ("old", "RollingUpdate")] {
+            let World { store, valid, mut observed, .. } = World::new(&["new", revision, "new"], Some(0));
+            observed.pods.pop();
+            let rollout =
+                Rollout { existing: 2, ready: 2, updated: 2, ..Rollout::count(&store, Some(&valid), &observed) };
+            assert_eq!(of_members(&store, &observed, rollout, &[], None, "").reason, reason);
+        }
+    }
 }

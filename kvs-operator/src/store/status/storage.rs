@@ -1,13 +1,14 @@
 //! Builds the condition StorageResized, which reports whether every volume has at least the size in the spec. This
 //! module is pure.
 
-use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::ResourceExt;
 
 use crate::error::Error;
 use crate::quantity::{Amount, capacity};
 use crate::runtime::condition::{ConditionValue, Trigger};
 use crate::runtime::reporter::Event;
+use crate::store::validate::ValidStore;
 use crate::store::volumes::resize_error;
 
 /// The advice for a growth that can't be completed.
@@ -56,10 +57,47 @@ pub(super) fn resized(size: &str, claims: &[PersistentVolumeClaim], failure: Opt
     (ConditionValue::yes("AsRequested", message).with_event(Trigger::Flipped, event), false)
 }
 
+/// What a user can do about the full volume of `pod`.
+pub(super) fn advice_when_full(store: Option<&ValidStore>, pod: &Pod, claim: Option<&PersistentVolumeClaim>) -> String {
+    if claim.and_then(waits_for_node).is_some() {
+        let (namespace, name) = (pod.namespace().unwrap_or_default(), pod.name_any());
+        return format!(
+            "the volume has grown, but its file system has not; if this takes long, restart the pod: kubectl --namespace \
+             {namespace} delete pod {name}"
+        );
+    }
+    let limit = store.and_then(|store| Amount::parse(store.spec.storage.grow_up_to.as_ref()?).ok());
+    let size = claim.and_then(capacity).and_then(|size| Amount::parse(&size.0).ok());
+    let field = if limit.is_some() && size >= limit { "growUpTo" } else { "size" };
+    format!("increase spec.storage.{field}, or delete keys")
+}
+
 /// If a volume has grown but its node has not expanded the file system yet, returns the storage driver's message. Some
 /// nodes expand the file system only when the pod starts.
 fn waits_for_node(claim: &PersistentVolumeClaim) -> Option<&str> {
     let conditions = claim.status.as_ref()?.conditions.as_ref()?;
     let pending = conditions.iter().find(|condition| condition.type_ == "FileSystemResizePending")?;
     (pending.status == "True").then_some(pending.message.as_deref().unwrap_or("waiting for the pod to restart"))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::store::fixture::World;
+
+    #[test]
+    fn the_advice_for_a_full_volume_names_the_step_that_is_left() {
+        let World { mut valid, observed, .. } = World::new(&["new"], Some(0));
+        let mut advice = |limit: Option<&str>, condition: &str| {
+            valid.spec.storage.grow_up_to = limit.map(str::to_owned);
+            let status = json!({"capacity": {"storage": "2Gi"}, "conditions": [{"type": condition, "status": "True"}]});
+            let claim = serde_json::from_value(json!({"status": status})).unwrap();
+            advice_when_full(Some(&valid), &observed.pods[0], Some(&claim))
+        };
+        assert!(advice(None, "Other").contains("spec.storage.size"));
+        assert!(advice(Some("2Gi"), "Other").contains("spec.storage.growUpTo"));
+        assert!(advice(None, "FileSystemResizePending").ends_with("delete pod orders-0"));
+    }
 }

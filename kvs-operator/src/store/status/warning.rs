@@ -39,6 +39,15 @@ pub(super) fn find(
                     operator's own: kubectl apply --server-side -f deploy/crds.yaml";
         warnings.push(("DefinitionOld", text.to_owned()));
     }
+    if observed
+        .pods
+        .iter()
+        .any(|pod| pod.status.as_ref().and_then(|status| status.qos_class.as_deref()) == Some("BestEffort"))
+    {
+        let text = "the pods request neither memory nor CPU, so a node that is short of memory evicts them first; set \
+                    spec.resources.requests";
+        warnings.push(("NoResources", text.to_owned()));
+    }
     let texts: Vec<&str> = warnings.iter().map(|(_, text)| text.as_str()).collect();
     match warnings.first() {
         None => ConditionValue::no("NoWarning", "No warnings"),

@@ -14,6 +14,7 @@ use serde_json::Value;
 use super::{ServerTls, ValidStore};
 use crate::crd::{Auth, AuthMode, CommonMetadata, PodTemplateOverlay, Resources, SecretKeyRef, Tls, TlsMode};
 use crate::names;
+use crate::pod_layout::GENERATED_TOKEN_KEY;
 use crate::quantity::Amount;
 use crate::store::pod_overrides::{PodOverrides, check_metadata, typed};
 
@@ -75,8 +76,11 @@ impl Checks {
         check_metadata("spec.commonMetadata", &metadata, &mut |field, problem| self.add(&field, problem));
     }
 
-    pub(super) fn token(&mut self, auth: Option<&Auth>) -> Option<SecretKeyRef> {
-        let Auth { mode: AuthMode::Token, token_secret_ref } = auth? else { return None };
+    pub(super) fn token(&mut self, store: &str, auth: Option<&Auth>) -> Option<SecretKeyRef> {
+        let Auth { mode: AuthMode::Token, token_secret_ref, generate_token } = auth? else { return None };
+        if token_secret_ref.is_none() && *generate_token == Some(true) {
+            return Some(SecretKeyRef { name: names::token_secret(store), key: GENERATED_TOKEN_KEY.to_owned() });
+        }
         if token_secret_ref.is_none() {
             self.add("spec.auth.tokenSecretRef", "is required when auth.mode is Token; name a Secret and a key of it");
         }

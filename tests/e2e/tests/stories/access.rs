@@ -82,6 +82,32 @@ pub(super) async fn token_and_tls(namespace: Namespace) -> TestResult {
     Ok(())
 }
 
+/// An application gets a generated token before the store requires it, and keeps it afterwards.
+pub(super) async fn generated_token(namespace: Namespace) -> TestResult {
+    let store = namespace.store("orders");
+    store.apply("{auth: {mode: None, generateToken: true}}").await?;
+    store.ready().await?;
+    let entry = async |key: &str| {
+        let read =
+            namespace.kubectl(["get", "secret", "orders-token", "--output", &format!("jsonpath={{.data.{key}}}")]);
+        Ok::<_, Failure>(String::from_utf8_lossy(&decode(&read.succeed().await?)?).into_owned())
+    };
+    let token = entry("token").await?;
+    assert_eq!(entry("url").await?, format!("redis://default:{token}@orders.{}.svc:4000", namespace.name));
+
+    let pod = store.pod().await?.uid().unwrap_or_default();
+    store.apply("{auth: {mode: Token, generateToken: true}}").await?;
+    store.replacement_pod(&pod).await?;
+    store.ready().await?;
+    assert_eq!(entry("token").await?, token, "the token must stay");
+    store.set("order/1", "kept").await?;
+    let forward = PortForward::start(&namespace, "service/orders", CLIENT_PORT).await?;
+    let anonymous = namespace.cluster.kvs_client().args(["--addr", &forward.address.to_string()]);
+    let refused = anonymous.args(["get", "order/1", "--output=json"]).fail().await?;
+    assert!(refused.stderr.contains("\"code\":\"unauthenticated\""), "{}", refused.stderr);
+    Ok(())
+}
+
 /// Checks that the server refuses a plaintext connection with a valid token, and a TLS connection without a token.
 async fn check_unauthenticated_access_fails(store: &Store) -> TestResult {
     // kubectl ends a port forward when the server closes a connection, so each attempt needs a new port forward.

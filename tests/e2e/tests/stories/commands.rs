@@ -207,7 +207,7 @@ async fn troubleshoot(namespace: &Namespace) -> TestResult {
     access::certificate(namespace, "copy").await?;
     orders.apply("{tls: {mode: Server, issuerRef: {name: ca}}, monitoring: {podMonitor: Enabled}}").await?;
     wait_for_reason(&orders, "TLSReady", "CertificateValid").await?;
-    wait_for_reason(&orders, "ConfigurationWarning", "NoWarning").await?;
+    wait_for_reason(&orders, "ConfigurationWarning", "NoResources").await?;
     orders.ready().await?;
     for line in [
         "kubectl apply --filename deploy/examples/backup.yaml",

@@ -60,6 +60,27 @@ pub(super) async fn volume_is_expanded(namespace: Namespace) -> TestResult {
     Ok(())
 }
 
+/// A volume that is almost full grows without a change of the spec, and not beyond the limit.
+pub(super) async fn volume_grows_by_itself(namespace: Namespace) -> TestResult {
+    let store = namespace.store("orders");
+    store.apply("{storage: {size: 64Mi, growUpTo: 72Mi}}").await?;
+    store.ready().await?;
+    let (mut client, value) = (store.connect().await?, "v".repeat(1 << 20));
+    // The volume is full before the loop ends, unless it grows meanwhile.
+    for number in 0..56 {
+        if client.set(format!("order/{number}"), value.clone()).await.is_err() {
+            break;
+        }
+    }
+    until("the PVC requests the limit", READY_LIMIT, async || {
+        let requests = store.pvc().await?.spec.and_then(|spec| spec.resources?.requests).unwrap_or_default();
+        let status = store.read().await?.data["status"]["storage"].clone();
+        let has_grown = requests.get("storage").is_some_and(|size| size.0 == "72Mi") && status["requested"] == "72Mi";
+        if has_grown { Ok(()) } else { Err(NotYet(format!("{requests:?}, {status}"))) }
+    })
+    .await
+}
+
 /// If the storage class does not allow expansion, the store keeps serving, and the KvsStore says what to change.
 pub(super) async fn unsupported_by_storage_class(namespace: Namespace) -> TestResult {
     let classes = Api::<StorageClass>::all(namespace.cluster.client.clone());

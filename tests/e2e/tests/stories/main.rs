@@ -101,6 +101,8 @@ fn parallel_tests() -> Vec<Test> {
         Test::new("a_missing_image_is_reported_and_can_be_rolled_back", incidents::image_missing).long(),
         Test::new("every_query_and_alert_has_data_in_a_real_prometheus", monitoring::every_query_has_data).long(),
         Test::new("an_unschedulable_pod_is_reported", lifecycle::unschedulable_pod_is_reported).long(),
+        Test::new("an_almost_full_volume_grows_by_itself", expansion::volume_grows_by_itself).long(),
+        Test::new("a_generated_token_is_available_before_it_is_required", access::generated_token).long(),
         Test::new("a_storage_class_without_expansion_is_reported", expansion::unsupported_by_storage_class).long(),
         Test::new("a_hibernated_store_resumes_with_its_data", hibernation::store_resumes_with_its_data),
         Test::new("a_paused_store_is_observed_but_not_changed", hibernation::paused_store_is_only_observed).long(),

@@ -104,7 +104,7 @@ pub(super) async fn kinds_are_discovered(namespace: Namespace) -> TestResult {
     issued.set("order/1", "kept").await?;
     assert_eq!(issued.get("order/1").await?, "kept", "the client finds the Secret that the operator named");
 
-    wait_for_reason(&monitored, "ConfigurationWarning", "NoWarning").await?;
+    wait_for_reason(&monitored, "ConfigurationWarning", "NoResources").await?;
     let monitors = ["get", "podmonitors.monitoring.coreos.com", "--selector", "release=prometheus", "--output", "name"];
     assert_eq!(namespace.kubectl(monitors).succeed().await?, "podmonitor.monitoring.coreos.com/monitored\n");
     check_no_writes(&monitored).await?;
