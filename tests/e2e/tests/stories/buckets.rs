@@ -127,6 +127,41 @@ pub(super) async fn drill_verifies_and_cleans_up(namespace: Namespace) -> TestRe
     Ok(())
 }
 
+/// Two namespaces have a store of one name and one bucket. Each store gets only its own data, unless the user names
+/// the other one.
+pub(super) async fn stores_of_one_name_share_a_bucket(namespace: Namespace) -> TestResult {
+    let server = S3Server::start(&namespace, "https").await?;
+    let staging = Namespace::create(Rc::clone(&namespace.cluster), format!("{}-staging", namespace.name)).await?;
+    let result = check_shared_bucket(&server, &namespace, &staging).await;
+    staging.kubectl(["delete", "namespace", &staging.name]).limit(BACKUP_LIMIT).succeed().await?;
+    result
+}
+
+async fn check_shared_bucket(server: &S3Server, production: &Namespace, staging: &Namespace) -> TestResult {
+    for namespace in [production, staging] {
+        server.create_secret(namespace).await?;
+        store_with_one_key(namespace).await?.set("owner", &namespace.name).await?;
+        back_up(namespace, "monday", &server.object_storage(), &[]).await?;
+        wait_for_backup_reason(namespace, "monday", "Complete").await?;
+    }
+    let drill = plugin(&production.store("orders"), "drill", &["orders", "--output=json"]).limit(2 * BACKUP_LIMIT);
+    let backup = json_of(&drill.succeed().await?)?["backup"].clone();
+    assert_eq!(backup["store"], format!("{}/orders", production.name));
+
+    let mut bootstrap = json!({"objectStorage": server.object_storage(), "newest": true});
+    bootstrap["objectStorage"]["path"] = "orders".into();
+    let undecided = staging.store("undecided");
+    undecided.apply(&json!({"bootstrap": bootstrap}).to_string()).await?;
+    wait_for_reason(&undecided, "Degraded", "BackupAmbiguous").await?;
+
+    bootstrap["fromStore"] = backup["store"].clone();
+    let copy = staging.store("copy");
+    copy.apply(&json!({"bootstrap": bootstrap}).to_string()).await?;
+    assert_eq!(copy.ready().await?.data["status"]["restored"]["newestPath"], backup["path"]);
+    assert_eq!(copy.get("owner").await?, production.name);
+    Ok(())
+}
+
 /// Creates a KvsBackup of the store `orders`.
 async fn back_up(namespace: &Namespace, name: &str, storage: &Value, replaces: &[&str]) -> TestResult {
     let backup = json!({

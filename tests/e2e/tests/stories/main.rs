@@ -139,6 +139,7 @@ fn more_parallel_tests() -> Vec<Test> {
         Test::new("a_hibernated_store_can_retain_its_volume", retention::hibernated_store_keeps_its_volume),
         Test::new("the_queries_that_make_up_prints_have_data", monitoring::printed_queries_have_data),
         Test::new("each_failure_of_a_bucket_is_named", buckets::failures_are_named),
+        Test::new("one_name_in_two_namespaces_shares_a_bucket", buckets::stores_of_one_name_share_a_bucket).long(),
         Test::new("a_drill_verifies_a_bucket_and_cleans_up", buckets::drill_verifies_and_cleans_up),
         Test::new("a_backup_job_meets_a_quota_and_releases_its_pvc", backup_policies::quota_is_met),
         Test::new("a_backup_job_ends_beside_a_sidecar", backup_policies::sidecar_is_ended),
