@@ -88,7 +88,8 @@ pub(crate) fn parse_head(text: &[u8]) -> Result<Head> {
 }
 
 /// Whether the head of a stream has consumer groups. Most heads need no parsing, because a second root follows a `]`.
-pub(crate) fn has_groups(head: &[u8]) -> bool {
+#[must_use]
+pub fn has_groups(head: &[u8]) -> bool {
     memchr::memchr_iter(b']', head).any(|at| head.get(at + 1).is_some_and(u8::is_ascii_digit))
         && Head::parse(head).is_some_and(|head| !head.roots[1].is_empty())
 }

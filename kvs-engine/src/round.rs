@@ -15,6 +15,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use crate::draft::{Change, Content, ContentChange, Draft, Request};
 use crate::error::{Error, Result};
 use crate::feed::Event;
+use crate::head::has_groups;
 use crate::kind::Kind;
 use crate::operation::{Operation, Outcome};
 use crate::program::{Program, run_within_limits};
@@ -70,6 +71,17 @@ impl Admission<'_> {
     /// The changed keys of clients, each with its new type; `None` for a removal.
     pub fn keys(&self) -> impl Iterator<Item = (&[u8], Option<Kind>)> {
         self.changes.iter().map(|(key, content)| (&key[..], content.as_ref().map(Content::kind)))
+    }
+
+    /// Whether the request has changed a stream that has consumer groups.
+    #[must_use]
+    pub fn has_groups(&self) -> bool {
+        let mut streams = self.changes.iter().flat_map(|(_, content)| content).filter(|it| it.kind() == Kind::Stream);
+        streams.any(|stream| match stream {
+            Content::Text(held) => has_groups(&held.value),
+            Content::Collection(collection) => !collection.head.roots[1].is_empty(),
+            Content::Page(_) => false,
+        })
     }
 }
 

@@ -23,6 +23,7 @@ const MESSAGES: [&str; LEVEL as usize] = [
     include_str!("../tests/fixtures/messages-3.jsonl"),
     include_str!("../tests/fixtures/messages-4.jsonl"),
     include_str!("../tests/fixtures/messages-5.jsonl"),
+    include_str!("../tests/fixtures/messages-6.jsonl"),
 ];
 
 fn is_kept<T: Serialize + DeserializeOwned>(line: &str) -> bool {
@@ -99,6 +100,16 @@ fn collections_stop_an_old_member_but_messages_and_expiries_do_not() {
     let page = ([PAGES, b"7/0"].concat(), Some(Held::new(b"page".into(), None)));
     let changes = Changes::from([page, (b"a".into(), head.clone())]);
     check_entry(lines[1], (vec![change(b"a".into(), head)], changes), false, Some(4));
+}
+
+#[test]
+fn only_a_stream_with_consumer_groups_needs_level_6() {
+    let lines = include_str!("../tests/fixtures/entries-6.jsonl").lines();
+    for (line, (head, level)) in lines.zip([("1,,0,0-0,0[]", 4), ("1,,0,0-0,0[]0[7:group g,3:0-0;]", 6)]) {
+        let head = Some(Held::of_kind(Kind::Stream, head.into(), None));
+        let changes = Changes::from([(b"a".into(), head.clone())]);
+        check_entry(line, (vec![change(b"a".into(), head)], changes), false, Some(level));
+    }
 }
 
 #[test]

@@ -7,11 +7,12 @@
 //! | 3 | forwarded programs; the effect `put`, which stores a key outside of database 0 |
 //! | 4 | `put` with a type, and of the pages of collections; messages and expiries in entries; subscriptions in `Hello` |
 //! | 5 | receipts, and results in parts, if a forwarder asks for them; pages of a scan that began on another member |
+//! | 6 | `put` of a stream with consumer groups; the classes of keyspace notifications in `Hello` |
 
 use kvs_engine::{Error, Kind, database};
 
 /// The level of this member.
-pub(crate) const LEVEL: u32 = 5;
+pub(crate) const LEVEL: u32 = 6;
 /// The level of a member that reports none.
 pub(crate) const FIRST_LEVEL: u32 = 1;
 /// The level from which a leader runs programs.
@@ -25,6 +26,8 @@ pub(crate) const SCAN_LEVEL: u32 = 5;
 pub(crate) enum Feature {
     Databases,
     Collections,
+    /// Consumer groups. Only the value of a stream shows them.
+    Groups,
 }
 
 impl Feature {
@@ -40,6 +43,7 @@ impl Feature {
         match self {
             Self::Databases => 3,
             Self::Collections => 4,
+            Self::Groups => 6,
         }
     }
 
@@ -51,6 +55,9 @@ impl Feature {
             }
             Self::Collections => {
                 "a member of the group runs an older version, which has only strings; upgrade all members"
+            }
+            Self::Groups => {
+                "a member of the store runs an older version, which has no consumer groups; upgrade all members"
             }
         };
         Error::WrongValue { reason }
@@ -66,6 +73,10 @@ impl Feature {
             Self::Collections => {
                 "the first write of a hash, list, set, sorted set or stream needs every member of the group, and one \
                  does not respond; start that member, or remove it from replication.members"
+            }
+            Self::Groups => {
+                "the first consumer group needs every member of the store, and one does not respond; start that \
+                 member, or remove it from replication.members"
             }
         };
         Error::WrongValue { reason }

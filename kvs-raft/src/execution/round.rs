@@ -48,15 +48,16 @@ impl Round {
     pub(crate) fn run(node: &Node, overlay: &Overlay, batch: &PendingBatch) -> Result<Self> {
         let (store, options) = (node.frontend.store.get(), &node.frontend.store.options);
         let (now, elapsed, has_space) = (options.clock.now(), platform::stopwatch(), node.frontend.has_space());
-        let may_use =
-            [Feature::Databases, Feature::Collections].map(|it| LazyCell::new(move || check_levels(node, it)));
+        let may_use = [Feature::Databases, Feature::Collections, Feature::Groups]
+            .map(|it| LazyCell::new(move || check_levels(node, it)));
         let admit_key =
             |key: &[u8], kind| Feature::of(key, kind).map_or(Ok(()), |feature| (*may_use[feature as usize]).clone());
         let admit = |request: &Admission<'_>| {
             if request.needs_space && !(has_space || request.is_upkeep && store.admits_upkeep()) {
                 return Err(Error::NoSpace);
             }
-            request.keys().try_for_each(|(key, kind)| kind.map_or(Ok(()), |kind| admit_key(key, kind)))
+            request.keys().try_for_each(|(key, kind)| kind.map_or(Ok(()), |kind| admit_key(key, kind)))?;
+            if request.has_groups() { (*may_use[Feature::Groups as usize]).clone() } else { Ok(()) }
         };
         let view = View {
             read: |key: &[u8], wants_value| match overlay.get(key) {
@@ -115,5 +116,10 @@ fn check_levels(node: &Node, feature: Feature) -> Result<()> {
     // The group may have been founded over a store that had such keys.
     let store = node.frontend.store.get();
     let has_databases = || store.database_stats().unwrap_or_default().iter().any(|stats| stats.database != 0);
-    if store.may_have_collections() || feature == Feature::Databases && has_databases() { Ok(()) } else { Err(refusal) }
+    let is_in_use = match feature {
+        Feature::Databases => store.may_have_collections() || has_databases(),
+        Feature::Collections => store.may_have_collections(),
+        Feature::Groups => false,
+    };
+    if is_in_use { Ok(()) } else { Err(refusal) }
 }

@@ -3,6 +3,7 @@
 //! Invariant: the changes of strings in database 0 are written as the operations `set`, `update` and `remove`, which
 //! members of every level apply. Entries of older leaders have any kind of operation.
 
+use kvs_engine::head::has_groups;
 use kvs_engine::{Action, Expected, Expiry, Held, Kind, Operation, Step, text};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -72,7 +73,10 @@ impl Element {
 
     /// The level that a member needs for the element; `None` if every member can apply it.
     pub(crate) fn level(&self) -> Option<u32> {
-        let Self::Effect(Effect::Put { key, kind, .. }) = self else { return None };
+        let Self::Effect(Effect::Put { key, kind, value, .. }) = self else { return None };
+        if *kind == Some(Kind::Stream) && has_groups(value) {
+            return Some(Feature::Groups.level());
+        }
         Feature::of(key, kind.unwrap_or_default()).map(Feature::level)
     }
 
