@@ -78,10 +78,13 @@ impl WaitingFigures {
 impl Listener for Waiting {
     fn receive(&self, events: &[Event]) {
         for event in events {
-            if let Event::Change { key, held: Some(held), .. } = event
-                && matches!(held.kind, Kind::List | Kind::SortedSet | Kind::Stream)
-            {
-                self.waiters.wake(key, held.kind);
+            let Event::Change { key, held, .. } = event else { continue };
+            let kind = held.as_ref().map(|held| held.kind);
+            if let Some(kind @ (Kind::List | Kind::SortedSet | Kind::Stream)) = kind {
+                self.waiters.wake(key, kind);
+            }
+            if kind != Some(Kind::Stream) {
+                self.waiters.wake_consumers(key);
             }
         }
         self.channels.deliver(events);

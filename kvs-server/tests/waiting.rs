@@ -174,6 +174,23 @@ fn removals_and_expiries_are_notified_by_default() {
 }
 
 #[test]
+fn a_blocked_consumer_gets_an_error_when_its_stream_disappears() {
+    let (server, mut client, _directory) = start(&[]);
+    for (line, error) in
+        [("DEL s", "NOGROUP"), ("RENAME s t", "NOGROUP"), ("FLUSHALL", "NOGROUP"), ("SET s v", "WRONGTYPE")]
+    {
+        assert_eq!(client.run("XGROUP CREATE s g $ MKSTREAM"), ok());
+        let mut consumer = Client::connect(server.addr);
+        consumer.send(command(&["XREADGROUP", "GROUP", "g", "c", "BLOCK", "0", "STREAMS", "s", ">"]));
+        until("the consumer is blocked", || (server.metric("kvs_blocked_clients") == 1.0).then_some(()));
+        client.run(line);
+        let reply = consumer.reply().unwrap();
+        assert!(matches!(&reply, Reply::Error(text) if text.starts_with(error)), "{line}: {reply:?}");
+        until("no client is blocked", || (server.metric("kvs_blocked_clients") == 0.0).then_some(()));
+    }
+}
+
+#[test]
 fn only_a_subscriber_that_lags_is_disconnected() {
     let (server, mut client, _directory) = start(&[]);
     let mut subscribers = [(); 2].map(|()| Client::connect(server.addr));

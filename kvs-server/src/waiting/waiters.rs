@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{BuildHasher as _, RandomState};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::task::{Context, Poll};
 
@@ -23,6 +23,8 @@ const SLOTS: usize = 4096;
 pub(crate) struct Waiters {
     /// The number of the latest ticket. It serves as the clock.
     tickets: AtomicU64,
+    /// The number of waiters for streams. Without one, the changes of other keys take no lock.
+    consumers: AtomicUsize,
     hasher: RandomState,
     /// Taken under the feed's lock. No other lock is taken under it.
     state: Mutex<State>,
@@ -80,6 +82,7 @@ impl Waiters {
     ) -> Waiter {
         let (signal, place) = (Arc::<Signal>::default(), (kind as u8, wakes_all, ticket));
         let mut state = self.lock();
+        self.consumers.fetch_add(usize::from(kind == Kind::Stream), Ordering::SeqCst);
         state.clients.insert(client, Arc::clone(&signal));
         for key in &keys {
             state.queues.entry(key.clone()).or_default().insert(place, Arc::clone(&signal));
@@ -99,6 +102,13 @@ impl Waiters {
         state.changed_at[slot] = self.now();
         state.wake_oldest(key, kind);
         state.queue(key, kind, true).for_each(Signal::wake);
+    }
+
+    /// Reports that a key holds no stream. Its consumers must get their error.
+    pub(super) fn wake_consumers(&self, key: &[u8]) {
+        if self.consumers.load(Ordering::SeqCst) > 0 {
+            self.wake(key, Kind::Stream);
+        }
     }
 
     /// Reports that any key may have changed.
@@ -185,6 +195,7 @@ impl Drop for Waiter {
     fn drop(&mut self) {
         let mut state = self.waiters.lock();
         state.clients.remove(&self.client);
+        self.waiters.consumers.fetch_sub(usize::from(self.kind == Kind::Stream), Ordering::SeqCst);
         let wakes_next = self.has_turn || self.signal.is_woken.load(Ordering::SeqCst);
         for key in &self.keys {
             let Some(queue) = state.queues.get_mut(key) else { continue };
