@@ -17,6 +17,20 @@ pub const LIST_NAME: &str = "BACKUP";
 const IDENTITY_NAME: &str = "identity.json";
 const MAX_IDENTITY_BYTES: u64 = 64 * 1024;
 
+/// What messages call a store without the setting `store`.
+const UNNAMED: &str = "a store without a name";
+
+/// A backup among which [`newest`] chooses.
+#[derive(Debug, Clone, Copy)]
+pub struct Candidate<'a> {
+    /// The path, for messages.
+    pub path: &'a str,
+    /// The total size of the files.
+    pub bytes: u64,
+    /// Whose data it holds.
+    pub origin: &'a Origin,
+}
+
 /// Where the data of a backup comes from. A field is `None` if the backup does not say.
 #[derive(Debug, Clone, Default, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
@@ -61,9 +75,11 @@ pub enum Wanted<'a> {
     Own(Option<&'a str>),
 }
 
-/// The position of the newest backup of a store. `backups` has paths and origins, oldest first, and is not empty.
-pub fn newest(backups: &[(&str, &Origin)], wanted: Wanted<'_>) -> Result<usize, String> {
-    let owners: BTreeSet<&str> = backups.iter().filter_map(|(_, origin)| origin.store.as_deref()).collect();
+/// The position of the newest backup of a store. `backups` are oldest first, and not empty.
+pub fn newest(backups: &[Candidate<'_>], wanted: Wanted<'_>) -> Result<usize, String> {
+    // A store keeps its name, so a backup without one is of another store if it follows one that has a name.
+    let names = backups.iter().map(|backup| backup.origin.store.as_deref()).skip_while(Option::is_none);
+    let owners: BTreeSet<&str> = names.map(|name| name.unwrap_or(UNNAMED)).collect();
     let name = |store: &str| store.rsplit('/').next().map(str::to_owned);
     let is_unambiguous =
         |own: Option<&str>| owners.len() <= 1 && !owners.iter().any(|other| name(other) == own.and_then(name));
@@ -75,30 +91,29 @@ pub fn newest(backups: &[(&str, &Origin)], wanted: Wanted<'_>) -> Result<usize, 
         }
         Wanted::Own(None) => return Err(choose_among(&owners)),
     };
-    let is_own = |index: &usize| owner.is_none() || backups[*index].1.store.as_deref() == owner;
-    let mut own = (0..backups.len()).rev().filter(is_own);
-    let index = own.next().ok_or("there is no backup")?;
-    let (path, newest) = backups[index];
-    // Data that was restored from any of the earlier backups has at least as many writes as that backup.
-    let former: Vec<_> =
-        own.map(|index| backups[index]).filter(|(_, origin)| origin.store_id != newest.store_id).collect();
-    match former.first() {
-        Some((last, _)) if former.iter().all(|(_, origin)| origin.last_sequence > newest.last_sequence) => {
-            Err(format!(
-                "the store has started empty after the backup {last}, so the newest backup, {path}, lacks that data; name \
-             one of the two by its path, or delete the backups that are obsolete"
-            ))
-        }
+    let is_own = |backup: &Candidate<'_>| owner.is_none() || backup.origin.store.as_deref() == owner;
+    let index = backups.iter().rposition(is_own).ok_or("there is no backup")?;
+    let newest = &backups[index];
+    let own = backups.iter().filter(|backup| is_own(backup));
+    let (current, former): (Vec<&Candidate<'_>>, Vec<_>) =
+        own.partition(|backup| backup.origin.store_id == newest.origin.store_id);
+    // Data that was restored from an earlier backup has at least its writes, and begins with about its size.
+    let bytes = current.iter().map(|backup| backup.bytes).max().unwrap_or(0);
+    let may_be_source =
+        |old: &&Candidate<'_>| old.origin.last_sequence <= newest.origin.last_sequence && old.bytes / 2 <= bytes;
+    match former.last() {
+        Some(last) if !former.iter().any(may_be_source) => Err(format!(
+            "the newest backup, {}, lacks the data of the backup {}: the store has started empty since, or they are of \
+             two stores; name one of the two by its path",
+            newest.path, last.path
+        )),
         _ => Ok(index),
     }
 }
 
 fn choose_among(owners: &BTreeSet<&str>) -> String {
-    let owners = if owners.is_empty() {
-        "a store without a name".to_owned()
-    } else {
-        Vec::from_iter(owners.iter().copied()).join(" and ")
-    };
+    let owners =
+        if owners.is_empty() { UNNAMED.to_owned() } else { Vec::from_iter(owners.iter().copied()).join(" and ") };
     format!(
         "the backups are of {owners}; name one store (bootstrap.fromStore or --from-store), or one backup by its path"
     )
@@ -108,7 +123,7 @@ fn choose_among(owners: &BTreeSet<&str>) -> String {
 mod tests {
     use super::*;
 
-    /// Each backup is `STORE STORE_ID LAST_SEQUENCE`, with `-` for a store without a name.
+    /// Each backup is `STORE STORE_ID LAST_SEQUENCE [BYTES]`, with `-` for a store without a name.
     fn choose(backups: &[&str], wanted: Wanted<'_>) -> Result<usize, String> {
         let origin = |text: &&str| {
             let words: Vec<_> = text.split(' ').collect();
@@ -116,7 +131,10 @@ mod tests {
             Origin { store, store_id: Some(words[1].to_owned()), last_sequence: words[2].parse().ok() }
         };
         let origins: Vec<_> = backups.iter().map(origin).collect();
-        newest(&backups.iter().copied().zip(&origins).collect::<Vec<_>>(), wanted)
+        let bytes = |text: &str| text.split(' ').nth(3).map_or(100, |bytes| bytes.parse().unwrap());
+        let candidates =
+            backups.iter().zip(&origins).map(|(path, origin)| Candidate { path, bytes: bytes(path), origin });
+        newest(&candidates.collect::<Vec<_>>(), wanted)
     }
 
     #[test]
@@ -132,6 +150,7 @@ mod tests {
             (&shared[2..], Wanted::Named("prod/other")),
             (&shared, Wanted::Own(Some("prod/copy"))),
             (&shared, Wanted::Own(None)),
+            (&["staging/orders b 9", "- c 20"], Wanted::Own(None)),
         ] {
             assert!(choose(backups, wanted).is_err_and(|error| error.contains("staging/orders")), "{wanted:?}");
         }
@@ -142,6 +161,8 @@ mod tests {
         let own = Wanted::Own(Some("n/s"));
         assert_eq!(choose(&["n/s a 50", "n/s a 90", "n/s restored 50"], own), Ok(2));
         let error = choose(&["n/s a 50", "n/s a 90", "n/s empty 0", "n/s empty 3"], own).unwrap_err();
-        assert!(error.contains("after the backup n/s a 90") && error.contains("n/s empty 3"), "{error}");
+        assert!(error.contains("of the backup n/s a 90") && error.contains("n/s empty 3"), "{error}");
+        assert!(choose(&["n/s a 50 7000000", "n/s heartbeats 900 40000"], own).is_err());
+        assert_eq!(choose(&["n/s a 50 7000000", "n/s restored 60 7000000", "n/s restored 900 40000"], own), Ok(2));
     }
 }

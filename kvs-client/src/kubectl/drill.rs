@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::ListParams;
-use kvs_objects::origin::{self, Wanted};
+use kvs_objects::origin::{self, Candidate, Wanted};
 use serde_json::{Value, json};
 
 use super::backups::{self, Listed};
@@ -88,7 +88,8 @@ fn choose(
     }
     let namespace = store["spec"]["storage"]["movedFromNamespace"].as_str().unwrap_or(&id.namespace);
     let own = format!("{namespace}/{}", id.name);
-    let backups: Vec<_> = listed.iter().map(|backup| (backup.path.as_str(), &backup.origin)).collect();
+    let backups: Vec<_> =
+        listed.iter().map(|Listed { path, bytes, origin, .. }| Candidate { path, bytes: *bytes, origin }).collect();
     let index = origin::newest(&backups, from_store.map_or(Wanted::Own(Some(&own)), Wanted::Named))?;
     Ok(listed.swap_remove(index))
 }

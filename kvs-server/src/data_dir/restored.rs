@@ -33,7 +33,7 @@ use kvs_engine::backup::Restored;
 use kvs_engine::storage::{RealStorage, Storage as _, create_directory};
 use kvs_objects::Location;
 use kvs_objects::backups::{self, LIST_NAME};
-use kvs_objects::origin::{self, Origin, Wanted};
+use kvs_objects::origin::{self, Candidate, Origin, Wanted};
 use kvs_protocol::backup_record::{Checksums, to_hex};
 use kvs_protocol::names::EngineName;
 use serde::{Deserialize, Serialize};
@@ -157,7 +157,11 @@ impl RestoreRequest<'_> {
         }
         let origins = found.iter().map(|backup| Origin::of(&backup.location)).collect::<io::Result<Vec<_>>>();
         let origins = origins.map_err(failed("cannot read", &shown))?;
-        let named: Vec<_> = found.iter().map(|backup| backup.path.as_str()).zip(&origins).collect();
+        let named: Vec<_> = found
+            .iter()
+            .zip(&origins)
+            .map(|(backup, origin)| Candidate { path: &backup.path, bytes: backup.bytes, origin })
+            .collect();
         let chosen = origin::newest(&named, self.from_store.map_or(Wanted::Own(self.store), Wanted::Named));
         let chosen = chosen
             .map_err(|cause| ServerError::Configuration(format!("cannot choose a backup in {directory}: {cause}")))?;
