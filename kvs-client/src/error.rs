@@ -73,7 +73,7 @@ pub(crate) enum Error {
     AfterSending(Box<Self>),
 
     /// The server refused the request.
-    #[error("{place} refused: {error} ({}){}", error.code, advice_of(error.code))]
+    #[error("{place} refused: {error} ({}){}", error.code, advice_of(error))]
     Refused { place: String, error: WireError },
 
     /// A member of a replicated store responds, but can't serve requests.
@@ -203,8 +203,12 @@ pub(crate) fn is_about_data(code: ErrorCode) -> bool {
 
 /// Returns advice to append to the server's error message. The server can't give this advice, because the advice is
 /// about the client's flags.
-const fn advice_of(code: ErrorCode) -> &'static str {
-    match code {
+fn advice_of(error: &WireError) -> &'static str {
+    match error.code {
+        ErrorCode::Forbidden if error.message.contains("limited to the databases") => {
+            "; --db selects a database, and a backup needs all of them"
+        }
+        ErrorCode::Forbidden if error.message.contains("may not flush") => "",
         ErrorCode::Unauthenticated => "; give the server's token with --token-file FILE",
         ErrorCode::Forbidden => "; use a token or a certificate with a higher role",
         ErrorCode::ShuttingDown => "; try again when it is back",

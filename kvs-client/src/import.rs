@@ -1,5 +1,6 @@
-//! `import`: stores the entries of a file, of an RDB file or of a Redis server. A task reads the source into a queue, while the session
-//! stores the previous batch of entries as one pipeline. Collections take a second connection (see `collection`).
+//! `import`: stores the entries of a file, of an RDB file or of a Redis server. A task reads the source into a queue,
+//! while the session stores the previous batch of entries as one pipeline. Collections take a second connection (see
+//! `collection`).
 //! Existing keys are replaced, except with `--if-missing`. With `--resume`, the import writes the checkpoint
 //! FILE.resume, and deletes it on success.
 //!
@@ -53,6 +54,11 @@ pub(crate) async fn run(
     let (queue, batches) = queue::new(if flags.if_missing { Expected::Missing } else { Expected::Anything });
     let rdb_file = flags.file.as_deref().filter(|file| flags.format.is_none() && rdb::is_file(file));
     if flags.redis.from_redis.is_none() && rdb_file.is_none() {
+        if !flags.redis.prefix.is_empty() {
+            return Err(Error::Usage(
+                "--prefix needs --from-redis or an RDB file; select the lines of other files with jq".into(),
+            ));
+        }
         let import = Import::of_file(session, chosen, &flags, queue).await?;
         return complete(import, session, batches, output).await;
     }
@@ -68,7 +74,8 @@ pub(crate) async fn run(
     }
     let importing = async {
         let (_reader, redis) = RdbReader::load(file, flags.rdb_reader.as_deref(), session.timeout).await?;
-        let source = RedisSource::of_file(session, chosen, redis, &mut store).await?;
+        let prefix = flags.redis.prefix.as_encoded_bytes().to_vec();
+        let source = RedisSource::of_file(session, chosen, redis, prefix, &mut store).await?;
         complete(Import::of_redis(source, store, &flags, queue), session, batches, output).await
     };
     // A signal must end the reader too.

@@ -164,7 +164,12 @@ impl Prompt {
             Err(cause) => Err(Error::Usage(cause)),
         };
         let parsed = parsed.inspect_err(|error| self.fail(error, self.output));
-        if parsed.is_err() && command_name(line.split_whitespace()).is_some_and(|name| name == "select") {
+        let name = command_name(line.split_whitespace()).unwrap_or_default();
+        if parsed.is_err() && line.split_whitespace().any(|word| word == name.to_ascii_uppercase()) && name != "select"
+        {
+            print_info("to send the command of Redis with this name, write `redis` before it");
+        }
+        if parsed.is_err() && name == "select" {
             self.has_database = false;
         }
         let Ok(Some(PromptLine { output, command })) = parsed else { return Ok(Continue(())) };

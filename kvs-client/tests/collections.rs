@@ -178,6 +178,7 @@ fn an_rdb_file_is_read_by_an_installed_redis() {
     );
     let (file, reader) = (directory.path().join("dump.rdb"), Path::new("redis-check-rdb"));
     let import = |reader: &Path| run(server.client(["import", "--rdb-reader"]).args([reader, &file]));
+    assert!(server.succeed(&format!("import {} --prefix te", file.display())).starts_with("imported 1 keys"));
     assert!(import(reader).errors.starts_with("imported 5 keys"));
     let read = "PEXPIRETIME text\nLRANGE l 0 -1\nPFCOUNT visits\nXPENDING x mail\nSELECT 2\nZSCORE z m";
     assert_eq!(run_commands(server.addr, read), run_commands(redis.addr, read));
@@ -198,6 +199,20 @@ fn any_command_runs_from_the_shell_and_the_largest_keys_are_listed() {
     let largest = server.run(["largest", "--limit", "1", "-o", "json"]);
     let largest: serde_json::Value = serde_json::from_str(largest.text()).unwrap();
     assert!(largest["key"] == "jobs" && largest["type"] == "list" && largest["elements"] == 2, "{largest}");
+}
+
+#[test]
+fn a_prefix_is_refused_for_a_file_that_it_would_not_filter() {
+    let (server, _directory) = server();
+    assert_eq!(with_input(&server, &["import", "-", "--prefix", "h"], b"").code, Some(2));
+}
+
+#[test]
+fn a_refused_select_abandons_the_transaction_at_the_prompt() {
+    let (server, _directory) = server();
+    let outcome = with_input(&server, &["repl"], b"MULTI\nRPUSH l a\nselect 1\nRPUSH l b\nEXEC\nSET k v EX 10\n");
+    assert!(outcome.errors.contains("abandoned") && outcome.errors.contains("write `redis`"), "{}", outcome.errors);
+    assert_eq!(exported(&server), "");
 }
 
 #[test]

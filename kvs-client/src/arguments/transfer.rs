@@ -86,9 +86,8 @@ pub(crate) struct RedisFlags {
     #[arg(long, env = "KVS_IMPORT_ALL_DATABASES", value_parser = BoolishValueParser::new(), requires = "from_redis")]
     #[arg(conflicts_with = "file")]
     pub(crate) all_databases: bool,
-    /// With --from-redis, copy only the keys that begin with this prefix
+    /// With --from-redis or an RDB file, copy only the keys that begin with this prefix
     #[arg(long, value_name = "PREFIX", default_value = "", hide_default_value = true, env = "KVS_IMPORT_PREFIX")]
-    #[arg(requires = "from_redis")]
     pub(crate) prefix: OsString,
     #[command(flatten)]
     pub(crate) access: RedisAccess,

@@ -31,6 +31,9 @@ const WAITING: [&str; 10] =
 pub(super) async fn run(session: &mut Session, words: &[Vec<u8>], output: Output) -> Result<(), Error> {
     let name = String::from_utf8_lossy(&words[0]).to_ascii_lowercase();
     if let Some((_, advice)) = REFUSED.iter().find(|(refused, _)| *refused == name) {
+        // The rest of the transaction must not run without this command.
+        let is_abandoned = session.redis.take_if(|_| session.is_in_transaction).is_some();
+        let advice = if is_abandoned { "the transaction is abandoned; end it with DISCARD" } else { advice };
         return Err(Error::Usage(format!("the client sends no {}; {advice}", name.to_ascii_uppercase())));
     }
     let (was_queued, was_watching) = (session.is_in_transaction, session.is_watching);

@@ -84,13 +84,14 @@ impl RedisSource {
         session: &mut Session,
         chosen: Option<u8>,
         mut redis: Redis,
+        prefix: Vec<u8>,
         store: &mut StoreEndpoint,
     ) -> Result<Self, Error> {
         let mut routes = Routes::of_file(&mut redis, chosen).await?;
         if let expired @ 1.. = redis.figure(&["rdb_last_load_keys_expired"]).await? {
             routes.notices.push(format!("{expired} entries were skipped, because they have expired"));
         }
-        Self::of(session, store, redis, routes, Vec::new()).await
+        Self::of(session, store, redis, routes, prefix).await
     }
 
     async fn of(
