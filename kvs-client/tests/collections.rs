@@ -180,8 +180,11 @@ fn an_rdb_file_is_read_by_an_installed_redis() {
     let import = |reader: &Path| run(server.client(["import", "--rdb-reader"]).args([reader, &file]));
     assert!(server.succeed(&format!("import {} --prefix te", file.display())).starts_with("imported 1 keys"));
     assert!(import(reader).errors.starts_with("imported 5 keys"));
-    let read = "PEXPIRETIME text\nLRANGE l 0 -1\nPFCOUNT visits\nXPENDING x mail\nSELECT 2\nZSCORE z m";
+    let read = "LRANGE l 0 -1\nPFCOUNT visits\nXPENDING x mail\nSELECT 2\nZSCORE z m";
     assert_eq!(run_commands(server.addr, read), run_commands(redis.addr, read));
+    // The import compares the clocks of both servers, which is exact to a round trip.
+    let expiry: u64 = run_commands(server.addr, "EXPIRETIME text")[1..11].parse().unwrap();
+    assert!(expiry.abs_diff(4_102_444_800) < 60, "{expiry}");
 
     import(Path::new("missing-program")).assert_fails_naming(7, &["dump.rdb", "not installed", "--from-redis"]);
     let bytes = fs::read(&file).unwrap();

@@ -122,13 +122,18 @@ impl Channels {
     pub fn follow(&self, reports: &[Subscriptions]) {
         self.notifications.follow(reports);
         if self.notifications.is_chosen() {
-            self.feed().inspect(|feed| feed.keep_strings());
+            self.keep_strings();
         }
+    }
+
+    /// Makes the feed report the changes of strings and the removals too, from now on.
+    pub fn keep_strings(&self) {
+        self.feed().inspect(|feed| feed.keep_strings());
     }
 
     /// Chooses the classes of notifications.
     pub(crate) fn choose_notifications(&self, classes: Classes) {
-        self.feed().inspect(|feed| feed.keep_strings());
+        self.keep_strings();
         if !self.notifications.is_chosen() || self.notifications.classes() != classes {
             self.notifications.choose(classes);
         }
@@ -210,7 +215,7 @@ impl Channels {
         let listed = topic.listed(name);
         if listed.starts_with(PREFIX.as_bytes()) {
             self.notifications.listeners.fetch_add(1, Ordering::SeqCst);
-            self.feed().inspect(|feed| feed.keep_strings());
+            self.keep_strings();
         }
         let pattern = if topic == Topic::Pattern { Pattern::new(name) } else { None };
         let mut lists = self.lock();

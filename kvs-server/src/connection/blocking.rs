@@ -63,6 +63,10 @@ impl Blocking {
         self.parked = Some(request);
     }
 
+    pub(super) fn is_consumer(&self) -> bool {
+        self.command.row.name == "xreadgroup"
+    }
+
     pub(super) fn is_parked(&self) -> bool {
         self.parked.is_some()
     }

@@ -70,6 +70,10 @@ pub(super) fn update(
     if let Some((request, wait)) = blocked {
         let resp_client = buffers.pipeline.responses.resp_client.get().expect("only Redis commands block");
         let blocking = buffers.blocking.as_mut().expect("the row of a command that blocks says so");
+        if wait.timeout.is_none() && blocking.is_consumer() {
+            // Only the feed can tell this consumer that its stream is gone. The others notice at their next command.
+            client.shared.handler.waiting().channels.keep_strings();
+        }
         blocking.park(request, wait, resp_client, &client.shared.handler.waiting().waiters);
     }
     let is_closing = intake.close_reason().is_some();
