@@ -948,6 +948,15 @@ spec:
                   rule: '!has(self.loadBalancerClass) || has(self.type) && self.type == ''LoadBalancer'''
                 - message: service.nodePort needs service.type NodePort or LoadBalancer
                   rule: '!has(self.nodePort) || has(self.type) && self.type != ''ClusterIP'''
+              shards:
+                description: |-
+                  With 1, the store also serves the clients of Redis Cluster, and kubectl kvs doctor names the requests whose keys
+                  are in several slots. A change restarts the server.
+                format: int32
+                type: integer
+                x-kubernetes-validations:
+                - message: 'shards must be 1 or unset: a store can''t spread over several shards'
+                  rule: self == 1
               storage:
                 default:
                   retentionPolicy:
@@ -1117,6 +1126,8 @@ spec:
               rule: self.replicas <= 1 || self.engine == 'kvs'
             - message: replicas may be above 1 only when engineConfig.syncPolicy.mode is always, so that no member forgets an acknowledged write
               rule: self.replicas <= 1 || !has(self.engineConfig) || !has(self.engineConfig.syncPolicy) || self.engineConfig.syncPolicy.mode == 'always'
+            - message: shards needs service.type ClusterIP, because cluster clients are sent to the Service's name in the cluster
+              rule: '!has(self.shards) || !has(self.service) || !has(self.service.type) || self.service.type == ''ClusterIP'''
             - message: bootstrap is immutable; set it when you create the store
               rule: has(self.bootstrap) == has(oldSelf.bootstrap) && (!has(self.bootstrap) || self.bootstrap == oldSelf.bootstrap)
           status:

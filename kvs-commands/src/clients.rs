@@ -15,6 +15,7 @@ use kvs_protocol::resp::Version;
 
 use crate::channels::{Channels, Subscriber};
 use crate::scope::Scope;
+use crate::shards::Shards;
 use crate::statistics::{CommandId, Statistics};
 
 /// The open connections, and the commands of all connections.
@@ -23,6 +24,7 @@ pub struct Clients {
     open: Mutex<BTreeMap<u64, Weak<Client>>>,
     /// The calls of each command.
     pub statistics: Statistics,
+    shards: Option<Arc<Shards>>,
 }
 
 /// One connection.
@@ -63,8 +65,8 @@ pub(crate) struct Names {
 impl Clients {
     /// No connections yet, and counters for the commands with these names.
     #[must_use]
-    pub fn new(commands: impl Iterator<Item = &'static str>) -> Arc<Self> {
-        Arc::new(Self { open: Mutex::default(), statistics: Statistics::new(commands) })
+    pub fn new(commands: impl Iterator<Item = &'static str>, shards: Option<Arc<Shards>>) -> Arc<Self> {
+        Arc::new(Self { open: Mutex::default(), statistics: Statistics::new(commands), shards })
     }
 
     /// Registers a connection, with its remote and local addresses. `connection` is woken when the client is killed.
@@ -129,7 +131,17 @@ impl Client {
 
     /// The port on which the client has reached the server.
     pub fn server_port(&self) -> Option<u16> {
-        self.addresses.map(|(_, server)| server.port())
+        self.server_address().map(|server| server.port())
+    }
+
+    pub(crate) fn server_address(&self) -> Option<SocketAddr> {
+        self.addresses.map(|(_, server)| server)
+    }
+
+    /// `None` unless the server serves cluster clients.
+    #[inline]
+    pub(crate) fn shards(&self) -> Option<&Shards> {
+        self.all.shards.as_deref()
     }
 
     /// The subscriptions; `None` until the client sends a command about them.

@@ -15,6 +15,8 @@ use crate::label::Label;
 use crate::lua::Scripts;
 use crate::row::{Control, Pace, Row, Run};
 use crate::scope::Scope;
+use crate::shards::named_keys;
+use crate::shards::slot::slot_of;
 use crate::table::{self, FAMILIES};
 use crate::value::{Failure, OK, Result, Value};
 
@@ -195,6 +197,9 @@ pub(crate) fn call(draft: &mut Draft, caller: &mut Caller, words: &[&[u8]]) -> R
     let row = table::listing::atomic_form(row).unwrap_or(row);
     if draft.scope != Scope::ALL {
         draft.scope.check(scope_of(row, caller.database, words))?;
+    }
+    if let Some(slots) = &mut caller.slots {
+        slots.extend(named_keys::find(row, words).into_iter().flatten().map(slot_of));
     }
     if row.control == Some(Control::Select) {
         caller.database = args_of(row, caller.database, words)?.database_number()?;

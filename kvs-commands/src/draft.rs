@@ -1,6 +1,8 @@
 //! `Draft` gives a command the keys of the store. No other request changes them while the command runs, and the engine
 //! stores the command's changes as one atomic step.
 
+use std::collections::BTreeSet;
+
 use kvs_engine::collection::{self, Hash, List, Set, SortedSet, Stream};
 use kvs_engine::database::{is_internal, split, stored_key};
 use kvs_engine::{Action, ChangedKey, Error, Expected, Held, Kind, Operation, Outcome, Source as _, WRONG_TYPE};
@@ -23,6 +25,8 @@ pub(crate) struct Caller {
     pub(crate) is_read_only: bool,
     /// The error of the last call that Redis would have run.
     pub(crate) unsupported: Option<String>,
+    /// With shards, the slots of the keys that the script has accessed.
+    pub(crate) slots: Option<BTreeSet<u16>>,
 }
 
 /// A working copy of the store.

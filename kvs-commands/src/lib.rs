@@ -35,6 +35,7 @@ mod replies;
 mod row;
 mod scope;
 mod session;
+mod shards;
 mod statistics;
 mod table;
 #[cfg(all(test, not(fuzzing)))]
@@ -62,6 +63,7 @@ pub use replies::{Format, Replies};
 pub use row::Row;
 pub use scope::Scope;
 pub use session::{Accepted, Request, Session};
+pub use shards::Shards;
 pub use statistics::{CommandId, Ending, Statistics};
 pub use table::{names, rows};
 pub use value::{Failure, Value};

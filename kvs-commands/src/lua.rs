@@ -27,7 +27,7 @@ mod structs;
 #[cfg(test)]
 mod tests;
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use kvs_engine::limits::ProgramLimits;
@@ -35,6 +35,7 @@ use kvs_engine::limits::ProgramLimits;
 use self::cache::Cache;
 pub(crate) use self::script::Script;
 use self::state::State;
+use crate::shards::Shards;
 use crate::value::{Failure, Value};
 
 /// The cache of scripts and the Lua state of one server, and the limits of its requests.
@@ -45,6 +46,7 @@ pub struct Scripts {
     idle: Mutex<Option<State>>,
     time_limit: Duration,
     program_limits: ProgramLimits,
+    pub(crate) shards: OnceLock<Arc<Shards>>,
 }
 
 impl Default for Scripts {
@@ -68,7 +70,12 @@ impl Scripts {
     #[doc(hidden)]
     #[must_use]
     pub fn with_limits(time_limit: Duration, program_limits: ProgramLimits) -> Self {
-        Self { cache: Mutex::default(), idle: Mutex::default(), time_limit, program_limits }
+        Self { cache: Mutex::default(), idle: Mutex::default(), time_limit, program_limits, shards: OnceLock::new() }
+    }
+
+    /// Counts the scripts that leave their slot from now on.
+    pub fn report_to(&self, shards: &Arc<Shards>) {
+        self.shards.get_or_init(|| Arc::clone(shards));
     }
 
     pub(crate) fn program_limits(&self) -> ProgramLimits {

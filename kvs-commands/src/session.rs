@@ -27,6 +27,7 @@ use crate::clients::Client;
 use crate::command::Command;
 use crate::replies::{Format, Part};
 use crate::row::{Control, Pace, Row};
+use crate::shards::named_keys;
 use crate::statistics::CommandId;
 use crate::table::{self, Refusal, listing, messages};
 use crate::value::Failure;
@@ -239,6 +240,9 @@ impl Session {
         if selected.is_none() && accesses_keys {
             return Err(Failure::invalid("the last SELECT was refused; select a database from 0 to 15").into());
         }
+        if let (Some(shards), None) = (self.client.shards(), &self.transaction) {
+            shards.observe(row.name, named_keys::find(row, words).unwrap_or_default());
+        }
         let database = || Args::new(row.name, NO_KEY, 0, words).database_number();
         match (row.control, &mut self.transaction) {
             (Some(Control::Multi), None) => self.transaction = Some(Queue::default()),
@@ -280,6 +284,9 @@ impl Session {
             return Request::Command(command);
         };
         selected.into_iter().for_each(|database| self.select(database));
+        if let Some(shards) = self.client.shards() {
+            shards.observe("multi", commands.iter().flat_map(|it| named_keys::find(it.row, &it.words())).flatten());
+        }
         Request::Transaction(commands)
     }
 

@@ -5,6 +5,7 @@ mod all_keys;
 mod bit_fields;
 mod bits;
 mod clients;
+mod cluster;
 mod collections;
 mod connection;
 mod counters;
@@ -70,6 +71,7 @@ pub(crate) const FAMILIES: &[Family] = &[
     ("scripting", scripts::ROWS),
     ("connection", connection::ROWS),
     ("connection", clients::ROWS),
+    ("cluster", cluster::ROWS),
     ("server", info::ROWS),
     ("server", introspection::ROWS),
     ("server", server::ROWS),

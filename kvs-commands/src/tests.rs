@@ -84,6 +84,15 @@ fn each_row_is_found_by_its_name_and_declares_its_keys() {
 }
 
 #[test]
+fn each_row_with_computed_keys_tells_cluster_clients_where_they_are() {
+    // The computed keys of these commands are not among their words.
+    let others = ["copy", "move", "sort_ro"];
+    for row in rows().filter(|row| !others.contains(&row.name)) {
+        assert_eq!(crate::shards::named_keys::Movable::of(row).is_some(), row.keys.are_computed, "{}", row.name);
+    }
+}
+
+#[test]
 fn each_command_has_an_id_of_its_own() {
     let ids: std::collections::BTreeSet<_> = names().map(CommandId::of).chain([CommandId::NONE]).collect();
     assert_eq!(ids.len(), names().count() + 1);

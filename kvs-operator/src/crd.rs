@@ -134,6 +134,9 @@ pub use values_schema::store_values_schema;
     "self.replicas <= 1 || !has(self.engineConfig) || !has(self.engineConfig.syncPolicy) || self.engineConfig.syncPolicy.mode == 'always'"
 ).message("replicas may be above 1 only when engineConfig.syncPolicy.mode is always, so that no member forgets an acknowledged write"))]
 #[x_kube(validation = Rule::new(
+    "!has(self.shards) || !has(self.service) || !has(self.service.type) || self.service.type == 'ClusterIP'"
+).message("shards needs service.type ClusterIP, because cluster clients are sent to the Service's name in the cluster"))]
+#[x_kube(validation = Rule::new(
     "has(self.bootstrap) == has(oldSelf.bootstrap) && (!has(self.bootstrap) || self.bootstrap == oldSelf.bootstrap)"
 ).message("bootstrap is immutable; set it when you create the store"))]
 pub struct KvsStoreSpec {
@@ -167,6 +170,12 @@ pub struct KvsStoreSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 100, max = 60_000))]
     pub max_script_ms: Option<i32>,
+
+    /// With 1, the store also serves the clients of Redis Cluster, and kubectl kvs doctor names the requests whose keys
+    /// are in several slots. A change restarts the server.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[x_kube(validation = Rule::new("self == 1").message("shards must be 1 or unset: a store can't spread over several shards"))]
+    pub shards: Option<i32>,
 
     /// Limits for clients. Unset fields have the server's defaults. A change restarts the server.
     #[serde(default, skip_serializing_if = "Option::is_none")]

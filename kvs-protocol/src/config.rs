@@ -87,6 +87,9 @@ pub struct ServerConfig {
     /// The members of a replicated store; by default the store is not replicated.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replication: Option<ReplicationConfig>,
+    /// The shards of the store; by default the store does not serve cluster clients.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub shards: Option<ShardsConfig>,
     /// Limits for clients.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub limits: Option<LimitsConfig>,
@@ -136,6 +139,18 @@ pub struct ReplicationConfig {
     /// The domain in which the members are looked up, in place of the domain in their addresses.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub domain: Option<String>,
+}
+
+/// The shards of a store, as the clients of Redis Cluster see them.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ShardsConfig {
+    /// The number of shards, which must be 1.
+    #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
+    pub count: Option<u32>,
+    /// The `HOST:PORT` to which clients are sent; by default the address at which a client has arrived.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub address: Option<String>,
 }
 
 /// A list of addresses. It is serialized as a comma-separated string.

@@ -51,6 +51,7 @@ use crate::opening::{self, Opened};
 use crate::pool::{ChosenPool, PoolOptions};
 use crate::responses::commit_groups::CommitGroups;
 use crate::settings::Settings;
+use crate::settings::shards::shards_of;
 use crate::shared::Shared;
 use crate::socket::{address_in_pod, listen};
 use crate::stop::{Stop, Urgency};
@@ -248,12 +249,16 @@ impl Server {
         let (settings, metrics) = (&self.settings, &self.state.metrics);
         let observer = Arc::new(metrics.pool.clone());
         let options = PoolOptions { threads: settings.threads, queue_jobs: settings.limits.queue_jobs, observer };
+        let shards = shards_of(settings.shards.as_ref(), settings.store.as_deref());
+        let shards = shards.map_err(ServerError::Configuration)?.map(Arc::new);
+        shards.iter().for_each(|shards| opened.scripts.report_to(shards));
         let info = ServerInfo {
             metrics: Arc::clone(metrics),
             started: self.state.started,
             threads: settings.threads,
             store_id: Box::new(opened.store_id()),
             replication: Box::new(opened.replication_status()),
+            shards,
         };
         let (scripts, channels) = (Arc::clone(&opened.scripts), Arc::clone(&opened.channels));
         let handler = Handler::new(Arc::clone(store), info, scripts, channels, settings.replication.is_some())?;

@@ -7,6 +7,7 @@ pub(crate) mod files;
 mod limits;
 pub(crate) mod programs;
 mod replication;
+pub(crate) mod shards;
 mod tls;
 pub(crate) mod yaml;
 
@@ -20,7 +21,7 @@ use kvs_commands::limits::DEFAULT_SCRIPT_TIME;
 use kvs_engine::limits::ProgramLimits;
 use kvs_engine::{Observer, Options, SyncPolicy};
 use kvs_protocol::config::{
-    CLIENT_PORT, LimitsConfig, LogConfig, MemberList, ReplicationConfig, ServerConfig, TlsConfig,
+    CLIENT_PORT, LimitsConfig, LogConfig, MemberList, ReplicationConfig, ServerConfig, ShardsConfig, TlsConfig,
 };
 use kvs_protocol::names::{ClientCertificates, EngineName, PoolStrategy, SyncMode};
 
@@ -86,6 +87,8 @@ pub struct Settings {
     pub tls: Option<TlsSettings>,
     /// The members of a replicated store, if the server is one of them.
     pub replication: Option<ReplicationSettings>,
+    /// The shards, if the store serves cluster clients.
+    pub shards: Option<ShardsConfig>,
     /// Limits for clients.
     pub limits: Limits,
     /// How the server logs.
@@ -104,6 +107,7 @@ impl Settings {
             .and_then(|bytes| usize::try_from(bytes).ok())
             .unwrap_or_else(|| limits::default_value_bytes(config.limits.as_ref()));
         fields::check_bounds(&config, max_value_bytes)?;
+        shards::shards_of(config.shards.as_ref(), None).map_err(ServerError::Configuration)?;
         let settings = Self {
             addr: config.addr.unwrap_or_else(|| (Ipv4Addr::LOCALHOST, CLIENT_PORT).into()),
             admin_addr: config.admin_addr,
@@ -132,6 +136,7 @@ impl Settings {
             tls: tls_settings(config.tls.unwrap_or_default()).map_err(ServerError::Configuration)?,
             replication: replication_settings(config.replication.unwrap_or_default())
                 .map_err(ServerError::Configuration)?,
+            shards: config.shards,
             limits: limit_settings(&config.limits.unwrap_or_default(), max_value_bytes),
             log: config.log.unwrap_or_default(),
         };
@@ -224,6 +229,7 @@ impl Settings {
                     }
                 },
             ),
+            shards: self.shards.clone(),
             limits: Some(LimitsConfig {
                 connections: count(limits.connections),
                 pipeline_requests: count(limits.pipeline_requests),

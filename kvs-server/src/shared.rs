@@ -51,6 +51,7 @@ impl Shared {
         metrics: Arc<Metrics>,
         commit_groups: Arc<CommitGroups>,
     ) -> Arc<Self> {
+        let shards = handler.server_info().shards.clone();
         Arc::new(Self {
             handler: Arc::new(handler),
             pool,
@@ -64,7 +65,7 @@ impl Shared {
             unsupported: UnsupportedCommands::default(),
             unread_closed: LogThrottle::default(),
             lagged_closed: LogThrottle::default(),
-            resp_clients: Clients::new(kvs_commands::names()),
+            resp_clients: Clients::new(kvs_commands::names(), shards),
         })
     }
 

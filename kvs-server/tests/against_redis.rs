@@ -14,6 +14,7 @@ mod generator;
 mod groups;
 mod leaks;
 mod pair;
+mod routing;
 
 use connection::Command;
 use generator::{DATABASES, Generator, Subject};

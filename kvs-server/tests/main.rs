@@ -28,6 +28,7 @@ mod requests;
 mod resp;
 mod restarts;
 mod rounds;
+mod shards;
 mod slow_log;
 mod strategies;
 mod streamed_backup;

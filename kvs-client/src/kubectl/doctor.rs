@@ -10,6 +10,7 @@
 mod crd;
 mod members;
 mod operator;
+mod shards;
 #[cfg(test)]
 mod tests;
 mod unreported;
@@ -204,7 +205,11 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, output: Output) -> Re
     let findings = diagnose(&collected, id);
     let text = text(&collected, &findings, id);
     let unknown: Vec<Value> = collected.unknown().iter().map(|(what, why)| json!({"what": what, "why": why})).collect();
-    output.report(&text, &json!({"ok": findings.is_empty(), "findings": findings, "notLookedAt": unknown}))?;
+    let mut object = json!({"ok": findings.is_empty(), "findings": findings, "notLookedAt": unknown});
+    if let Some(counts) = shards::cross_slot_requests(&collected) {
+        object["crossSlotRequests"] = json!(counts);
+    }
+    output.report(&text, &object)?;
     // For a hibernated or paused store, `doctor` also exits with `FOUND`, because scripts use the exit code to check
     // whether the store serves requests.
     if findings.is_empty() { Ok(()) } else { Err(Error::Reported(FOUND)) }
@@ -222,6 +227,7 @@ pub(super) fn text(collected: &Collected, findings: &[Finding], id: &StoreName) 
         lines.push(format!("   seen: {evidence}"));
         lines.push(format!("   next: {next}"));
     }
+    lines.extend(shards::note(collected));
     lines.extend(collected.unknown().iter().map(|(what, why)| format!("not checked: {what} ({why})")));
     escape::join(&lines)
 }

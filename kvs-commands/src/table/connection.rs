@@ -64,7 +64,7 @@ fn hello(host: &dyn Host, mut args: Args) -> Result<Value> {
         ("version", Value::bytes(REDIS_VERSION)),
         ("proto", Value::count(version.number())),
         ("id", Value::count(client.number)),
-        ("mode", Value::bytes("standalone")),
+        ("mode", Value::bytes(if client.shards().is_some() { "cluster" } else { "standalone" })),
         ("role", Value::bytes("master")),
         ("modules", Value::Array(Vec::new())),
     ]))

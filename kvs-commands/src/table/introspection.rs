@@ -1,7 +1,8 @@
 //! Implements `COMMAND`, which describes the rows of the table.
 
-use crate::args::Args;
+use crate::args::{Args, Keys, lower};
 use crate::row::{Family, OPEN, Row, Run};
+use crate::shards::named_keys::{self, Movable};
 use crate::value::{Failure, Result, Value};
 
 /// The families of the table, each with its group in Redis.
@@ -12,6 +13,7 @@ pub(super) const ROWS: &[Row] = &[Row {
     subcommands: &[
         Row::new("command|count", 2, OPEN, Run::Table(count), "Returns the number of commands."),
         Row::new("command|docs", -2, OPEN, Run::Table(docs), "Returns the summary and the group of commands."),
+        Row::new("command|getkeys", -3, OPEN, Run::Table(get_keys), "Returns the keys among the words of a command."),
         Row::new("command|info", -2, OPEN, Run::Table(info), "Returns the arity, flags and keys of commands."),
         Row::new("command|list", 2, OPEN, Run::Table(list), "Returns the names of the commands."),
     ],
@@ -20,6 +22,27 @@ pub(super) const ROWS: &[Row] = &[Row {
 
 fn rows(table: Table) -> impl Iterator<Item = &'static Row> {
     table.iter().flat_map(|(_, rows)| *rows)
+}
+
+/// The row of a command, or of a subcommand such as `client|list`.
+fn named(table: Table, name: &str) -> Option<&'static Row> {
+    rows(table).flat_map(|row| row.subcommands.iter().chain([row])).find(|row| row.name == name)
+}
+
+/// `COMMAND GETKEYS command [word ...]`. redis-py recognizes the errors by their texts.
+fn get_keys(table: Table, args: Args) -> Result<Value> {
+    let (words, name) = (args.rest(), lower(args.rest()[0]));
+    let row = words.get(1).and_then(|second| named(table, &format!("{name}|{}", lower(second))));
+    let row = row.or_else(|| named(table, &name)).ok_or_else(|| Failure::invalid("Invalid command specified"))?;
+    if Movable::of(row).is_none() && row.keys.first == 0 {
+        return Err(Failure::invalid("The command has no key arguments"));
+    }
+    if !row.accepts(words.len()) {
+        return Err(Failure::invalid("Invalid number of arguments specified for command"));
+    }
+    named_keys::find(row, words)
+        .map(Value::strings)
+        .ok_or_else(|| Failure::invalid("Invalid arguments specified for command"))
 }
 
 /// `COMMAND COUNT`.
@@ -34,25 +57,83 @@ fn list(table: Table, _: Args) -> Result<Value> {
 
 /// `COMMAND` and `COMMAND INFO [name ...]`.
 fn info(table: Table, args: Args) -> Result<Value> {
-    let named = |name: &[u8]| rows(table).find(|row| name.eq_ignore_ascii_case(row.name.as_bytes()));
     match args.rest().len() {
         0 => Ok(Value::Array(rows(table).map(describe).collect())),
         // The limit bounds the size of the reply.
         names if names > rows(table).count() => Err(Failure::wrong_count(args.command)),
-        _ => Ok(Value::Array(args.map(|name| named(name).map_or(Value::Nil, describe)).collect())),
+        _ => Ok(Value::Array(args.map(|name| named(table, &lower(name)).map_or(Value::Nil, describe)).collect())),
     }
 }
 
-/// The six fields that every version of Redis has.
+/// The ten fields of Redis 7. There are no tips, and the only categories are `@read` and `@write`.
 fn describe(row: &Row) -> Value {
+    let (keys, movable) = (named_keys::fixed(row), Movable::of(row));
+    let flags = row.access.flags.iter().copied().chain(row.is_blocking.then_some("blocking"));
+    let flags = flags.filter(|flag| *flag != "movablekeys").chain(movable.map(|_| "movablekeys"));
+    let categories = [("readonly", "@read"), ("write", "@write")].into_iter();
+    let categories = categories.filter(|(flag, _)| row.access.flags.contains(flag)).map(|(_, category)| category);
+    let specs = (keys.first > 0).then(|| fixed_spec(keys)).into_iter().chain(movable.map(movable_spec));
+    let with_flags = |(begin_search, find_keys)| {
+        let flag = if row.keys != keys {
+            "not_key"
+        } else if row.is_write() {
+            "RW"
+        } else {
+            "RO"
+        };
+        Value::fields([
+            ("flags", Value::Set(vec![Value::status(flag)])),
+            ("begin_search", begin_search),
+            ("find_keys", find_keys),
+        ])
+    };
     Value::Array(vec![
         Value::bytes(row.name),
         Value::Integer(row.arity),
-        Value::Set(row.access.flags.iter().copied().map(Value::status).collect()),
-        Value::count(row.keys.first),
-        Value::count(row.keys.last),
-        Value::count(row.keys.step),
+        Value::Set(flags.map(Value::status).collect()),
+        Value::count(keys.first),
+        Value::count(keys.last),
+        Value::count(keys.step),
+        Value::Set(categories.map(Value::status).collect()),
+        Value::Set(Vec::new()),
+        Value::Array(specs.map(with_flags).collect()),
+        Value::Array(row.subcommands.iter().map(describe).collect()),
     ])
+}
+
+/// Where a key specification begins its search, and how it finds the keys from there.
+type Spec = (Value, Value);
+
+fn fixed_spec(Keys { first, last, step, .. }: Keys) -> Spec {
+    (from_index(first), range(if last < 0 { last } else { last - first.cast_signed() }, step, 0))
+}
+
+fn movable_spec(movable: Movable) -> Spec {
+    let keyword = |word, first| step("keyword", [("keyword", Value::bytes(word)), ("startfrom", Value::count(first))]);
+    match movable {
+        Movable::Counted(at) => {
+            let fields = [("keynumidx", 0), ("firstkey", 1), ("keystep", 1)];
+            (from_index(at), step("keynum", fields.map(|(name, number)| (name, Value::Integer(number)))))
+        }
+        Movable::Streams(first) => (keyword("STREAMS", first), range(-1, 1, 2)),
+        Movable::Store => (keyword("STORE", 2), range(0, 1, 0)),
+    }
+}
+
+fn from_index(index: usize) -> Value {
+    step("index", [("index", Value::count(index))])
+}
+
+/// The keys up to `last`, counted from the first one. With `limit` 2, only the first half of them.
+fn range(last: isize, distance: usize, limit: u8) -> Value {
+    step(
+        "range",
+        [("lastkey", Value::count(last)), ("keystep", Value::count(distance)), ("limit", Value::count(limit))],
+    )
+}
+
+fn step<const N: usize>(kind: &str, fields: [(&str, Value); N]) -> Value {
+    Value::fields([("type", Value::bytes(kind)), ("spec", Value::fields(fields))])
 }
 
 /// `COMMAND DOCS [name ...]`. The `help` of redis-cli assumes that every command has a group.

@@ -35,7 +35,7 @@ const GROUPS: &[Advice] = &[
     ("ts.create ts.add ts.madd ts.get ts.range ts.mrange", "store each sample as a key, or use another server"),
     ("module debug", "there are no modules, and the server's log has its errors"),
     (
-        "replicaof slaveof cluster waitaof failover sentinel psync role",
+        "replicaof slaveof waitaof failover sentinel psync role",
         "clients can send each command to any member of a store",
     ),
     ("shutdown", "send SIGTERM to the server"),

@@ -38,7 +38,7 @@ impl Store {
         let feed = engine.feed().expect("the engine has a feed");
         channels.connect(&feed);
         feed.listen(Arc::new(Delivery(Arc::clone(&channels))));
-        Self { engine, clock, scripts: Arc::default(), clients: Clients::new(names()), channels }
+        Self { engine, clock, scripts: Arc::default(), clients: Clients::new(names(), None), channels }
     }
 
     pub(crate) fn connect(&self) -> Arc<Client> {

@@ -184,6 +184,12 @@ const REQUESTS: &[Panel] = &[
         "Are there slow requests to look up in the slow log?",
     ),
     lines(
+        "Requests across slots",
+        Rate,
+        &[("sum by (namespace, pod) (rate(kvs_cross_slot_requests_total{S}[R]))", "{{namespace}}/{{pod}}")],
+        "Would a store with several shards refuse requests of the application?",
+    ),
+    lines(
         "Reads",
         Rate,
         &[("sum by (result) (rate(kvs_reads_total{S}[R]))", "{{result}}")],

@@ -110,6 +110,11 @@
 - title: a generated token beside a Secret
   spec: {auth: {mode: Token, generateToken: true, tokenSecretRef: {name: t, key: token}}}
   reject: auth must have either tokenSecretRef or generateToken
+- {title: one shard, spec: {shards: 1}, accept: true}
+- {title: several shards, spec: {shards: 4}, reject: "shards must be 1 or unset: a store can't spread over several shards"}
+- title: shards behind a load balancer
+  spec: {shards: 1, service: {type: LoadBalancer}}
+  reject: shards needs service.type ClusterIP, because cluster clients are sent to the Service's name in the cluster
 - {title: a limit for growth, spec: {storage: {growUpTo: 20Gi}}, accept: true}
 - {title: a limit for growth that is no size, spec: {storage: {growUpTo: much}}, reject: "storage.growUpTo must be a positive quantity, such as 20Gi"}
 - title: the store of a backup without newest

@@ -180,6 +180,7 @@ fn server_of(engine: impl KvsEngine, limits: Limits, credentials: Option<Credent
         threads: 1,
         store_id: Box::new(|| None),
         replication: Box::new(|| None),
+        shards: None,
     };
     let access = Access::new(credentials, Arc::clone(&metrics), tokio::runtime::Handle::current());
     let handler = Handler::new(Arc::new(engine), server_info, Arc::default(), Arc::default(), false).unwrap();

@@ -55,14 +55,14 @@ pub(super) fn sections(
         // Clients and load balancers check the role before they write.
         ("replication", fields!["role": "master", "connected_slaves": 0]),
         ("cpu", cpu().unwrap_or_default()),
-        ("cluster", fields!["cluster_enabled": 0]),
+        ("cluster", fields!["cluster_enabled": u8::from(info.shards.is_some())]),
     ]
 }
 
 fn server(info: &ServerInfo, port: Option<u16>) -> Fields {
     let seconds = info.started.elapsed().as_secs();
     let mut fields = fields![
-        "redis_mode": "standalone",
+        "redis_mode": if info.shards.is_some() { "cluster" } else { "standalone" },
         "os": std::env::consts::OS,
         "arch_bits": usize::BITS,
         "process_id": std::process::id(),

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
+use kvs_commands::Shards;
 use kvs_engine::dynamic::Store;
 use kvs_protocol::version::commit;
 use kvs_protocol::{Answer, ErrorCode, Info, WireError};
@@ -28,6 +29,8 @@ pub(crate) struct ServerInfo {
     pub(crate) store_id: Box<dyn Fn() -> Option<String> + Send + Sync>,
     /// Returns the replication state, as in `/status`; `None` without replication.
     pub(crate) replication: Box<dyn Fn() -> Option<Value> + Send + Sync>,
+    /// `None` unless the server serves cluster clients.
+    pub(crate) shards: Option<Arc<Shards>>,
 }
 
 impl ServerInfo {

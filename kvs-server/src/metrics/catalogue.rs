@@ -69,6 +69,9 @@ catalogue! {
     LIMIT_REFUSALS = counter("kvs_limit_refusals_total", Count, &["limit"],
         "Requests that exceeded a limit, by the setting that raises it: maxValueBytes, maxChangeBytes, maxScriptMs or other.",
         "Which limit stops an application?");
+    CROSS_SLOT_REQUESTS = counter("kvs_cross_slot_requests_total", Count, &[],
+        "Redis requests whose keys were in several slots. Only a server with shards.count counts them.",
+        "Would a store with several shards refuse requests of the application?");
     SLOW_REQUESTS = counter("kvs_slow_requests_total", Count, &[],
         "Requests that took longer than limits.slowRequestMs. The request info slowlog lists the latest ones.",
         "Are there slow requests to look up in the slow log?");

@@ -21,6 +21,8 @@ pub(crate) struct Figures {
     pub(crate) keys_by_type: [u64; Kind::ALL.len()],
     pub(crate) pool: PoolFigures,
     pub(crate) waiting: WaitingFigures,
+    /// The requests across slots by command; `None` without shards.
+    pub(crate) cross_slot_requests: Option<std::collections::BTreeMap<&'static str, u64>>,
     pub(crate) in_flight_bytes: usize,
     pub(crate) in_flight_limit_bytes: usize,
     pub(crate) volume: VolumeState,
@@ -49,6 +51,8 @@ impl Figures {
         let WaitingFigures { blocked_clients, watchers, channels } = self.waiting;
         to.value(&catalogue::BLOCKED_CLIENTS, blocked_clients as u64);
         to.value(&catalogue::SUBSCRIBERS, channels.subscribers as u64);
+        let cross_slot_requests = self.cross_slot_requests.iter().flat_map(|counts| counts.values());
+        to.value(&catalogue::CROSS_SLOT_REQUESTS, cross_slot_requests.sum::<u64>());
         to.value(&catalogue::WATCHERS, watchers as u64);
         to.values(&catalogue::MESSAGES, &[("published", channels.published), ("delivered", channels.delivered)]);
 

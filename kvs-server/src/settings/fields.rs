@@ -149,6 +149,13 @@ pub const FIELDS: &[Field] = &[
         "none",
         "domain in which the members are looked up, in place of the domain in their addresses; for a group that has moved as a whole",
     ),
+    fixed("shards.count", "N", "none", "with 1, the store also serves the clients of Redis Cluster"),
+    fixed(
+        "shards.address",
+        "HOST:PORT",
+        "the address at which a client has arrived",
+        "address to which cluster clients are sent, such as that of a load balancer for the members",
+    ),
     fixed("limits.connections", "N", "10000", "maximum number of client connections; further clients wait in the listen backlog").within(1, 1 << 20),
     reloads("limits.pipelineRequests", "N", "1024", "maximum number of pending requests per connection").within(1, 1 << 20),
     reloads(

@@ -64,6 +64,7 @@ impl Bench {
             threads: 1,
             store_id: Box::new(|| None),
             replication: Box::new(|| None),
+            shards: None,
         };
         let handler = Handler::new(Arc::new(engine.clone()), server_info, Arc::default(), Arc::default(), false)
             .expect("the system can start threads");

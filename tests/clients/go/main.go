@@ -138,6 +138,10 @@ func main() {
 			checkTimeouts(os.Args[1], password)
 			return
 		}
+		if name == "cluster" {
+			checkCluster(os.Args[1], password)
+			return
+		}
 		must(libraries[name] != nil, "unknown library", name)
 		parts = []func(*redis.Client){libraries[name]}
 	}

@@ -223,6 +223,16 @@ fn a_healthy_store_has_no_findings_and_unread_parts_are_listed() {
 }
 
 #[test]
+fn requests_across_slots_are_a_note_and_no_finding() {
+    let mut collected = healthy();
+    let server = collected.servers.iter_mut().flatten().next().unwrap();
+    server.status["shards"] = json!({"count": 1, "crossSlotRequests": {"mget": 3, "multi": 1}});
+    assert_eq!(causes(&collected), [""; 0]);
+    let text = text(&collected, &[], &id());
+    assert!(text.contains("would refuse") && text.contains("mget (3), multi (1)"), "{text}");
+}
+
+#[test]
 fn the_root_cause_comes_first() {
     let combinations: [(&[Fault], &[&str]); 9] = [
         (&[secret_missing, operator_down], &["OperatorDown", "SecretMissing"]),

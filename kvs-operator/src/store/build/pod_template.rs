@@ -74,6 +74,7 @@ fn container(store: &ValidStore) -> Container {
         env.extend([pod_name(), founded(store)].into_iter().chain(round_trip(store)).chain(short_names(store)));
     }
     env.extend(request_limits(store));
+    env.extend(shards(store));
     Container {
         env: (!env.is_empty()).then_some(env),
         ports: Some(vec![
@@ -147,6 +148,18 @@ fn request_limits(store: &ValidStore) -> impl Iterator<Item = EnvVar> {
     [("KVS_MAX_CHANGE_BYTES", change_bytes), ("KVS_MAX_SCRIPT_MS", script_ms)].into_iter().filter_map(
         |(name, value)| Some(EnvVar { name: name.to_owned(), value: Some(value?.to_string()), value_from: None }),
     )
+}
+
+/// The settings for cluster clients. They are environment variables for the same reason as the [`round_trip`].
+fn shards(store: &ValidStore) -> impl Iterator<Item = EnvVar> {
+    let address = format!("{}:{}", store.host(), store.service_port());
+    let settings =
+        store.spec.shards.map(|count| [("KVS_SHARDS_COUNT", count.to_string()), ("KVS_SHARDS_ADDRESS", address)]);
+    settings.into_iter().flatten().map(|(name, value)| EnvVar {
+        name: name.to_owned(),
+        value: Some(value),
+        value_from: None,
+    })
 }
 
 /// The environment variable with which the members look each other up by short names, if their addresses are too long.

@@ -45,6 +45,7 @@ mod restricted;
 mod retention;
 mod s3_server;
 mod serving;
+mod shards;
 mod strategy;
 mod validation;
 
@@ -102,6 +103,7 @@ fn parallel_tests() -> Vec<Test> {
         Test::new("every_query_and_alert_has_data_in_a_real_prometheus", monitoring::every_query_has_data).long(),
         Test::new("an_unschedulable_pod_is_reported", lifecycle::unschedulable_pod_is_reported).long(),
         Test::new("an_almost_full_volume_grows_by_itself", expansion::volume_grows_by_itself).long(),
+        Test::new("one_shard_serves_cluster_clients", shards::one_shard),
         Test::new("a_generated_token_is_available_before_it_is_required", access::generated_token).long(),
         Test::new("a_storage_class_without_expansion_is_reported", expansion::unsupported_by_storage_class).long(),
         Test::new("a_hibernated_store_resumes_with_its_data", hibernation::store_resumes_with_its_data),

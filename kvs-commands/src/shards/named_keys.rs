@@ -1,0 +1,58 @@
+//! Finds the keys among the words of a command, by which a cluster client routes it. A row declares those at fixed
+//! positions; this module adds the others.
+
+use crate::args::{ALL_KEYS, Keys, ONE_KEY, integer};
+use crate::row::Row;
+
+/// Where a command has keys whose positions depend on its words.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Movable {
+    /// The word at this position is the number of keys that follow it.
+    Counted(usize),
+    /// The first half of the words after `STREAMS`, which is at this position or later.
+    Streams(usize),
+    /// The word after `STORE`.
+    Store,
+}
+
+impl Movable {
+    pub(crate) fn of(row: &Row) -> Option<Self> {
+        Some(match row.name {
+            "lmpop" | "zmpop" | "sintercard" | "zunion" | "zinter" | "zdiff" | "zintercard" => Self::Counted(1),
+            "blmpop" | "bzmpop" | "zunionstore" | "zinterstore" | "zdiffstore" => Self::Counted(2),
+            "eval" | "eval_ro" | "evalsha" | "evalsha_ro" => Self::Counted(2),
+            "xread" => Self::Streams(1),
+            "xreadgroup" => Self::Streams(4),
+            "sort" => Self::Store,
+            _ => return None,
+        })
+    }
+
+    /// The keys; `None` if the words are invalid.
+    fn find<'w, 'a>(self, words: &'w [&'a [u8]]) -> Option<&'w [&'a [u8]]> {
+        let after = |first: usize, keyword: &[u8]| {
+            let words = words.get(first..)?;
+            Some(&words[words.iter().position(|word| word.eq_ignore_ascii_case(keyword))? + 1..])
+        };
+        match self {
+            Self::Counted(at) => words.get(at + 1..)?.get(..integer(words[at]).ok()?.try_into().ok()?),
+            Self::Streams(first) => after(first, b"streams").map(|rest| &rest[..rest.len() / 2]),
+            Self::Store => after(2, b"store").map_or(Some(&[]), |rest| rest.get(..1)),
+        }
+    }
+}
+
+/// The keys at fixed positions. A shard channel has a slot, so it counts as a key.
+pub(crate) fn fixed(row: &Row) -> Keys {
+    match row.name {
+        "spublish" => ONE_KEY,
+        "ssubscribe" | "sunsubscribe" => ALL_KEYS,
+        _ => row.keys,
+    }
+}
+
+/// All keys that the words of a command name; `None` if they are invalid.
+pub(crate) fn find<'a>(row: &Row, words: &[&'a [u8]]) -> Option<Vec<&'a [u8]>> {
+    let movable = Movable::of(row).map_or(Some(&[][..]), |movable| movable.find(words))?;
+    Some(fixed(row).positions(words.len()).map(|position| words[position]).chain(movable.iter().copied()).collect())
+}
