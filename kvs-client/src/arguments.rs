@@ -11,7 +11,6 @@ mod expiry;
 mod kubectl;
 mod parser;
 mod prompt_line;
-mod redis;
 mod transfer;
 
 use std::ffi::OsString;
@@ -32,7 +31,6 @@ pub(crate) use kubectl::{
     ReportFlags, RestoreFlags, TargetFlags,
 };
 pub(crate) use prompt_line::{PromptCommand, PromptLine};
-pub(crate) use redis::RedisAccess;
 pub(crate) use transfer::{ExportFlags, FileFormat, FileName, ImportFlags};
 
 /// The command line of `kvs-client`.

@@ -6,6 +6,7 @@
 
 mod address;
 mod connection;
+mod flags;
 mod tls;
 mod verifier;
 
@@ -14,13 +15,13 @@ use std::time::Duration;
 
 use kvs_protocol::Token;
 
-use crate::arguments::RedisAccess;
 use crate::connection::Stream;
 use crate::error::Error;
 use crate::security::read_password;
 
 pub(crate) use address::RedisAddress;
 pub(crate) use connection::{RedisConnection, Reply};
+pub(crate) use flags::{RedisAccess, with_export_variable};
 use tls::Tls;
 
 /// The number of keys that Redis visits for each SCAN. One such SCAN blocks the other Redis clients for a few

@@ -3,7 +3,6 @@
 //!
 //! Invariant: a server without that setting has no `Shards`, and computes no slot.
 
-pub(crate) mod named_keys;
 pub(crate) mod slot;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -88,7 +88,7 @@ fn each_row_with_computed_keys_tells_cluster_clients_where_they_are() {
     // The computed keys of these commands are not among their words.
     let others = ["copy", "move", "sort_ro"];
     for row in rows().filter(|row| !others.contains(&row.name)) {
-        assert_eq!(crate::shards::named_keys::Movable::of(row).is_some(), row.keys.are_computed, "{}", row.name);
+        assert_eq!(crate::named_keys::Movable::of(row).is_some(), row.keys.are_computed, "{}", row.name);
     }
 }
 

@@ -16,8 +16,8 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 use super::address::RedisAddress;
+use super::flags::RedisAccess;
 use super::verifier::{Trust, Verifier, public_key};
-use crate::arguments::RedisAccess;
 use crate::connection::{Stream, tls_error};
 use crate::error::{Error, cannot_read};
 use crate::security::{read, read_certificates};

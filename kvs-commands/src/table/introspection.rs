@@ -1,8 +1,8 @@
 //! Implements `COMMAND`, which describes the rows of the table.
 
 use crate::args::{Args, Keys, lower};
+use crate::named_keys::{self, Movable};
 use crate::row::{Family, OPEN, Row, Run};
-use crate::shards::named_keys::{self, Movable};
 use crate::value::{Failure, Result, Value};
 
 /// The families of the table, each with its group in Redis.

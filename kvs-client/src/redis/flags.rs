@@ -30,7 +30,7 @@ pub(crate) struct RedisAccess {
 }
 
 /// Gives a flag of [`RedisAccess`] the environment variable that it has in `export`.
-pub(super) fn with_export_variable(flag: Arg) -> Arg {
+pub(crate) fn with_export_variable(flag: Arg) -> Arg {
     let variable = match flag.get_id().as_str() {
         "redis_password_file" => "KVS_EXPORT_REDIS_PASSWORD_FILE",
         "redis_tls_ca" => "KVS_EXPORT_REDIS_TLS_CA",
