@@ -94,9 +94,14 @@ impl Channels {
         self.feed.get_or_init(|| Arc::downgrade(feed));
     }
 
+    /// Delivers one message or keyspace notification.
+    pub fn deliver(&self, event: &Event) {
+        self.deliver_all(std::slice::from_ref(event));
+    }
+
     /// Delivers the messages and the keyspace notifications of some requests.
     #[inline]
-    pub fn deliver(&self, events: &[Event]) {
+    pub fn deliver_all(&self, events: &[Event]) {
         let wanted = self.notifications.wanted();
         let mut notifications = if wanted.is_empty() { Vec::new() } else { Notification::of_all(events) }.into_iter();
         for event in events {

@@ -19,9 +19,11 @@ use crate::shards::Shards;
 use crate::statistics::{CommandId, Statistics};
 
 /// The open connections, and the commands of all connections.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Clients {
     open: Mutex<BTreeMap<u64, Weak<Client>>>,
+    /// The last number that [`add`](Self::add) has given out.
+    last: AtomicU64,
     /// The calls of each command.
     pub statistics: Statistics,
     shards: Option<Arc<Shards>>,
@@ -66,12 +68,18 @@ impl Clients {
     /// No connections yet, and counters for the commands with these names.
     #[must_use]
     pub fn new(commands: impl Iterator<Item = &'static str>, shards: Option<Arc<Shards>>) -> Arc<Self> {
-        Arc::new(Self { open: Mutex::default(), statistics: Statistics::new(commands), shards })
+        Arc::new(Self { statistics: Statistics::new(commands), shards, ..Self::default() })
     }
 
-    /// Registers a connection, with its remote and local addresses. `connection` is woken when the client is killed.
+    /// Registers a connection under the next number, with its remote and local addresses.
     #[must_use]
-    pub fn add(
+    pub fn add(self: &Arc<Self>, addresses: Option<(SocketAddr, SocketAddr)>) -> Arc<Client> {
+        self.add_numbered(self.last.fetch_add(1, Relaxed) + 1, addresses, Waker::noop().clone())
+    }
+
+    /// Like [`add`](Self::add), with the caller's number. `connection` is woken when the client is killed.
+    #[must_use]
+    pub fn add_numbered(
         self: &Arc<Self>,
         number: u64,
         addresses: Option<(SocketAddr, SocketAddr)>,

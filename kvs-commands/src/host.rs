@@ -27,11 +27,7 @@ pub struct SlowEntry {
     /// The duration of the request, in microseconds.
     pub took_us: u64,
     /// The name of the command, or the label of a request in JSON.
-    pub command: &'static str,
-    /// The address of the client.
-    pub address: String,
-    /// The name of the connection.
-    pub name: String,
+    pub operation: &'static str,
 }
 
 /// The server, as one connection sees it.
@@ -44,7 +40,9 @@ pub trait Host {
     /// Gives the connection the role of a token.
     fn authenticate(&self, token: &Token) -> Result<(), WireError>;
     /// Whether the connection may write, in all databases.
-    fn has_all_rights(&self) -> bool;
+    fn has_all_rights(&self) -> bool {
+        true
+    }
     /// Makes the connection's next transaction fail if this stored key changes.
     fn watch(&self, key: &[u8]) -> Result<(), WireError>;
     /// Ends all watches of the connection.
@@ -64,14 +62,20 @@ pub trait Host {
     ) -> Result<(), WireError>;
     /// The number of keys in a database.
     fn count(&self, database: u8) -> Result<u64, WireError>;
-    /// Removes the keys of a database, or of all databases.
-    fn flush(&self, database: Option<u8>) -> Result<(), WireError>;
+    /// Removes the keys of a database that match; returns their number.
+    fn clear(&self, database: u8, pattern: &Pattern) -> Result<u64, WireError>;
+    /// Removes the keys of all databases.
+    fn clear_all(&self) -> Result<(), WireError>;
     /// The sections of `INFO`, except `keyspace`.
     fn info(&self) -> Vec<Section>;
     /// The statistics of the databases; `None` if they would take long and `may_block` is not set.
     fn databases(&self, may_block: bool) -> Result<Option<Vec<DatabaseStats>>, WireError>;
     /// The slow log, with the newest request first.
     fn slow_requests(&self) -> Vec<SlowEntry>;
+    /// Like [`slow_requests`](Self::slow_requests), with the address and the name of each client.
+    fn slow_requests_with_clients(&self) -> Vec<(SlowEntry, [String; 2])> {
+        self.slow_requests().into_iter().map(|entry| (entry, Default::default())).collect()
+    }
     /// Empties the slow log.
     fn clear_slow_requests(&self);
     /// How many further servers have every acknowledged write on their disks.

@@ -53,16 +53,22 @@ pub struct Session {
 impl Session {
     /// The session of a new connection.
     #[must_use]
-    pub fn new(client: Arc<Client>, channels: Arc<Channels>) -> Self {
+    pub fn new(client: Arc<Client>) -> Self {
         Self {
             client,
-            channels,
+            channels: Arc::default(),
             database: Some(0),
             transaction: None,
             is_watching: false,
             parts: None,
             has_own_clock: false,
         }
+    }
+
+    /// Sets the server's channels, whose setting decides which commands send keyspace notifications.
+    #[must_use]
+    pub fn with_channels(self, channels: Arc<Channels>) -> Self {
+        Self { channels, ..self }
     }
 
     /// Sets whether the clock of this server decides when keys expire. In a group, the leader's clock does.

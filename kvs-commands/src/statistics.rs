@@ -32,7 +32,7 @@ pub enum Ending {
 }
 
 /// The counters of all commands since the server started.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Statistics {
     /// In ascending order, with one element of `counters` for each.
     ids: Vec<CommandId>,

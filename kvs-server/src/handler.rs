@@ -300,7 +300,7 @@ impl Handler {
             }
             Verb::Count => direct(self.all_keys.count(database).map(|count| Answer::Number(count.cast_signed()))),
             Verb::Clear { prefix } => {
-                direct(self.all_keys.remove(database, prefix, &responses.peer()).map(|()| Answer::Null))
+                direct(self.all_keys.remove(database, prefix, &|_| true, &responses.peer()).map(|_| Answer::Null))
             }
             Verb::Info { section } => self.server_info.info(section.as_deref(), &*self.store, &self.slow_log),
             Verb::Backup => backup_stream::begin(&self.store, &self.backups).map_or_else(Reply::Refused, Reply::Backup),

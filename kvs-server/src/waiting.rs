@@ -87,7 +87,7 @@ impl Listener for Waiting {
                 self.waiters.wake_consumers(key);
             }
         }
-        self.channels.deliver(events);
+        self.channels.deliver_all(events);
         self.wake_watchers();
     }
 

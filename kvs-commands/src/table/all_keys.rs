@@ -5,7 +5,7 @@ use std::hash::{BuildHasher as _, RandomState};
 
 use kvs_engine::Kind;
 
-use super::collections::{DEFAULT_COUNT, ScanOptions, cursor, page};
+use super::collections::{DEFAULT_COUNT, ScanOptions, cursor, everything, page};
 use crate::args::Args;
 use crate::host::Host;
 use crate::label::Label::{Clear, Count, Scan};
@@ -67,14 +67,14 @@ fn dbsize(host: &dyn Host, args: Args) -> Result<Value> {
 /// `FLUSHDB [ASYNC | SYNC]`.
 fn flushdb(host: &dyn Host, mut args: Args) -> Result<Value> {
     skip_mode(&mut args)?;
-    host.flush(Some(args.database))?;
+    host.clear(args.database, &everything())?;
     Ok(OK)
 }
 
 /// `FLUSHALL [ASYNC | SYNC]`.
 fn flushall(host: &dyn Host, mut args: Args) -> Result<Value> {
     skip_mode(&mut args)?;
-    host.flush(None)?;
+    host.clear_all()?;
     Ok(OK)
 }
 

@@ -87,11 +87,13 @@ fn slow_requests(host: &dyn Host, mut args: Args) -> Result<Value> {
     let count = count.ok().filter(|count| *count >= -1);
     let count = count.ok_or_else(|| Failure::invalid("count should be greater than or equal to -1"))?;
     args.end()?;
-    let entry = |SlowEntry { number, at_s, took_us, command, address, name }| {
-        let texts = [Value::strings(command.split('|')), Value::bytes(address), Value::bytes(name)];
+    let entry = |(SlowEntry { number, at_s, took_us, operation }, [address, name]): (_, [String; 2])| {
+        let texts = [Value::strings(operation.split('|')), Value::bytes(address), Value::bytes(name)];
         Value::Array([number, at_s, took_us].map(Value::count).into_iter().chain(texts).collect())
     };
-    Ok(Value::Array(host.slow_requests().into_iter().take(count.try_into().unwrap_or(usize::MAX)).map(entry).collect()))
+    Ok(Value::Array(
+        host.slow_requests_with_clients().into_iter().take(count.try_into().unwrap_or(usize::MAX)).map(entry).collect(),
+    ))
 }
 
 /// `SLOWLOG RESET`.

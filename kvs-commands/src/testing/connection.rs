@@ -31,8 +31,9 @@ pub(crate) struct Connection {
 impl Connection {
     pub(crate) fn new(store: &Store, route: Route) -> Self {
         let client = store.connect();
-        let session =
-            Session::new(Arc::clone(&client), Arc::clone(&store.channels)).with_own_clock(route == Route::Direct);
+        let session = Session::new(Arc::clone(&client))
+            .with_channels(Arc::clone(&store.channels))
+            .with_own_clock(route == Route::Direct);
         let host = TestHost::new(store.clone(), client);
         Self { store: store.clone(), host, session, replies: Replies::default(), route }
     }

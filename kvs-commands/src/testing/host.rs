@@ -2,7 +2,6 @@
 
 use std::cell::RefCell;
 use std::sync::{Arc, mpsc};
-use std::task::Waker;
 
 use kvs_engine::database::{DATABASES, DatabaseStats};
 use kvs_engine::feed::{Event, Listener, Subscriptions};
@@ -42,8 +41,7 @@ impl Store {
     }
 
     pub(crate) fn connect(&self) -> Arc<Client> {
-        let number = self.clients.list().last().map_or(1, |client| client.number + 1);
-        self.clients.add(number, None, Waker::noop().clone())
+        self.clients.add(None)
     }
 
     fn keys(&self, database: u8, prefix: &[u8]) -> Vec<(Vec<u8>, Kind)> {
@@ -70,7 +68,7 @@ struct Delivery(Arc<Channels>);
 
 impl Listener for Delivery {
     fn receive(&self, events: &[Event]) {
-        self.0.deliver(events);
+        self.0.deliver_all(events);
     }
 
     fn gap(&self) {
@@ -92,8 +90,7 @@ pub(crate) struct TestHost {
 
 impl TestHost {
     pub(crate) fn new(store: Store, client: Arc<Client>) -> Self {
-        let (address, name) = ("127.0.0.1:50000".to_owned(), "shop".to_owned());
-        let slow = SlowEntry { number: 0, at_s: START_MS / 1000, took_us: 25_000, command: "set", address, name };
+        let slow = SlowEntry { number: 0, at_s: START_MS / 1000, took_us: 25_000, operation: "set" };
         Self { store, client, watched: RefCell::default(), slow_log: vec![slow].into() }
     }
 
@@ -113,10 +110,6 @@ impl Host for TestHost {
 
     fn authenticate(&self, token: &Token) -> Result<(), WireError> {
         if token.as_bytes() == TOKEN { Ok(()) } else { Err(WireError::new(ErrorCode::Unauthenticated, "wrong token")) }
-    }
-
-    fn has_all_rights(&self) -> bool {
-        true
     }
 
     fn watch(&self, key: &[u8]) -> Result<(), WireError> {
@@ -157,17 +150,20 @@ impl Host for TestHost {
         Ok(self.store.keys(database, b"").len() as u64)
     }
 
-    fn flush(&self, database: Option<u8>) -> Result<(), WireError> {
-        for database in database.map_or(0..DATABASES, |database| database..database + 1) {
-            let keys: Vec<_> = self.store.keys(database, b"").into_iter().map(|(key, _)| key).collect();
-            if !keys.is_empty() {
-                let batch = Batch::of_flush(database, &keys, Arc::default()).to_json();
-                let batch = Batch::from_json(&batch, Arc::default()).expect("a batch can be read back");
-                run_batch(&self.store.engine, batch.with_channels(self.channels()))
-                    .map_err(|error| wire_error(&error))?;
-            }
+    fn clear(&self, database: u8, pattern: &Pattern) -> Result<u64, WireError> {
+        let keys = self.store.keys(database, b"").into_iter().map(|(key, _)| key);
+        let keys: Vec<_> = keys.filter(|key| pattern.matches(key)).collect();
+        if !keys.is_empty() {
+            let batch = Batch::of_flush(database, &keys, Arc::default()).to_json();
+            let batch = Batch::from_json(&batch, Arc::default()).expect("a batch can be read back");
+            run_batch(&self.store.engine, batch.with_channels(self.channels())).map_err(|error| wire_error(&error))?;
         }
-        Ok(())
+        Ok(keys.len() as u64)
+    }
+
+    fn clear_all(&self) -> Result<(), WireError> {
+        let everything = Pattern::new(b"*").expect("the pattern is short");
+        (0..DATABASES).try_for_each(|database| self.clear(database, &everything).map(drop))
     }
 
     fn info(&self) -> Vec<Section> {

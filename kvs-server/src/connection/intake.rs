@@ -157,9 +157,11 @@ impl Intake {
             let addresses = socket.and_then(|socket| socket.peer_addr().ok().zip(socket.local_addr().ok()));
             let addresses = addresses.map(|(peer, own)| (canonical(peer), canonical(own)));
             let (shared, responses) = (&self.client.shared, &buffers.pipeline.responses);
-            let add = || shared.resp_clients.add(self.client.number, addresses, responses.waker());
+            let add = || shared.resp_clients.add_numbered(self.client.number, addresses, responses.waker());
             let (client, channels) = (responses.resp_client.get_or_init(add), &shared.handler.waiting().channels);
-            Session::new(Arc::clone(client), Arc::clone(channels)).with_own_clock(!shared.handler.is_replicated())
+            Session::new(Arc::clone(client))
+                .with_channels(Arc::clone(channels))
+                .with_own_clock(!shared.handler.is_replicated())
         };
         let Some(protocol) = buffers.reader.choose_protocol(register) else {
             // More input is needed to detect the protocol. The received input counts as an incomplete request.

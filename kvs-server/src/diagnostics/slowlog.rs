@@ -132,14 +132,16 @@ impl SlowLog {
     }
 
     /// The entries for `SLOWLOG`, with the newest request first.
-    pub(crate) fn entries(&self) -> Vec<SlowEntry> {
-        let entry = |(number, at, request): &(u64, SystemTime, SlowRequest)| SlowEntry {
-            number: *number,
-            at_s: at.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs(),
-            took_us: request.latency.took_us,
-            command: request.command.unwrap_or(request.operation.into_str()),
-            address: request.client.0.map(|address| address.to_string()).unwrap_or_default(),
-            name: request.client.1.clone(),
+    pub(crate) fn entries(&self) -> Vec<(SlowEntry, [String; 2])> {
+        let entry = |(number, at, request): &(u64, SystemTime, SlowRequest)| {
+            let entry = SlowEntry {
+                number: *number,
+                at_s: at.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs(),
+                took_us: request.latency.took_us,
+                operation: request.command.unwrap_or(request.operation.into_str()),
+            };
+            let (address, name) = request.client.clone();
+            (entry, [address.map(|address| address.to_string()).unwrap_or_default(), name])
         };
         self.last.lock().unwrap_or_else(PoisonError::into_inner).requests.iter().rev().map(entry).collect()
     }

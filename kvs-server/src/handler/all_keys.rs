@@ -113,10 +113,17 @@ impl AllKeys {
         }
     }
 
-    /// Durably removes the keys with `prefix`. Writes one batch for each page of the scan, so the removal is not atomic.
-    pub(super) fn remove(&self, database: u8, prefix: Vec<u8>, peer: &Peer) -> Result<()> {
+    /// Durably removes the keys with `prefix` that match, and returns their number. Writes one batch for each page of
+    /// the scan, so the removal is not atomic.
+    pub(super) fn remove(
+        &self,
+        database: u8,
+        prefix: Vec<u8>,
+        matches: &dyn Fn(&[u8]) -> bool,
+        peer: &Peer,
+    ) -> Result<u64> {
         let _alone = self.begin_flush(Some(database), !prefix.is_empty(), peer)?;
-        self.remove_pages(database, prefix)
+        self.remove_pages(database, prefix, matches)
     }
 
     /// Durably removes the keys of all databases.
@@ -125,7 +132,7 @@ impl AllKeys {
         if !self.channels.reports_removals() {
             return for_client(self.store.clear());
         }
-        (0..DATABASES).try_for_each(|database| self.remove_pages(database, Vec::new()))
+        (0..DATABASES).try_for_each(|database| self.remove_pages(database, Vec::new(), &|_| true).map(drop))
     }
 
     /// Takes the `ClearLock`, and logs the flush before it can be interrupted. The caller releases the lock before the
@@ -144,17 +151,19 @@ impl AllKeys {
         Ok(guard)
     }
 
-    fn remove_pages(&self, database: u8, prefix: Vec<u8>) -> Result<()> {
+    fn remove_pages(&self, database: u8, prefix: Vec<u8>, matches: &dyn Fn(&[u8]) -> bool) -> Result<u64> {
         // Like a loop of DEL, a removal by prefix is reported to subscribers.
-        let is_flush = prefix.is_empty();
-        self.visit(database, prefix, CLEAR_BATCH_KEYS, |keys| {
+        let (is_flush, mut count) = (prefix.is_empty(), 0);
+        self.visit(database, prefix, CLEAR_BATCH_KEYS, |mut keys| {
+            keys.retain(|key| matches(key));
+            count += keys.len() as u64;
             if is_flush && !keys.is_empty() && self.channels.reports_removals() {
                 return self.remove_quietly(database, &keys).map(|()| true);
             }
             let remove = |key: &Vec<u8>| Mutation::Remove { key: stored_key(database, key).into_owned() };
             for_client(self.store.write_batch(keys.iter().map(remove).collect())).map(|()| true)
         })?;
-        for_client(self.store.flush())
+        for_client(self.store.flush()).map(|()| count)
     }
 
     /// Removes keys without the notification `del`, which Redis does not send for a flush.

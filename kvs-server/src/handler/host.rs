@@ -79,11 +79,13 @@ impl Host for ConnectionHost<'_> {
         self.all_keys.count(database)
     }
 
-    fn flush(&self, database: Option<u8>) -> Result<(), WireError> {
-        match database {
-            Some(database) => self.all_keys.remove(database, Vec::new(), &self.responses.peer()),
-            None => self.all_keys.remove_all(&self.responses.peer()),
-        }
+    fn clear(&self, database: u8, pattern: &Pattern) -> Result<u64, WireError> {
+        let matcher = pattern.matcher();
+        self.all_keys.remove(database, pattern.prefix(), &|key| matcher.matches(key), &self.responses.peer())
+    }
+
+    fn clear_all(&self) -> Result<(), WireError> {
+        self.all_keys.remove_all(&self.responses.peer())
     }
 
     fn info(&self) -> Vec<Section> {
@@ -96,6 +98,10 @@ impl Host for ConnectionHost<'_> {
     }
 
     fn slow_requests(&self) -> Vec<SlowEntry> {
+        self.slow_log.entries().into_iter().map(|(entry, _)| entry).collect()
+    }
+
+    fn slow_requests_with_clients(&self) -> Vec<(SlowEntry, [String; 2])> {
         self.slow_log.entries()
     }
 
