@@ -184,12 +184,6 @@ const REQUESTS: &[Panel] = &[
         "Are there slow requests to look up in the slow log?",
     ),
     lines(
-        "Requests across slots",
-        Rate,
-        &[("sum by (namespace, pod) (rate(kvs_cross_slot_requests_total{S}[R]))", "{{namespace}}/{{pod}}")],
-        "Would a store with several shards refuse requests of the application?",
-    ),
-    lines(
         "Reads",
         Rate,
         &[("sum by (result) (rate(kvs_reads_total{S}[R]))", "{{result}}")],
@@ -220,7 +214,10 @@ const CLIENTS: &[Panel] = &[
     lines(
         "Frames by protocol",
         Rate,
-        &[("sum by (protocol) (rate(kvs_frames_received_total{S}[R]))", "{{protocol}}")],
+        &[
+            ("sum by (protocol) (rate(kvs_frames_received_total{S}[R]))", "{{protocol}}"),
+            ("sum(rate(kvs_cross_slot_requests_total{S}[R]))", "resp, across slots"),
+        ],
         "Which protocol do clients use?",
     ),
     lines(

@@ -291,7 +291,7 @@ pub(crate) fn flat(config: &ServerConfig) -> BTreeMap<&'static str, String> {
 #[cfg(test)]
 mod tests {
     use clap::CommandFactory as _;
-    use kvs_protocol::config::{LimitsConfig, MemberList, TlsConfig};
+    use kvs_protocol::config::{LimitsConfig, MemberList, ShardsConfig, TlsConfig};
 
     use super::*;
     use crate::CommandLine;
@@ -319,6 +319,7 @@ mod tests {
                 domain: Some("example".into()),
                 ..ReplicationConfig::default()
             }),
+            shards: Some(ShardsConfig { count: Some(1), address: Some("example:1".into()) }),
             limits: Some(LimitsConfig::default()),
             ..ServerConfig::default()
         };
