@@ -16,7 +16,7 @@ test-all: ## adds lints, Redis clients, S3, Prometheus and Kubernetes; needs Deb
 	@scripts/tools test
 	@tests/bin/test
 	@tests/bin/test-with-tools
-test-long: ## runs the long suites; SUITE=name runs one of them; needs the same as test-all
+test-long: ## runs the long suites; SUITE=name runs one of them; needs the same as test-all, on Debian 12 for x86-64
 	@tests/bin/test-long $(SUITE)
 torture: torture-engine torture-server torture-alerts torture-operator ## runs the stress tests of the engine, server, alerts and operator
 torture-engine: ## runs the long versions of the engine's safety tests
