@@ -102,7 +102,7 @@ fn a_wait_ends_with_its_timeout_its_connection_or_the_server() {
     client.send("MULTI\r\nBLPOP jobs 0\r\nEXEC\r\n");
     assert_eq!([(); 3].map(|()| client.reply())[2], Some(Reply::Array(vec![Reply::Nil])));
 
-    drop(block(&server, "BLPOP jobs 0\r\nBLPOP jobs 0"));
+    block(&server, "BLPOP jobs 0\r\nBLPOP jobs 0").disconnect();
     ask(&mut client, "RPUSH jobs a");
     await_metric(&server, "kvs_blocked_clients", 0.0);
     assert_eq!(ask(&mut client, "LPOP jobs"), bulk("a"));

@@ -1,7 +1,7 @@
 //! A RESP client for tests, which sends commands and reads complete replies.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
-use std::net::{SocketAddr, TcpStream};
+use std::net::{Shutdown, SocketAddr, TcpStream};
 
 use super::PATIENCE;
 
@@ -79,6 +79,12 @@ impl Client {
         stream.set_nodelay(true).unwrap();
         let reader = BufReader::new(stream.try_clone().unwrap());
         Self { stream, reader }
+    }
+
+    /// Ends the connection at once. A drop may not, because the child process of another test holds a copy of every
+    /// socket between its fork and its exec.
+    pub fn disconnect(self) {
+        self.stream.shutdown(Shutdown::Both).unwrap();
     }
 
     pub fn send(&mut self, bytes: impl AsRef<[u8]>) {
