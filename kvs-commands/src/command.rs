@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use kvs_engine::Kind;
 use kvs_engine::database::{DATABASES, stored_key};
+use kvs_protocol::shards::slot_of;
 use zeroize::Zeroize as _;
 
 use crate::args::{self, Args, NO_KEY, check_name};
@@ -16,7 +17,6 @@ use crate::lua::Scripts;
 use crate::named_keys;
 use crate::row::{Control, Pace, Row, Run};
 use crate::scope::Scope;
-use crate::shards::slot::slot_of;
 use crate::table::{self, FAMILIES};
 use crate::value::{Failure, OK, Result, Value};
 

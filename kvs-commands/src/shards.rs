@@ -3,12 +3,10 @@
 //!
 //! Invariant: a server without that setting has no `Shards`, and computes no slot.
 
-pub(crate) mod slot;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use slot::slot_of;
+use kvs_protocol::shards::slot_of;
 
 /// The name under which a script counts that accesses a key outside of the slot of its declared keys.
 const UNDECLARED_KEYS: &str = "script with undeclared keys";

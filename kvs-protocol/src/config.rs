@@ -141,14 +141,24 @@ pub struct ReplicationConfig {
     pub domain: Option<String>,
 }
 
-/// The shards of a store, as the clients of Redis Cluster see them.
+/// The shards of a store. Each is a group of members that owns a part of the slots.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ShardsConfig {
-    /// The number of shards, which must be 1.
+    /// The number of shards that should own slots, 1 to 32. Only shard 0 acts on it.
     #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
     pub count: Option<u32>,
-    /// The `HOST:PORT` to which clients are sent; by default the address at which a client has arrived.
+    /// The number of this server's shard; default 0.
+    #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
+    pub number: Option<u32>,
+    /// All shards in the order of their numbers, each as `ADDRESS=MEMBER+MEMBER+MEMBER`: the address for its clients,
+    /// and the addresses of its members. Only shard 0 reads it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub groups: Option<MemberList>,
+    /// The file with the secrets that authenticate the shards to each other.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub secret_file: Option<PathBuf>,
+    /// The `HOST:PORT` to which clients are sent without `groups`; by default the address at which a client has arrived.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
 }

@@ -37,6 +37,8 @@ mod pattern;
 mod request;
 pub mod resp;
 mod response;
+#[doc(hidden)]
+pub mod shards;
 pub mod termination;
 mod text;
 pub mod version;

@@ -1,9 +1,10 @@
 //! Implements `CLUSTER`, from which cluster clients learn where to send their commands.
 
+use kvs_protocol::shards::{SLOTS, slot_of};
+
 use crate::args::Args;
 use crate::host::Host;
 use crate::row::{INSPECT, Row, host_row, parent_row};
-use crate::shards::slot::{SLOTS, slot_of};
 use crate::value::{Failure, Result, Value};
 
 #[rustfmt::skip]

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use kvs_protocol::config::{ReplicationConfig, ServerConfig};
 use kvs_protocol::limits::HIGHEST_MAX_VALUE_BYTES;
+use kvs_protocol::shards::MAX_SHARDS;
 use serde_yaml::Value;
 
 use crate::error::ServerError;
@@ -149,12 +150,26 @@ pub const FIELDS: &[Field] = &[
         "none",
         "domain in which the members are looked up, in place of the domain in their addresses; for a group that has moved as a whole",
     ),
-    fixed("shards.count", "N", "none", "with 1, the store also serves the clients of Redis Cluster"),
+    reloads(
+        "shards.count",
+        "N",
+        "none",
+        "on shard 0: number of shards that should own slots, 1 to 32; setting it for the first time needs a restart",
+    )
+    .within(1, MAX_SHARDS as u64),
+    fixed("shards.number", "N", "0", "number of this server's shard, 0 to 31").within(0, MAX_SHARDS as u64 - 1),
+    reloads(
+        "shards.groups",
+        "LIST",
+        "none",
+        "on shard 0: all shards by number, separated by commas, each as its address for clients and its members: ADDRESS=MEMBER+MEMBER+MEMBER",
+    ),
+    fixed("shards.secretFile", "FILE", "none", "file with the secrets of all shards, one per line; they must differ from those of the members"),
     fixed(
         "shards.address",
         "HOST:PORT",
         "the address at which a client has arrived",
-        "address to which cluster clients are sent, such as that of a load balancer for the members",
+        "without shards.groups: address to which cluster clients are sent, such as that of a load balancer for the members",
     ),
     fixed("limits.connections", "N", "10000", "maximum number of client connections; further clients wait in the listen backlog").within(1, 1 << 20),
     reloads("limits.pipelineRequests", "N", "1024", "maximum number of pending requests per connection").within(1, 1 << 20),
@@ -319,7 +334,13 @@ mod tests {
                 domain: Some("example".into()),
                 ..ReplicationConfig::default()
             }),
-            shards: Some(ShardsConfig { count: Some(1), address: Some("example:1".into()) }),
+            shards: Some(ShardsConfig {
+                count: Some(1),
+                number: Some(0),
+                groups: Some(MemberList(vec!["example:1=example:1".into()])),
+                secret_file: Some("example".into()),
+                address: Some("example:1".into()),
+            }),
             limits: Some(LimitsConfig::default()),
             ..ServerConfig::default()
         };

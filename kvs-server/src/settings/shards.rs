@@ -8,7 +8,7 @@ use kvs_protocol::config::ShardsConfig;
 /// # Errors
 /// The text names the wrong setting.
 pub(crate) fn shards_of(config: Option<&ShardsConfig>, store: Option<&str>) -> Result<Option<Shards>, String> {
-    let ShardsConfig { count, address } = config.cloned().unwrap_or_default();
+    let ShardsConfig { count, address, .. } = config.cloned().unwrap_or_default();
     let split = |text: String| {
         split_address(&text).ok_or_else(|| format!("shards-address '{text}' is not of the form HOST:PORT"))
     };

@@ -1,10 +1,11 @@
 //! Maps a key to its slot, as Redis Cluster does.
 
 /// The number of slots.
-pub(crate) const SLOTS: u16 = 16_384;
+pub const SLOTS: u16 = 16_384;
 
 /// The slot of a key, by the name that its client gives it.
-pub(crate) fn slot_of(key: &[u8]) -> u16 {
+#[must_use]
+pub fn slot_of(key: &[u8]) -> u16 {
     hash_tag(key).unwrap_or(key).iter().fold(0, add_to_crc) % SLOTS
 }
 

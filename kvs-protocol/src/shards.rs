@@ -1,0 +1,53 @@
+//! Defines what servers, clients and the operator know about the shards of a store: the slot of a key, the map that
+//! names the owner of each slot, and the status that a server reports.
+//!
+//! Invariant: a map is only a hint. A shard serves a key only while its own log says that it owns the key's slot.
+
+mod map;
+mod slot;
+mod slots;
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+pub use map::{Map, Move, Shard};
+pub use slot::{SLOTS, slot_of};
+pub use slots::Slots;
+
+/// The highest number of shards of a store.
+pub const MAX_SHARDS: u32 = 32;
+
+/// The start of the error for a key of another shard. The slot and the `HOST:PORT` of its owner follow.
+pub const MOVED: &str = "MOVED ";
+/// The start of the error for a key whose slot has no owner that serves it.
+pub const CLUSTER_DOWN: &str = "CLUSTERDOWN ";
+/// The start of the error for a request whose keys are in several slots.
+pub const CROSS_SLOT: &str = "CROSSSLOT ";
+
+/// What a server reports about shards, in `/status` and in `info`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Status {
+    /// The number of this server's shard.
+    pub number: u32,
+    /// The number of shards that should own slots.
+    pub count: u32,
+    /// The slots that this shard serves.
+    pub slots: Slots,
+    /// The part of this shard in a move: `copying`, `released`, `importing` or `purging`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub step: Option<String>,
+    /// On the leader of a shard that gives slots away: the records that it has copied in this move.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub copied_records: Option<u64>,
+    /// `None` until shard 0 has reached a second shard. Until then, shard 0 has all keys, and the others serve nothing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub map: Option<Map>,
+    /// Why the store does not reach its number of shards, or why slots have no owner. Before there is a map, only the
+    /// leader of shard 0 reports it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub problem: Option<String>,
+    /// The number of requests whose keys were in several slots, by the name of their command.
+    pub cross_slot_requests: BTreeMap<String, u64>,
+}
