@@ -11,8 +11,9 @@ use kvs_protocol::backup_record::CHECKSUMS_SUFFIX;
 
 use crate::bucket::Entry;
 use crate::location::Location;
-pub use crate::origin::LIST_NAME;
 use crate::origin::last_sequence;
+pub use crate::shards::LIST_NAME;
+use crate::shards::with_files_of_parts;
 
 /// A complete backup.
 pub struct Backup {
@@ -59,6 +60,10 @@ fn among(directory: &Location, entries: &[Entry], depth: u32) -> io::Result<Vec<
         };
         let has_list = inside.iter().any(|entry| entry.name == LIST_NAME && entry.file.is_some());
         if let Some(completed) = completed.filter(|_| has_list) {
+            let inside = match with_files_of_parts(&location, inside) {
+                Err(error) if error.kind() == ErrorKind::NotFound => continue,
+                listed => listed?,
+            };
             let bytes = inside.iter().filter_map(|entry| entry.file).map(|file| file.bytes).sum();
             backups.push(Backup { location, path: name.clone(), completed, bytes });
         } else if depth > 0 {

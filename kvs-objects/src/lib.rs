@@ -17,6 +17,7 @@ mod cloud;
 mod error;
 mod location;
 pub mod origin;
+pub mod shards;
 
 pub use bucket::{Bucket, Entry, FileInfo, Reader, Upload};
 pub use error::{Cause, InvalidLocation, ServiceError};

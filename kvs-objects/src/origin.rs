@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::ServiceError;
 use crate::location::Location;
+pub use crate::shards::LIST_NAME;
+use crate::shards::{is_list, part_name};
 
-/// The name of the file that lists all files of a backup.
-pub const LIST_NAME: &str = "BACKUP";
 /// The file of a data directory that names its store, and its maximum size in bytes.
 const IDENTITY_NAME: &str = "identity.json";
 const MAX_IDENTITY_BYTES: u64 = 64 * 1024;
@@ -44,19 +44,22 @@ pub struct Origin {
 }
 
 impl Origin {
-    /// Reads the origin of a backup. Fails only if the object storage fails.
+    /// Reads the origin of a backup; with shards, that of shard 0. Fails only if the object storage fails.
     pub fn of(backup: &Location) -> io::Result<Self> {
-        let identity = read(&backup.join(IDENTITY_NAME), MAX_IDENTITY_BYTES)?;
-        Ok(Self { last_sequence: last_sequence(backup)?, ..serde_json::from_slice(&identity).unwrap_or_default() })
+        let list = read(&backup.join(LIST_NAME), MAX_CHECKSUMS_BYTES)?;
+        let first = if is_list(&list) { backup.join(&part_name(0)) } else { backup.clone() };
+        let identity = read(&first.join(IDENTITY_NAME), MAX_IDENTITY_BYTES)?;
+        Ok(Self { last_sequence: last_in(&list), ..serde_json::from_slice(&identity).unwrap_or_default() })
     }
 }
 
 /// The number of the last write in a backup; `None` if its file list is damaged.
 pub(crate) fn last_sequence(backup: &Location) -> io::Result<Option<u64>> {
-    let list = read(&backup.join(LIST_NAME), MAX_CHECKSUMS_BYTES)?;
-    Ok(String::from_utf8_lossy(&list)
-        .split_once("\"last\":")
-        .and_then(|(_, rest)| rest.split(',').next()?.parse().ok()))
+    Ok(last_in(&read(&backup.join(LIST_NAME), MAX_CHECKSUMS_BYTES)?))
+}
+
+fn last_in(list: &[u8]) -> Option<u64> {
+    String::from_utf8_lossy(list).split_once("\"last\":").and_then(|(_, rest)| rest.split(',').next()?.parse().ok())
 }
 
 /// The content of a file; empty if the file is missing or unreadable.

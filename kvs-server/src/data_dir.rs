@@ -7,6 +7,7 @@ mod checksums;
 mod download;
 pub(crate) mod identity;
 pub(crate) mod last_failure;
+pub(crate) mod parts;
 pub(crate) mod replaced;
 pub(crate) mod restored;
 mod small_file;
@@ -15,7 +16,8 @@ pub(crate) mod volume;
 use std::path::{Path, PathBuf};
 
 use kvs_engine::KvStore;
-use kvs_objects::backups::LIST_NAME;
+use kvs_objects::Location;
+use kvs_objects::shards::{LIST_NAME, PartList};
 use kvs_protocol::names::EngineName;
 
 use crate::error::ServerError;
@@ -47,6 +49,12 @@ impl DataDir {
         // newest writes, and new writes to it would never reach the group.
         if settings.replication.is_none() {
             directory.refuse_member("start it with --replication-members, and send requests to the running store")?;
+        }
+        if directory.has_parts() {
+            return Err(ServerError::Configuration(format!(
+                "{} is a backup of several shards; `restore` each of them with --shard, or read one part, such as shard-0",
+                directory.path.display()
+            )));
         }
         replaced::refuse_interrupted(&directory.path)?;
         if let Some(identity) = Identity::read(&directory.path)? {
@@ -89,6 +97,12 @@ impl DataDir {
     /// make it a backup.
     pub(crate) fn is_backup(&self) -> bool {
         self.engine == EngineName::Kvs && self.path.join(LIST_NAME).is_file()
+    }
+
+    /// Whether the directory is a backup of several shards, which may be damaged.
+    pub(crate) fn has_parts(&self) -> bool {
+        let list = PartList::of(&Location::Local(self.path.clone()));
+        list.map_or_else(|error| error.kind() == std::io::ErrorKind::InvalidData, |list| list.is_some())
     }
 
     /// Uses the configured directory, and detects the engine from the data in it. A configured engine (`wanted`) must

@@ -28,6 +28,7 @@ mod requests;
 mod resp;
 mod restarts;
 mod rounds;
+mod shard_backups;
 mod shards;
 mod slow_log;
 mod strategies;

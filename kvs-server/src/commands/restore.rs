@@ -8,12 +8,13 @@ use clap::Args;
 use kvs_engine::backup::Restored;
 use kvs_objects::Location;
 use kvs_protocol::backup_record::is_sha256;
+use kvs_protocol::shards::MAX_SHARDS;
 use serde::Serialize;
 use serde_json::json;
 
 use super::data_dir::{DataDirArguments, require_kvs};
 use super::result::{Verdict, succeed, to_json};
-use crate::data_dir::restored::RestoreRequest;
+use crate::data_dir::restored::{MARKER_NAME, Outcome, RestoreRequest};
 use crate::error::ServerError;
 
 /// See [`Command::Restore`](super::Command::Restore).
@@ -35,6 +36,11 @@ pub struct Restore {
     #[arg(long, value_name = "NAMESPACE/NAME", requires = "newest")]
     from_store: Option<String>,
 
+    /// Restore the part of this shard. If the backup has no such part, the shard starts empty. A backup without shards
+    /// is the part of shard 0
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(..i64::from(MAX_SHARDS)))]
+    shard: Option<u32>,
+
     /// Has no effect. The operator passes this flag with a URL, so that a server without object storage exits with a
     /// usage error
     #[arg(long = "object-storage", hide = true)]
@@ -49,7 +55,8 @@ pub struct Restore {
     #[arg(long, value_name = "NAMESPACE/NAME")]
     store: Option<String>,
 
-    /// Write one line into this file: the cause if the restore fails, or else the name of the backup that --newest chose
+    /// Write one line into this file: the cause if the restore fails, or else the name of the backup that --newest chose,
+    /// and the shards that have a part in it
     #[arg(long, value_name = "FILE")]
     pub(super) termination_log: Option<PathBuf>,
 
@@ -62,39 +69,61 @@ pub struct Restore {
 #[derive(Serialize)]
 struct Report {
     #[serde(flatten)]
-    totals: Restored,
+    totals: Option<Restored>,
+    /// Whether the backup has no part for the shard.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    empty: bool,
+    #[serde(flatten)]
+    choice: Choice,
+}
+
+/// The termination message of a successful restore.
+#[derive(Serialize)]
+struct Choice {
     /// The name of the backup that `--newest` chose.
     #[serde(skip_serializing_if = "Option::is_none")]
     backup: Option<String>,
+    /// The shards that have a part in the backup.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    shards: Vec<u32>,
 }
 
 impl Restore {
     pub(crate) fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
-        self.data_dir.locate()?.refuse_member(
-            "nothing was restored; stop all members and empty their data directories, restore into one of them, and \
-             start all members",
-        )?;
-        let data_dir = require_kvs(self.data_dir.choose_or_new()?, "restore")?;
+        let located = self.data_dir.locate()?;
+        // A shard is a group from its first start, so a repeated restore finds a member. It then changes nothing.
+        let data_dir = if self.shard.is_some() && located.is_member() && located.path.join(MARKER_NAME).exists() {
+            located.path
+        } else {
+            located.refuse_member(
+                "nothing was restored; stop all members and empty their data directories, restore into one of them, and \
+                 start all members",
+            )?;
+            require_kvs(self.data_dir.choose_or_new()?, "restore")?
+        };
         let (sha256, store, name) = (self.sha256.as_deref(), self.store.as_deref(), data_dir.display());
         let from = Location::parse(&self.from).map_err(|error| ServerError::Configuration(error.to_string()))?;
-        let (newest, from_store) = (self.newest, self.from_store.as_deref());
-        let restored = RestoreRequest { from: &from, newest, from_store, to: &data_dir, sha256, store }.run()?;
-        let chosen = restored.as_ref().filter(|_| newest).map(|(backup, _)| backup.name());
-        if let Some((file, chosen)) = self.termination_log.as_ref().zip(chosen.as_ref()) {
+        let (newest, from_store, shard) = (self.newest, self.from_store.as_deref(), self.shard);
+        let request = RestoreRequest { from: &from, newest, from_store, to: &data_dir, sha256, store, shard };
+        let Some(Outcome { backup, shards, totals }) = request.run()? else {
+            let text = format!(
+                "nothing was done: {name} was already restored from {} backup, and keeps all later writes; to get the data of the backup, restore it into another directory",
+                if newest { "a" } else { "this" }
+            );
+            return succeed(out, &if self.json { json!({"restoredBefore": true}).to_string() } else { text });
+        };
+        let choice = Choice { backup: newest.then(|| backup.name()), shards };
+        if let Some(file) = self.termination_log.filter(|_| newest || !choice.shards.is_empty()) {
             // The data is restored, so a failure to name the backup must not fail the pod.
-            let _ = std::fs::write(file, format!("{}\n", json!({"backup": chosen})));
+            let _ = std::fs::write(file, format!("{}\n", to_json(&choice)));
         }
-        let line = match restored.map(|(_, totals)| totals) {
-            Some(totals) if self.json => to_json(&Report { totals, backup: chosen }),
-            None if self.json => json!({"restoredBefore": true}).to_string(),
+        let line = match totals {
+            _ if self.json => to_json(&Report { empty: totals.is_none(), totals, choice }),
             Some(Restored { last_sequence, files, bytes, records }) => format!(
                 "restored into {name}: {records} records up to sequence {last_sequence}, {files} files of {bytes} bytes, all verified{}",
-                chosen.map(|backup| format!("; the backup is {backup}")).unwrap_or_default()
+                choice.backup.map(|backup| format!("; the backup is {backup}")).unwrap_or_default()
             ),
-            None => format!(
-                "nothing was done: {name} was already restored from {} backup, and keeps all later writes; to get the data of the backup, restore it into another directory",
-                if self.newest { "a" } else { "this" }
-            ),
+            None => format!("{backup} has no part for this shard, so the shard starts empty in {name}"),
         };
         succeed(out, &line)
     }

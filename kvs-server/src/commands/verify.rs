@@ -2,15 +2,19 @@
 //! changes keys or values.
 
 use std::io::Write;
+use std::path::Path;
 
 use clap::Args;
 use kvs_engine::Scan;
 use kvs_engine::dynamic::Store;
 use kvs_engine::verify::{FindingKind, Report};
+use kvs_objects::Location;
+use kvs_objects::shards::{PartList, part_name};
 use kvs_protocol::names::EngineName;
 
 use super::data_dir::{DataDirArguments, MEMBER_REMEDY, Mode};
 use super::result::{Verdict, stdout_error, succeed, to_json};
+use crate::data_dir::parts::Source;
 use crate::error::ServerError;
 
 /// See [`Command::Verify`](super::Command::Verify).
@@ -29,6 +33,9 @@ impl Verify {
         #[cfg(feature = "replication")]
         if let Some(member) = Some(self.data_dir.locate()?).filter(crate::DataDir::is_member) {
             return self.print(out, &kvs_raft::verify_member(&member.path)?, true);
+        }
+        if let Some(backup) = Some(self.data_dir.locate()?).filter(crate::DataDir::has_parts) {
+            return self.print(out, &verify_parts(&backup.path)?, false);
         }
         let data_dir = self.data_dir.clone().choose()?;
         if data_dir.engine == EngineName::Sled {
@@ -51,6 +58,25 @@ impl Verify {
         }
         Ok(if report.is_sound() { Verdict::Sound } else { Verdict::Damaged })
     }
+}
+
+/// Checks each part of a backup with shards, and adds up the reports. The last sequence is that of shard 0.
+fn verify_parts(backup: &Path) -> Result<Report, ServerError> {
+    let source = Source::open(Location::Local(backup.to_owned()), None)?;
+    let mut all = Report::default();
+    for shard in source.list.iter().flat_map(PartList::shards) {
+        source.require_part(shard)?;
+        let part = kvs_engine::verify::verify(backup.join(part_name(shard)))?;
+        all.findings.extend(part.findings);
+        all.further_damage += part.further_damage;
+        all.files += part.files;
+        all.bytes += part.bytes;
+        all.records += part.records;
+        if shard == 0 {
+            all.last_sequence = part.last_sequence;
+        }
+    }
+    Ok(all)
 }
 
 fn print_report(out: &mut dyn Write, report: &Report, is_member: bool) -> std::io::Result<()> {

@@ -15,11 +15,11 @@ const CHUNK_BYTES: usize = 1024 * 1024;
 
 /// Reads the checksum file of a backup. `sha256` is the expected SHA-256 of that file. A directory needs no checksum
 /// file if `sha256` is `None`. In a bucket, a backup without the file is incomplete.
-pub(super) fn read(backup: &Location, sha256: Option<&str>) -> Result<Checksums, ServerError> {
+pub(super) fn read(backup: &Location, sha256: Option<&str>) -> Result<String, ServerError> {
     let path = backup.with_suffix(CHECKSUMS_SUFFIX);
     let text = match if_exists(path.read(MAX_CHECKSUMS_BYTES)).map_err(failed("cannot read", &path.shown()))? {
         Some(text) => text,
-        None if sha256.is_none() && matches!(backup, Location::Local(_)) => return Ok(Checksums::default()),
+        None if sha256.is_none() && matches!(backup, Location::Local(_)) => return Ok(String::new()),
         None if sha256.is_none() => {
             let cause = "missing, so no complete backup has this name; `kvs-client backups` lists them, and --newest \
                          picks one in a directory";
@@ -31,8 +31,7 @@ pub(super) fn read(backup: &Location, sha256: Option<&str>) -> Result<Checksums,
     if let Some(wanted) = sha256.filter(|wanted| *wanted != found) {
         return Err(damaged(&path, &format!("the checksums of the backup have SHA-256 {found}, expected {wanted}")));
     }
-    Checksums::parse(&String::from_utf8_lossy(&text))
-        .map_err(|line| damaged(&path, &format!("line {line} is not a checksum")))
+    Ok(String::from_utf8_lossy(&text).into_owned())
 }
 
 /// Checks every listed file of a backup. `locate` returns the place from which a file is read: the backup or a copy.

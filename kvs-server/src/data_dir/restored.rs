@@ -39,6 +39,7 @@ use kvs_protocol::names::EngineName;
 use serde::{Deserialize, Serialize};
 
 use super::identity::{IDENTITY_NAME, Identity};
+use super::parts::Source;
 use super::small_file::{self, failed, if_exists, sync_directory, sync_parent, with_suffix};
 use super::{checksums, download};
 use crate::digest::digest;
@@ -65,7 +66,8 @@ const LAST_NAMES: [&str; 2] = ["MANIFEST", MARKER_NAME];
 struct Note {
     version: u32,
     /// Identifies the backup. If the user passed `--sha256`, this is the SHA-256 of the backup's checksum file.
-    /// Otherwise it is the SHA-256 of the backup's URL, or of the file list in the backup's directory.
+    /// Otherwise it is the SHA-256 of the backup's URL, or of the file list in the backup's directory. The
+    /// number of a shard other than 0 follows after a slash.
     backup: String,
 }
 
@@ -83,15 +85,26 @@ pub(crate) struct RestoreRequest<'a> {
     pub(crate) sha256: Option<&'a str>,
     /// The store that the data will belong to. `None` keeps the store that was backed up.
     pub(crate) store: Option<&'a str>,
+    /// The shard whose part is wanted. Without it, the backup must have no parts.
+    pub(crate) shard: Option<u32>,
+}
+
+/// A completed restore.
+pub(crate) struct Outcome {
+    pub(crate) backup: Location,
+    /// The shards that have a part in the backup; empty for a backup without shards.
+    pub(crate) shards: Vec<u32>,
+    /// `None` if the backup has no part for the shard, so the shard starts empty.
+    pub(crate) totals: Option<Restored>,
 }
 
 impl RestoreRequest<'_> {
-    /// Restores the backup, and returns it with its totals. Returns `None` if the data directory was already restored from this backup.
+    /// Restores the backup. Returns `None` if the data directory was already restored from this backup.
     ///
     /// # Errors
     /// [`ServerError::DamagedBackup`] and [`ServerError::Engine`] if the backup is damaged or missing,
     /// [`ServerError::NotEmpty`] if the data directory contains something else, [`ServerError::Io`].
-    pub(crate) fn run(&self) -> Result<Option<(Location, Restored)>, ServerError> {
+    pub(crate) fn run(&self) -> Result<Option<Outcome>, ServerError> {
         let id = match (self.sha256, self.from) {
             _ if self.newest => None,
             // The user may have deleted the backup after an earlier run restored it.
@@ -121,7 +134,8 @@ impl RestoreRequest<'_> {
         self.check_target()?;
         let backup = if self.newest { self.find_newest()? } else { self.from.clone() };
         let id = id.map_or_else(|| self.id_of(&backup), Ok)?;
-        let checksums = checksums::read(&backup, self.sha256)?;
+        let source = Source::open(backup, self.sha256)?;
+        let part = source.part(self.shard)?;
         // The lock prevents a server from creating an empty store in the data directory during the restore.
         let _lock = if target_exists { Some(lock_directory(self.to)?) } else { None };
         clear(&scratch)?;
@@ -132,7 +146,7 @@ impl RestoreRequest<'_> {
             // The restored files get the owner of the data directory, even if the command runs as root.
             create_directory(&scratch, self.to).map_err(failed("cannot create", &scratch))?;
         }
-        let restored = self.fill(&backup, &checksums, &scratch, id).inspect_err(|_| {
+        let totals = self.fill(part, &scratch, id).inspect_err(|_| {
             // Best effort: no server opens the scratch directory, and the next run replaces it.
             let _ = clear(&scratch);
         })?;
@@ -143,7 +157,8 @@ impl RestoreRequest<'_> {
                 .and_then(|()| sync_parent(self.to))
                 .map_err(failed("cannot create", self.to))?;
         }
-        Ok(Some((backup, restored)))
+        let shards = source.list.map(|list| list.shards()).unwrap_or_default();
+        Ok(Some(Outcome { backup: source.location, shards, totals }))
     }
 
     /// The newest complete backup of the wanted store. Subdirectories are not searched, because they belong to other
@@ -162,7 +177,10 @@ impl RestoreRequest<'_> {
             .zip(&origins)
             .map(|(backup, origin)| Candidate { path: &backup.path, bytes: backup.bytes, origin })
             .collect();
-        let chosen = origin::newest(&named, self.from_store.map_or(Wanted::Own(self.store), Wanted::Named));
+        // A backup names the store of shard 0. The operator calls shard N of that store NAME-sN.
+        let whole = self.store.zip(self.shard).and_then(|(store, shard)| store.strip_suffix(&format!("-s{shard}")));
+        let own = whole.filter(|_| self.shard > Some(0)).or(self.store);
+        let chosen = origin::newest(&named, self.from_store.map_or(Wanted::Own(own), Wanted::Named));
         let chosen = chosen
             .map_err(|cause| ServerError::Configuration(format!("cannot choose a backup in {directory}: {cause}")))?;
         Ok(found.swap_remove(chosen).location)
@@ -171,20 +189,20 @@ impl RestoreRequest<'_> {
     /// Writes the restored files and `restored.json` into the scratch directory.
     fn fill(
         &self,
-        backup: &Location,
-        checksums: &Checksums,
+        part: Option<(Location, Checksums)>,
         scratch: &Path,
         id: String,
-    ) -> Result<Restored, ServerError> {
-        let restored = match backup {
-            Location::Local(path) => {
-                checksums::verify(backup, checksums, |name| backup.join(name))?;
-                kvs_engine::backup::restore(path, scratch)?
-            }
-            Location::Remote(_) => download::restore(backup, checksums, scratch)?,
-        };
+    ) -> Result<Option<Restored>, ServerError> {
         let failed = failed("cannot write into", scratch);
-        if let Some(store) = self.store {
+        let restored = match &part {
+            Some((backup @ Location::Local(path), checksums)) => {
+                checksums::verify(backup, checksums, |name| backup.join(name))?;
+                Some(kvs_engine::backup::restore(path, scratch)?)
+            }
+            Some((backup, checksums)) => Some(download::restore(backup, checksums, scratch)?),
+            None => RealStorage::create(scratch).map(|_| None).map_err(&failed)?,
+        };
+        if let Some(store) = self.store.filter(|_| restored.is_some()) {
             // The data goes to a different store, which needs its own ids.
             if_exists(fs::remove_file(scratch.join(IDENTITY_NAME))).map_err(&failed)?;
             Identity::establish(scratch, EngineName::Kvs, Some(store))?;
@@ -202,9 +220,15 @@ impl RestoreRequest<'_> {
         Ok(is_of_store && note(self.to)?.is_some())
     }
 
+    /// Identifies the wanted part of a backup.
+    fn id_of(&self, backup: &Location) -> Result<String, ServerError> {
+        let shard = self.shard.filter(|shard| *shard > 0).map(|shard| format!("/{shard}"));
+        Ok(self.id_of_whole(backup)? + &shard.unwrap_or_default())
+    }
+
     /// Identifies a backup. A backup in a bucket is identified without a request, so that a restored store can restart
     /// while the service is unreachable.
-    fn id_of(&self, backup: &Location) -> Result<String, ServerError> {
+    fn id_of_whole(&self, backup: &Location) -> Result<String, ServerError> {
         let directory = match (self.sha256, backup) {
             (Some(sha256), _) => return Ok(sha256.to_owned()),
             (None, Location::Remote(object)) => return Ok(to_hex(&digest(object.to_string().as_bytes()))),
