@@ -130,6 +130,11 @@ impl Feed {
         }
     }
 
+    /// Ends all watches at the next entry, because keys have come or gone without events.
+    pub fn forget_history(&self) {
+        self.state.locked().history = None;
+    }
+
     /// Sets the listener. Only the first call has an effect.
     pub fn listen(&self, listener: Arc<dyn Listener>) {
         self.listener.get_or_init(|| listener);

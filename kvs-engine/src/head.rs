@@ -152,7 +152,7 @@ fn numbered_key(prefix: &[u8], id: u128, page: u64) -> Vec<u8> {
     key
 }
 
-fn write_id(id: u128, text: &mut Vec<u8>) {
+pub(crate) fn write_id(id: u128, text: &mut Vec<u8>) {
     let digits = |byte: u8| [byte >> 4, byte & 15].map(|digit| b"0123456789abcdef"[usize::from(digit)]);
     text.extend_from_slice(id.to_be_bytes().map(digits).as_flattened());
 }

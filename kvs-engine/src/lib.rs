@@ -54,6 +54,8 @@ pub mod limits;
 pub mod log;
 mod log_throttle;
 mod memory;
+#[doc(hidden)]
+pub mod moving;
 mod operation;
 mod options;
 mod ownership;

@@ -51,13 +51,13 @@ use crate::engine::KvsEngine as _;
 use crate::error::{Error, Result};
 use crate::kind::Kind;
 use crate::kvs::KvStore;
-use crate::kvs::backup::GROUP_KEYS;
 use crate::kvs::directory::lock_store;
 use crate::kvs::verify::{self, Finding, FindingKind, MAX_FINDINGS};
 use crate::limits::{HIGHEST_MAX_VALUE_BYTES, Limits, MAX_BATCH_BYTES, MAX_BATCH_OPERATIONS};
 use crate::log::ballast;
 use crate::log::format::id_of;
 use crate::log::format::manifest::Holds;
+use crate::moving::is_of_group;
 use crate::options::Options;
 use crate::scan::Entry;
 use crate::step::Step;
@@ -188,9 +188,7 @@ impl Plan {
     /// I/O errors, and errors of `write`.
     #[doc(hidden)]
     pub fn dump(&self, write: &mut dyn FnMut(&[u8]) -> Result<()>) -> Result<()> {
-        self.entries(
-            |entry| if GROUP_KEYS.contains(&&entry.key[..]) { Ok(()) } else { write(&dump::line_of(&entry)) },
-        )?;
+        self.entries(|entry| if is_of_group(&entry.key) { Ok(()) } else { write(&dump::line_of(&entry)) })?;
         let mut source = self.salvage.source(self.storage.as_ref());
         let mut draft = Draft::new(&mut source, Limits::default(), 0);
         for key in self.salvage.collections_from_newest() {

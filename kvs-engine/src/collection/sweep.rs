@@ -14,6 +14,7 @@ use crate::draft::Draft;
 use crate::error::{Error, Result};
 use crate::head::node::Node;
 use crate::head::parse_head;
+use crate::moving::mark_key;
 use crate::operation::{Operation, Outcome};
 use crate::program::{Conversion, Program};
 
@@ -23,7 +24,7 @@ const MAX_FREED_PAGES: usize = 256;
 const MAX_PAGES_OF_ENTRY: usize = 2;
 
 /// Frees some pages of the trash record with this key, and leaves the other pages in new trash records. Does nothing if
-/// the record is missing. It also runs on a full disk.
+/// the record is missing, or [marked](crate::moving). It also runs on a full disk.
 #[derive(Debug, Clone)]
 pub struct Sweep(pub Vec<u8>);
 
@@ -45,6 +46,9 @@ impl Sweep {
         let record = if self.0.starts_with(TRASH) { draft.get(&self.0)? } else { None };
         let Some(record) = record else { return Ok(()) };
         let head = parse_head(&record.value)?;
+        if draft.peek(&mark_key(head.id))?.is_some() {
+            return Ok(());
+        }
         draft.put_head(self.0.clone(), None)?;
         let mut pages = Pages::new(draft, &head);
         // The nodes on the path to the next entry. Their own pages are already freed.

@@ -76,6 +76,11 @@ impl ExpiryRemover {
         *next_search = Instant::now() + began.elapsed() * factor;
     }
 
+    /// Makes the next search read every segment.
+    pub(super) fn search_again(&self) {
+        self.reader.log.segments.all().iter().for_each(|segment| segment.first_expiry.store(0, Ordering::Relaxed));
+    }
+
     /// The segments in which a key may have expired, beginning with the earliest expiry.
     fn segments_to_search(&self, now: u64) -> Vec<Arc<Segment>> {
         let mut due = self.reader.log.segments.all();

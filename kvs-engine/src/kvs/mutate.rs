@@ -27,8 +27,9 @@ use crate::error::{Error, Result};
 use crate::feed::Feed;
 use crate::head::has_groups;
 use crate::kind::Kind;
-use crate::log::format::{COLLECTIONS_VERSION, DATABASES_VERSION, EXPIRY_VERSION, GROUPS_VERSION};
+use crate::log::format::{COLLECTIONS_VERSION, DATABASES_VERSION, EXPIRY_VERSION, GROUPS_VERSION, SHARDS_VERSION};
 use crate::log::space::Purpose;
+use crate::moving::SHARD_KEY;
 use crate::operation::{Mutation, Outcome};
 use crate::sync::atomic::Ordering;
 use crate::sync::{Arc, MutexGuard, StdArc};
@@ -120,6 +121,7 @@ impl Writer {
             space if space >= PAGE_SPACE || write.kind != Kind::String => COLLECTIONS_VERSION,
             1.. => DATABASES_VERSION,
             0 if write.expires_at.is_some() => EXPIRY_VERSION,
+            0 if write.key == SHARD_KEY => SHARDS_VERSION,
             0 => return Ok(()),
         };
         self.reader.log.raise_version(version)

@@ -28,10 +28,10 @@ const SLICE_ENTRIES: usize = 256;
 /// completely, even if its key does not match.
 const COUNTED_BYTES: u64 = 1024;
 
-/// Reads one page from the index's spaces with these numbers.
+/// Reads one page from the index's spaces with these numbers. Without `remove_expired`, it has expired keys too.
 pub(super) fn scan(
     reader: &Reader,
-    remove_expired: &dyn Fn(Vec<Vec<u8>>),
+    remove_expired: Option<&dyn Fn(Vec<Vec<u8>>)>,
     scan: &Scan,
     spaces: Range<usize>,
 ) -> Result<TypedPage> {
@@ -61,7 +61,7 @@ pub(super) fn scan(
                 let read = read_entry(reader, hash, *place, &view, scan, &mut buffer)?;
                 let Some((written, entry, kind)) = read else { continue };
                 sequence = sequence.max(written);
-                match entry.expires_at.is_some_and(|at| at <= reader.clock.now()) {
+                match remove_expired.and(entry.expires_at).is_some_and(|at| at <= reader.clock.now()) {
                     true => expired.push(entry.key),
                     false => entries.push((entry, kind)),
                 }
@@ -73,7 +73,7 @@ pub(super) fn scan(
         shards.next_if(|_| next_bits.is_none());
         bits = next_bits.unwrap_or(0);
     };
-    if !expired.is_empty() {
+    if let Some(remove_expired) = remove_expired.filter(|_| !expired.is_empty()) {
         remove_expired(expired);
         sequence = reader.log.commit.appended_sequence();
     }

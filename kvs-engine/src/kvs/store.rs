@@ -26,6 +26,7 @@ use crate::limits::{Limits, MAX_PAGE_KEYS};
 use crate::log::format::id_of;
 use crate::log::format::manifest::{MANIFEST_NAME, needs_manifest};
 use crate::log::segments::missing::missing_files;
+use crate::moving::{SHARD_KEY, id_in_key, mark_key};
 use crate::operation::{Operation, Outcome};
 use crate::options::Options;
 use crate::program::Program;
@@ -237,7 +238,25 @@ impl KvStore {
     fn scan_spaces(&self, scan: &Scan, spaces: Range<usize>) -> Result<TypedPage> {
         let core = self.core();
         core.background.check_open()?;
-        scan::scan(&core.reader, &|keys| core.remover.remove_if_expired(keys), scan, spaces)
+        scan::scan(&core.reader, Some(&|keys| core.remover.remove_if_expired(keys)), scan, spaces)
+    }
+
+    /// Reads one page of the stored keys, even those that have expired: of the pages and the trash if `is_internal` is
+    /// set, and otherwise of all databases.
+    ///
+    /// # Errors
+    /// As [`scan`](KvsEngine::scan).
+    #[doc(hidden)]
+    pub fn scan_stored(&self, scan: &Scan, is_internal: bool) -> Result<(Page, Vec<Kind>)> {
+        self.core().background.check_open()?;
+        let spaces = if is_internal { PAGE_SPACE..TRASH_SPACE + 1 } else { 0..PAGE_SPACE };
+        scan::scan(&self.core().reader, None, scan, spaces).map(TypedPage::with_kinds)
+    }
+
+    /// Searches all segments for expired keys again, because earlier removals were refused.
+    #[doc(hidden)]
+    pub fn search_expired_again(&self) {
+        self.core().remover.search_again();
     }
 
     /// Reads a key for a [`Draft`], even if it has expired or is not durable yet.
@@ -341,11 +360,11 @@ impl KvStore {
         })
     }
 
-    /// How many of the [`GROUP_KEYS`] the store has. This reads only the index.
+    /// How many of the [`GROUP_KEYS`] and the [`SHARD_KEY`] the store has. This reads only the index.
     #[doc(hidden)]
     #[must_use]
     pub fn group_keys(&self) -> u64 {
-        GROUP_KEYS.into_iter().map(|key| u64::from(self.value_bytes_at_most(key) > 0)).sum()
+        GROUP_KEYS.into_iter().chain([SHARD_KEY]).map(|key| u64::from(self.value_bytes_at_most(key) > 0)).sum()
     }
 
     fn back_up(&self, target: &dyn Storage, also: &[&str], links: bool) -> Result<Backup> {
@@ -464,7 +483,9 @@ impl KvsEngine for KvStore {
 
     fn trash(&self, max: usize) -> Result<Vec<Vec<u8>>> {
         let scan = Scan { max_keys: max.min(MAX_PAGE_KEYS), values: false, ..Scan::default() };
-        Ok(self.scan_spaces(&scan, TRASH_SPACE..TRASH_SPACE + 1)?.into_keys().take(max).collect())
+        let is_unmarked =
+            |key: &Vec<u8>| id_in_key(key).is_none_or(|id| matches!(self.read(&mark_key(id), false), Ok(None)));
+        Ok(self.scan_spaces(&scan, TRASH_SPACE..TRASH_SPACE + 1)?.into_keys().filter(is_unmarked).take(max).collect())
     }
 
     fn trash_records(&self) -> Result<u64> {

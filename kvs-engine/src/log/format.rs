@@ -24,8 +24,10 @@ pub(crate) const DATABASES_VERSION: u32 = 5;
 pub(crate) const COLLECTIONS_VERSION: u32 = 6;
 /// The format version of a log that has consumer groups. An older `repair` would drop their streams as damaged.
 pub(crate) const GROUPS_VERSION: u32 = 7;
+/// The format version of a log that belongs to a shard. An older server would serve the keys of other shards.
+pub(crate) const SHARDS_VERSION: u32 = 8;
 /// The newest format version that this program reads.
-pub(crate) const NEWEST_VERSION: u32 = GROUPS_VERSION;
+pub(crate) const NEWEST_VERSION: u32 = SHARDS_VERSION;
 /// The oldest format version that this program reads. The program upgrades an older directory to [`FORMAT_VERSION`]
 /// when it next writes the manifest.
 pub(crate) const OLDEST_VERSION: u32 = 1;

@@ -1,4 +1,5 @@
 //! Verifies the trees of all collections, and finds the pages that nothing refers to. The records must be intact.
+//! [Marked](crate::moving) collections are left out.
 
 use std::collections::HashSet;
 use std::ops::Range;
@@ -16,6 +17,7 @@ use crate::kvs::index::{PAGE_SPACE, TRASH_SPACE};
 use crate::kvs::{open, scan};
 use crate::log::format::id_of;
 use crate::log::format::manifest::MANIFEST_NAME;
+use crate::moving::{id_in_head, id_in_key, mark_key};
 use crate::options::Options;
 use crate::ownership::{Ownership, damage_of};
 use crate::scan::Scan;
@@ -33,7 +35,9 @@ pub(super) fn check_closed(storage: &dyn Storage, names: &[String], report: &mut
     let core = open::recover(Arc::new(overlay), options, Access::Read, |_| Ok(()))?;
     let mut pages = HashSet::new();
     for_each_key(&core, PAGE_SPACE..TRASH_SPACE, |key, _| {
-        pages.insert(key);
+        if !is_marked(&core, id_in_key(&key))? {
+            pages.insert(key);
+        }
         Ok(())
     })?;
     let mut ownership = Ownership::new(pages);
@@ -41,7 +45,9 @@ pub(super) fn check_closed(storage: &dyn Storage, names: &[String], report: &mut
     check_heads(&core, &directory, report, |head| ownership.claim(&mut source, head))?;
     for_each_key(&core, TRASH_SPACE..TRASH_SPACE + 1, |key, _| {
         let Some(record) = read(&core, &key, true)? else { return Ok(()) };
-        if let Some(reason) = ownership.claim(&mut source, &record)? {
+        if !is_marked(&core, id_in_key(&key))?
+            && let Some(reason) = ownership.claim(&mut source, &record)?
+        {
             let reason = format!("the trash record {:?} is broken: {reason}", name_of(&key));
             report.add(Finding::of(FindingKind::LeakedPages, &directory, reason));
         }
@@ -74,11 +80,17 @@ fn check_heads(
         }
         let _lock = core.writer.key_locks.lock(core.reader.index.hash(&key));
         let Some(head) = read(core, &key, true)?.filter(|head| head.kind != Kind::String) else { return Ok(()) };
-        if let Some(reason) = damage_of(&head)? {
+        if !is_marked(core, id_in_head(&head))?
+            && let Some(reason) = damage_of(&head)?
+        {
             report.add(Finding::of_broken_collection(directory, &key, head.kind, &reason));
         }
         Ok(())
     })
+}
+
+fn is_marked(core: &Core, id: Option<u128>) -> Result<bool> {
+    id.map_or(Ok(false), |id| read(core, &mark_key(id), false).map(|mark| mark.is_some()))
 }
 
 fn read(core: &Core, key: &[u8], wants_value: bool) -> Result<Option<Held>> {
@@ -89,7 +101,8 @@ fn read(core: &Core, key: &[u8], wants_value: bool) -> Result<Option<Held>> {
 fn for_each_key(core: &Core, spaces: Range<usize>, mut visit: impl FnMut(Vec<u8>, Kind) -> Result<()>) -> Result<()> {
     let mut request = Scan { values: false, ..Scan::default() };
     loop {
-        let page = scan::scan(&core.reader, &|keys| core.remover.remove_if_expired(keys), &request, spaces.clone())?;
+        let page =
+            scan::scan(&core.reader, Some(&|keys| core.remover.remove_if_expired(keys)), &request, spaces.clone())?;
         page.entries.into_iter().try_for_each(|(entry, kind)| visit(entry.key, kind))?;
         let Some(next) = page.next else { return Ok(()) };
         request.after = Some(next);
