@@ -51,3 +51,13 @@ pub struct Status {
     /// The number of requests whose keys were in several slots, by the name of their command.
     pub cross_slot_requests: BTreeMap<String, u64>,
 }
+
+/// The host and the port of `HOST:PORT`. Cluster clients get an IPv6 address without its brackets.
+#[must_use]
+pub fn split_address(text: &str) -> Option<(String, u16)> {
+    let (host, port) = text.rsplit_once(':')?;
+    let bracketed = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
+    let is_name = !host.is_empty() && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte));
+    let host = bracketed.filter(|host| host.parse::<std::net::Ipv6Addr>().is_ok()).or(is_name.then_some(host))?;
+    Some((host.to_owned(), port.parse().ok().filter(|port| *port != 0)?))
+}

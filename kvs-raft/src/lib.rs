@@ -16,6 +16,7 @@
 //! |---|---|
 //! | `replicated.rs`, `member.rs`, `run.rs` | the engine interface; opening a member; starting its tasks |
 //! | `peer_server.rs` | serves the connections of the other members |
+//! | `shards` | moves slots between the groups of a store, and relays their messages |
 //! | `group` | founding, membership, elections, rebuilding a member, status |
 //! | `execution` | rounds on the leader, forwarding on a follower, confirmation of reads |
 //! | `node.rs` | the running openraft node |
@@ -23,6 +24,7 @@
 //! | `requests` | the queue between the threads of clients and the Raft thread |
 //! | `panics.rs` | makes a panic on the Raft thread fatal |
 //! | `storage` | log entries, the log, the vote, the state machine, snapshots |
+//! | `ownership` | the slots that this group serves, if it is a shard |
 //! | `base` | the machine, tasks, timeouts, levels |
 //!
 //! # Writes
@@ -80,12 +82,14 @@ mod execution;
 mod group;
 mod member;
 mod node;
+mod ownership;
 mod panics;
 mod peer_server;
 mod peers;
 mod replicated;
 mod requests;
 mod run;
+mod shards;
 #[cfg(test)]
 mod simulation;
 mod storage;
@@ -95,6 +99,8 @@ pub use group::health::Health;
 pub use group::recover::leave_at_next_start;
 pub use group::status::{MemberStatus, Role, Status};
 pub use member::Group;
+#[doc(hidden)]
+pub use ownership::{ShardSettings, Wanted};
 pub use replicated::ReplicatedStore;
 #[doc(hidden)]
 pub use requests::work::ReadProgram;

@@ -14,13 +14,14 @@ use std::time::Duration;
 use kvs_engine::limits::HIGHEST_MAX_PAYLOAD_BYTES;
 use kvs_engine::log::{FramedLog, LogOptions};
 use kvs_engine::storage::RealStorage;
-use kvs_engine::{Error, Observer, Options, Result, SyncPolicy, Work};
+use kvs_engine::{Error, Observer, Operation, Options, Outcome, Result, SyncPolicy, Work};
 use tokio::sync::Notify;
 
 use crate::base::platform::{Listener, may_queue};
 use crate::base::timing::Timing;
 use crate::group::rebuild::{self, Inspection};
 use crate::group::recover::{self, leave_if_requested};
+use crate::ownership::{Ownership, ShardSettings};
 use crate::peers::liveness::Liveness;
 use crate::peers::local_member::LocalMember;
 use crate::peers::network::Network;
@@ -67,10 +68,12 @@ impl Member {
         group: Group,
         timing: Timing,
         domain: Option<String>,
+        shard: ShardSettings,
     ) -> Result<Self> {
         let Group { members, own: address, secrets, is_founded } = group;
         let raft = directory.join(DIRECTORY);
-        let security = Security::new(&secrets).map_err(failed("securing", &raft))?;
+        let security = Security::new(&secrets, &shard.secrets).map_err(failed("securing", &raft))?;
+        let ownership = Arc::new(Ownership::new(shard.number, shard.wanted));
         let (clock, liveness, metrics) = (options.clock.clone(), Liveness::new(timing), OnceLock::new());
         let own = Arc::new(LocalMember {
             address,
@@ -96,11 +99,11 @@ impl Member {
         let inspection = Inspection { data: directory, own: &own, network: &network, local: &local };
         let kept = match damage {
             Some(damage) => inspection.discard_without_metadata(&damage, options).await.map(|()| None)?,
-            None => inspection.keep_or_discard(open_files(directory, options, &local).await, lead).await?,
+            None => inspection.keep_or_discard(open_files(directory, options, &local, &ownership).await, lead).await?,
         };
         let frontend = match kept {
             Some(frontend) => frontend,
-            None => open_files(directory, options, &local).await?,
+            None => open_files(directory, options, &local, &ownership).await?,
         };
         Ok(Self { frontend: Arc::new(frontend), own, network, listener })
     }
@@ -121,10 +124,17 @@ fn read_metadata(data: &Path) -> io::Result<(Arc<LocalState>, Option<io::Error>)
 }
 
 /// Opens the store and the log. Deletes the log if the member belongs to no group.
-async fn open_files(directory: &Path, options: &Options, local: &Arc<LocalState>) -> Result<Frontend> {
+async fn open_files(
+    directory: &Path,
+    options: &Options,
+    local: &Arc<LocalState>,
+    ownership: &Arc<Ownership>,
+) -> Result<Frontend> {
     let raft = directory.join(DIRECTORY);
     let queue = Arc::new(Queue::default());
-    let store = Arc::new(CurrentStore::open(directory, &raft, store_options(options, &queue), Arc::clone(local))?);
+    let store_options = store_options(options, &queue, ownership);
+    let store =
+        Arc::new(CurrentStore::open(directory, &raft, store_options, Arc::clone(local), Arc::clone(ownership))?);
     // The open store holds the lock of the directory, so no other server uses the file.
     local.change(|_| ()).map_err(failed("opening", &raft))?;
     let log_directory = raft.join(LOG_DIRECTORY);
@@ -146,15 +156,23 @@ async fn open_files(directory: &Path, options: &Options, local: &Arc<LocalState>
     Ok(Frontend::new(store, log, queue))
 }
 
-fn store_options(options: &Options, queue: &Arc<Queue>) -> Options {
-    let queue = Arc::clone(queue);
+fn store_options(options: &Options, queue: &Arc<Queue>, ownership: &Arc<Ownership>) -> Options {
+    let (queue, ownership) = (Arc::clone(queue), Arc::clone(ownership));
     Options {
         // The store does not need an fsync per write, because the member fsyncs the Raft log and replays it after a
         // crash.
         sync: SyncPolicy::Os,
-        remove_expired: Some(Arc::new(move |operation, completion| {
+        remove_expired: Some(Arc::new(move |mut operation, completion| {
             if !may_queue() {
                 return completion.complete(Err(Error::Closed));
+            }
+            // One key of another shard would make the leader refuse all reads.
+            if let Operation::Transaction { operations, .. } = &mut operation {
+                let fence = ownership.fence(|| true);
+                operations.retain(|read| read.keys().into_iter().all(|key| fence.admits(key)));
+                if operations.is_empty() {
+                    return completion.complete(Ok(Outcome::All(Vec::new())));
+                }
             }
             queue.push(Work::Operation(operation), Origin::Local, completion);
             queue.wake();

@@ -32,9 +32,11 @@ use crate::group::election::may_vote_for;
 use crate::node::Node;
 use crate::peers::connection::halves;
 use crate::peers::hello::{Hello, Lead};
+use crate::peers::secure::Peer;
 use crate::peers::snapshot::receive_files;
 use crate::peers::{Request, Response, VERSION, read_message, write_line};
 use crate::requests::work::ReadProgram;
+use crate::shards;
 use crate::storage::snapshot::Snapshot;
 use crate::storage::types::{Entry, Types, entry_id};
 
@@ -65,7 +67,7 @@ pub(crate) async fn accept(mut listener: Listener, node: Arc<Node>, read_program
 }
 
 async fn serve(stream: Stream, node: &Arc<Node>, read_program: &ReadProgram) -> io::Result<()> {
-    let stream = timeout(node.own.timing.outage(), node.own.security.accept(stream)).await??;
+    let (stream, peer) = timeout(node.own.timing.outage(), node.own.security.accept(stream)).await??;
     node.network.hurry();
     let ((mut reader, mut writer), mut line, mut permit) = (halves(stream), Vec::new(), Permit::default());
     let (sender, mut responses) = mpsc::channel::<Responses>(REQUESTS_IN_FLIGHT);
@@ -86,6 +88,11 @@ async fn serve(stream: Stream, node: &Arc<Node>, read_program: &ReadProgram) -> 
     } {
         let raft = node.raft.clone();
         let response: Responses = match request {
+            Request::Shard(envelope) => {
+                let answer = shards::requests::serve(Arc::clone(node), *envelope);
+                start(async move { answer.await.map(|answer| Response::Shard(Box::new(answer))) })
+            }
+            _ if peer == Peer::Shard => refuse("the secret of the shards does not permit this request".to_owned()),
             Request::Hello { version: VERSION, lead, forwarder, receipts } => {
                 if let Some(sender) = forwarder {
                     permit = Permit::new(node, sender, receipts);

@@ -17,6 +17,7 @@ mod probe;
 pub(crate) mod raft_messages;
 mod route;
 pub(crate) mod secure;
+pub(crate) mod shard_messages;
 pub(crate) mod snapshot;
 
 use std::io;
@@ -33,6 +34,7 @@ use crate::storage::wire_result::WireResult;
 use hello::{Hello, Lead};
 use page::{WirePage, WireScan};
 use raft_messages::{Appended, Candidacy};
+use shard_messages::{Answer, Envelope};
 
 /// The version of the protocol between members. A member refuses a version that it does not support. Compatible changes
 /// raise the [level](crate::base::level) instead.
@@ -69,6 +71,8 @@ pub(crate) enum Request {
     Submit(Vec<Box<RawValue>>),
     /// The next page of a scan that began on the receiver.
     Scan(WireScan),
+    /// A request of another shard. It needs no `Hello` before it.
+    Shard(Box<Envelope>),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -83,6 +87,7 @@ pub(crate) enum Response {
     /// The first results of a `Submit` request. Further responses follow for the others.
     Part(Vec<WireResult>),
     Page(WirePage),
+    Shard(Box<Answer>),
     /// The member is not the leader, or is stopping.
     Refused(String),
 }

@@ -8,13 +8,15 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use kvs_engine::backup::Backup;
-use kvs_engine::database::DatabaseStats;
+use kvs_engine::database::{DatabaseStats, stored_key};
 use kvs_engine::feed::Feed;
 use kvs_engine::storage::Storage;
 use kvs_engine::{
     Completion, DiskRead, Draft, Error, KeyIterator, Kind, KvStore, KvsEngine, Operation, Options, Outcome, Page,
     Program, Result, Scan, Stats, Work,
 };
+use kvs_protocol::shards;
+use tokio::sync::watch;
 
 use crate::base::keys::{POSITION_KEY, RESERVED_PREFIX, check_operation};
 use crate::base::lock::Lock as _;
@@ -25,6 +27,8 @@ use crate::group::health::{Health, not_ready};
 use crate::group::status::Status;
 use crate::member::{Group, Member};
 use crate::node::Node;
+use crate::ownership::fence::Fence;
+use crate::ownership::{ShardSettings, Wanted};
 use crate::panics::fail_on_panic;
 use crate::requests::frontend::Frontend;
 use crate::requests::pending::Origin;
@@ -89,10 +93,27 @@ impl ReplicatedStore {
         domain: Option<String>,
         read_program: ReadProgram,
     ) -> Result<Self> {
+        Self::open_shard(directory, options, group, round_trip, domain, read_program, ShardSettings::default())
+    }
+
+    /// Like [`open_in_domain`](Self::open_in_domain), for a group that is a shard of a store.
+    ///
+    /// # Errors
+    /// As [`open`](Self::open).
+    #[doc(hidden)]
+    pub fn open_shard(
+        directory: &Path,
+        options: Options,
+        group: Group,
+        round_trip: Duration,
+        domain: Option<String>,
+        read_program: ReadProgram,
+        shard: ShardSettings,
+    ) -> Result<Self> {
         let (sender, started) = mpsc::channel();
         let directory = directory.to_owned();
         let serve = async move {
-            match start(&directory, &options, group, Timing { round_trip }, domain).await {
+            match start(&directory, &options, group, Timing { round_trip }, domain, shard).await {
                 Ok((node, listener)) => {
                     let _ = sender.send(Ok(Arc::clone(&node)));
                     run(node, listener, read_program).await;
@@ -120,6 +141,19 @@ impl ReplicatedStore {
     #[must_use]
     pub fn health(&self) -> Health {
         Health::of(&self.shared.node)
+    }
+
+    /// The state of this member's shard, now and after each change.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn shard_status(&self) -> watch::Receiver<shards::Status> {
+        self.shared.frontend.store.ownership.subscribe()
+    }
+
+    /// Replaces [`ShardSettings::wanted`].
+    #[doc(hidden)]
+    pub fn want_shards(&self, wanted: Option<Wanted>) {
+        self.shared.frontend.store.ownership.want(wanted);
     }
 
     /// The content of the founding member's `identity.json`, which arrives with a snapshot. `None` if this member has
@@ -158,6 +192,14 @@ impl ReplicatedStore {
         Ok(())
     }
 
+    /// Reads a page of a scan after all earlier writes. Also returns the fence from before the read, which keeps
+    /// incomplete copies out.
+    fn scan_with<T>(&self, read: impl FnOnce() -> Result<T>) -> Result<(T, Fence)> {
+        self.catch_up()?;
+        let fence = self.shared.frontend.store.fence();
+        fence.check_open().and_then(|()| read()).map(|page| (page, fence))
+    }
+
     fn scan_elsewhere(&self, database: u8, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
         let (sender, receiver) = mpsc::channel();
         let page = remote_scan::request(Arc::clone(&self.shared.node), database, scan.clone());
@@ -178,8 +220,10 @@ async fn start(
     group: Group,
     timing: Timing,
     domain: Option<String>,
+    shard: ShardSettings,
 ) -> Result<(Arc<Node>, Listener)> {
-    let Member { frontend, own, network, listener } = Member::open(directory, options, group, timing, domain).await?;
+    let Member { frontend, own, network, listener } =
+        Member::open(directory, options, group, timing, domain, shard).await?;
     fail_on_panic(&frontend.store.local);
     Ok((Node::start(frontend, own, network).await.map_err(not_started)?, listener))
 }
@@ -238,18 +282,17 @@ impl KvsEngine for ReplicatedStore {
     /// Blocks until this member has the newest entries.
     fn version(&self, key: &[u8]) -> Result<u64> {
         self.catch_up()?;
-        self.read(|store| store.version(key))
+        self.read(|store| store.version(key)).and_then(|it| self.shared.frontend.store.fence().check(key).map(|()| it))
     }
 
     fn scan(&self, scan: &Scan) -> Result<Page> {
-        self.catch_up()?;
-        let mut page = self.read(|store| store.scan(scan))?;
-        page.entries.retain(|entry| !entry.key.starts_with(RESERVED_PREFIX));
+        let (mut page, fence) = self.scan_with(|| self.read(|store| store.scan(scan)))?;
+        page.entries.retain(|entry| is_served(&fence, &entry.key));
         Ok(page)
     }
 
     fn count(&self) -> Result<u64> {
-        self.catch_up()?;
+        self.catch_up().and_then(|()| self.shared.frontend.store.fence().check_open())?;
         self.read(|store| Ok(store.count()?.saturating_sub(store.group_keys())))
     }
 
@@ -260,17 +303,16 @@ impl KvsEngine for ReplicatedStore {
     }
 
     fn scan_kinds(&self, database: u8, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
-        self.catch_up()?;
-        let page = match self.read(|store| store.scan_kinds(database, scan)) {
-            Err(Error::WrongCursor) => self.scan_elsewhere(database, scan)?,
-            page => page?,
-        };
-        Ok(if database == 0 { without_group_keys(page) } else { page })
+        let (page, fence) = self.scan_with(|| match self.read(|store| store.scan_kinds(database, scan)) {
+            Err(Error::WrongCursor) => self.scan_elsewhere(database, scan),
+            page => page,
+        })?;
+        Ok(retain(page, |key| is_served(&fence, &stored_key(database, key))))
     }
 
     fn scan_all_kinds(&self, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
-        self.catch_up()?;
-        self.read(|store| store.scan_all_kinds(scan)).map(without_group_keys)
+        let (page, fence) = self.scan_with(|| self.read(|store| store.scan_all_kinds(scan)))?;
+        Ok(retain(page, |key| is_served(&fence, key)))
     }
 
     /// Only the leader reports its trash, so that the members don't all sweep the same pages.
@@ -290,7 +332,7 @@ impl KvsEngine for ReplicatedStore {
     }
 
     fn count_database(&self, database: u8) -> Result<u64> {
-        self.catch_up()?;
+        self.catch_up().and_then(|()| self.shared.frontend.store.fence().check_open())?;
         self.read(|store| Ok(store.count_database(database)?.saturating_sub(group_keys(store, database))))
     }
 
@@ -357,8 +399,12 @@ impl KvsEngine for ReplicatedStore {
     }
 }
 
-fn without_group_keys((Page { entries, next }, kinds): (Page, Vec<Kind>)) -> (Page, Vec<Kind>) {
-    let all = entries.into_iter().zip(kinds);
-    let (entries, kinds) = all.filter(|(entry, _)| !entry.key.starts_with(RESERVED_PREFIX)).unzip();
+/// Whether a scan shows a stored key to clients.
+fn is_served(fence: &Fence, key: &[u8]) -> bool {
+    !key.starts_with(RESERVED_PREFIX) && fence.admits(key)
+}
+
+fn retain((Page { entries, next }, kinds): (Page, Vec<Kind>), keeps: impl Fn(&[u8]) -> bool) -> (Page, Vec<Kind>) {
+    let (entries, kinds) = entries.into_iter().zip(kinds).filter(|(entry, _)| keeps(&entry.key)).unzip();
     (Page { entries, next }, kinds)
 }

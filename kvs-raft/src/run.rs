@@ -8,8 +8,8 @@ use crate::base::tasks::Task;
 use crate::execution::{confirm, dispatch};
 use crate::group::{election, hand_over, health, log_compaction, membership, subscribers};
 use crate::node::Node;
-use crate::peer_server;
 use crate::requests::work::ReadProgram;
+use crate::{peer_server, shards};
 
 /// Serves clients and other members until the member is asked to stop.
 pub(crate) async fn run(node: Arc<Node>, listener: Listener, read_program: ReadProgram) {
@@ -24,6 +24,7 @@ pub(crate) async fn run(node: Arc<Node>, listener: Listener, read_program: ReadP
         Task::spawn(health::log_warnings(Arc::clone(&node))),
         Task::spawn(hand_over::when_full(Arc::clone(&node))),
         Task::spawn(subscribers::collect(Arc::clone(&node))),
+        Task::spawn(shards::run(Arc::clone(&node))),
         Task::spawn(stop_on_request(Arc::clone(&node))),
     ];
     dispatch::dispatch(&node).await;

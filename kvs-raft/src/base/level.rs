@@ -8,11 +8,12 @@
 //! | 4 | `put` with a type, and of the pages of collections; messages and expiries in entries; subscriptions in `Hello` |
 //! | 5 | receipts, and results in parts, if a forwarder asks for them; pages of a scan that began on another member |
 //! | 6 | `put` of a stream with consumer groups; the classes of keyspace notifications in `Hello` |
+//! | 7 | raw entries; requests of other shards |
 
 use kvs_engine::{Error, Kind, database};
 
 /// The level of this member.
-pub(crate) const LEVEL: u32 = 6;
+pub(crate) const LEVEL: u32 = 7;
 /// The level of a member that reports none.
 pub(crate) const FIRST_LEVEL: u32 = 1;
 /// The level from which a leader runs programs.
@@ -20,6 +21,9 @@ pub(crate) const PROGRAM_LEVEL: u32 = 3;
 
 /// The level from which a member continues its scans for other members.
 pub(crate) const SCAN_LEVEL: u32 = 5;
+
+/// The level that every member of a shard needs.
+pub(crate) const SHARD_LEVEL: u32 = 7;
 
 /// A kind of data that only a `put` can store. Its first `put` needs its level from every member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -37,5 +37,5 @@ pub(crate) fn batch_of(
     }
     let internal = changes.iter().filter(|(key, _)| is_internal(key));
     operations.extend(internal.map(|(key, held)| Element::of(key.clone(), held.clone())));
-    Batch { at, max_value_bytes, operations, expired, messages }
+    Batch { at, max_value_bytes, operations, expired, messages, raw: false }
 }

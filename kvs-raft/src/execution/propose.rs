@@ -47,11 +47,11 @@ impl Proposer {
     /// when this member has applied its entry. Returns them as the error if the round is not possible now.
     pub(crate) async fn propose(&mut self, term: u64, batch: PendingBatch) -> std::result::Result<(), PendingBatch> {
         self.overlay.trim(term);
-        if self.overlay.is_full() {
-            return Err(batch);
-        }
+        let ownership = Arc::clone(&self.node.frontend.store.ownership);
+        let Some(_turn) = ownership.turn.try_lock().ok().filter(|_| !self.overlay.is_full()) else { return Err(batch) };
         let (mut batch, round) = self.run(batch).await;
         match round {
+            Ok(round) if ownership.must_wait(round.results.iter().flatten()) => Err(batch),
             Ok(round) => {
                 self.node.frontend.queue.requeue_after(&mut batch, round.results.len());
                 batch.record_round(&round.results, &round.have_effects);

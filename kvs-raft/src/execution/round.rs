@@ -60,6 +60,7 @@ impl Round {
             if request.has_groups() { (*may_use[Feature::Groups as usize]).clone() } else { Ok(()) }
         };
         let view = View {
+            fence: &node.frontend.store.fence(),
             read: |key: &[u8], wants_value| match overlay.get(key) {
                 Some(changed) => Ok(changed.as_ref().map(|held| held.copy(wants_value))),
                 None => store.read(key, wants_value),

@@ -12,7 +12,7 @@ use tokio::io::{AsyncBufReadExt as _, BufReader, ReadHalf, WriteHalf, split};
 
 use super::hello::Hello;
 use super::local_member::LocalMember;
-use super::secure::Link;
+use super::secure::{Link, Peer};
 use super::{Request, Response, VERSION, read_message, write_line};
 use crate::base::level::FIRST_LEVEL;
 use crate::base::platform::{self, Endpoint};
@@ -48,7 +48,8 @@ impl Connection {
     /// I/O errors, and `TimedOut`.
     pub(crate) async fn open(endpoint: &Endpoint, own: &LocalMember) -> io::Result<(Self, Hello)> {
         let opening = async {
-            let (reader, writer) = halves(own.security.connect(platform::connect(endpoint).await?).await?);
+            let (reader, writer) =
+                halves(own.security.connect(platform::connect(endpoint).await?, Peer::Member).await?);
             let (level, line, waiting_since) = (FIRST_LEVEL, Vec::new(), Instant::now());
             let mut connection =
                 Self { reader, writer, level, line, unanswered: 0, abandoned: 0, waiting_since, is_broken: false };

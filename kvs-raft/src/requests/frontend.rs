@@ -8,6 +8,7 @@ use kvs_engine::{Completion, Error, KvsEngine as _, Operation, Outcome, Result, 
 use tokio::sync::Notify;
 
 use crate::base::keys::POSITION_KEY;
+use crate::ownership::fence::Fence;
 use crate::requests::busy::Counters;
 use crate::requests::pending::Origin;
 use crate::requests::queue::{DirectRead, Queue};
@@ -43,18 +44,27 @@ impl Frontend {
         let Some((term, counters, write_count)) = self.may_read_directly(&work, &completion) else {
             return self.queue.push(work, origin, completion);
         };
+        let fence = self.store.fence();
+        // The round refuses the key, after any handover that is in progress.
+        if fence.check_get(&work).is_err() {
+            return self.queue.push(work, origin, completion);
+        }
         let unconfirmed = Arc::clone(&self.unconfirmed);
         if let Some(value) = self.cached_value(&work) {
-            let result = Ok(Outcome::Value(value));
+            // The slot may have left during the read, and its keys may be gone already.
+            let result = self.store.fence().check_get(&work).map(|()| Outcome::Value(value));
             return self.queue.push_read(DirectRead { term, work, write_count, result, completion, unconfirmed });
         }
         if let Work::Operation(get) = &work {
             let (frontend, get) = (Arc::clone(self), get.clone());
-            let read = move |result| DirectRead { term, work, write_count, result, completion, unconfirmed };
-            return self.store.get().submit(get, Completion::call(move |result| frontend.confirm_later(read(result))));
+            let confirm = move |result| {
+                let result = frontend.store.fence().check_get(&work).and(result);
+                frontend.confirm_later(DirectRead { term, work, write_count, result, completion, unconfirmed });
+            };
+            return self.store.get().submit(get, Completion::call(confirm));
         }
         // A write that began during the program may have changed some of its keys, and not yet the others.
-        match self.run_directly(&work).filter(|_| Some(self.queue.busy.write_count(&counters)) == write_count) {
+        match self.run_directly(&work, &fence).filter(|_| Some(self.queue.busy.write_count(&counters)) == write_count) {
             Some(result) => self.confirm_later(DirectRead { term, work, write_count, result, completion, unconfirmed }),
             None => self.queue.push(work, origin, completion),
         }
@@ -85,8 +95,9 @@ impl Frontend {
     /// Runs a read-only program on the store. Returns `None` if the program needs a round:
     /// * one of its keys has expired by the end. Only a round can remove that key, and its pages may be gone already;
     /// * it has an effect, such as a message;
-    /// * it has met damage, which may only be a page that a newer leader has changed.
-    fn run_directly(&self, work: &Work) -> Option<Result<Outcome>> {
+    /// * it has met damage, which may only be a page that a newer leader has changed;
+    /// * it has met a key of another shard, or the slots of this shard may have changed.
+    fn run_directly(&self, work: &Work, fence: &Fence) -> Option<Result<Outcome>> {
         let (store, options, mut first_expiry) = (self.store.get(), &self.store.options, u64::MAX);
         let read = |key: &[u8], wants_value| {
             let held = store.read(key, wants_value)?;
@@ -94,9 +105,14 @@ impl Frontend {
             Ok(held)
         };
         let list = |database| store.list_keys(database);
-        let view = View { read, list, may_have_collections: true, limits: options.limits, now: options.clock.now() };
+        let view =
+            View { fence, read, list, may_have_collections: true, limits: options.limits, now: options.clock.now() };
         let mut round = view.run([work], |_| Ok(()), |_| false).ok()?;
-        let result = round.ran.pop().filter(|ran| round.changes.is_empty() && !ran.has_effect)?.result;
+        let result =
+            round.ran.pop().filter(|ran| round.changes.is_empty() && !ran.has_effect && !ran.is_refused)?.result;
+        if !fence.is_same(&self.store.fence()) {
+            return None;
+        }
         (first_expiry > options.clock.now() && !matches!(result, Err(Error::Corruption { .. }))).then_some(result)
     }
 

@@ -1,5 +1,7 @@
-//! Adapts the engine's [`Work`] to a group: runs it out of reach of the reserved keys, and forwards it as JSON.
+//! Adapts the engine's [`Work`] to a group: runs it out of reach of the reserved keys and of the keys of other shards,
+//! and forwards it as JSON.
 
+use std::cell::Cell;
 use std::io;
 use std::sync::Arc;
 
@@ -8,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use crate::base::keys;
+use crate::ownership::fence::Fence;
 use crate::panics;
 
 /// Reads a program that another member has forwarded: the inverse of [`Program::to_json`].
@@ -23,7 +26,8 @@ struct Tagged<'a> {
 }
 
 /// The keys and the time on which a round runs.
-pub(crate) struct View<R, L> {
+pub(crate) struct View<'f, R, L> {
+    pub(crate) fence: &'f Fence,
     pub(crate) read: R,
     pub(crate) list: L,
     pub(crate) may_have_collections: bool,
@@ -31,7 +35,7 @@ pub(crate) struct View<R, L> {
     pub(crate) now: u64,
 }
 
-impl<R: FnMut(&[u8], bool) -> Result<Option<Held>>, L: Fn(u8) -> Result<Vec<Vec<u8>>>> View<R, L> {
+impl<R: FnMut(&[u8], bool) -> Result<Option<Held>>, L: Fn(u8) -> Result<Vec<Vec<u8>>>> View<'_, R, L> {
     /// See [`Round::run`].
     ///
     /// # Errors
@@ -42,20 +46,26 @@ impl<R: FnMut(&[u8], bool) -> Result<Option<Held>>, L: Fn(u8) -> Result<Vec<Vec<
         admit: impl Fn(&Admission<'_>) -> Result<()>,
         is_late: impl Fn(&Work) -> bool,
     ) -> Result<Round> {
-        let Self { mut read, list, may_have_collections, limits, now } = self;
+        let Self { fence, mut read, list, may_have_collections, limits, now } = self;
         // A program may turn an error into an ordinary reply, so damage is recorded here.
         let mut damage = None;
+        // For the same reason, this records that the running request has read a key of another shard.
+        let refusal = Cell::new(None);
+        let works = works.into_iter().inspect(|_| refusal.set(None));
         let read = |key: &[u8], wants_value| {
             keys::check_key(key)?;
+            fence.check(key).inspect_err(|error| refusal.set(Some(error.clone())))?;
             read(key, wants_value).inspect_err(|error| {
                 if matches!(error, Error::Corruption { .. }) {
                     damage = Some(error.clone());
                 }
             })
         };
-        let list = |database| Ok(list(database)?.into_iter().filter(|key| keys::check_key(key).is_ok()).collect());
+        let is_listed = |key: &Vec<u8>| keys::check_key(key).is_ok() && fence.admits(key);
+        let list = |database| Ok(list(database)?.into_iter().filter(is_listed).collect());
         let admit = |request: &Admission<'_>| {
-            request.keys().try_for_each(|(key, _)| keys::check_key(key)).and_then(|()| admit(request))
+            request.keys().try_for_each(|(key, _)| keys::check_key(key))?;
+            refusal.take().map_or_else(|| fence.check_changes(request), Err).and_then(|()| admit(request))
         };
         let mut source = Listed::new(KnownSource { read, may_have_collections }, list);
         let round = panics::catch(|| Round::run(Draft::new(&mut source, limits, now), works, admit, is_late));

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use std::cell::Cell;
 use std::time::Duration;
 
-use kvs_engine::collection::{List, Sweep};
+use kvs_engine::collection::{List, Sweep, rename};
 use kvs_engine::{Conversion, Draft, Error, Held, Operation, Outcome, Program, Result};
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
@@ -40,6 +40,12 @@ pub(crate) enum Script {
     Publish(i64),
     /// Frees the pages of a key in the trash.
     Sweep(String),
+    /// Appends this number to a list, in an element that needs a page. Returns the length.
+    Enqueue(String, i64),
+    /// Removes the first element of such a list, and returns its number; 0 if the list is empty.
+    Dequeue(String),
+    /// Moves a key to another name.
+    Rename(String, String),
 }
 
 impl Script {
@@ -71,6 +77,19 @@ fn pop(draft: &mut Draft<'_>, key: &str) -> Result<i64> {
     list.remove_range(first).map(|()| bytes.try_into().unwrap())
 }
 
+fn enqueue(draft: &mut Draft<'_>, key: &str, number: i64) -> Result<i64> {
+    let mut list = List::open(draft, key.as_bytes())?;
+    list.insert(list.len(), format!("{number:600}").as_bytes())?;
+    Ok(list.len().cast_signed())
+}
+
+fn dequeue(draft: &mut Draft<'_>, key: &str) -> Result<i64> {
+    let mut list = List::open(draft, key.as_bytes())?;
+    let first = 0..list.len().min(1);
+    let number = String::from_utf8(list.range(first.clone())?.concat()).unwrap().trim().parse().unwrap_or(0);
+    list.remove_range(first).map(|()| number)
+}
+
 fn publish(draft: &mut Draft<'_>, number: i64) {
     draft.publish(b"channel".into(), number.to_string().into());
 }
@@ -83,6 +102,8 @@ impl Program for Script {
             Self::Read(key) | Self::Write(key, _) | Self::Push(key, _) | Self::Pop(key) | Self::Sweep(key) => {
                 vec![key.as_str()]
             }
+            Self::Enqueue(key, _) | Self::Dequeue(key) => vec![key.as_str()],
+            Self::Rename(from, to) => vec![from.as_str(), to.as_str()],
             Self::Publish(_) => Vec::new(),
             Self::Slow(_) | Self::Panic => return None,
         };
@@ -111,6 +132,9 @@ impl Program for Script {
                 Ok(0)
             }
             Self::Sweep(key) => Sweep(key.clone().into()).run(draft).map(|_| 0),
+            Self::Enqueue(key, number) => enqueue(draft, key, *number),
+            Self::Dequeue(key) => dequeue(draft, key),
+            Self::Rename(from, to) => rename(draft, from.as_bytes(), to.as_bytes()).map(|()| 0),
         };
         result.map(Outcome::Number)
     }

@@ -23,6 +23,7 @@ use crate::group::health::not_ready;
 use crate::group::log_compaction::purge_first_entries;
 use crate::member::{Group, Member};
 use crate::node::{Leader, Node};
+use crate::ownership::ShardSettings;
 use crate::requests::pending::Origin;
 use crate::run::run;
 use crate::storage::local_state::DIRECTORY;
@@ -52,6 +53,8 @@ pub(super) struct Servers {
     pub(super) client_timeout: Cell<Duration>,
     /// The clock of each machine, in milliseconds. Time does not pass by itself, so a clock shows only its jumps.
     pub(super) times: [Arc<AtomicU64>; MACHINES],
+    /// The settings of a newly started server. The number of the shard selects five machines of their own.
+    pub(super) shard: RefCell<ShardSettings>,
     running: RefCell<[Option<Server>; MACHINES]>,
 }
 
@@ -65,10 +68,22 @@ impl Servers {
         let directory = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
         let (listed, round_trip) = (Cell::new(listed), Cell::new(DEFAULT_ROUND_TRIP));
         let client_timeout = Cell::new(CLIENT_TIMEOUT);
-        Self { directory, listed, round_trip, client_timeout, times: Default::default(), running: RefCell::default() }
+        Self {
+            directory,
+            listed,
+            round_trip,
+            client_timeout,
+            times: Default::default(),
+            shard: RefCell::default(),
+            running: RefCell::default(),
+        }
     }
 
-    fn data(&self, machine: usize) -> PathBuf {
+    pub(super) fn address(&self, machine: usize) -> String {
+        address(self.shard.borrow().number as usize * MACHINES + machine)
+    }
+
+    pub(super) fn data(&self, machine: usize) -> PathBuf {
         self.directory.path().join(address(machine))
     }
 
@@ -80,8 +95,8 @@ impl Servers {
         Some(self.server(machine)?.node)
     }
 
-    fn list(&self) -> Vec<String> {
-        (0..self.listed.get()).map(address).collect()
+    pub(super) fn list(&self) -> Vec<String> {
+        (0..self.listed.get()).map(|machine| self.address(machine)).collect()
     }
 
     /// Starts the server on `machine`, or resumes the server if it is paused.
@@ -94,15 +109,16 @@ impl Servers {
             server.process.resume();
             return Ok(());
         }
-        let process = Process::new(address(machine), self.data(machine).with_extension("synced"));
-        let group = Group { members: self.list(), own: address(machine), secrets: Vec::new(), is_founded: false };
+        let process = Process::new(self.address(machine), self.data(machine).with_extension("synced"));
+        let group = Group { members: self.list(), own: self.address(machine), secrets: Vec::new(), is_founded: false };
         let (time, timing) = (Arc::clone(&self.times[machine]), Timing { round_trip: self.round_trip.get() });
         let clock = Clock::new(move || time.load(Ordering::Relaxed));
         let options =
             Options { segment_bytes: 64 * 1024, compaction_threshold_bytes: u64::MAX, clock, ..Options::default() };
+        let shard = self.shard.borrow().clone();
         let started = process.run(async {
             let Member { frontend, own, network, listener } =
-                Member::open(&self.data(machine), &options, group, timing, None).await?;
+                Member::open(&self.data(machine), &options, group, timing, None, shard).await?;
             platform::sync_store(&frontend.store.get()).unwrap();
             process.synced_sequence.store(frontend.log.last_sequence(), Ordering::Relaxed);
             let node = Node::start(frontend, own, network).await.unwrap();
@@ -233,7 +249,7 @@ impl Servers {
         self.submit(machine, Work::Program(Box::new(script) as Box<dyn Program>))
     }
 
-    fn submit(&self, machine: usize, work: Work) -> impl Future<Output = Option<Result<Outcome>>> + use<> {
+    pub(super) fn submit(&self, machine: usize, work: Work) -> impl Future<Output = Option<Result<Outcome>>> + use<> {
         let client_timeout = self.client_timeout.get();
         let result_task = self.server(machine).map(|Server { process, node, .. }| {
             spawn(process.run(async move {

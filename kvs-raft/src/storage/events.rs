@@ -31,7 +31,8 @@ impl Announced {
                 (!is_internal(key)).then(|| Event::Change { key: key.to_vec(), held, has_expired })
             }),
         };
-        let changes = batch.operations.iter().enumerate().map(event_of).collect();
+        let changes =
+            if batch.raw { Some(Vec::new()) } else { batch.operations.iter().enumerate().map(event_of).collect() };
         Self { changes, messages: std::mem::take(&mut batch.messages) }
     }
 

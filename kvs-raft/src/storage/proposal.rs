@@ -6,10 +6,12 @@ use std::fmt;
 use std::io;
 use std::sync::{Arc, Mutex};
 
-use kvs_engine::text;
+use kvs_engine::limits::HIGHEST_MAX_VALUE_BYTES;
+use kvs_engine::{Change, text};
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 
+use crate::base::level::SHARD_LEVEL;
 use crate::base::lock::Lock as _;
 use crate::storage::element::Element;
 
@@ -46,10 +48,13 @@ pub(crate) struct Batch<O> {
     pub(crate) expired: Vec<usize>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) messages: Vec<Message>,
+    /// Whether the operations ignore expiry and make no events, as those of a move between shards do.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) raw: bool,
 }
 
 /// A published message.
-#[derive(Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Message {
     /// The number of operations that precede the message.
@@ -62,16 +67,23 @@ pub(crate) struct Message {
 
 impl<O> Batch<O> {
     fn convert(self, convert: impl FnMut(O) -> serde_json::Result<Element>) -> serde_json::Result<Batch<Element>> {
-        let Self { at, max_value_bytes, operations, expired, messages } = self;
+        let Self { at, max_value_bytes, operations, expired, messages, raw } = self;
         let operations = operations.into_iter().map(convert).collect::<serde_json::Result<_>>()?;
-        Ok(Batch { at, max_value_bytes, operations, expired, messages })
+        Ok(Batch { at, max_value_bytes, operations, expired, messages, raw })
     }
 }
 
 impl Batch<Element> {
+    /// A [raw](Self::raw) batch, which stores or removes these keys.
+    pub(crate) fn raw(changes: impl IntoIterator<Item = Change>) -> Self {
+        let operations = changes.into_iter().map(|(key, held)| Element::of(key, held)).collect();
+        let (expired, messages) = Default::default();
+        Self { at: 0, max_value_bytes: HIGHEST_MAX_VALUE_BYTES, operations, expired, messages, raw: true }
+    }
+
     /// The level that a member needs for the entry; `None` if every member can apply it.
     pub(crate) fn level(&self) -> Option<u32> {
-        self.operations.iter().filter_map(Element::level).max()
+        self.operations.iter().filter_map(Element::level).chain(self.raw.then_some(SHARD_LEVEL)).max()
     }
 }
 

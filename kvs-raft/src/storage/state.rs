@@ -74,6 +74,7 @@ struct Written {
     position: Position,
     results: Vec<kvs_engine::Result<Outcome>>,
     events: Vec<Event>,
+    is_raw: bool,
 }
 
 fn read<T: for<'a> Deserialize<'a>>(store: &CurrentStore, key: &[u8]) -> io::Result<Option<T>> {
@@ -90,11 +91,12 @@ fn set(key: &[u8], value: &impl Serialize) -> Step {
 /// and otherwise describes the entries before it. Returns `None` if the disk is full.
 fn write(store: &CurrentStore, entry: &Entry, mut position: Position) -> io::Result<Option<Written>> {
     let (Position { term, index, .. }, mut limits, mut announced) = (position, Limits::default(), Announced::default());
+    let mut is_raw = false;
     let mut steps = match &entry.payload {
         EntryPayload::Normal(proposal) => {
             let mut batch = proposal.batch()?;
             (position.at, position.level) = (position.at.max(batch.at), position.level.max(batch.level()));
-            limits.value_bytes = batch.max_value_bytes;
+            (limits.value_bytes, is_raw) = (batch.max_value_bytes, batch.raw);
             store.receipts.collect(&mut batch.messages);
             announced = Announced::of(&mut batch, position.at);
             batch.operations.into_iter().map(Element::into_step).collect()
@@ -105,12 +107,13 @@ fn write(store: &CurrentStore, entry: &Entry, mut position: Position) -> io::Res
         EntryPayload::Blank => Vec::new(),
     };
     steps.push(set(POSITION_KEY, &position));
-    let (results, effects) = match store.get().apply_steps(steps, position.at, limits) {
+    let (results, effects) = match store.get().apply_steps(steps, if is_raw { 0 } else { position.at }, limits) {
         Err(Error::NoSpace | Error::TooManyFiles) => return Ok(None),
         applied => store.local.fail_on_corruption(applied).map_err(io::Error::other)?,
     };
+    store.ownership.track(&effects.changes);
     let events = announced.into_events(&store.feed, &results, effects);
-    Ok(Some(Written { position, results, events }))
+    Ok(Some(Written { position, results, events, is_raw }))
 }
 
 impl State {
@@ -135,7 +138,13 @@ impl State {
         if let Some(position) = self.position {
             self.record(position);
         }
-        Ok(())
+        self.load_ownership().map(drop)
+    }
+
+    /// Reads the record of the shard. Returns whether its slots have changed.
+    fn load_ownership(&self) -> io::Result<bool> {
+        let loaded = self.store.ownership.load(&self.store.get(), self.store.group().as_ref());
+        self.store.local.fail_on_corruption(loaded).map_err(io::Error::other)
     }
 
     /// Publishes the position of the store.
@@ -171,7 +180,7 @@ impl State {
             return Ok(Results::default());
         }
         let position = Position { term, index, ..self.position.unwrap_or_default() };
-        let Written { position, mut results, events } = loop {
+        let Written { position, mut results, events, is_raw } = loop {
             let written = if proposed_bytes(entry) > MAX_QUICK_BYTES {
                 let (store, entry) = (Arc::clone(&self.store), entry.clone());
                 platform::blocking(move || write(&store, &entry, position)).await?
@@ -185,7 +194,14 @@ impl State {
         };
         self.position = Some(position);
         self.group = self.group.take().or_else(|| self.store.group());
-        self.store.feed.append_entry(self.group.as_ref().map_or("", GroupId::own_number), index, events);
+        if !is_raw && self.leadership.leader_term() == Some(term) {
+            self.store.ownership.relay(&events);
+        }
+        if is_raw && self.load_ownership()? {
+            self.store.feed.forget_history();
+        } else {
+            self.store.feed.append_entry(self.group.as_ref().map_or("", GroupId::own_number), index, events);
+        }
         self.record(position);
         // The last result belongs to the write of `POSITION_KEY`.
         results.pop();

@@ -16,6 +16,8 @@ use kvs_engine::{Error, KvStore, KvsEngine as _, Options, Result};
 
 use crate::base::group_id::GroupId;
 use crate::base::platform::{self, random};
+use crate::ownership::Ownership;
+use crate::ownership::fence::Fence;
 use crate::storage::local_state::LocalState;
 use crate::storage::receipts::Receipts;
 
@@ -58,6 +60,7 @@ pub(crate) struct CurrentStore {
     /// The events of the applied entries. It outlasts a store that is replaced.
     pub(crate) feed: Arc<Feed>,
     pub(crate) receipts: Arc<Receipts>,
+    pub(crate) ownership: Arc<Ownership>,
 }
 
 impl CurrentStore {
@@ -65,7 +68,13 @@ impl CurrentStore {
     ///
     /// # Errors
     /// As [`KvStore::open_with`].
-    pub(crate) fn open(data: &Path, raft: &Path, options: Options, local: Arc<LocalState>) -> Result<Self> {
+    pub(crate) fn open(
+        data: &Path,
+        raft: &Path,
+        options: Options,
+        local: Arc<LocalState>,
+        ownership: Arc<Ownership>,
+    ) -> Result<Self> {
         let current = local.metadata().store;
         let failed = |error| Error::io(format!("reading {}", raft.display()), error);
         for entry in fs::read_dir(raft).map_err(failed)? {
@@ -92,11 +101,23 @@ impl CurrentStore {
             local,
             feed,
             receipts: Arc::default(),
+            ownership,
         })
     }
 
     pub(crate) fn get(&self) -> arc_swap::Guard<Arc<KvStore>> {
         self.current.load()
+    }
+
+    /// Decides which keys this member may serve now.
+    pub(crate) fn fence(&self) -> Fence {
+        self.ownership.fence(|| self.has_keys())
+    }
+
+    /// Whether the store has a key of a client.
+    pub(crate) fn has_keys(&self) -> bool {
+        let store = self.get();
+        store.stats().keys > store.group_keys()
     }
 
     /// Reads the group id from the store; `None` if the id is missing or can't be read.
@@ -185,7 +206,7 @@ mod tests {
         fs::create_dir(&raft).unwrap();
         let open = || {
             let local = Arc::new(LocalState::new(raft.clone(), Metadata::read(&raft).unwrap()));
-            CurrentStore::open(data.path(), &raft, Options::default(), local).unwrap()
+            CurrentStore::open(data.path(), &raft, Options::default(), local, Arc::default()).unwrap()
         };
         let store = open();
         store.get().set("key", "old").unwrap();

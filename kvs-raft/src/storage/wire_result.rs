@@ -1,13 +1,10 @@
 //! Converts the result of an operation to and from `WireResult`. The leader sends this serializable form to the member
 //! that forwarded the operation.
 
-use std::collections::BTreeSet;
-use std::sync::Mutex;
-
 use kvs_engine::{Error, Outcome, Result, text};
 use serde::{Deserialize, Serialize};
 
-use crate::base::lock::Lock as _;
+use crate::base::intern::intern;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
@@ -73,19 +70,6 @@ impl From<WireResult> for Result<Outcome> {
             WireResult::Failed(cause) => Err(Error::io("the store's leader failed", std::io::Error::other(cause))),
         }
     }
-}
-
-/// Interns a string for the lifetime of the process. The leak is bounded, because the engine has only a few such
-/// strings.
-fn intern(text: String) -> &'static str {
-    static TEXTS: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
-    let mut texts = TEXTS.locked();
-    if let Some(known) = texts.get(text.as_str()) {
-        return known;
-    }
-    let text: &'static str = text.leak();
-    texts.insert(text);
-    text
 }
 
 #[cfg(test)]

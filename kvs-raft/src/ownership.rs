@@ -1,0 +1,203 @@
+//! Defines `Ownership`, the state of this member as a part of a shard: the applied [`Record`], the settings, and the
+//! hooks through which the leader's tasks in `shards` follow the applied entries.
+//!
+//! Invariants:
+//! * only the record grants slots, never a setting;
+//! * a group without a record and without settings computes no slot.
+
+pub(crate) mod fence;
+pub(crate) mod outbox;
+pub(crate) mod record;
+pub(crate) mod tracker;
+
+use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, Mutex, Weak};
+
+use arc_swap::ArcSwapOption;
+use kvs_engine::feed::Event;
+use kvs_engine::{Change, KvStore, Outcome, Result};
+use kvs_protocol::shards::{Shard, Slots, Status};
+use openraft::Instant as _;
+use tokio::sync::{Notify, watch};
+
+use crate::base::group_id::GroupId;
+use crate::base::lock::Lock as _;
+use crate::base::tasks::Instant;
+use fence::{ARRIVING, Fence};
+use outbox::Outbox;
+use record::Record;
+use tracker::Tracker;
+
+/// The settings of a group that is a shard.
+#[derive(Clone, Default)]
+pub struct ShardSettings {
+    /// The number of the shard.
+    pub number: u32,
+    /// The secrets that authenticate the shards to each other, like [`Group::secrets`](crate::Group::secrets).
+    pub secrets: Vec<Vec<u8>>,
+    /// Only shard 0 acts on it.
+    pub wanted: Option<Wanted>,
+}
+
+/// The shards that a store should have.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Wanted {
+    /// The number of shards that should own slots.
+    pub count: u32,
+    /// The addresses of the shards, in the order of their numbers. Their slots are ignored.
+    pub shards: Vec<Shard>,
+}
+
+/// The record that the store has.
+pub(crate) struct Applied {
+    pub(crate) record: Record,
+    /// Whether this group has written the record. After a restore or `recover`, it may name slots that have moved on.
+    pub(crate) is_confirmed: bool,
+}
+
+/// What a member keeps only in memory.
+#[derive(Default)]
+pub(crate) struct Notes {
+    /// On the leader of shard 0: why the store can't get its first map.
+    pub(crate) problem: Option<String>,
+    /// On the leader of shard 0 without a record: whether another shard owns slots.
+    pub(crate) is_barred: bool,
+    /// On the leader of a source: see [`Status::copied_records`].
+    pub(crate) copied_records: Option<u64>,
+    /// On the leader of a target: until when requests wait for the arriving slots.
+    pub(crate) waits_until: Option<Instant>,
+}
+
+#[derive(Default)]
+pub(crate) struct Ownership {
+    pub(crate) number: u32,
+    wanted: ArcSwapOption<Wanted>,
+    applied: ArcSwapOption<Applied>,
+    notes: Mutex<Notes>,
+    status: watch::Sender<Status>,
+    /// Signals that another record was applied.
+    pub(crate) changed: Notify,
+    /// The leader holds it from the start of a round until the entry is appended. A handover holds it to pause them.
+    pub(crate) turn: Arc<tokio::sync::Mutex<()>>,
+    /// The leader holds it from reading the record until its change is applied. Taken after `turn`.
+    pub(crate) writing: Arc<tokio::sync::Mutex<()>>,
+    /// The id of the last copy that this process has begun.
+    pub(crate) last_copy: AtomicU64,
+    pub(crate) tracker: Mutex<Weak<Tracker>>,
+    pub(crate) outboxes: Mutex<Vec<Weak<Outbox>>>,
+}
+
+impl Ownership {
+    pub(crate) fn new(number: u32, wanted: Option<Wanted>) -> Self {
+        Self { number, wanted: wanted.map(Arc::new).into(), ..Self::default() }
+    }
+
+    pub(crate) fn wanted(&self) -> Option<Arc<Wanted>> {
+        self.wanted.load_full()
+    }
+
+    pub(crate) fn want(&self, wanted: Option<Wanted>) {
+        self.wanted.store(wanted.map(Arc::new));
+        self.note(|_| ());
+    }
+
+    /// Whether the settings ask for more than one shard.
+    pub(crate) fn wants_several(&self) -> bool {
+        self.wanted.load().as_ref().is_some_and(|wanted| wanted.count > 1)
+    }
+
+    pub(crate) fn applied(&self) -> Option<Arc<Applied>> {
+        self.applied.load_full()
+    }
+
+    /// Reads the record from the store of the group `group`. Returns whether the slots differ from those before.
+    ///
+    /// # Errors
+    /// The errors of the store, and an I/O error if the record is not valid.
+    pub(crate) fn load(&self, store: &KvStore, group: Option<&GroupId>) -> Result<bool> {
+        let applied = Record::read(store)?.map(|record| Applied { is_confirmed: Some(&record.group) == group, record });
+        let (applied, before) = (applied.map(Arc::new), self.applied());
+        self.applied.store(applied.clone());
+        self.note(|_| ());
+        self.changed.notify_one();
+        let Some((applied, before)) = applied.zip(before) else { return Ok(false) };
+        let has_gained = !applied.record.slots.without(&before.record.slots).is_empty();
+        if has_gained || applied.is_confirmed != before.is_confirmed {
+            store.search_expired_again();
+        }
+        Ok(applied.record.slots != before.record.slots)
+    }
+
+    /// Changes the notes, and publishes the status.
+    pub(crate) fn note(&self, change: impl FnOnce(&mut Notes)) {
+        let mut notes = self.notes.locked();
+        change(&mut notes);
+        let status = self.status_with(&notes);
+        self.status.send_if_modified(|known| std::mem::replace(known, status) != *known);
+    }
+
+    pub(crate) fn subscribe(&self) -> watch::Receiver<Status> {
+        self.status.subscribe()
+    }
+
+    /// Decides which keys this member may serve now. `has_keys` tells whether the store has a key of a client.
+    #[inline]
+    pub(crate) fn fence(&self, has_keys: impl FnOnce() -> bool) -> Fence {
+        match self.applied() {
+            Some(applied) if applied.record.number != self.number => Fence::Closed(fence::OTHER_NUMBER),
+            Some(applied) if !applied.is_confirmed => Fence::Closed(fence::UNCONFIRMED),
+            Some(applied) => Fence::Slots(applied),
+            // An empty shard 0 may have lost its disks, so it waits until it has seen that no other shard owns slots.
+            None if self.number > 0 || self.wants_several() && (self.notes.locked().is_barred || !has_keys()) => {
+                Fence::Closed(fence::NO_RECORD)
+            }
+            None => Fence::Open,
+        }
+    }
+
+    /// Whether a round with these results must run again later, because it needs slots that are about to arrive.
+    pub(crate) fn must_wait<'a>(&self, mut results: impl Iterator<Item = &'a Result<Outcome>>) -> bool {
+        self.applied.load().is_some()
+            && self.notes.locked().waits_until.is_some_and(|until| Instant::now() < until)
+            && results.any(|result| result.as_ref().err() == Some(&ARRIVING))
+    }
+
+    /// Passes the changes of an applied entry to the copy that is in progress.
+    pub(crate) fn track(&self, changes: &[Change]) {
+        let tracker = self.tracker.locked().upgrade();
+        tracker.inspect(|tracker| tracker.add(changes));
+    }
+
+    /// Queues the messages of an applied entry for the other shards.
+    pub(crate) fn relay(&self, events: &[Event]) {
+        self.outboxes.locked().iter().filter_map(Weak::upgrade).for_each(|outbox| outbox.add(events));
+    }
+
+    fn status_with(&self, notes: &Notes) -> Status {
+        let (applied, wanted) = (self.applied(), self.wanted().filter(|_| self.number == 0));
+        let record = applied.as_ref().map(|applied| &applied.record);
+        let closure = match &applied {
+            Some(applied) if applied.record.number != self.number => Some(fence::OTHER_NUMBER),
+            Some(applied) if !applied.is_confirmed => Some(fence::UNCONFIRMED),
+            _ => None,
+        };
+        // The map of a restored shard has the addresses of the store that the backup came from.
+        let map = record.filter(|_| closure.is_none()).map(|record| record.map.clone());
+        let slots = match record {
+            Some(record) if closure.is_none() => record.slots.clone(),
+            None if self.number == 0 && !notes.is_barred => Slots::all(),
+            _ => Slots::default(),
+        };
+        let problem = map.as_ref().and_then(|map| map.problem.clone()).or_else(|| notes.problem.clone());
+        Status {
+            number: self.number,
+            count: wanted.map(|it| it.count).or(record.map(|record| record.map.count)).unwrap_or(self.number + 1),
+            slots,
+            step: record.and_then(|record| record.step.as_ref()).map(|step| step.name().to_owned()),
+            copied_records: notes.copied_records,
+            problem: problem.or_else(|| closure.map(|it| it.split_once(' ').map_or(it, |(_, text)| text).to_owned())),
+            map,
+            ..Status::default()
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! Defines `Fence`, which refuses the keys that this shard does not own. Its errors have the texts of Redis Cluster.
+
+use std::sync::Arc;
+
+use kvs_engine::database::{is_internal, split};
+use kvs_engine::{Admission, Error, Kind, Operation, Result, Work};
+use kvs_protocol::shards::{MOVED, slot_of};
+
+use super::Applied;
+use super::record::{Record, Step};
+use crate::base::intern::intern;
+
+pub(super) const NO_RECORD: &str = "CLUSTERDOWN this shard has no slots until shard 0 has reached all shards";
+pub(super) const UNCONFIRMED: &str =
+    "CLUSTERDOWN this shard was restored or recovered, and serves nothing until shard 0 has reached all shards";
+pub(super) const OTHER_NUMBER: &str = "CLUSTERDOWN the data of this server belongs to another shard than shards.number";
+const NO_OWNER: &str = "CLUSTERDOWN Hash slot not served";
+const ACROSS_MOVE: &str = "CROSSSLOT Keys in request don't hash to the same slot";
+/// The refusal of a slot that the source may have released, and that this shard has not accepted yet.
+pub(super) const ARRIVING: Error = Error::WrongValue { reason: "CLUSTERDOWN the slot is being handed over; try again" };
+
+/// The keys that a member may serve at one moment.
+pub(crate) enum Fence {
+    /// The group is the whole store.
+    Open,
+    /// The group serves no key, for this reason.
+    Closed(&'static str),
+    Slots(Arc<Applied>),
+}
+
+/// The slot of a stored key of a client.
+pub(crate) fn slot_of_stored(key: &[u8]) -> u16 {
+    slot_of(split(key).1)
+}
+
+impl Fence {
+    /// Whether this shard serves a stored key. A page is reached only through its head, so it always passes.
+    #[inline]
+    pub(crate) fn admits(&self, key: &[u8]) -> bool {
+        match self {
+            Self::Open => true,
+            Self::Closed(_) => false,
+            Self::Slots(applied) => is_internal(key) || applied.record.slots.contains(slot_of_stored(key)),
+        }
+    }
+
+    /// Refuses a key that this shard does not serve.
+    #[inline]
+    pub(crate) fn check(&self, key: &[u8]) -> Result<()> {
+        match self {
+            Self::Slots(applied) if !self.admits(key) => Err(refusal(&applied.record, slot_of_stored(key))),
+            _ => self.check_open(),
+        }
+    }
+
+    /// Refuses everything if this shard serves nothing.
+    #[inline]
+    pub(crate) fn check_open(&self) -> Result<()> {
+        if let Self::Closed(reason) = self { Err(Error::WrongValue { reason }) } else { Ok(()) }
+    }
+
+    /// Checks the key of a get. Other work passes.
+    #[inline]
+    pub(crate) fn check_get(&self, work: &Work) -> Result<()> {
+        if let Work::Operation(Operation::Get { key }) = work { self.check(key) } else { Ok(()) }
+    }
+
+    /// Checks the keys that a request has changed.
+    pub(crate) fn check_changes(&self, request: &Admission<'_>) -> Result<()> {
+        request.keys().try_for_each(|(key, _)| self.check(key))?;
+        let Self::Slots(applied) = self else { return Ok(()) };
+        let Some(Step::Copying { plan, .. }) = &applied.record.step else { return Ok(()) };
+        // A rename must not carry pages into or out of a copy. A member that lags may not have refused it yet.
+        let has = |moves| request.keys().any(|(key, _)| plan.slots.contains(slot_of_stored(key)) == moves);
+        let stores_collection = request.keys().any(|(_, kind)| kind.is_some_and(|kind| kind != Kind::String));
+        if stores_collection && has(true) && has(false) {
+            Err(Error::WrongValue { reason: ACROSS_MOVE })
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Whether no record was applied between two fences.
+    pub(crate) fn is_same(&self, later: &Self) -> bool {
+        match (self, later) {
+            (Self::Slots(one), Self::Slots(other)) => Arc::ptr_eq(one, other),
+            (Self::Open, Self::Open) => true,
+            _ => false,
+        }
+    }
+}
+
+fn refusal(record: &Record, slot: u16) -> Error {
+    if matches!(&record.step, Some(Step::Importing { plan, is_complete: true, .. }) if plan.slots.contains(slot)) {
+        return ARRIVING;
+    }
+    let owner = record.map.owner(slot).filter(|owner| owner.number != record.number);
+    // Cluster clients expect an IPv6 address without its brackets.
+    let moved = owner.map(|owner| intern(format!("{MOVED}{slot} {}", owner.address.replace(['[', ']'], ""))));
+    Error::WrongValue { reason: moved.unwrap_or(NO_OWNER) }
+}

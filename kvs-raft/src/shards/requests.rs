@@ -1,0 +1,173 @@
+//! Serves the [requests of shards](Ask). Each one is checked against the record, and changes it in one entry.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kvs_protocol::shards::{Map, Move, Slots};
+use openraft::Instant as _;
+use openraft::async_runtime::watch::WatchReceiver as _;
+
+use super::leader::{Failure, Leader, Result};
+use crate::base::level::SHARD_LEVEL;
+use crate::base::platform::{self, random};
+use crate::base::tasks::Instant;
+use crate::node::Node;
+use crate::ownership::record::{Record, Step};
+use crate::peers::shard_messages::{Answer, Ask, Envelope, Report};
+use crate::storage::proposal::{Batch, Proposal};
+
+/// After the last batch, requests for the arriving slots wait this long. The whole shard waits with them.
+const HANDOVER_WAIT: Duration = Duration::from_secs(2);
+
+/// Answers a request.
+///
+/// # Errors
+/// The text says why this member can't decide on it.
+pub(crate) async fn serve(node: Arc<Node>, envelope: Envelope) -> std::result::Result<Answer, String> {
+    match answer(&node, envelope).await {
+        Ok(answer) => Ok(answer),
+        Err(Failure::Rejected(cause)) => Ok(Answer::Rejected(cause)),
+        Err(Failure::Interrupted(cause)) => Err(cause),
+    }
+}
+
+async fn answer(node: &Arc<Node>, Envelope { store, shard, request }: Envelope) -> Result<Answer> {
+    let leader = Leader::of(node).ok_or_else(Failure::not_leader)?;
+    let (number, applied) = (leader.ownership().number, leader.ownership().applied());
+    let interrupted = |cause| Err(Failure::Interrupted(cause));
+    let done = match (request, applied.as_ref().map(|applied| &applied.record)) {
+        _ if shard != number => interrupted(format!("its shards.number is {number}")),
+        (_, Some(record)) if record.number != number => {
+            interrupted(format!("it has the data of shard {}", record.number))
+        }
+        (_, Some(record)) if record.store != store && store != 0 => {
+            interrupted("it belongs to another store".to_owned())
+        }
+        (Ask::Report, _) => return report(&leader).await.map(Answer::Report),
+        (Ask::Adopt { map, confirms }, _) => adopt(&leader, store, map, confirms).await,
+        _ if leader.record().is_none() => interrupted("it waits for shard 0".to_owned()),
+        (Ask::Begin(plan), _) => begin(&leader, plan).await,
+        (Ask::Import { id, plan }, _) => import(&leader, id, plan).await,
+        (Ask::Batch { id, number, is_last, keys }, _) => store_batch(&leader, id, number, is_last, keys).await,
+        (Ask::Accept { id, epoch, batches }, _) => accept(&leader, id, epoch, batches).await,
+        (Ask::Publish(messages), _) => leader.commit(Batch { messages, ..Batch::raw([]) }, ()).await,
+    };
+    done.map(|()| Answer::Done)
+}
+
+fn rejected<T>(cause: &str) -> Result<T> {
+    Err(Failure::Rejected(cause.to_owned()))
+}
+
+async fn report(leader: &Leader) -> Result<Report> {
+    let report = match leader.ownership().applied() {
+        Some(it) => Report { record: Some(it.record.clone()), is_confirmed: it.is_confirmed, obstacle: None },
+        None => Report { obstacle: obstacle(leader).map(str::to_owned), ..Report::default() },
+    };
+    leader.confirm().await.map(|()| report)
+}
+
+/// Why this group can't get a record.
+fn obstacle(leader: &Leader) -> Option<&'static str> {
+    let (node, metrics) = (&leader.node, leader.node.raft.metrics().borrow_watched().clone());
+    match Node::lowest_level(&metrics, |address| node.network.last_level(address)) {
+        None => Some("a member does not respond; start it, or remove it from replication.members"),
+        Some(level) if level < SHARD_LEVEL => Some("a member runs a version without shards; upgrade all members"),
+        _ if leader.ownership().number > 0 && node.frontend.store.has_keys() => {
+            Some("it already has keys; a new shard must be empty")
+        }
+        _ => None,
+    }
+}
+
+async fn adopt(leader: &Leader, store: u64, map: Map, confirms: bool) -> Result<()> {
+    let (number, group) = (leader.ownership().number, leader.node.frontend.store.group());
+    let group = group.ok_or_else(Failure::not_leader)?;
+    let decide = |record: Option<Record>, _: &mut _| match record {
+        None if number == 0 || map.shard(number).is_some_and(|own| !own.slots.is_empty()) => {
+            rejected("it has lost its slots")
+        }
+        None => obstacle(leader).map_or_else(|| Ok(Record::new(store, number, group, Slots::default(), map)), rejected),
+        Some(record) if map.epoch < record.map.epoch || record.group != group && !confirms => Ok(record),
+        Some(mut record) => {
+            if record.group != group {
+                record.confirm(group, &map);
+            }
+            Ok(Record { map, ..record })
+        }
+    };
+    leader.replace(None, decide).await
+}
+
+/// Whether a shard can take a part in a move.
+fn check_idle(record: &Record, plan: &Move) -> Result<()> {
+    if record.step.is_some() || plan.epoch <= record.map.epoch {
+        rejected("it has a part in another move")
+    } else {
+        Ok(())
+    }
+}
+
+async fn begin(leader: &Leader, plan: Move) -> Result<()> {
+    // From this entry on, rounds keep the moving keys apart from the others.
+    let (pause, term) = (leader.pause().await, leader.term);
+    let begin = |record: &mut Record| {
+        check_idle(record, &plan)?;
+        if !plan.slots.without(&record.slots).is_empty() {
+            return rejected("it does not own the slots");
+        }
+        record.step = Some(Step::Copying { id: random(), plan, term });
+        Ok(())
+    };
+    leader.change(Some(pause), begin).await
+}
+
+async fn import(leader: &Leader, id: u64, plan: Move) -> Result<()> {
+    let import = |record: &mut Record| match record.step {
+        Some(Step::Importing { id: current, .. }) if current == id => Ok(()),
+        _ => {
+            check_idle(record, &plan)?;
+            record.step = Some(Step::Importing { id, plan, batches: 0, is_complete: false });
+            Ok(())
+        }
+    };
+    leader.change(None, import).await
+}
+
+async fn store_batch(leader: &Leader, id: u64, number: u64, is_last: bool, keys: Proposal) -> Result<()> {
+    let keys = platform::compute(move || keys.batch()).await.map_err(|error| Failure::Rejected(error.to_string()))?;
+    let decide = |record: Option<Record>, entry: &mut Vec<_>| {
+        let mut record = record.ok_or_else(Failure::not_leader)?;
+        match &mut record.step {
+            Some(Step::Importing { id: current, batches, .. }) if *current == id && number <= *batches => {}
+            Some(Step::Importing { id: current, batches, is_complete, .. })
+                if *current == id && number == *batches + 1 =>
+            {
+                if !leader.node.frontend.has_space() {
+                    return rejected("its disk is full");
+                }
+                (*entry, *batches, *is_complete) = (keys.operations, number, is_last);
+            }
+            _ => return rejected("it has dropped its copy"),
+        }
+        Ok(record)
+    };
+    leader.replace(None, decide).await?;
+    if is_last {
+        leader.ownership().note(|notes| notes.waits_until = Some(Instant::now() + HANDOVER_WAIT));
+    }
+    Ok(())
+}
+
+async fn accept(leader: &Leader, id: u64, epoch: u64, sent: u64) -> Result<()> {
+    let accept = |record: &mut Record| match record.step.clone() {
+        Some(Step::Importing { id: current, plan, batches, .. }) if current == id && batches == sent => {
+            record.accept(&plan);
+            Ok(())
+        }
+        _ if record.accepted >= epoch => Ok(()),
+        // Only a restore or `recover` loses batches.
+        _ => rejected("it has lost its copy"),
+    };
+    leader.change(None, accept).await
+}
