@@ -26,6 +26,7 @@ use crate::lua::{Script, Scripts};
 
 use crate::purpose::Purpose;
 use crate::scope::Scope;
+use crate::shards::slotted_words;
 use crate::table::keys::FLUSH_KEYS;
 use crate::table::scripts::mentioned_scripts;
 use crate::value::{Failure, Result, Value};
@@ -202,6 +203,12 @@ impl Program for Batch {
     }
 
     fn run(&self, keys: &mut kvs_engine::Draft<'_>) -> kvs_engine::Result<Outcome> {
+        if let Some(shards) = self.scripts.shards.get().filter(|_| self.watched.is_some())
+            && let Err(failure) =
+                shards.check("multi", self.commands().flat_map(|it| slotted_words(it.row, &it.words())))
+        {
+            return Ok(wrap(Err(failure)));
+        }
         for (key, version) in self.watched.iter().flatten() {
             if version_of(keys.get(key)?.as_ref()) != *version {
                 return Ok(to_outcome(Ok(Value::NilArray), self.version));

@@ -14,9 +14,9 @@ use crate::events::Done;
 use crate::host::Host;
 use crate::label::Label;
 use crate::lua::Scripts;
-use crate::named_keys;
 use crate::row::{Control, Pace, Row, Run};
 use crate::scope::Scope;
+use crate::shards::slotted_words;
 use crate::table::{self, FAMILIES};
 use crate::value::{Failure, OK, Result, Value};
 
@@ -198,8 +198,11 @@ pub(crate) fn call(draft: &mut Draft, caller: &mut Caller, words: &[&[u8]]) -> R
     if draft.scope != Scope::ALL {
         draft.scope.check(scope_of(row, caller.database, words))?;
     }
-    if let Some(slots) = &mut caller.slots {
-        slots.extend(named_keys::find(row, words).into_iter().flatten().map(slot_of));
+    if let Some((shards, slots)) = draft.scripts.shards.get().zip(caller.slots.as_ref())
+        && !slotted_words(row, words).into_iter().all(|key| slots.contains(&slot_of(key)))
+    {
+        shards.refuse_undeclared().map_err(&mut unsupported)?;
+        caller.slots = None;
     }
     if row.control == Some(Control::Select) {
         caller.database = args_of(row, caller.database, words)?.database_number()?;

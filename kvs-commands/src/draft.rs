@@ -25,7 +25,7 @@ pub(crate) struct Caller {
     pub(crate) is_read_only: bool,
     /// The error of the last call that Redis would have run.
     pub(crate) unsupported: Option<String>,
-    /// With shards, the slots of the keys that the script has accessed.
+    /// With shards, the slots of the script's declared keys. `None` once the script was counted for leaving them.
     pub(crate) slots: Option<BTreeSet<u16>>,
 }
 

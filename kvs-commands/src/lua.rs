@@ -73,7 +73,7 @@ impl Scripts {
         Self { cache: Mutex::default(), idle: Mutex::default(), time_limit, program_limits, shards: OnceLock::new() }
     }
 
-    /// Counts the scripts that leave their slot from now on.
+    /// Keeps scripts and transactions in one slot from now on, or counts those that leave it.
     pub fn report_to(&self, shards: &Arc<Shards>) {
         self.shards.get_or_init(|| Arc::clone(shards));
     }

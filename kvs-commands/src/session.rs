@@ -25,9 +25,9 @@ use crate::channels::Channels;
 use crate::channels::notifications::Classes;
 use crate::clients::Client;
 use crate::command::Command;
-use crate::named_keys;
 use crate::replies::{Format, Part};
 use crate::row::{Control, Pace, Row};
+use crate::shards::slotted_words;
 use crate::statistics::CommandId;
 use crate::table::{self, Refusal, listing, messages};
 use crate::value::Failure;
@@ -247,7 +247,7 @@ impl Session {
             return Err(Failure::invalid("the last SELECT was refused; select a database from 0 to 15").into());
         }
         if let (Some(shards), None) = (self.client.shards(), &self.transaction) {
-            shards.observe(row.name, named_keys::find(row, words).unwrap_or_default());
+            shards.check(row.name, slotted_words(row, words))?;
         }
         let database = || Args::new(row.name, NO_KEY, 0, words).database_number();
         match (row.control, &mut self.transaction) {
@@ -290,9 +290,6 @@ impl Session {
             return Request::Command(command);
         };
         selected.into_iter().for_each(|database| self.select(database));
-        if let Some(shards) = self.client.shards() {
-            shards.observe("multi", commands.iter().flat_map(|it| named_keys::find(it.row, &it.words())).flatten());
-        }
         Request::Transaction(commands)
     }
 

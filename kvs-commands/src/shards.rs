@@ -1,23 +1,32 @@
-//! `Shards` holds what a server with the setting `shards.count` tells cluster clients, and counts the requests whose
-//! keys are in several slots. A store with one shard runs these requests, and one with more shards could not.
+//! `Shards` holds what a server with the settings `shards.*` tells cluster clients, and keeps each request in one slot.
+//! A store with one shard only counts the requests across slots. The engine decides whether this shard owns a key.
 //!
-//! Invariant: a server without that setting has no `Shards`, and computes no slot.
+//! Invariant: a server without these settings has no `Shards`, and computes no slot.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use kvs_protocol::shards::slot_of;
+use kvs_protocol::ErrorCode;
+use kvs_protocol::shards::{CLUSTER_DOWN, CROSS_SLOT, MOVED, SLOTS, Slots, Status, slot_of};
+
+use crate::channels::Topic;
+use crate::clients::Clients;
+use crate::named_keys;
+use crate::row::Row;
+use crate::value::{Failure, Result};
 
 /// The name under which a script counts that accesses a key outside of the slot of its declared keys.
 const UNDECLARED_KEYS: &str = "script with undeclared keys";
 
-/// The store as cluster clients see it: one primary that has all slots. All members report the same.
+/// The store as cluster clients see it: one primary for each shard. All members of a shard report the same.
 #[derive(Debug)]
 pub struct Shards {
-    /// 40 hex digits.
-    pub(crate) node_id: String,
-    /// The host and port that clients connect to; `None` is the address at which each client has arrived.
+    store: String,
+    /// The host and port for clients while there is no map; `None` is the address at which each client has arrived.
     pub(crate) address: Option<(String, u16)>,
+    status: Mutex<Arc<Status>>,
+    is_split: AtomicBool,
     /// The number of requests across slots, by the name of their command.
     cross_slot: Mutex<BTreeMap<&'static str, u64>>,
 }
@@ -26,36 +35,118 @@ impl Shards {
     /// The only shard of the store with this name.
     #[must_use]
     pub fn new(store: &str, address: Option<(String, u16)>) -> Self {
-        let node_id = sha1_smol::Sha1::from(format!("shard 0 of {store}")).hexdigest();
-        Self { node_id, address, cross_slot: Mutex::default() }
+        let status = Mutex::new(Arc::new(Status { count: 1, slots: Slots::all(), ..Status::default() }));
+        Self { store: store.to_owned(), address, status, is_split: false.into(), cross_slot: Mutex::default() }
     }
 
-    /// The number of requests that several shards would have refused, by the name of their command.
+    /// Takes note of the state that this member has applied.
+    pub fn update(&self, status: Status) {
+        let has_all = status.slots.len() == u32::from(SLOTS) && status.step.is_none();
+        self.is_split.store(status.number > 0 || status.count > 1 || !has_all, Ordering::Relaxed);
+        *lock(&self.status) = Arc::new(status);
+    }
+
+    /// What this server reports about its shard.
+    #[must_use]
+    pub fn status(&self) -> Status {
+        let counts = self.cross_slot_requests().into_iter().map(|(command, count)| (command.to_owned(), count));
+        Status { cross_slot_requests: counts.collect(), ..Status::clone(&self.current()) }
+    }
+
+    /// Whether the store has or is getting several shards, so that this server is not the whole store.
+    #[inline]
+    #[must_use]
+    pub fn is_split(&self) -> bool {
+        self.is_split.load(Ordering::Relaxed)
+    }
+
+    /// Whether slots move, or are about to. Keys may then be on two shards, or change their shard during a request.
+    #[must_use]
+    pub fn is_moving(&self) -> bool {
+        let status = self.current();
+        let is_planned =
+            |map: &kvs_protocol::shards::Map| map.moving.is_some() || !map.is_settled && map.problem.is_none();
+        status.step.is_some() || status.map.as_ref().is_some_and(is_planned)
+    }
+
+    /// The number of requests across slots, by the name of their command.
     #[must_use]
     pub fn cross_slot_requests(&self) -> BTreeMap<&'static str, u64> {
-        self.lock().clone()
+        lock(&self.cross_slot).clone()
     }
 
-    /// Counts a request if its keys are in several slots.
-    pub(crate) fn observe<'a>(&self, command: &'static str, keys: impl IntoIterator<Item = &'a [u8]>) {
+    /// Ends the subscriptions to the shard channels that belong to other shards, as Redis Cluster does.
+    pub fn end_foreign_subscriptions(&self, clients: &Clients) {
+        for client in clients.list() {
+            let Some(subscriber) = client.subscriber() else { continue };
+            let names = subscriber.names_of(Topic::Shard);
+            let foreign: Vec<_> =
+                names.iter().map(Vec::as_slice).filter(|it| self.check_channel(it).is_err()).collect();
+            if !foreign.is_empty() {
+                subscriber.unsubscribe("sunsubscribe", Topic::Shard, &foreign, client.version());
+            }
+        }
+    }
+
+    pub(crate) fn current(&self) -> Arc<Status> {
+        Arc::clone(&lock(&self.status))
+    }
+
+    /// The node id of a shard, in 40 hex digits. The stores of the further shards of `orders` are named `orders-sN`.
+    pub(crate) fn node_id(&self, number: u32) -> String {
+        let suffix = format!("-s{}", self.current().number);
+        let store = self.store.strip_suffix(&suffix).filter(|_| suffix != "-s0").unwrap_or(&self.store);
+        sha1_smol::Sha1::from(format!("shard {number} of {store}")).hexdigest()
+    }
+
+    /// Counts a request if its keys are in several slots, and refuses it in a split store.
+    pub(crate) fn check<'a>(&self, command: &'static str, keys: impl IntoIterator<Item = &'a [u8]>) -> Result<()> {
         let mut slots = keys.into_iter().map(slot_of);
-        if slots.next().is_some_and(|first| slots.any(|slot| slot != first)) {
-            self.count(command);
+        if slots.next().is_none_or(|first| slots.all(|slot| slot == first)) {
+            return Ok(());
         }
+        self.refuse(command, || format!("{CROSS_SLOT}Keys in request don't hash to the same slot"))
     }
 
-    /// Counts a script that has accessed other slots than those of its declared keys.
-    pub(crate) fn observe_script(&self, declared: &[&[u8]], accessed: &BTreeSet<u16>) {
-        if !accessed.is_subset(&declared.iter().copied().map(slot_of).collect()) {
-            self.count(UNDECLARED_KEYS);
+    /// Like [`check`](Self::check), for a script that accesses a slot in which it has declared no key.
+    pub(crate) fn refuse_undeclared(&self) -> Result<()> {
+        self.refuse(UNDECLARED_KEYS, || {
+            "ERR Script attempted to access keys that do not hash to the same slot as its declared keys".to_owned()
+        })
+    }
+
+    /// Refuses a subscription to a shard channel of another shard. A target admits all, because its slots may be on
+    /// their way.
+    pub(crate) fn check_channel(&self, channel: &[u8]) -> Result<()> {
+        let (status, slot) = (self.current(), slot_of(channel));
+        if status.slots.contains(slot) || status.step.as_deref() == Some("importing") {
+            return Ok(());
         }
+        let text = match status.map.as_ref().and_then(|map| map.owner(slot)).filter(|it| it.number != status.number) {
+            Some(owner) => format!("{MOVED}{slot} {}", owner.address.replace(['[', ']'], "")),
+            None => format!("{CLUSTER_DOWN}Hash slot not served"),
+        };
+        Err(Failure { code: ErrorCode::WrongValue, text })
     }
 
-    fn count(&self, command: &'static str) {
-        *self.lock().entry(command).or_default() += 1;
+    fn refuse(&self, command: &'static str, text: impl FnOnce() -> String) -> Result<()> {
+        *lock(&self.cross_slot).entry(command).or_default() += 1;
+        if self.is_split() { Err(Failure::new(text())) } else { Ok(()) }
     }
+}
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<&'static str, u64>> {
-        self.cross_slot.lock().unwrap_or_else(PoisonError::into_inner)
+/// The words that must have one slot: the keys of a command, and the patterns from which `SORT` makes keys.
+pub(crate) fn slotted_words<'a>(row: &Row, words: &[&'a [u8]]) -> Vec<&'a [u8]> {
+    let mut keys = named_keys::find(row, words).unwrap_or_default();
+    if row.name.starts_with("sort") {
+        let is_pattern = |pair: &&[&[u8]]| {
+            (pair[0].eq_ignore_ascii_case(b"by") || pair[0].eq_ignore_ascii_case(b"get")) && pair[1].contains(&b'*')
+        };
+        keys.extend(words[2..].windows(2).filter(is_pattern).map(|pair| pair[1]));
     }
+    keys
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

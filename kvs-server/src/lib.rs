@@ -43,6 +43,7 @@ mod protocol;
 mod responses;
 mod server;
 mod settings;
+mod shards;
 mod shared;
 mod socket;
 mod stop;

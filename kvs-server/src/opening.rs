@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use kvs_commands::{Channels, Scripts};
 use kvs_engine::dynamic::Store;
 use kvs_engine::{KvStore, Options};
+use kvs_protocol::config::ShardsConfig;
 use kvs_protocol::names::EngineName;
 use serde_json::Value;
 use tokio::runtime::Runtime;
@@ -24,6 +25,7 @@ use crate::data_dir::identity::Identity;
 use crate::data_dir::last_failure::LastFailure;
 use crate::error::ServerError;
 use crate::settings::{ReplicationSettings, Settings};
+use crate::shards;
 use crate::stop::{Stop, Urgency};
 
 /// Information about how the store was opened. `Server::serve` receives an already open engine, and uses the defaults.
@@ -35,6 +37,7 @@ pub(crate) struct Opened {
     /// The Unix time, in seconds, at which an earlier server process exited after a storage failure; 0 if none did.
     pub(crate) last_failure_s: u64,
     pub(crate) replication: Option<ReplicationSource>,
+    pub(crate) shard: Option<Arc<shards::Member>>,
     /// The scripts of this server's clients, and those that other members have sent.
     pub(crate) scripts: Arc<Scripts>,
     /// The subscriptions of this server's clients. A leader also counts them for the requests of other members.
@@ -78,15 +81,19 @@ pub(crate) fn open(
     let (store, replication): (Arc<dyn Store>, _) = match (data_dir.engine, &settings.replication) {
         (EngineName::Sled, _) => (open_sled(path, options)?, None),
         (EngineName::Kvs, Some(group)) => {
-            let (store, source) = open_member(path, options, group, Arc::clone(&scripts), Arc::clone(&channels))?;
-            (store, Some(source))
+            let shards = settings.shards.as_ref();
+            let (store, source, shard) =
+                open_member(path, options, group, shards, Arc::clone(&scripts), Arc::clone(&channels))?;
+            (store, Some((source, Arc::new(shard))))
         }
         (EngineName::Kvs, None) => {
             let store = KvStore::open_with(path, options)?;
+            shards::leave(&store, path)?;
             store.leave_group()?;
             (Arc::new(store), None)
         }
     };
+    let (replication, shard) = replication.unzip();
     let took = began.elapsed();
     let last_failure_s = LastFailure::read(path).map_or(0, |failure| {
         tracing::warn!(at_s = failure.at_s, error = failure.cause, "the engine of an earlier server failed");
@@ -94,7 +101,7 @@ pub(crate) fn open(
     });
     // Writing the identity is safe here, because the open engine holds the lock on the directory.
     let identity = Some(Identity::establish(path, data_dir.engine, settings.store.as_deref())?);
-    Ok((store, Opened { identity, took, last_failure_s, replication, scripts, channels }))
+    Ok((store, Opened { identity, took, last_failure_s, replication, shard, scripts, channels }))
 }
 
 /// Opens a store with the sled engine.
@@ -109,13 +116,14 @@ pub(crate) fn open_sled(_path: &Path, _options: Options) -> Result<Arc<dyn Store
 }
 
 /// An open member of a replicated store.
-type Member = (Arc<dyn Store>, ReplicationSource);
+type Member = (Arc<dyn Store>, ReplicationSource, shards::Member);
 
 #[cfg(feature = "replication")]
 fn open_member(
     path: &Path,
     options: Options,
     settings: &ReplicationSettings,
+    shards: Option<&ShardsConfig>,
     scripts: Arc<Scripts>,
     channels: Arc<Channels>,
 ) -> Result<Member, ServerError> {
@@ -135,15 +143,18 @@ fn open_member(
             // A member that has just lost the leadership may forward a step of the sweep.
             Err(error) => Ok(Box::new(kvs_engine::collection::Sweep::from_json(json).ok_or(error)?)),
         });
-    let member = kvs_raft::ReplicatedStore::open_in_domain(path, options, group, round_trip, domain, read_batch)?;
-    let store = Arc::new(member.clone());
+    let shard = shards::for_replication(shards, &group.secrets)?;
+    let member = kvs_raft::ReplicatedStore::open_shard(path, options, group, round_trip, domain, read_batch, shard)?;
+    let (store, reloaded) = (Arc::new(member.clone()), member.clone());
+    let reload = Box::new(move |config: Option<&ShardsConfig>| reloaded.want_shards(shards::wanted(config)));
+    let shard = shards::Member { status: member.shard_status(), reload };
     let source = move || {
         let identity = member.received_identity().and_then(|text| serde_json::from_slice::<Identity>(&text).ok());
         let received_store_id = identity.map(|identity| identity.store_id);
         let report = Report { status: member.status(), health: member.health() };
         Replication { status: serde_json::json!(report), not_ready: report.health.not_ready, received_store_id }
     };
-    Ok((store, Arc::new(source)))
+    Ok((store, Arc::new(source), shard))
 }
 
 #[cfg(not(feature = "replication"))]
@@ -151,6 +162,7 @@ fn open_member(
     _path: &Path,
     _options: Options,
     _settings: &ReplicationSettings,
+    _: Option<&ShardsConfig>,
     _: Arc<Scripts>,
     _: Arc<Channels>,
 ) -> Result<Member, ServerError> {

@@ -51,7 +51,7 @@ use crate::opening::{self, Opened};
 use crate::pool::{ChosenPool, PoolOptions};
 use crate::responses::commit_groups::CommitGroups;
 use crate::settings::Settings;
-use crate::settings::shards::shards_of;
+use crate::shards;
 use crate::shared::Shared;
 use crate::socket::{address_in_pod, listen};
 use crate::stop::{Stop, Urgency};
@@ -194,6 +194,7 @@ impl Server {
         // The reference is weak, so that the store can be closed.
         let committer = Arc::downgrade(&shared);
         self.write_coalescer.set_commit(move || committer.upgrade().iter().for_each(|shared| shared.commit()));
+        let shard = opened.shard.clone().filter(|_| shared.handler.server_info().shards.is_some());
         let volume = self.publish(&store, &shared, opened);
         self.state.health.advance(State::Ready);
         self.log_start();
@@ -202,6 +203,10 @@ impl Server {
         let accepting = runtime.spawn(accept_clients(listener, checks, Arc::clone(&shared), stop.clone()));
         runtime.spawn(scheduler_delay::measure(shared.metrics.timer_delay.clone()));
         runtime.spawn(Arc::clone(&shared).run_leftovers());
+        if let Some(shard) = shard {
+            runtime.spawn(shards::follow(Arc::clone(&shared), shard.status.clone()));
+            reloader.shard.get_or_init(|| shard);
+        }
         let reloading = runtime.spawn(reloader.run(Arc::clone(&shared)));
         let housekeeping = runtime.spawn(housekeeping::run(Arc::clone(&shared), Arc::downgrade(&store)));
         let failure = runtime.block_on(async {
@@ -249,8 +254,7 @@ impl Server {
         let (settings, metrics) = (&self.settings, &self.state.metrics);
         let observer = Arc::new(metrics.pool.clone());
         let options = PoolOptions { threads: settings.threads, queue_jobs: settings.limits.queue_jobs, observer };
-        let shards = shards_of(settings.shards.as_ref(), settings.store.as_deref());
-        let shards = shards.map_err(ServerError::Configuration)?.map(Arc::new);
+        let shards = shards::for_commands(settings, opened.shard.as_deref());
         shards.iter().for_each(|shards| opened.scripts.report_to(shards));
         let info = ServerInfo {
             metrics: Arc::clone(metrics),

@@ -6,7 +6,7 @@ pub(crate) mod fields;
 pub(crate) mod files;
 mod limits;
 pub(crate) mod programs;
-mod replication;
+pub(crate) mod replication;
 pub(crate) mod shards;
 mod tls;
 pub(crate) mod yaml;
@@ -107,7 +107,6 @@ impl Settings {
             .and_then(|bytes| usize::try_from(bytes).ok())
             .unwrap_or_else(|| limits::default_value_bytes(config.limits.as_ref()));
         fields::check_bounds(&config, max_value_bytes)?;
-        shards::shards_of(config.shards.as_ref(), None).map_err(ServerError::Configuration)?;
         let settings = Self {
             addr: config.addr.unwrap_or_else(|| (Ipv4Addr::LOCALHOST, CLIENT_PORT).into()),
             admin_addr: config.admin_addr,
@@ -170,7 +169,7 @@ impl Settings {
             // With another sync policy, the member could lose acknowledged votes or log entries in a crash.
             Some(format!("replication-members needs sync always, not {sync}"))
         } else {
-            None
+            shards::check(self.shards.as_ref()?, self.replication.as_ref()).err()
         }
     }
 

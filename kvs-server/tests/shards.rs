@@ -36,14 +36,18 @@ fn requests_across_slots_run_and_are_counted() {
     }
     let status: Value = serde_json::from_str(&server.admin("/status").1).unwrap();
     let counts = json!({"mget": 2, "zunion": 1, "multi": 1, "eval": 1, "script with undeclared keys": 1});
-    assert_eq!(status["shards"], json!({"count": 1, "crossSlotRequests": counts}));
+    assert_eq!(status["shards"], json!({"number": 0, "count": 1, "slots": "0-16383", "crossSlotRequests": counts}));
     assert_eq!(server.metric("kvs_cross_slot_requests_total"), 6.0);
 }
 
 #[test]
 fn wrong_settings_are_refused() {
     for (flags, name) in [
-        ("--shards-count 4", "shards-count must be 1"),
+        ("--shards-count 33", "shards-count"),
+        ("--shards-count 2 --shards-groups a:1=a:2", "lists 1 shards"),
+        ("--shards-count 2 --shards-groups a:1=a:2,b:1=a:2", "lists a:2 twice"),
+        ("--shards-count 2 --shards-groups a:1=a:2,b:1", "HOST:PORT=MEMBER"),
+        ("--shards-number 1", "need replication-members"),
         ("--shards-address store:4000", "needs shards-count"),
         ("--shards-count 1 --shards-address store", "HOST:PORT"),
     ] {

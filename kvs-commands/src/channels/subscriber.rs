@@ -68,6 +68,10 @@ impl Subscriber {
         self.names().each_ref().map(BTreeSet::len)
     }
 
+    pub(crate) fn names_of(&self, topic: Topic) -> Vec<Vec<u8>> {
+        self.names()[topic as usize].iter().cloned().collect()
+    }
+
     /// Subscribes to each name. `command` is the first word of each confirmation.
     pub(crate) fn subscribe(&self, command: &str, topic: Topic, wanted: &[&[u8]], version: Version) -> Result<()> {
         if self.bytes() + wanted.iter().map(|name| bytes_of(name)).sum::<usize>() > MAX_SUBSCRIBED_BYTES {

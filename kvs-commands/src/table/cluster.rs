@@ -1,6 +1,6 @@
 //! Implements `CLUSTER`, from which cluster clients learn where to send their commands.
 
-use kvs_protocol::shards::{SLOTS, slot_of};
+use kvs_protocol::shards::{SLOTS, Slots, slot_of, split_address};
 
 use crate::args::Args;
 use crate::host::Host;
@@ -21,74 +21,111 @@ pub(super) const ROWS: &[Row] = &[
     ], "Describes the shards of the store."),
 ];
 
-/// The shard, as one client sees it.
+/// One shard, as a client sees it.
 struct Node {
     id: String,
     host: String,
     port: u16,
+    slots: Slots,
+    is_own: bool,
 }
 
-impl Node {
+/// The shards that own slots or are about to, and the one of this server.
+struct Cluster {
+    nodes: Vec<Node>,
+    epoch: u64,
+    /// The number of slots whose shard does not respond.
+    failed: u32,
+}
+
+impl Cluster {
     /// Clients that also support single servers recognize the error by its exact text.
     fn of(host: &dyn Host) -> Result<Self> {
         let client = host.client();
         let shards = client.shards().ok_or_else(|| Failure::invalid("This instance has cluster support disabled"))?;
-        let own = || client.server_address().map(|address| (address.ip().to_string(), address.port()));
-        let (host, port) = shards.address.clone().or_else(own).unwrap_or_default();
-        Ok(Self { id: shards.node_id.clone(), host, port })
+        let status = shards.current();
+        let node = |number, address: &str, slots: &Slots| {
+            let arrival = || client.server_address().map(|address| (address.ip().to_string(), address.port()));
+            let (host, port) =
+                split_address(address).or_else(|| shards.address.clone()).or_else(arrival).unwrap_or_default();
+            Node { id: shards.node_id(number), host, port, slots: slots.clone(), is_own: number == status.number }
+        };
+        let Some(map) = &status.map else {
+            return Ok(Self { nodes: vec![node(status.number, "", &status.slots)], epoch: 1, failed: 0 });
+        };
+        let listed =
+            map.shards.iter().filter(|it| it.number < map.count || it.number == status.number || !it.slots.is_empty());
+        let nodes = listed.map(|shard| node(shard.number, &shard.address, &shard.slots)).collect();
+        Ok(Self { nodes, epoch: map.epoch, failed: map.without_owner.len() })
     }
 }
 
-/// `CLUSTER INFO`.
+/// `CLUSTER INFO`. The state is `ok` while any slot is served, because some clients would otherwise avoid all shards.
 fn info(host: &dyn Host, _: Args) -> Result<Value> {
-    Node::of(host)?;
+    let Cluster { nodes, epoch, failed } = Cluster::of(host)?;
+    let assigned: u32 = nodes.iter().map(|node| node.slots.len()).sum();
+    let (served, known) = (assigned.saturating_sub(failed), nodes.len());
+    let state = if assigned == u32::from(SLOTS) && served > 0 { "ok" } else { "fail" };
+    let size = nodes.iter().filter(|node| !node.slots.is_empty()).count();
     Ok(Value::bytes(format!(
-        "cluster_state:ok\r\ncluster_slots_assigned:{SLOTS}\r\ncluster_slots_ok:{SLOTS}\r\ncluster_slots_pfail:0\r\n\
-         cluster_slots_fail:0\r\ncluster_known_nodes:1\r\ncluster_size:1\r\ncluster_current_epoch:1\r\n\
-         cluster_my_epoch:1\r\n"
+        "cluster_state:{state}\r\ncluster_slots_assigned:{assigned}\r\ncluster_slots_ok:{served}\r\n\
+         cluster_slots_pfail:0\r\ncluster_slots_fail:{failed}\r\ncluster_known_nodes:{known}\r\n\
+         cluster_size:{size}\r\ncluster_current_epoch:{epoch}\r\ncluster_my_epoch:{epoch}\r\n"
     )))
 }
 
 /// `CLUSTER KEYSLOT key`.
 fn key_slot(host: &dyn Host, mut args: Args) -> Result<Value> {
-    Node::of(host).map(|_| Value::count(slot_of(args.word())))
+    Cluster::of(host).map(|_| Value::count(slot_of(args.word())))
 }
 
 /// `CLUSTER MYID` and `CLUSTER MYSHARDID`.
 fn id(host: &dyn Host, _: Args) -> Result<Value> {
-    Node::of(host).map(|node| Value::bytes(node.id))
+    let own = Cluster::of(host)?.nodes.into_iter().find(|node| node.is_own);
+    Ok(own.map_or(Value::Nil, |node| Value::bytes(node.id)))
 }
 
 /// `CLUSTER NODES`. The port of the cluster bus is 0, because there is none.
 fn nodes(host: &dyn Host, _: Args) -> Result<Value> {
-    let Node { id, host, port } = Node::of(host)?;
-    Ok(Value::bytes(format!("{id} {host}:{port}@0 myself,master - 0 0 1 connected 0-{}\n", SLOTS - 1)))
+    let Cluster { nodes, epoch, .. } = Cluster::of(host)?;
+    let line = |Node { id, host, port, slots, is_own }| {
+        let (myself, slots) = (if is_own { "myself," } else { "" }, slots.to_string().replace(',', " "));
+        format!("{id} {host}:{port}@0 {myself}master - 0 0 {epoch} connected {slots}").trim_end().to_owned() + "\n"
+    };
+    Ok(Value::bytes(nodes.into_iter().map(line).collect::<String>()))
 }
 
 /// `CLUSTER REPLICAS id`.
 fn replicas(host: &dyn Host, _: Args) -> Result<Value> {
-    Node::of(host).map(|_| Value::Array(Vec::new()))
+    Cluster::of(host).map(|_| Value::Array(Vec::new()))
 }
 
 /// `CLUSTER SHARDS`.
 fn shards(host: &dyn Host, _: Args) -> Result<Value> {
-    let Node { id, host, port } = Node::of(host)?;
-    let node = Value::fields([
-        ("id", Value::bytes(id)),
-        ("port", Value::count(port)),
-        ("ip", Value::bytes(host.clone())),
-        ("endpoint", Value::bytes(host)),
-        ("role", Value::bytes("master")),
-        ("replication-offset", Value::Integer(0)),
-        ("health", Value::bytes("online")),
-    ]);
-    let slots = Value::Array(vec![Value::Integer(0), Value::count(SLOTS - 1)]);
-    Ok(Value::Array(vec![Value::fields([("slots", slots), ("nodes", Value::Array(vec![node]))])]))
+    let shard = |Node { id, host, port, slots, .. }| {
+        let node = Value::fields([
+            ("id", Value::bytes(id)),
+            ("port", Value::count(port)),
+            ("ip", Value::bytes(host.clone())),
+            ("endpoint", Value::bytes(host)),
+            ("role", Value::bytes("master")),
+            ("replication-offset", Value::Integer(0)),
+            ("health", Value::bytes("online")),
+        ]);
+        let bounds = slots.ranges().into_iter().flat_map(|range| [*range.start(), *range.end()]).map(Value::count);
+        Value::fields([("slots", Value::Array(bounds.collect())), ("nodes", Value::Array(vec![node]))])
+    };
+    Ok(Value::Array(Cluster::of(host)?.nodes.into_iter().map(shard).collect()))
 }
 
 /// `CLUSTER SLOTS`.
 fn slots(host: &dyn Host, _: Args) -> Result<Value> {
-    let Node { id, host, port } = Node::of(host)?;
-    let node = Value::Array(vec![Value::bytes(host), Value::count(port), Value::bytes(id), Value::Map(Vec::new())]);
-    Ok(Value::Array(vec![Value::Array(vec![Value::Integer(0), Value::count(SLOTS - 1), node])]))
+    let mut ranges = Vec::new();
+    for Node { id, host, port, slots, .. } in Cluster::of(host)?.nodes {
+        let node = Value::Array(vec![Value::bytes(host), Value::count(port), Value::bytes(id), Value::Map(Vec::new())]);
+        ranges.extend(slots.ranges().into_iter().map(|range| (range.into_inner(), node.clone())));
+    }
+    ranges.sort_by_key(|(range, _)| *range);
+    let entry = |((first, last), node)| Value::Array(vec![Value::count(first), Value::count(last), node]);
+    Ok(Value::Array(ranges.into_iter().map(entry).collect()))
 }

@@ -76,8 +76,13 @@ pub(crate) fn topic_of(command: &str) -> Topic {
 
 /// `PUBLISH channel message` and `SPUBLISH`.
 fn publish(draft: &mut Draft, mut args: Args) -> Result<Value> {
-    let channel = topic_of(args.command).listed(args.word());
+    let (topic, name) = (topic_of(args.command), args.word());
+    let channel = topic.listed(name);
     draft.check_key(&channel)?;
+    if topic == Shard && draft.scripts.shards.get().is_some_and(|shards| shards.is_split()) {
+        // The engine refuses the read if the slot belongs to another shard.
+        draft.kind_of(0, name)?;
+    }
     if channel.starts_with(HIDDEN) {
         return Err(Failure::invalid("shard channels that begin with \\0 are reserved"));
     }
@@ -91,6 +96,9 @@ fn subscribe(host: &dyn Host, mut args: Args) -> Result<Value> {
     let (client, topic, names) = (host.client(), topic_of(args.command), args.rest());
     if topic == Pattern {
         names.iter().try_for_each(|_| args.pattern().map(drop))?;
+    }
+    if let Some(shards) = client.shards().filter(|_| topic == Shard) {
+        names.iter().try_for_each(|name| shards.check_channel(name))?;
     }
     client.subscriber_of(host.channels()).subscribe(args.command, topic, names, client.version())?;
     Ok(OK)

@@ -1,10 +1,10 @@
 //! Implements the commands that load and run Lua scripts. A script runs on one draft with all keys locked, so it is
 //! atomic and may compute its keys.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use kvs_protocol::ErrorCode;
+use kvs_protocol::shards::slot_of;
 
 use crate::args::{Args, Keys, NO_KEY};
 use crate::draft::{Caller, Draft};
@@ -80,13 +80,10 @@ fn run(draft: &mut Draft, mut args: Args, find: fn(&Scripts, &[u8]) -> Result<Ar
     let (cache, call) = (draft.scripts, draft.call);
     let script = find(cache, name)?;
     let is_read_only = script.is_read_only() || args.command.ends_with("_ro");
-    let slots = cache.shards.get().map(|_| BTreeSet::new());
+    let slots = cache.shards.get().map(|_| keys.iter().copied().map(slot_of).collect());
     let mut caller = Caller { database: args.database, is_read_only, unsupported: None, slots };
     let mut call = |words: &[&[u8]]| call(draft, &mut caller, words).unwrap_or_else(Value::Error);
     let result = cache.run(&script, keys, arguments, &mut call);
-    if let Some((shards, slots)) = cache.shards.get().zip(caller.slots) {
-        shards.observe_script(keys, &slots);
-    }
     let failure = match result {
         Ok(Value::Error(Failure { text, .. })) if caller.unsupported.is_some_and(|cause| text.contains(&cause)) => {
             Failure { code: ErrorCode::NotSupported, text: text.trim_end_matches('.').to_owned() }

@@ -97,8 +97,7 @@ impl AdminState {
             let volume = json!({"capacityBytes": capacity_bytes, "availableBytes": available_bytes});
             fields.insert("volume".to_owned(), volume);
         }
-        let shards = figures.cross_slot_requests.map(|counts| json!({"count": 1, "crossSlotRequests": counts}));
-        fields.extend(shards.map(|shards| ("shards".to_owned(), shards)));
+        fields.extend(figures.shards.map(|shards| ("shards".to_owned(), json!(shards))));
         fields.extend(figures.replication.map(|replication| ("replication".to_owned(), replication)));
         fields.extend(figures.engine.figures());
         status
@@ -115,7 +114,7 @@ impl OpenState {
             in_flight_bytes: shared.memory.used_bytes(),
             in_flight_limit_bytes: shared.memory.limit_bytes(),
             waiting: shared.handler.waiting().figures(),
-            cross_slot_requests: shared.handler.server_info().shards.as_ref().map(|it| it.cross_slot_requests()),
+            shards: shared.handler.server_info().shards.as_ref().map(|shards| shards.status()),
             keys_by_type: Default::default(),
             volume: self.volume.state(),
             longest_wait: shared.connections.longest_wait(),

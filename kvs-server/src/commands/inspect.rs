@@ -6,6 +6,7 @@ use std::io::Write;
 use clap::Args;
 use kvs_engine::backup::GROUP_KEYS;
 use kvs_engine::database::split;
+use kvs_engine::moving::{SHARD_KEY, is_of_group};
 
 use super::data_dir::{DataDirArguments, Mode, require_kvs};
 use super::result::{Verdict, stdout_error, succeed, to_json};
@@ -69,7 +70,7 @@ impl Scan {
         // The prefix applies to the keys within each database.
         let has_prefix = |key: &[u8]| split(key).1.starts_with(self.prefix.as_bytes());
         // The backup of a replicated store has keys that belong to the replication.
-        let is_wanted = |key: &[u8]| has_prefix(key) && !GROUP_KEYS.contains(&key);
+        let is_wanted = |key: &[u8]| has_prefix(key) && !is_of_group(key);
         let mut write = |line: &[u8]| out.write_all(line).map_err(stdout_error);
         kvs_engine::dump::for_each_line(&*store, scan, &is_wanted, self.limit.unwrap_or(u64::MAX), &mut write)?;
         store.close()?;
@@ -93,7 +94,8 @@ impl Stats {
         let store = self.data_dir.open(Mode::Read, Some("status"))?;
         let mut stats = store.stats();
         let is_stored = |key: &&[u8]| store.value_bytes_at_most(key) > 0;
-        stats.keys = stats.keys.saturating_sub(GROUP_KEYS.into_iter().filter(is_stored).count() as u64);
+        stats.keys =
+            stats.keys.saturating_sub(GROUP_KEYS.into_iter().chain([SHARD_KEY]).filter(is_stored).count() as u64);
         let figures = stats.figures();
         store.close()?;
         let lines: Vec<String> = figures.iter().map(|(name, figure)| format!("{name}: {figure}")).collect();

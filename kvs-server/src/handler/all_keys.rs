@@ -3,7 +3,7 @@
 
 use std::sync::{Arc, mpsc};
 
-use kvs_commands::{Batch, Channels, KeyPage, wire_error};
+use kvs_commands::{Batch, Channels, KeyPage, Shards, wire_error};
 use kvs_engine::database::{DATABASES, DatabaseStats, split, stored_key};
 use kvs_engine::dynamic::Store;
 use kvs_engine::limits::{CLEAR_BATCH_KEYS, DEFAULT_PAGE_KEYS, MAX_PAGE_KEYS};
@@ -22,6 +22,7 @@ type Result<T> = std::result::Result<T, WireError>;
 pub(super) struct AllKeys {
     store: Arc<dyn Store>,
     channels: Arc<Channels>,
+    shards: Option<Arc<Shards>>,
     cursors: Cursors,
     clear_lock: ClearLock,
 }
@@ -31,8 +32,8 @@ fn for_client<T>(result: kvs_engine::Result<T>) -> Result<T> {
 }
 
 impl AllKeys {
-    pub(super) fn new(store: Arc<dyn Store>, channels: Arc<Channels>) -> Self {
-        Self { store, channels, cursors: Cursors::default(), clear_lock: ClearLock::default() }
+    pub(super) fn new(store: Arc<dyn Store>, channels: Arc<Channels>, shards: Option<Arc<Shards>>) -> Self {
+        Self { store, channels, shards, cursors: Cursors::default(), clear_lock: ClearLock::default() }
     }
 
     /// One page of a scan, for a JSON client.
@@ -138,6 +139,12 @@ impl AllKeys {
     /// Takes the `ClearLock`, and logs the flush before it can be interrupted. The caller releases the lock before the
     /// response is sent, so that the client may then send the next `clear`.
     fn begin_flush(&self, database: Option<u8>, has_prefix: bool, peer: &Peer) -> Result<impl Sized> {
+        if self.shards.as_ref().is_some_and(|shards| shards.is_moving()) {
+            return Err(WireError::new(
+                ErrorCode::Busy,
+                "slots are moving between shards; flush when they have arrived",
+            ));
+        }
         let busy = || WireError::new(ErrorCode::Busy, "another clear request is in progress; try again later");
         let guard = self.clear_lock.acquire().ok_or_else(busy)?;
         let keys = match (database, has_prefix) {

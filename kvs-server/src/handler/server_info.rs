@@ -45,9 +45,10 @@ impl ServerInfo {
                 "slowlog" => slow_log.section(),
                 "load" => load_section(&self.metrics, self.threads),
                 "replication" => (self.replication)().map_or_else(|| json!({}), |status| replication_section(&status)),
+                "shards" => self.shards.as_ref().map_or_else(|| json!({}), |shards| json!(shards.status())),
                 _ => {
                     let message = "there is no such section; use one of `clients`, `server`, `store`, `slowlog`, \
-                                   `load`, `replication`";
+                                   `load`, `replication`, `shards`";
                     return Reply::Refused(WireError::new(ErrorCode::InvalidRequest, message));
                 }
             };

@@ -21,8 +21,8 @@ pub(crate) struct Figures {
     pub(crate) keys_by_type: [u64; Kind::ALL.len()],
     pub(crate) pool: PoolFigures,
     pub(crate) waiting: WaitingFigures,
-    /// The requests across slots by command; `None` without shards.
-    pub(crate) cross_slot_requests: Option<std::collections::BTreeMap<&'static str, u64>>,
+    /// `None` without shards.
+    pub(crate) shards: Option<kvs_protocol::shards::Status>,
     pub(crate) in_flight_bytes: usize,
     pub(crate) in_flight_limit_bytes: usize,
     pub(crate) volume: VolumeState,
@@ -51,7 +51,7 @@ impl Figures {
         let WaitingFigures { blocked_clients, watchers, channels } = self.waiting;
         to.value(&catalogue::BLOCKED_CLIENTS, blocked_clients as u64);
         to.value(&catalogue::SUBSCRIBERS, channels.subscribers as u64);
-        let cross_slot_requests = self.cross_slot_requests.iter().flat_map(|counts| counts.values());
+        let cross_slot_requests = self.shards.iter().flat_map(|shards| shards.cross_slot_requests.values());
         to.value(&catalogue::CROSS_SLOT_REQUESTS, cross_slot_requests.sum::<u64>());
         to.value(&catalogue::WATCHERS, watchers as u64);
         to.values(&catalogue::MESSAGES, &[("published", channels.published), ("delivered", channels.delivered)]);

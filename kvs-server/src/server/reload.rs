@@ -8,8 +8,9 @@
 //! * open connections continue, unless their token was revoked.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
+use kvs_protocol::config::ShardsConfig;
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
 
@@ -23,6 +24,7 @@ use crate::settings::Settings;
 use crate::settings::arguments::Arguments;
 use crate::settings::fields::{FIELDS, flat};
 use crate::settings::files::WatchedFiles;
+use crate::shards;
 use crate::shared::Shared;
 use crate::tls::Tls;
 
@@ -68,12 +70,15 @@ pub(crate) struct Reloader {
     parts: Vec<Part>,
     /// Notified on SIGHUP.
     pub(crate) requested: Arc<Notify>,
+    /// The shard of a member that has started with the settings `shards.*`.
+    pub(crate) shard: Arc<OnceLock<Arc<shards::Member>>>,
 }
 
 impl Reloader {
     /// Watches the configuration file. Each reload compares the new settings with `current`.
     pub(crate) fn watch_settings(&mut self, Source { arguments, file }: Source, mut current: Settings) {
-        self.watch(file, Box::new(move |shared| Ok(apply(arguments.settings()?, &mut current, shared))));
+        let shard = Arc::clone(&self.shard);
+        self.watch(file, Box::new(move |shared| Ok(apply(arguments.settings()?, &mut current, shared, shard.get()))));
     }
 
     /// Reads the tokens and the certificates, and watches their files. Watching begins before the first read, so that
@@ -155,7 +160,7 @@ fn reload_tokens(path: &Path, access: &Access, shared: &Shared) -> Result<String
 
 /// Applies the changed settings that need no restart, and logs a warning for each other change. Returns a description
 /// of the applied changes.
-fn apply(mut new: Settings, current: &mut Settings, shared: &Shared) -> String {
+fn apply(mut new: Settings, current: &mut Settings, shared: &Shared, shard: Option<&Arc<shards::Member>>) -> String {
     logging::set_level(&new.log);
     // The default of `limits.inFlightBytes` depends on `maxValueBytes`, which only a restart can change. So the default
     // is computed from the current `maxValueBytes`.
@@ -163,10 +168,13 @@ fn apply(mut new: Settings, current: &mut Settings, shared: &Shared) -> String {
         new.limits.in_flight_bytes = Limits::for_values(current.max_value_bytes).in_flight_bytes;
     }
     let (before, after) = (flat(&current.to_config()), flat(&new.to_config()));
+    // The other shards can't be reached without their secret, which is read only at the start.
+    let secret_file = |settings: &Settings| settings.shards.as_ref().and_then(|it| it.secret_file.clone());
+    let shard = shard.filter(|_| secret_file(current).is_some() || secret_file(&new).is_none());
     let mut applied = Vec::new();
     for field in FIELDS.iter().filter(|field| before.get(field.path) != after.get(field.path)) {
         let [from, to] = [&before, &after].map(|values| values.get(field.path).map_or("nothing", String::as_str));
-        if field.reloads {
+        if field.reloads && (shard.is_some() || !field.path.starts_with("shards.")) {
             applied.push(format!("{} from {from} to {to}", field.path));
         } else {
             tracing::warn!("{} changed from {from} to {to}; restart the server to apply it", field.path);
@@ -176,6 +184,12 @@ fn apply(mut new: Settings, current: &mut Settings, shared: &Shared) -> String {
     let Limits { connections, frame_bytes, queue_jobs, .. } = current.limits;
     current.limits = Limits { connections, frame_bytes, queue_jobs, ..new.limits };
     current.log.level = new.log.level;
+    if let Some(shard) = shard {
+        let (config, ShardsConfig { count, groups, .. }) =
+            (current.shards.get_or_insert_default(), new.shards.unwrap_or_default());
+        (config.count, config.groups) = (count, groups);
+        (shard.reload)(Some(config));
+    }
     shared.set_limits(current.limits.clone());
     if applied.is_empty() { "settings, with no change".to_owned() } else { applied.join(", ") }
 }
@@ -217,7 +231,7 @@ mod tests {
         let limits = || FIELDS.iter().filter(|field| field.path.starts_with("limits.")).zip(500_000_u32..);
         let lines = limits().map(|(field, number)| format!("  {}: {number}\n", &field.path["limits.".len()..]));
         std::fs::write(&file, format!("{SHORT}limits:\n{}", lines.collect::<String>())).unwrap();
-        apply(source.settings().unwrap(), &mut settings, &shared);
+        apply(source.settings().unwrap(), &mut settings, &shared, None);
         let current = flat(&settings.to_config());
         for (field, number) in limits() {
             let expected = if field.reloads { number.to_string() } else { before[field.path].clone() };

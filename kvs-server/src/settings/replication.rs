@@ -34,25 +34,31 @@ pub struct ReplicationSettings {
 
 #[cfg(feature = "replication")]
 impl ReplicationSettings {
-    /// Reads the secret file, which has one secret per line.
-    ///
-    /// # Errors
-    /// [`ServerError::Configuration`] if the file can't be read, or if a secret is too short.
+    /// Reads the members' secrets; see [`read_secrets`].
     pub(crate) fn secrets(&self) -> Result<Vec<Vec<u8>>, ServerError> {
-        let Some(path) = &self.secret_file else { return Ok(Vec::new()) };
-        let text = super::files::read_file("replication-secret-file", path)?;
-        let lines = text.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii).filter(|line| !line.is_empty());
-        let secrets: Vec<Vec<u8>> = lines.map(<[u8]>::to_vec).collect();
-        let shortest = secrets.iter().map(Vec::len).min().unwrap_or(0);
-        if shortest < MIN_SECRET_BYTES {
-            let cause = format!(
-                "each line is a secret and needs at least {MIN_SECRET_BYTES} characters, not {shortest}; generate one with \
-                 openssl rand -hex 32"
-            );
-            return Err(super::files::file_error("replication-secret-file", path, cause));
-        }
-        Ok(secrets)
+        read_secrets("replication-secret-file", self.secret_file.as_ref())
     }
+}
+
+/// Reads the file of the setting `flag`, which has one secret per line.
+///
+/// # Errors
+/// [`ServerError::Configuration`] if the file can't be read, or if a secret is too short.
+#[cfg(feature = "replication")]
+pub(crate) fn read_secrets(flag: &str, path: Option<&PathBuf>) -> Result<Vec<Vec<u8>>, ServerError> {
+    let Some(path) = path else { return Ok(Vec::new()) };
+    let text = super::files::read_file(flag, path)?;
+    let lines = text.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii).filter(|line| !line.is_empty());
+    let secrets: Vec<Vec<u8>> = lines.map(<[u8]>::to_vec).collect();
+    let shortest = secrets.iter().map(Vec::len).min().unwrap_or(0);
+    if shortest < MIN_SECRET_BYTES {
+        let cause = format!(
+            "each line is a secret and needs at least {MIN_SECRET_BYTES} characters, not {shortest}; generate one with \
+                 openssl rand -hex 32"
+        );
+        return Err(super::files::file_error(flag, path, cause));
+    }
+    Ok(secrets)
 }
 
 /// Converts and validates the replication settings. The error describes the invalid setting.

@@ -112,7 +112,7 @@ impl Waiters {
     }
 
     /// Reports that any key may have changed.
-    pub(super) fn wake_all(&self) {
+    pub(crate) fn wake_all(&self) {
         let mut state = self.lock();
         state.changed_at.fill(self.now());
         state.clients.values().for_each(|signal| signal.wake());
