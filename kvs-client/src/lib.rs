@@ -53,6 +53,8 @@ mod retry;
 mod scan;
 mod security;
 mod session;
+#[allow(dead_code, unused_imports, reason = "the commands use it next")]
+mod shards;
 mod status;
 mod store;
 mod watch;

@@ -60,6 +60,8 @@ pub(crate) struct Session {
     pub(crate) timeout: Duration,
     /// The database of requests that name none.
     pub(crate) database: u8,
+    /// The shard that requests about all keys name.
+    shard: Option<u32>,
     connection: Option<Connection>,
     /// The connection of the user's Redis commands, and whether those have begun a transaction or have watched keys.
     pub(crate) redis: Option<Redis>,
@@ -90,6 +92,7 @@ impl Session {
             target,
             timeout,
             database: 0,
+            shard: None,
             connection: None,
             redis: None,
             is_in_transaction: false,
@@ -101,7 +104,16 @@ impl Session {
 
     /// A session with the same target and database, and a separate connection.
     pub(crate) fn another(&self) -> Self {
-        Self { database: self.database, ..Self::new(self.target.clone(), self.timeout) }
+        Self { database: self.database, shard: self.shard, ..Self::new(self.target.clone(), self.timeout) }
+    }
+
+    /// A session with the same database and time limit, for the shard with this number at `target`.
+    pub(crate) fn with_shard(&self, target: Target, number: u32) -> Self {
+        Self { database: self.database, shard: Some(number), ..Self::new(target, self.timeout) }
+    }
+
+    pub(crate) const fn target(&self) -> &Target {
+        &self.target
     }
 
     /// The error for a response that does not match the verb.
@@ -328,10 +340,12 @@ impl Session {
 
     /// Takes the current connection out of the session, or opens a new one within `limit`.
     async fn take_or_connect(&mut self, idempotency: Idempotency, limit: Duration) -> Result<Connection, Error> {
-        match self.connection.take() {
-            Some(connection) => Ok(connection),
-            None => self.connect(idempotency, limit).await,
+        if let Some(connection) = self.connection.take() {
+            return Ok(connection);
         }
+        let mut connection: Connection = self.connect(idempotency, limit).await?;
+        connection.sender.select_shard(self.shard);
+        Ok(connection)
     }
 
     /// Opens a new connection within `limit`, in either protocol. `idempotency` describes the first request.

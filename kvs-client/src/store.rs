@@ -42,6 +42,13 @@ impl Store {
         }
     }
 
+    /// The KvsStore of shard `number`, if this one is shard `own`. Shard 2 of `orders` is `orders-s2`.
+    pub(crate) fn sibling(&self, own: u32, number: u32) -> Self {
+        let suffix = |number| if number == 0 { String::new() } else { format!("-s{number}") };
+        let first = self.name.name.strip_suffix(&suffix(own)).unwrap_or(&self.name.name);
+        Self { name: StoreName { name: format!("{first}{}", suffix(number)), ..self.name.clone() }, ..self.clone() }
+    }
+
     /// Connects to a ready pod of the store. `idempotency` describes the request that the caller will send.
     #[cfg(feature = "kubernetes")]
     pub(crate) async fn connect<C: Protocol>(&mut self, limit: Duration, idempotency: Idempotency) -> Result<C, Error> {

@@ -63,17 +63,24 @@ pub struct RequestSender<W> {
     /// Encoded requests. The bytes before the cursor have already been sent.
     buffer: Cursor<Vec<u8>>,
     database: u8,
+    shard: Option<u32>,
 }
 
 impl<W: AsyncWrite + Unpin> RequestSender<W> {
     /// A sender over the writing half of a connection.
     pub fn new(writer: W) -> Self {
-        Self { writer, buffer: Cursor::default(), database: 0 }
+        Self { writer, buffer: Cursor::default(), database: 0, shard: None }
     }
 
     /// Chooses the database of later requests, as [`Client::select`] does.
     pub const fn select(&mut self, database: u8) {
         self.database = database;
+    }
+
+    /// Chooses the shard that later requests about all keys name.
+    #[doc(hidden)]
+    pub const fn select_shard(&mut self, shard: Option<u32>) {
+        self.shard = shard;
     }
 
     /// Buffers a request. It is sent when the buffer is full or when [`flush`](Self::flush) is called.
@@ -82,6 +89,9 @@ impl<W: AsyncWrite + Unpin> RequestSender<W> {
     /// Returns the I/O error of the connection.
     pub async fn send(&mut self, request: &Request) -> io::Result<()> {
         request.encode_in_database(self.database, self.buffer.get_mut());
+        if request.verb.covers_shard() {
+            self.name_shard();
+        }
         if self.buffer.get_ref().len() >= WRITE_BUFFER_BYTES {
             self.write_buffer().await?;
         }
@@ -94,6 +104,7 @@ impl<W: AsyncWrite + Unpin> RequestSender<W> {
     /// Returns the I/O error of the connection.
     pub async fn send_watch(&mut self, watch: &Watch) -> io::Result<()> {
         watch.encode(self.buffer.get_mut());
+        self.name_shard();
         self.flush().await
     }
 
@@ -125,6 +136,13 @@ impl<W: AsyncWrite + Unpin> RequestSender<W> {
             (Err(ClientError::ConnectionClosed), Err(error)) => Err(error.into()),
             (received, _) => received,
         }
+    }
+
+    /// Adds the field `shard` to the last request in the buffer, if a shard is selected.
+    fn name_shard(&mut self) {
+        let (Some(shard), line) = (self.shard, self.buffer.get_mut()) else { return };
+        line.truncate(line.len() - "}\n".len());
+        line.extend_from_slice(format!(",\"shard\":{shard}}}\n").as_bytes());
     }
 
     async fn write_buffer(&mut self) -> io::Result<()> {

@@ -65,10 +65,23 @@ impl Request {
     /// # Errors
     /// Returns the error response to send, as [`decode`](Self::decode) does.
     pub fn decode_in_database(line: &[u8]) -> Result<(Self, u8), Response> {
-        match fast_path::decode(line) {
-            Some(verb) => Ok((Self { verb, id: None }, 0)),
-            None => decode::parse(line).map(|(verb, id, database)| (Self { verb, id }, database.unwrap_or(0))),
+        match Self::decode_in_shard(line)? {
+            (request, database, None) => Ok((request, database)),
+            (request, _, Some(_)) => Err(decode::shard_refusal(request.id)),
         }
+    }
+
+    /// Like [`decode_in_database`](Self::decode_in_database), but also accepts and returns the field `shard`.
+    ///
+    /// # Errors
+    /// Returns the error response to send, as [`decode`](Self::decode) does.
+    #[doc(hidden)]
+    pub fn decode_in_shard(line: &[u8]) -> Result<(Self, u8, Option<u32>), Response> {
+        if let Some(verb) = fast_path::decode(line) {
+            return Ok((Self { verb, id: None }, 0, None));
+        }
+        let (verb, id, database, shard) = decode::parse(line)?;
+        Ok((Self { verb, id }, database.unwrap_or(0), shard))
     }
 
     /// Appends the request as one line, including the line end. A verb that exists only in RESP is encoded as a request

@@ -25,6 +25,7 @@ pub use page::{Entry, Page};
 
 use crate::error_code::ErrorCode;
 use crate::id::{RequestId, write_id};
+use crate::shards::{CLUSTER_DOWN, MOVED};
 use crate::text::{self, Base64, write_serialized};
 
 /// The response to a request.
@@ -128,10 +129,29 @@ impl Response {
                 out.extend_from_slice(b"{\"ok\":");
                 part.encode(out);
             }
-            Err(error) => write_serialized(out, "error", error),
+            Err(error) => write_serialized(out, "error", &SentError::of(error)),
         }
         write_id(out, self.id.as_ref());
         out.extend_from_slice(b"}\n");
+    }
+}
+
+/// An error as it is sent. Inside of the server, the errors of shards have the code `wrong_value`, so that they do not
+/// count as its failures.
+#[derive(Serialize)]
+struct SentError<'a> {
+    code: &'static str,
+    message: &'a str,
+}
+
+impl<'a> SentError<'a> {
+    fn of(WireError { code, message }: &'a WireError) -> Self {
+        let code = match code {
+            ErrorCode::WrongValue if message.starts_with(MOVED) => "moved",
+            ErrorCode::WrongValue if message.starts_with(CLUSTER_DOWN) => ErrorCode::NoLeader.as_str(),
+            code => code.as_str(),
+        };
+        Self { code, message }
     }
 }
 

@@ -24,6 +24,7 @@ mod output;
 mod payload;
 mod pipeline;
 mod reader;
+mod shards;
 mod stalled_reader;
 #[cfg(test)]
 pub(crate) mod tests;

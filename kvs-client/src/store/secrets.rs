@@ -23,17 +23,19 @@ impl NamedSecrets {
     /// Reads the names from the store's spec.
     pub(crate) fn of(store: &Value) -> Self {
         let text = |path: &str| store.pointer(path).and_then(Value::as_str).unwrap_or_default();
+        // All shards use the Secrets of the first one.
+        let owner = Some(text("/spec/shardOf/name")).filter(|name| !name.is_empty()).unwrap_or(text("/metadata/name"));
         let certificate = match (text("/spec/tls/mode"), text("/spec/tls/secretName"), text("/spec/tls/issuerRef/name"))
         {
             ("" | "Disabled", _, _) | (_, "", "") => None,
             // cert-manager writes the certificate into a Secret whose name the operator chooses.
-            (_, "", _) => Some(format!("{}-tls", text("/metadata/name"))),
+            (_, "", _) => Some(format!("{owner}-tls")),
             (_, secret, _) => Some(secret.to_owned()),
         };
         let token = match (text("/spec/auth/tokenSecretRef/name"), text("/spec/auth/tokenSecretRef/key")) {
             // The operator chooses these names.
             ("", _) if store["spec"]["auth"]["generateToken"] == true => {
-                Some((format!("{}-token", text("/metadata/name")), "token".to_owned()))
+                Some((format!("{owner}-token"), "token".to_owned()))
             }
             ("", _) => None,
             (name, key) => Some((name.to_owned(), key.to_owned())),

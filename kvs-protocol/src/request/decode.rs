@@ -1,4 +1,5 @@
-//! Decodes the outer object of a request, which holds the verb, the id and the database. Also decodes the changes of a batch.
+//! Decodes the outer object of a request, which holds the verb, the id, the database and the shard. Also decodes
+//! the changes of a batch.
 //!
 //! Invariants:
 //! * unknown, missing and repeated fields are refused, whether or not the request has an `id`;
@@ -15,7 +16,7 @@ use serde::Deserialize;
 use serde::de::{Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
 
 use super::body::{Body, cause_of};
-use super::options::Database;
+use super::options::{Database, ShardNumber};
 use super::visitors::{STRING, Seed, next_name, put, quoted, visit_line};
 use super::{Action, Change, Condition, Expiry, Update, Verb, VerbName};
 use crate::error_code::ErrorCode;
@@ -28,16 +29,19 @@ const INVALID_BATCH_ELEMENT: &str = "a change in a batch is `{\"set\":{..}}` or 
 /// The error for an element of a batch that names a database.
 const DATABASE_IN_BATCH: &str = "all changes of a batch are in one database; put `db` beside `batch`";
 
-/// Decodes a line into the verb, the id and the database of a request, or returns the error response.
-pub(super) fn parse(line: &[u8]) -> Result<(Verb, Option<RequestId>, Option<u8>), Response> {
+/// The verb, the id, the database and the shard of a request.
+type Parsed = (Verb, Option<RequestId>, Option<u8>, Option<u32>);
+
+/// Decodes a line, or returns the error response.
+pub(super) fn parse(line: &[u8]) -> Result<Parsed, Response> {
     let envelope =
         visit_line(line, EnvelopeVisitor { is_change: false }).map_err(|error| error_response(&error, line))?;
-    let Envelope { verb, id, database, unknown, changes } = envelope;
+    let Envelope { verb, id, database, shard, unknown, changes } = envelope;
     let (code, message) = match (verb, unknown) {
         (Some(_), None) if changes > MAX_BATCH_CHANGES => {
             (ErrorCode::TooLarge, format!("batch of {changes} changes is larger than the limit of {MAX_BATCH_CHANGES}"))
         }
-        (Some(verb), None) => return Ok((verb, id, database)),
+        (Some(verb), None) => return Ok((verb, id, database, shard)),
         (Some(_), Some(word)) => (ErrorCode::InvalidRequest, format!("unknown field {}", quoted(&word))),
         (None, Some(word)) => {
             (ErrorCode::UnknownVerb, format!("unknown verb {}; use one of {}", quoted(&word), verbs()))
@@ -57,7 +61,7 @@ impl Change {
         let no_change =
             || "expected {\"set\":{\"key\":\"..\",\"value\":\"..\"}} or {\"rm\":{\"key\":\"..\"}}".to_owned();
         match parse(line) {
-            Ok((verb, None, None)) => Self::of(verb).ok_or_else(no_change),
+            Ok((verb, None, None, None)) => Self::of(verb).ok_or_else(no_change),
             // Replace the `UnknownVerb` message. It lists all verbs, and most of them are not allowed in a batch.
             Ok(_) | Err(Response { body: Err(WireError { code: ErrorCode::UnknownVerb, .. }), .. }) => Err(no_change()),
             Err(response) => Err(response.body.err().map_or_else(String::new, |error| error.message)),
@@ -81,6 +85,11 @@ impl Change {
             _ => return None,
         })
     }
+}
+
+/// The response of a decoder without shards to a request that names one.
+pub(super) fn shard_refusal(id: Option<RequestId>) -> Response {
+    Response { body: Err(WireError::new(ErrorCode::InvalidRequest, "unknown field `shard`")), id }
 }
 
 /// Lists all verbs, for use in error messages.
@@ -118,6 +127,7 @@ fn json_syntax_error(line: &[u8]) -> Option<String> {
 enum OuterName {
     Id,
     Database,
+    Shard,
     Verb(VerbName),
     Unknown(String),
 }
@@ -127,6 +137,7 @@ fn outer_name(word: &str) -> OuterName {
         Some(name) => OuterName::Verb(*name),
         None if word == "id" => OuterName::Id,
         None if word == "db" => OuterName::Database,
+        None if word == "shard" => OuterName::Shard,
         None => OuterName::Unknown(word.to_owned()),
     }
 }
@@ -136,7 +147,8 @@ struct Envelope {
     verb: Option<Verb>,
     id: Option<RequestId>,
     database: Option<u8>,
-    /// The first name that is not a verb, `id` or `db`.
+    shard: Option<u32>,
+    /// The first name that is not a verb, `id`, `db` or `shard`.
     unknown: Option<String>,
     /// The total number of changes in the batch. `verb` stores at most `MAX_BATCH_CHANGES` of them.
     changes: usize,
@@ -161,7 +173,7 @@ impl<'de> Visitor<'de> for EnvelopeVisitor {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Envelope, A::Error> {
-        let mut envelope = Envelope { verb: None, id: None, database: None, unknown: None, changes: 0 };
+        let mut envelope = Envelope { verb: None, id: None, database: None, shard: None, unknown: None, changes: 0 };
         // Many programs write null for a missing value.
         let mut id: Option<Option<RequestId>> = None;
         while let Some(name) = next_name(&mut map, |word| Ok(outer_name(word)))? {
@@ -173,6 +185,11 @@ impl<'de> Visitor<'de> for EnvelopeVisitor {
                 OuterName::Database if self.is_change => return Err(Error::custom(DATABASE_IN_BATCH)),
                 OuterName::Database => {
                     put(&mut envelope.database, map.next_value_seed(Seed(Database { takes_null: false }))?, "db")?;
+                    continue;
+                }
+                OuterName::Shard if self.is_change => return Err(Error::custom(INVALID_BATCH_ELEMENT)),
+                OuterName::Shard => {
+                    put(&mut envelope.shard, map.next_value_seed(Seed(ShardNumber))?, "shard")?;
                     continue;
                 }
                 OuterName::Unknown(word) => {

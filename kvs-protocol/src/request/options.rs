@@ -7,6 +7,7 @@ use serde::de::{Error, MapAccess, Visitor};
 use super::visitors::{STRING, next_name, put, quoted};
 use super::{Expected, Expiry};
 use crate::limits::{DATABASES, MAX_PAGE_ENTRIES};
+use crate::shards::MAX_SHARDS;
 use crate::text::Base64;
 
 /// Reads a condition: `"missing"`, `"present"`, `{"is":"value"}` or `{"is64":"base64"}`.
@@ -67,6 +68,26 @@ impl Visitor<'_> for Database {
     }
 
     fn visit_str<E: Error>(self, _: &str) -> Result<u8, E> {
+        Err(E::invalid_type(STRING, &self))
+    }
+}
+
+/// Reads the number of a shard.
+pub(super) struct ShardNumber;
+
+impl Visitor<'_> for ShardNumber {
+    type Value = u32;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "a whole number from 0 to {} for `shard`", MAX_SHARDS - 1)
+    }
+
+    fn visit_u64<E: Error>(self, number: u64) -> Result<u32, E> {
+        let shard = u32::try_from(number).ok().filter(|shard| *shard < MAX_SHARDS);
+        shard.ok_or_else(|| E::custom(format_args!("`shard` is out of range: it is 0 to {}", MAX_SHARDS - 1)))
+    }
+
+    fn visit_str<E: Error>(self, _: &str) -> Result<u32, E> {
         Err(E::invalid_type(STRING, &self))
     }
 }

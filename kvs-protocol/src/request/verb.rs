@@ -149,6 +149,13 @@ impl Verb {
             Self::Backup => VerbName::Backup,
         }
     }
+
+    /// Whether the verb is about all keys of a server. In a store with several shards, it must name its shard.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn covers_shard(&self) -> bool {
+        matches!(self, Self::Scan { .. } | Self::Count | Self::Clear { .. } | Self::Backup)
+    }
 }
 
 impl From<Update> for Verb {

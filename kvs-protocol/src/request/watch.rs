@@ -6,8 +6,8 @@ use std::fmt;
 
 use serde::de::{self, Error, IgnoredAny, MapAccess, Visitor};
 
-use super::decode::error_response;
-use super::options::Database;
+use super::decode::{error_response, shard_refusal};
+use super::options::{Database, ShardNumber};
 use super::visitors::{STRING, Seed, next_name, put, quoted, visit_line};
 use crate::id::{RequestId, write_id};
 use crate::response::Response;
@@ -31,6 +31,16 @@ impl Watch {
     /// unknown. Returns `None` if the verb is not `watch`, and the error response to send if the watch is invalid.
     #[must_use]
     pub fn decode(line: &[u8]) -> Option<Result<Self, Response>> {
+        Some(Self::decode_in_shard(line)?.and_then(|(watch, shard)| match shard {
+            None => Ok(watch),
+            Some(_) => Err(shard_refusal(watch.id)),
+        }))
+    }
+
+    /// Like [`decode`](Self::decode), but also accepts and returns the field `shard`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn decode_in_shard(line: &[u8]) -> Option<Result<(Self, Option<u32>), Response>> {
         let mut is_watch = false;
         let watch = visit_line(line, Envelope { is_watch: &mut is_watch });
         is_watch.then(|| watch.map_err(|error| error_response(&error, line)))
@@ -58,14 +68,15 @@ struct Envelope<'a> {
 }
 
 impl<'de> Visitor<'de> for Envelope<'_> {
-    type Value = Watch;
+    /// The watch and its shard.
+    type Value = (Watch, Option<u32>);
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str("a request object")
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Watch, A::Error> {
-        let (mut watch, mut database, mut id, mut unknown) = (None, None, None, None);
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
+        let (mut watch, mut database, mut shard, mut id, mut unknown) = (None, None, None, None, None);
         while let Some(name) = map.next_key::<String>()? {
             match name.as_str() {
                 "watch" => {
@@ -73,6 +84,7 @@ impl<'de> Visitor<'de> for Envelope<'_> {
                     put(&mut watch, map.next_value_seed(Seed(Arguments))?, "watch")?;
                 }
                 "db" => put(&mut database, map.next_value_seed(Seed(Database { takes_null: false }))?, "db")?,
+                "shard" => put(&mut shard, map.next_value_seed(Seed(ShardNumber))?, "shard")?,
                 "id" => put(&mut id, map.next_value()?, "id")?,
                 _ => {
                     map.next_value::<IgnoredAny>()?;
@@ -84,7 +96,7 @@ impl<'de> Visitor<'de> for Envelope<'_> {
             return Err(Error::custom(format_args!("unknown field {}", quoted(&name))));
         }
         let watch = watch.ok_or_else(|| Error::missing_field("watch"))?;
-        Ok(Watch { database: database.unwrap_or(0), id: id.flatten(), ..watch })
+        Ok((Watch { database: database.unwrap_or(0), id: id.flatten(), ..watch }, shard))
     }
 }
 

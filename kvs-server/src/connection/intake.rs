@@ -18,7 +18,7 @@ use super::blocking::Blocking;
 use super::buffers::Buffers;
 use super::client::Client;
 use super::reader::Received;
-use super::{clock, fast_path};
+use super::{clock, fast_path, shards};
 use crate::close_reason::CloseReason;
 use crate::handler::write_coalescer;
 use crate::responses::pending::ResponseFormat;
@@ -221,6 +221,12 @@ impl Intake {
                         buffers.blocking = Some(Blocking::new(command, &self.client.shared.handler.waiting().waiters));
                     }
                     buffers.pipeline.push(Ok(request), format, now);
+                }
+                Received::Json(request, shard, format) => {
+                    // The handler refuses a client that has not authenticated, and tells it nothing about shards.
+                    let own = self.client.shared.handler.server_info().shards.as_deref();
+                    let checked = if is_authenticated { shards::check(&request, shard, own) } else { Ok(()) };
+                    buffers.pipeline.push(checked.map(|()| request), format, now);
                 }
                 Received::Refused(error, format) => buffers.pipeline.push(Err(error), format, now),
                 Received::Unsupported(name, request, format) => {

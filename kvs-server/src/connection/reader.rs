@@ -44,6 +44,8 @@ pub(super) struct RequestReader {
 /// The result of decoding one request.
 pub(super) enum Received {
     Request(Request, ResponseFormat),
+    /// A request in JSON, with the shard that it names.
+    Json(Request, Option<u32>, ResponseFormat),
     /// A request that gets an error.
     Refused(WireError, ResponseFormat),
     /// A Redis command that this server does not support, with its name.
@@ -66,10 +68,10 @@ impl Received {
     /// Decodes a line that is not one of the verbs: it is a watch, or gets `refusal`.
     fn of_other_line(line: &[u8], refusal: Response) -> Self {
         let is_unknown = refusal.body.as_ref().is_err_and(|error| error.code == ErrorCode::UnknownVerb);
-        let refusal = match is_unknown.then(|| Watch::decode(line)).flatten().unwrap_or(Err(refusal)) {
-            Ok(watch) => {
+        let refusal = match is_unknown.then(|| Watch::decode_in_shard(line)).flatten().unwrap_or(Err(refusal)) {
+            Ok((watch, shard)) => {
                 let format = ResponseFormat::Json(watch.id.clone(), Shape::Whole);
-                return Self::Request(Request::Watch(Box::new(watch)), format);
+                return Self::Json(Request::Watch(Box::new(watch)), shard, format);
             }
             Err(refusal) => refusal,
         };
@@ -164,11 +166,11 @@ impl RequestReader {
                 if line.trim_ascii_start().is_empty() {
                     return Some(Received::Nothing);
                 }
-                match kvs_protocol::Request::decode_in_database(line) {
-                    Ok((kvs_protocol::Request { mut verb, id }, database)) => {
+                match kvs_protocol::Request::decode_in_shard(line) {
+                    Ok((kvs_protocol::Request { mut verb, id }, database, shard)) => {
                         let format = ResponseFormat::Json(id, Shape::of(&verb));
                         match store_keys_in(database, &mut verb) {
-                            Ok(()) => Received::Request(Request::Verb(verb, database), format),
+                            Ok(()) => Received::Json(Request::Verb(verb, database), shard, format),
                             Err(error) => Received::Refused(error, format),
                         }
                     }
@@ -188,7 +190,7 @@ impl RequestReader {
             }
         };
         self.received += 1;
-        if matches!(received, Received::Request(Request::Verb(Verb::Auth { .. }, _), _)) {
+        if matches!(received, Received::Json(Request::Verb(Verb::Auth { .. }, _), ..)) {
             self.frames.wipe_taken();
         }
         Some(received)
