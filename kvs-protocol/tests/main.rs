@@ -3,5 +3,6 @@
 
 mod client;
 mod databases;
+mod shards;
 mod watch;
 mod wire;
