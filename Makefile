@@ -1,5 +1,5 @@
 # Each target runs a script in scripts or tests/bin. The comment at the top of the script describes it.
-.PHONY: help run dist up down test test-all test-long torture torture-engine torture-operator torture-server torture-fuzz torture-zoo torture-alerts scale verify fix bench-engine bench-server bench-replication bench-queue soak bench-metrics dashboards
+.PHONY: help run dist up down test test-all test-long torture torture-engine torture-operator torture-server torture-fuzz torture-zoo torture-alerts scale verify fix bench-engine bench-server bench-replication bench-shards bench-queue soak bench-metrics dashboards
 help: ## lists the targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*##/ --/'
 run: ## builds and starts a store on this machine, without Kubernetes and without root
@@ -43,6 +43,8 @@ bench-server: ## compares the server with Redis, Valkey and Kvrocks; pass flags 
 	@scripts/bench-server $(FLAGS)
 bench-replication: ## compares a store of three members with three etcd servers
 	@scripts/bench-replication
+bench-shards: ## compares 1, 2 and 4 shards with Valkey Cluster on emulated machines; needs root; pass flags as FLAGS="--only moves"
+	@scripts/bench-shards $(FLAGS)
 bench-queue: ## counts the jobs that BullMQ and Celery lose while leaders are killed, on three members and on Valkey; optional: JOBS
 	@scripts/bench-queue $(JOBS)
 soak: ## runs three queue libraries through dead workers and leaders and full volumes, for up to 20 minutes; needs root

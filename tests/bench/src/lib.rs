@@ -1,11 +1,12 @@
-//! Code shared by the engine and server benchmarks: test data, system statistics, measurements, rows and reports.
+//! Code shared by the benchmarks: a client, test data, system statistics, measurements, rows and reports.
 
+pub mod ask;
 pub mod data;
 pub mod machine;
 pub mod measure;
 pub mod report;
 pub mod row;
-mod samples;
+pub mod samples;
 pub mod scale;
 
 /// The result type of the benchmarks. Any error fails the run.

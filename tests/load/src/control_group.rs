@@ -1,5 +1,5 @@
-//! `ControlGroup`: limits and measures the memory of a process. Creates a cgroup (v1 or v2) under `/sys/fs/cgroup`,
-//! which requires root. With v2, also enables the memory controller in the root cgroup and leaves it enabled.
+//! `ControlGroup`: limits the memory or the CPU time of a process. Creates a cgroup (v1 or v2) under `/sys/fs/cgroup`,
+//! which requires root. With v2, also enables the controller in the root cgroup and leaves it enabled.
 //!
 //! Invariant: dropping a `ControlGroup` removes the cgroup, once its processes have exited.
 
@@ -8,13 +8,14 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// The root of the memory cgroups in v1. `V2_ROOT` is the root of all cgroups in v2.
-const V1_ROOT: &str = "/sys/fs/cgroup/memory";
-const V2_ROOT: &str = "/sys/fs/cgroup";
+/// The root of all cgroups. In v1, each controller has a directory in it.
+const ROOT: &str = "/sys/fs/cgroup";
+/// The period of a CPU limit, in microseconds. A process that has used its share pauses for the rest of the period.
+const CPU_PERIOD_US: u32 = 50_000;
 /// Maximum time for the kernel to empty a group after its process has exited.
 const REMOVE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A group of processes with a memory limit.
+/// A group of processes with a limit.
 #[derive(Debug)]
 pub struct ControlGroup {
     directory: PathBuf,
@@ -27,14 +28,8 @@ impl ControlGroup {
     /// # Errors
     /// Fails without root, or if the kernel has no cgroups.
     pub fn new(name: &str, limit_bytes: Option<u64>) -> io::Result<Self> {
-        let is_v2 = Path::new(V2_ROOT).join("cgroup.controllers").exists();
-        let root = Path::new(if is_v2 { V2_ROOT } else { V1_ROOT });
-        if is_v2 {
-            fs::write(root.join("cgroup.subtree_control"), "+memory")?;
-        }
-        let directory = root.join(format!("{name}-{}", std::process::id()));
-        fs::create_dir(&directory)?;
-        let group = Self { directory, is_v2 };
+        let group = Self::create(name, "memory")?;
+        let is_v2 = group.is_v2;
         if let Some(bytes) = limit_bytes {
             group.write(if is_v2 { "memory.max" } else { "memory.limit_in_bytes" }, &bytes.to_string())?;
             if is_v2 {
@@ -43,6 +38,33 @@ impl ControlGroup {
             }
         }
         Ok(group)
+    }
+
+    /// Creates an empty group that may use this share of a core. It does not measure memory.
+    ///
+    /// # Errors
+    /// As [`new`](Self::new).
+    pub fn with_cpu_limit(name: &str, cores: f64) -> io::Result<Self> {
+        let group = Self::create(name, "cpu")?;
+        let quota_us = (cores * f64::from(CPU_PERIOD_US)).round();
+        if group.is_v2 {
+            group.write("cpu.max", &format!("{quota_us} {CPU_PERIOD_US}"))?;
+        } else {
+            group.write("cpu.cfs_period_us", &CPU_PERIOD_US.to_string())?;
+            group.write("cpu.cfs_quota_us", &quota_us.to_string())?;
+        }
+        Ok(group)
+    }
+
+    fn create(name: &str, controller: &str) -> io::Result<Self> {
+        let is_v2 = Path::new(ROOT).join("cgroup.controllers").exists();
+        let root = Path::new(ROOT).join(if is_v2 { "" } else { controller });
+        if is_v2 {
+            fs::write(root.join("cgroup.subtree_control"), format!("+{controller}"))?;
+        }
+        let directory = root.join(format!("{name}-{}", std::process::id()));
+        fs::create_dir(&directory)?;
+        Ok(Self { directory, is_v2 })
     }
 
     /// The cgroup's process list file. A process joins the group by writing its pid, or `0`, to this file.

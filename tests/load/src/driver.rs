@@ -26,6 +26,8 @@ pub(crate) struct Driver<'a> {
     sockets: Vec<Socket>,
     /// The index of this group's first socket among the sockets of all groups.
     first: usize,
+    /// The numbers of the keys to use; empty for the numbers from 0 on.
+    keys: &'a [u64],
     numbers: Numbers,
     values: Values,
     /// The number of the next key to write. Used only if the group has `once_from` set.
@@ -70,6 +72,7 @@ impl<'a> Driver<'a> {
             epoll,
             sockets,
             first,
+            keys: &[],
             numbers,
             values,
             next_key: group.once_from.unwrap_or(0),
@@ -83,6 +86,10 @@ impl<'a> Driver<'a> {
             outcome: Outcome::default(),
             group: group.clone(),
         })
+    }
+
+    pub(crate) fn on_keys(self, keys: &'a [u64]) -> Self {
+        Self { keys, ..self }
     }
 
     pub(crate) fn sockets(&self) -> usize {
@@ -165,6 +172,7 @@ impl<'a> Driver<'a> {
         let socket = &mut self.sockets[slot];
         let is_get = self.group.once_from.is_none() && self.numbers.below(100) >= self.group.set_percent;
         let index = if self.group.once_from.is_some() { self.next_key } else { self.numbers.below(self.group.keys) };
+        let index = usize::try_from(index).ok().and_then(|place| self.keys.get(place)).map_or(index, |number| *number);
         self.next_key += 1;
         if is_get {
             self.commands.get(&key(index), &mut socket.output);

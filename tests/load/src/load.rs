@@ -58,7 +58,16 @@ impl Load {
     /// # Errors
     /// If a connection can't be opened, or a response is invalid.
     pub fn run(&self) -> io::Result<Vec<Outcome>> {
-        self.run_with(Commands::Strings(self.wire))
+        self.run_on_keys(&[])
+    }
+
+    /// Like [`run`](Self::run), but key number N of a group is the key with the number `keys[N]`. A load on one shard
+    /// lists the keys of that shard.
+    ///
+    /// # Errors
+    /// As [`run`](Self::run).
+    pub fn run_on_keys(&self, keys: &[u64]) -> io::Result<Vec<Outcome>> {
+        self.run_with(Commands::Strings(self.wire), keys)
     }
 
     /// Like [`run`](Self::run), with `HGET` and `HSET` in RESP. The last byte of a key is the field.
@@ -67,17 +76,17 @@ impl Load {
     /// As [`run`](Self::run).
     #[doc(hidden)]
     pub fn run_on_hashes(&self) -> io::Result<Vec<Outcome>> {
-        self.run_with(Commands::Hashes)
+        self.run_with(Commands::Hashes, &[])
     }
 
-    fn run_with(&self, commands: Commands) -> io::Result<Vec<Outcome>> {
+    fn run_with(&self, commands: Commands, keys: &[u64]) -> io::Result<Vec<Outcome>> {
         let epoll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
         let mut drivers = Vec::new();
         for group in &self.groups {
             let first: usize = drivers.iter().map(Driver::sockets).sum();
             let numbers = Numbers::new(self.seed ^ ((first as u64) << 32));
             let values = Values::new(self.value_bytes);
-            drivers.push(Driver::connect(self.addr, commands, group, numbers, values, &epoll, first)?);
+            drivers.push(Driver::connect(self.addr, commands, group, numbers, values, &epoll, first)?.on_keys(keys));
         }
         let time_ns = nanoseconds(self.time);
         let mut buffer = vec![0; BUFFER_BYTES];

@@ -6,7 +6,6 @@
 //! `server-data`, which it deletes before and after measuring. With `--document`, it also rewrites the tables in that
 //! document.
 
-mod ask;
 mod contestant;
 mod figure;
 mod figures;
@@ -24,7 +23,7 @@ use std::time::Instant;
 use clap::Parser;
 use kvs_bench::row::RowResult;
 use kvs_bench::scale::Scale;
-use kvs_bench::{Result, machine, report};
+use kvs_bench::{Result, ask, machine, report};
 
 use contestant::Programs;
 use figure::{Bench, Figure};

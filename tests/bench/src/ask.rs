@@ -1,12 +1,13 @@
 //! A small TCP client for a server under benchmark. It sends single requests, each on its own connection, loads keys in
 //! batches, and reads metrics from the admin port.
 
-use std::io::{Read, Write};
+use std::io::{BufRead as _, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-use kvs_bench::Result;
 use kvs_load::{Reply, Wire, keys};
+
+use crate::Result;
 
 /// The timeout for a response.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -37,6 +38,38 @@ fn exchange(stream: &mut TcpStream, wire: Wire, request: &[u8]) -> Result<Reply>
             count => response.extend_from_slice(&piece[..count]),
         }
     }
+}
+
+/// A connection for Redis commands whose reply is not an array.
+pub struct Client(BufReader<TcpStream>);
+
+impl Client {
+    /// Connects to a server.
+    pub fn connect(addr: SocketAddr) -> Result<Self> {
+        Ok(Self(BufReader::new(connect(addr)?)))
+    }
+
+    /// Sends the words of `line`. Returns the text of the reply or of the server's error.
+    pub fn command(&mut self, line: &str) -> Result<std::result::Result<String, String>> {
+        let words: Vec<_> = line.split(' ').map(|word| format!("${}\r\n{word}\r\n", word.len())).collect();
+        self.0.get_mut().write_all(format!("*{}\r\n{}", words.len(), words.concat()).as_bytes())?;
+        let mut first = String::new();
+        self.0.read_line(&mut first)?;
+        Ok(match first.trim_end().split_at_checked(1).ok_or("the server closed the connection")? {
+            ("-", error) => Err(error.to_owned()),
+            ("$", length) => {
+                let mut text = vec![0; length.parse::<usize>()? + b"\r\n".len()];
+                self.0.read_exact(&mut text)?;
+                Ok(String::from_utf8(text)?.trim_end().to_owned())
+            }
+            (_, text) => Ok(text.to_owned()),
+        })
+    }
+}
+
+/// Sends a Redis command that must succeed, and returns the text of its reply.
+pub fn command(addr: SocketAddr, line: &str) -> Result<String> {
+    Ok(Client::connect(addr)?.command(line)??)
 }
 
 /// Sends a get for key number `index`.
@@ -95,19 +128,23 @@ pub fn send_in_batches(
     Ok(())
 }
 
-/// The metrics page of an admin port, including the HTTP header.
+/// The metrics page of an admin port.
 pub fn metrics(admin: SocketAddr) -> Result<String> {
+    page(admin, "/metrics")
+}
+
+/// A page of an admin port, without the HTTP header.
+pub fn page(admin: SocketAddr, path: &str) -> Result<String> {
     let mut stream = connect(admin)?;
-    write!(stream, "GET /metrics HTTP/1.1\r\nHost: bench\r\nConnection: close\r\n\r\n")?;
+    write!(stream, "GET {path} HTTP/1.1\r\nHost: bench\r\nConnection: close\r\n\r\n")?;
     let mut text = String::new();
     stream.read_to_string(&mut text)?;
-    Ok(text)
+    Ok(text.split_once("\r\n\r\n").map_or("", |(_, body)| body).to_owned())
 }
 
 /// The number of series on a metrics page.
 pub fn series(metrics: &str) -> usize {
-    let body = metrics.split_once("\r\n\r\n").map_or("", |(_, body)| body);
-    body.lines().filter(|line| !line.starts_with('#')).count()
+    metrics.lines().filter(|line| !line.starts_with('#')).count()
 }
 
 /// Fetches the metrics from the admin port, and returns the value of `series`.
