@@ -10,15 +10,16 @@ mod existing;
 mod job;
 pub(crate) mod list;
 mod partial;
+mod shards;
 mod sink;
+mod stream;
 
 use kvs_objects::Location;
 use kvs_protocol::backup_record::BackupReport;
-use kvs_protocol::{Answer, BackupEnd, BackupPart, Verb};
+use kvs_protocol::shards::NEEDS_SHARD;
 use serde_json::json;
 
 use crate::arguments::BackupFlags;
-use crate::connection::{broken, send_all};
 use crate::error::Error;
 use crate::output::Output;
 use crate::session::Session;
@@ -35,9 +36,12 @@ pub(crate) async fn run(session: &mut Session, flags: BackupFlags, output: Outpu
     }
     let backup = backup?;
     let BackupReport { folder: name, files, bytes, .. } = &backup.report;
-    let text = format!(
-        "backed up into {name}: {files} files of {bytes} bytes; `kvs-server restore --from {name} --data-dir DIR` makes a store of it"
-    );
+    let advice = match backup.shards.len() {
+        0 => "--data-dir DIR` makes a store of it".to_owned(),
+        count => format!("--shard NUMBER --data-dir DIR` restores one of its {count} shards"),
+    };
+    let text =
+        format!("backed up into {name}: {files} files of {bytes} bytes; `kvs-server restore --from {name} {advice}");
     output.report(&text, &json!(backup))
 }
 
@@ -71,9 +75,7 @@ async fn make(session: &mut Session, flags: &BackupFlags) -> Result<CompletedBac
             location.parent()
         )));
     } else {
-        let mut incoming = PartialBackup::begin(location)?;
-        let report = receive(session, &mut incoming).await.and_then(|end| incoming.finish(&end));
-        CompletedBackup::new(report.inspect_err(|_| incoming.discard())?, location)?
+        CompletedBackup::new(download(session, location).await?, location)?
     };
     for name in &flags.remove {
         if job::is_set(job::SAME_STORE) && existing::is_of_another_store(location, name, backup.store_id.as_deref())? {
@@ -85,25 +87,15 @@ async fn make(session: &mut Session, flags: &BackupFlags) -> Result<CompletedBac
     Ok(backup)
 }
 
-/// Requests a backup and writes its files. Returns the totals that the server sent.
-async fn receive(session: &mut Session, incoming: &mut PartialBackup) -> Result<BackupEnd, Error> {
-    // The ping waits until a starting store is ready. If the server closes the connection, the ping's error also
-    // suggests a likely cause, such as missing TLS.
-    session.call(Verb::Ping).await?;
-    let (mut connection, limit) = (session.take_connection().await?, session.timeout);
-    let place = connection.place.clone();
-    let advice = "make the backup again";
-    let failed = |error| broken(place.clone(), &error, advice);
-    send_all(&mut connection.sender, &[0], &[Verb::Backup.into()]).await.map_err(|error| failed(error.into()))?;
-    loop {
-        let part = tokio::time::timeout(limit, connection.receiver.receive()).await;
-        let part = part.map_err(|_| Error::Timeout { place: place.clone(), limit, advice })?.map_err(failed)?;
-        match part.body {
-            Ok(Answer::Part(BackupPart::File(name))) => incoming.file(&name)?,
-            Ok(Answer::Part(BackupPart::Data(bytes))) => incoming.data(&bytes)?,
-            Ok(Answer::Part(BackupPart::End(end))) => return Ok(end),
-            Ok(_) => return Err(session.unexpected("backup")),
-            Err(error) => return Err(Error::Refused { place, error }),
+/// Makes a new backup. A server that has only a part of the store refuses an ordinary one.
+async fn download(session: &mut Session, location: &Location) -> Result<BackupReport, Error> {
+    let mut incoming = PartialBackup::begin(location)?;
+    let report = stream::receive(session, &mut incoming).await.and_then(|end| incoming.finish(&end));
+    match report.inspect_err(|_| incoming.discard()) {
+        Err(Error::Refused { error, .. }) if error.message == NEEDS_SHARD => {
+            drop(incoming);
+            shards::download(session, location).await
         }
+        report => report,
     }
 }

@@ -160,6 +160,11 @@ impl Session {
         Ok(connection)
     }
 
+    /// Takes back a connection whose last response has just arrived.
+    pub(crate) fn return_connection(&mut self, connection: Connection) {
+        (self.connection, self.last_response) = (Some(connection), Some(Instant::now()));
+    }
+
     /// Drops the connection. The next use opens another one.
     pub(crate) fn disconnect(&mut self) {
         self.connection = None;

@@ -21,6 +21,7 @@ mod rate;
 mod readme;
 mod redis_tls;
 mod security;
+mod shard_backups;
 mod startup;
 #[cfg(feature = "kubernetes")]
 mod store;

@@ -13,7 +13,8 @@
 use std::collections::BTreeMap;
 use std::io;
 
-use kvs_objects::{Entry, Object, Upload};
+use kvs_objects::shards::with_files_of_parts;
+use kvs_objects::{Entry, Location, Object, Upload};
 use kvs_protocol::backup_record::CHECKSUMS_SUFFIX;
 
 use super::sink::Sink;
@@ -38,12 +39,17 @@ impl Found {
         let has =
             |suffix| beside.iter().any(|entry| entry.file.is_some() && entry.name.strip_prefix(name) == Some(suffix));
         Ok(Self {
-            inside: backup.bucket.list(&backup.key)?,
+            inside: entries_of(backup)?,
             is_file: has(""),
             has_checksums: has(CHECKSUMS_SUFFIX),
             is_marked_partial: has(PARTIAL_SUFFIX),
         })
     }
+}
+
+/// The entries of a backup and of its parts.
+fn entries_of(backup: &Object) -> io::Result<Vec<Entry>> {
+    with_files_of_parts(&Location::Remote(backup.clone()), backup.bucket.list(&backup.key)?)
 }
 
 /// Whether the name is taken by anything other than the remains of an interrupted run.
@@ -97,7 +103,7 @@ impl PartialObjects {
     /// Deletes the files of an interrupted run that this run has not overwritten. Returns whether the remaining files
     /// are those of this run.
     fn remove_stale_files(&self) -> io::Result<bool> {
-        let stored = self.backup.bucket.list(&self.backup.key)?.into_iter();
+        let stored = entries_of(&self.backup)?.into_iter();
         let mut stored: BTreeMap<String, u64> =
             stored.filter_map(|entry| Some((entry.name, entry.file?.bytes))).collect();
         if !self.files.iter().all(|(name, bytes)| stored.remove(name) == Some(*bytes)) {

@@ -12,6 +12,7 @@ use std::fs::{self, File, TryLockError};
 use std::io::{self, BufWriter, Write as _};
 use std::path::{Path, PathBuf};
 
+use kvs_objects::shards::shard_of;
 use kvs_protocol::backup_record::CHECKSUMS_SUFFIX;
 
 use super::sink::Sink;
@@ -32,6 +33,8 @@ pub(super) struct PartialDirectory {
     _lock: File,
     /// The file that is being received.
     file: Option<(PathBuf, BufWriter<File>)>,
+    /// The directories of the parts so far.
+    parts: Vec<PathBuf>,
 }
 
 impl PartialDirectory {
@@ -42,7 +45,13 @@ impl PartialDirectory {
             Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(cannot_write(&partial, &error)),
             _ => {}
         }
-        Ok(Self { directory: directory.to_owned(), _lock: lock_and_clear(&partial)?, partial, file: None })
+        Ok(Self {
+            directory: directory.to_owned(),
+            _lock: lock_and_clear(&partial)?,
+            partial,
+            file: None,
+            parts: Vec::new(),
+        })
     }
 
     fn end_file(&mut self) -> Result<(), Error> {
@@ -56,6 +65,10 @@ impl Sink for PartialDirectory {
     fn file(&mut self, name: &str) -> Result<(), Error> {
         self.end_file()?;
         let path = self.partial.join(name);
+        if let Some(part) = path.parent().filter(|parent| name.contains('/') && !parent.exists()) {
+            fs::create_dir(part).map_err(|error| cannot_write(part, &error))?;
+            self.parts.push(part.to_owned());
+        }
         let file = private().create_new(true).open(&path).map_err(|error| cannot_write(&path, &error))?;
         self.file = Some((path, BufWriter::new(file)));
         Ok(())
@@ -71,6 +84,7 @@ impl Sink for PartialDirectory {
         let checksum_file = with_suffix(&self.directory, CHECKSUMS_SUFFIX);
         write_atomically(&checksum_file, checksums.as_bytes()).map_err(|error| cannot_write(&checksum_file, &error))?;
         let named = fs::remove_file(self.partial.join(LOCK_NAME))
+            .and_then(|()| self.parts.iter().try_for_each(|part| fsync(part)))
             .and_then(|()| fsync(&self.partial))
             // Fsync the parent directory before the rename, so that a crash can't leave a backup without its checksum
             // file.
@@ -100,9 +114,12 @@ fn lock_and_clear(partial: &Path) -> Result<File, Error> {
     }
     for entry in fs::read_dir(partial).map_err(failed)? {
         let path = entry.map_err(failed)?.path();
-        if path.file_name() != Some(LOCK_NAME.as_ref()) {
-            fs::remove_file(&path).map_err(|error| cannot_write(&path, &error))?;
-        }
+        let removed = match path.file_name().and_then(|name| name.to_str()) {
+            Some(LOCK_NAME) => Ok(()),
+            Some(name) if shard_of(name).is_some() => fs::remove_dir_all(&path),
+            _ => fs::remove_file(&path),
+        };
+        removed.map_err(|error| cannot_write(&path, &error))?;
     }
     Ok(lock)
 }

@@ -6,7 +6,7 @@
 use std::io::{self, BufRead as _, BufReader};
 
 use kvs_objects::Location;
-use kvs_objects::backups::LIST_NAME;
+use kvs_objects::shards::{LIST_NAME, PartList, parse_checksums};
 use kvs_protocol::backup_record::{BackupReport, CHECKSUMS_SUFFIX, Checksums, MAX_CHECKSUMS_BYTES, to_hex};
 use ring::digest::{Context, SHA256, digest};
 use serde::Serialize;
@@ -28,6 +28,9 @@ pub(super) struct CompletedBackup {
     /// The id of the store that was backed up.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) store_id: Option<String>,
+    /// The shards that have a part in the backup.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) shards: Vec<u32>,
     /// The time at which the backup was made, if it existed before this run.
     #[serde(skip_serializing_if = "Option::is_none")]
     made_at: Option<String>,
@@ -40,7 +43,8 @@ pub(super) struct CompletedBackup {
 
 impl CompletedBackup {
     pub(super) fn new(report: BackupReport, location: &Location) -> Result<Self, Error> {
-        Ok(Self { store_id: job::origin(location)?.store_id, report, made_at: None, kept: Vec::new() })
+        let shards = parts_of(location)?.map(|list| list.shards()).unwrap_or_default();
+        Ok(Self { store_id: job::origin(location)?.store_id, report, shards, made_at: None, kept: Vec::new() })
     }
 
     /// Verifies and reports a backup that exists already.
@@ -63,7 +67,9 @@ pub(super) fn exists(location: &Location) -> Result<bool, Error> {
 pub(super) fn report(location: &Location) -> Result<BackupReport, Error> {
     let path = location.with_suffix(CHECKSUMS_SUFFIX);
     let text = reading(&path, |path| path.read(MAX_CHECKSUMS_BYTES))?;
-    let checksums = Checksums::parse(&String::from_utf8_lossy(&text))
+    let parts = parts_of(location)?;
+    let parse = if parts.is_some() { parse_checksums } else { Checksums::parse };
+    let checksums = parse(&String::from_utf8_lossy(&text))
         .map_err(|line| Error::Data(format!("{path}: line {line} is not a checksum")))?;
     let (mut bytes, mut last_sequence) = (0, 0);
     for (name, wanted) in &checksums.0 {
@@ -74,7 +80,7 @@ pub(super) fn report(location: &Location) -> Result<BackupReport, Error> {
         }
         bytes += length;
         if name == LIST_NAME {
-            last_sequence = reading(&file, sequence_of)?;
+            last_sequence = parts.as_ref().map_or_else(|| reading(&file, sequence_of), |list| Ok(list.last))?;
         }
     }
     Ok(BackupReport {
@@ -84,6 +90,10 @@ pub(super) fn report(location: &Location) -> Result<BackupReport, Error> {
         last_sequence,
         sha256: to_hex(digest(&SHA256, &text).as_ref()),
     })
+}
+
+fn parts_of(location: &Location) -> Result<Option<PartList>, Error> {
+    reading(&location.join(LIST_NAME), |_| PartList::of(location))
 }
 
 /// Refuses a name for `--remove` that is not that of another directory beside the backup `new`.

@@ -6,6 +6,7 @@
 //! * The server chooses the file names, but the client refuses a name that points outside the directory.
 
 use kvs_objects::Location;
+use kvs_objects::shards::{LIST_NAME, PartList, part_name};
 use kvs_protocol::BackupEnd;
 use kvs_protocol::backup_record::{BackupReport, Checksums, to_hex};
 use ring::digest::{Context, SHA256, digest};
@@ -24,6 +25,17 @@ pub(super) struct PartialBackup {
     /// The name and the checksum of the file that is being received.
     file: Option<(String, Context)>,
     checksums: Checksums,
+    /// The size of all files.
+    bytes: u64,
+    /// The directory of the current part with a slash; empty in a backup without parts.
+    prefix: String,
+    received: Totals,
+}
+
+/// What has arrived from the current server.
+#[derive(Default)]
+struct Totals {
+    files: u64,
     bytes: u64,
     crc32c: u32,
 }
@@ -38,17 +50,26 @@ impl PartialBackup {
             Location::Local(path) => Box::new(PartialDirectory::begin(path)?),
             Location::Remote(object) => Box::new(PartialObjects::begin(object)?),
         };
-        Ok(Self { location: location.clone(), sink, file: None, checksums: Checksums::default(), bytes: 0, crc32c: 0 })
+        let (location, checksums, prefix, received) =
+            (location.clone(), Checksums::default(), String::new(), Totals::default());
+        Ok(Self { location, sink, file: None, checksums, bytes: 0, prefix, received })
+    }
+
+    /// Puts the next files into the part of a shard.
+    pub(super) fn begin_part(&mut self, shard: u32) {
+        self.prefix = format!("{}/", part_name(shard));
     }
 
     /// Begins the next file.
     pub(super) fn file(&mut self, name: &str) -> Result<(), Error> {
         self.end_file();
-        if !is_plain_name(name) || name == LOCK_NAME || self.checksums.0.contains_key(name) {
+        let path = format!("{}{name}", self.prefix);
+        if !is_plain_name(name) || name == LOCK_NAME || self.checksums.0.contains_key(&path) {
             return Err(Error::Data(format!("the server sent the invalid file name '{name}'; no backup was made")));
         }
-        self.sink.file(name)?;
-        self.file = Some((name.to_owned(), Context::new(&SHA256)));
+        self.sink.file(&path)?;
+        self.file = Some((path, Context::new(&SHA256)));
+        self.received.files += 1;
         Ok(())
     }
 
@@ -60,7 +81,8 @@ impl PartialBackup {
         self.sink.data(bytes)?;
         checksum.update(bytes);
         self.bytes += bytes.len() as u64;
-        self.crc32c = crc32c::crc32c_append(self.crc32c, bytes);
+        self.received.bytes += bytes.len() as u64;
+        self.received.crc32c = crc32c::crc32c_append(self.received.crc32c, bytes);
         Ok(())
     }
 
@@ -75,21 +97,40 @@ impl PartialBackup {
         }
     }
 
-    /// Compares the received files with the totals that the server sent, and completes the backup.
-    pub(super) fn finish(&mut self, end: &BackupEnd) -> Result<BackupReport, Error> {
+    /// Compares the files that one server sent with its totals.
+    pub(super) fn check(&mut self, end: &BackupEnd) -> Result<(), Error> {
         self.end_file();
-        let files = self.checksums.0.len() as u64;
-        if (files, self.bytes, self.crc32c) != (end.files, end.bytes, end.crc32c) {
+        let Totals { files, bytes, crc32c } = std::mem::take(&mut self.received);
+        if (files, bytes, crc32c) != (end.files, end.bytes, end.crc32c) {
             return Err(Error::Data(format!(
-                "the backup arrived damaged: {files} files of {} bytes with checksum {:08x}, expected {} of {} with \
-                 {:08x}; make the backup again",
-                self.bytes, self.crc32c, end.files, end.bytes, end.crc32c
+                "the backup arrived damaged: {files} files of {bytes} bytes with checksum {crc32c:08x}, expected {} of {} \
+                 with {:08x}; make the backup again",
+                end.files, end.bytes, end.crc32c
             )));
         }
+        Ok(())
+    }
+
+    /// Checks and completes a backup without parts.
+    pub(super) fn finish(&mut self, end: &BackupEnd) -> Result<BackupReport, Error> {
+        self.check(end)?;
+        self.commit(end.last_sequence)
+    }
+
+    /// Writes the list of the parts, which are all checked, and completes the backup.
+    pub(super) fn finish_parts(&mut self, list: &PartList) -> Result<BackupReport, Error> {
+        self.prefix.clear();
+        self.file(LIST_NAME)?;
+        self.data(list.to_text().as_bytes())?;
+        self.end_file();
+        self.commit(list.last)
+    }
+
+    fn commit(&mut self, last_sequence: u64) -> Result<BackupReport, Error> {
         let checksums = self.checksums.to_text(&self.location.name());
         self.sink.commit(&checksums)?;
         let sha256 = to_hex(digest(&SHA256, checksums.as_bytes()).as_ref());
-        let (bytes, last_sequence) = (self.bytes, end.last_sequence);
+        let (files, bytes) = (self.checksums.0.len() as u64, self.bytes);
         Ok(BackupReport { folder: self.location.to_string(), files, bytes, last_sequence, sha256 })
     }
 }

@@ -4,7 +4,8 @@ use crate::error::Error;
 
 /// The storage of a backup in progress. The backup counts as complete only after [`commit`](Self::commit).
 pub(super) trait Sink {
-    /// Ends the current file, and begins the next one. The name is a plain file name.
+    /// Ends the current file, and begins the next one. The name is a plain file name, which may follow the directory of
+    /// a part, as in `shard-0/MANIFEST`.
     fn file(&mut self, name: &str) -> Result<(), Error>;
 
     /// Appends to the current file.
