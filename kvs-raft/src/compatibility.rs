@@ -3,6 +3,7 @@
 
 use kvs_engine::database::{PAGES, stored_key};
 use kvs_engine::feed::Event;
+use kvs_engine::moving::SHARD_KEY;
 use kvs_engine::{Held, Kind, Operation};
 use openraft::EntryPayload;
 use serde::de::DeserializeOwned;
@@ -11,6 +12,7 @@ use serde_json::Value;
 
 use crate::base::level::LEVEL;
 use crate::execution::collect::{Changes, batch_of};
+use crate::ownership::record::Record;
 use crate::peers::{Request, Response};
 use crate::storage::entry;
 use crate::storage::local_state::{METADATA_FILE, Metadata};
@@ -110,6 +112,20 @@ fn only_a_stream_with_consumer_groups_needs_level_6() {
         let head = Some(Held::of_kind(Kind::Stream, head.into(), None));
         let changes = Changes::from([(b"a".into(), head.clone())]);
         check_entry(line, (vec![change(b"a".into(), head)], changes), false, Some(level));
+    }
+}
+
+#[test]
+fn a_raw_entry_needs_level_7_and_its_record_keeps_its_form() {
+    for line in include_str!("../tests/fixtures/entries-7.jsonl").lines() {
+        let EntryPayload::Normal(proposal) = entry::decode(7, line.as_bytes()).unwrap().payload else {
+            panic!("{line}")
+        };
+        let batch = proposal.batch().unwrap();
+        assert_eq!(format!(r#"{{"term":1,"write":{}}}"#, serde_json::to_string(&batch).unwrap()), line);
+        assert_eq!(batch.level(), Some(7));
+        let (key, record) = batch.operations.last().unwrap().to_change().unwrap();
+        assert!(key == SHARD_KEY && is_kept::<Record>(str::from_utf8(&record.unwrap().value).unwrap()), "{line}");
     }
 }
 

@@ -16,6 +16,7 @@ mod pipeline;
 mod rounds;
 mod scenarios;
 mod servers;
+mod shards;
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};

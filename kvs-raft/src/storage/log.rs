@@ -288,7 +288,9 @@ mod tests {
             let local = Arc::new(LocalState::new(directory.path().to_owned(), None));
             let log = FramedLog::open(directory.path().join("log"), LogOptions::default()).unwrap();
             let data = directory.path().join("data");
-            let store = CurrentStore::open(&data, directory.path(), Options::default(), Arc::clone(&local)).unwrap();
+            let store =
+                CurrentStore::open(&data, directory.path(), Options::default(), Arc::clone(&local), Arc::default())
+                    .unwrap();
             let state = State::open(Arc::new(store), Arc::default()).unwrap();
             Ok((directory, RaftLog::new(log, local, Arc::default()), state))
         }
@@ -303,7 +305,7 @@ mod tests {
     fn a_large_payload_stays_in_the_log_until_it_is_applied() {
         let batch = |bytes| {
             let operations = vec![Element::Operation(Operation::Set { key: b"key".into(), value: vec![b'v'; bytes] })];
-            Batch { at: 0, max_value_bytes: bytes, operations, expired: Vec::new(), messages: Vec::new() }
+            Batch { max_value_bytes: bytes, operations, raw: false, ..Batch::raw([]) }
         };
         platform::simulate(0, async {
             let ((_directory, mut log, _), sizes) = (Stores.build().await.unwrap(), [1, MAX_PREFETCHED_BYTES]);
