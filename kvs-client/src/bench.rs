@@ -20,13 +20,15 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use kvs_protocol::Verb;
+use kvs_protocol::shards::Slots;
+use kvs_protocol::{Request, Verb};
 use tokio::task::{JoinSet, LocalSet};
 
 use crate::arguments::BenchFlags;
 use crate::error::Error;
+use crate::idempotency::Idempotency;
 use crate::output::{self, Output};
-use crate::session::Session;
+use crate::shards::Router;
 
 use stats::Stats;
 use worker::Worker;
@@ -35,17 +37,19 @@ use worker::Worker;
 const LIVE: Duration = Duration::from_secs(1);
 
 /// Runs a benchmark and prints its result.
-pub(crate) async fn run(session: &mut Session, flags: BenchFlags, output: Output) -> Result<(), Error> {
+pub(crate) async fn run(session: &mut Router, mut flags: BenchFlags, output: Output) -> Result<(), Error> {
     if flags.rate.is_some() && flags.pipeline > 1 {
         let conflict = "--pipeline needs a closed loop; with --rate, the rate determines the requests in flight";
         return Err(Error::Usage(conflict.into()));
     }
-    session.call(Verb::Ping).await?;
+    session.discover().await?;
+    let shards = plan::shards(&flags, session.map());
+    flags.connections = flags.connections.max(shards.len().try_into().expect("a store has few shards"));
     let filled = if flags.reads > 0 { call_all(session, plan::set_batches(&flags)).await } else { Ok(()) };
     // Close the setup connection, so that only the measured connections are open during the measurement.
     session.disconnect();
     let measured = match filled {
-        Ok(()) => LocalSet::new().run_until(measure(session, &flags)).await,
+        Ok(()) => LocalSet::new().run_until(measure(session, &flags, &shards)).await,
         Err(error) => Err(error),
     };
     // Remove the keys even after an error. Otherwise a store that ran out of space for these keys would stay full.
@@ -55,26 +59,34 @@ pub(crate) async fn run(session: &mut Session, flags: BenchFlags, output: Output
     removed
 }
 
-/// Sends the batches one at a time, and stops at the first error.
-async fn call_all(session: &mut Session, batches: impl Iterator<Item = Verb>) -> Result<(), Error> {
+/// Sends the batches one at a time, and stops at the first error. A batch must stay in one shard, so a store with shards
+/// gets a batch for each change.
+async fn call_all(session: &mut Router, batches: impl Iterator<Item = Verb>) -> Result<(), Error> {
     for batch in batches {
-        session.call(batch).await?;
+        let requests: Vec<Request> = match batch {
+            Verb::Batch(changes) if session.map().is_some() => {
+                changes.into_iter().map(|change| Verb::Batch(vec![change]).into()).collect()
+            }
+            batch => vec![batch.into()],
+        };
+        let databases = vec![session.database; requests.len()];
+        session.pipeline(&databases, &requests, Idempotency::Idempotent, &mut Vec::new()).await?;
     }
     Ok(())
 }
 
-/// Applies the load for the planned duration.
-async fn measure(session: &mut Session, flags: &BenchFlags) -> Result<Stats, Error> {
+/// Applies the load for the planned duration. The connections go to the `shards` in turn.
+async fn measure(session: &mut Router, flags: &BenchFlags, shards: &[(u32, Option<Slots>)]) -> Result<Stats, Error> {
     let mut connections = Vec::new();
-    for _ in 0..flags.connections {
-        connections.push(session.another().take_connection().await?);
+    for (_, (shard, slots)) in (0..flags.connections).zip(shards.iter().cycle()) {
+        connections.push((session.shard(*shard)?.another().take_connection().await?, slots.clone()));
     }
     let begin = Instant::now();
     let end = begin + Duration::from_secs(flags.warmup + flags.duration);
     let stats = Rc::new(RefCell::new(Stats::new(begin + Duration::from_secs(flags.warmup)..end)));
     let mut workers = JoinSet::new();
-    for (number, connection) in (0..).zip(connections) {
-        let worker = Worker { flags: flags.clone(), number, time: begin..end };
+    for (number, (connection, slots)) in (0..).zip(connections) {
+        let worker = Worker { flags: flags.clone(), number, slots, time: begin..end };
         workers.spawn_local(worker.run(connection, Rc::clone(&stats)));
     }
     let (place, limit) = (session.target_name(), session.timeout);

@@ -20,14 +20,14 @@ use crate::escape;
 use crate::input::{self, Input};
 use crate::output::{self, Output, about, print_info};
 use crate::scan::{Scan, SeenStrings};
-use crate::session::Session;
+use crate::shards::Router;
 use crate::status;
 use crate::watch;
 
 /// Runs one of the commands that are also available at the prompt.
 pub(crate) async fn run(
     command: DataCommand,
-    session: &mut Session,
+    session: &mut Router,
     mut input: Input,
     output: Output,
 ) -> Result<(), Error> {
@@ -75,7 +75,7 @@ pub(crate) async fn run(
     }
 }
 
-async fn get(session: &mut Session, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
+async fn get(session: &mut Router, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
     match session.call(Verb::Get { key: key.to_vec() }).await {
         Ok(Answer::Null) => Ok(None),
         Ok(Answer::Bytes(value)) => Ok(Some(value)),
@@ -89,7 +89,7 @@ async fn get(session: &mut Session, key: &[u8]) -> Result<Option<Vec<u8>>, Error
 }
 
 /// Says which type a collection has, and how to read it. The server's own message does not name the type.
-async fn describe_collection(session: &mut Session, key: &[u8]) -> Option<String> {
+async fn describe_collection(session: &mut Router, key: &[u8]) -> Option<String> {
     let database = session.database;
     let kind = StoreEndpoint::new(session).kinds(session, database, &[key.to_vec()]).await.ok()?.pop()??;
     Some(format!(
@@ -100,7 +100,7 @@ async fn describe_collection(session: &mut Session, key: &[u8]) -> Option<String
     ))
 }
 
-async fn exists(session: &mut Session, key: Vec<u8>, output: Output) -> Result<(), Error> {
+async fn exists(session: &mut Router, key: Vec<u8>, output: Output) -> Result<(), Error> {
     let Answer::Bool(exists) = session.call(Verb::Exists { key: key.clone() }).await? else {
         return Err(session.unexpected("exists"));
     };
@@ -118,7 +118,7 @@ fn prefix_of(pattern: OsString) -> Result<OsString, Error> {
     Ok(OsString::from_vec(prefix.to_vec()))
 }
 
-async fn scan(session: &mut Session, flags: ScanFlags, output: Output) -> Result<(), Error> {
+async fn scan(session: &mut Router, flags: ScanFlags, output: Output) -> Result<(), Error> {
     let (prefix, mut strings) = (flags.prefix.into_vec(), SeenStrings::default());
     let mut scan = Scan::new(session.database, prefix.clone(), flags.values);
     let (mut left, mut escaped) = (flags.limit.unwrap_or(u64::MAX), None);
@@ -149,7 +149,7 @@ async fn scan(session: &mut Session, flags: ScanFlags, output: Output) -> Result
 }
 
 /// Prints a notice if a scan with values has left out a collection.
-async fn mention_collections(session: &mut Session, prefix: Vec<u8>, mut strings: SeenStrings) -> Result<(), Error> {
+async fn mention_collections(session: &mut Router, prefix: Vec<u8>, mut strings: SeenStrings) -> Result<(), Error> {
     let database = session.database;
     let mut scan = Scan::new(database, prefix, false);
     while let Some(page) = scan.next_page(session, u64::MAX).await? {
@@ -199,7 +199,7 @@ async fn changes_of_input(input: Input) -> Result<Vec<Change>, Error> {
 }
 
 /// Checks that a server stores, returns and removes a value. The key is unique to this run and is removed afterwards.
-pub(crate) async fn check(session: &mut Session, output: Output) -> Result<(), Error> {
+pub(crate) async fn check(session: &mut Router, output: Output) -> Result<(), Error> {
     let begin = Instant::now();
     let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let name = format!("kvs-client/check/{}/{}", std::process::id(), since_epoch.as_nanos());
@@ -226,7 +226,7 @@ pub(crate) async fn check(session: &mut Session, output: Output) -> Result<(), E
 }
 
 /// An error for a server that returns wrong data.
-fn wrong_data(session: &Session, cause: &str) -> Error {
+fn wrong_data(session: &Router, cause: &str) -> Error {
     let place = session.place();
     Error::Data(format!("{place} {cause}; stop writing to this server, and check its data with `kvs-server verify`"))
 }

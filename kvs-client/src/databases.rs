@@ -6,38 +6,36 @@ use kvs_protocol::{Answer, ErrorCode, Request, Verb};
 
 use crate::error::Error;
 use crate::idempotency::Idempotency;
-use crate::session::Session;
+use crate::shards::Router;
 
 /// The databases 1 to 15 that have keys, in ascending order, each with its number of keys. The list is empty for a
 /// server that has only database 0.
-pub(crate) async fn others(session: &mut Session) -> Result<Vec<(u8, u64)>, Error> {
+pub(crate) async fn others(session: &mut Router) -> Result<Vec<(u8, u64)>, Error> {
     let databases: Vec<u8> = (1..DATABASES).collect();
-    let (requests, mut results) = (vec![Request::from(Verb::Count); databases.len()], Vec::new());
-    match session.pipeline(&databases, &requests, Idempotency::ReadOnly, &mut results).await {
-        Err(Error::Refused { error, .. }) if error.code == ErrorCode::InvalidRequest => return Ok(Vec::new()),
-        result => result?,
+    match counts(session, &databases).await {
+        Err(Error::Refused { error, .. }) if error.code == ErrorCode::InvalidRequest => Ok(Vec::new()),
+        counted => Ok(databases.into_iter().zip(counted?.0).filter(|(_, keys)| *keys > 0).collect()),
     }
-    let mut counts = Vec::new();
-    for (database, result) in databases.into_iter().zip(results) {
-        match result {
-            Answer::Number(0) => {}
-            Answer::Number(keys) => counts.push((database, keys.unsigned_abs())),
-            _ => return Err(session.unexpected("count")),
-        }
-    }
-    Ok(counts)
 }
 
-/// The number of keys in a database.
-pub(crate) async fn count(session: &mut Session, database: u8) -> Result<u64, Error> {
-    match session.call_in(database, Verb::Count).await? {
-        Answer::Number(keys) => Ok(keys.unsigned_abs()),
-        _ => Err(session.unexpected("count")),
+/// The number of keys in a database. While slots move, it includes the copies of their keys.
+pub(crate) async fn count(session: &mut Router, database: u8) -> Result<u64, Error> {
+    Ok(counts(session, &[database]).await?.0[0])
+}
+
+/// The number of keys in each of these databases, and whether it may include the copies of keys that move.
+pub(crate) async fn counts(session: &mut Router, databases: &[u8]) -> Result<(Vec<u64>, bool), Error> {
+    let (shards, has_copies) = session.call_each(databases, Verb::Count).await?;
+    let mut sums = vec![0; databases.len()];
+    for (index, result) in shards.into_iter().flat_map(|results| results.into_iter().enumerate()) {
+        let Answer::Number(keys) = result else { return Err(session.unexpected("count")) };
+        sums[index] += keys.unsigned_abs();
     }
+    Ok((sums, has_copies))
 }
 
 /// Returns for each key whether a database has it.
-pub(crate) async fn has_keys(session: &mut Session, database: u8, keys: &[Vec<u8>]) -> Result<Vec<bool>, Error> {
+pub(crate) async fn has_keys(session: &mut Router, database: u8, keys: &[Vec<u8>]) -> Result<Vec<bool>, Error> {
     let requests: Vec<Request> = keys.iter().map(|key| Verb::Exists { key: key.clone() }.into()).collect();
     let mut results = Vec::new();
     session.pipeline(&vec![database; keys.len()], &requests, Idempotency::ReadOnly, &mut results).await?;
@@ -48,7 +46,7 @@ pub(crate) async fn has_keys(session: &mut Session, database: u8, keys: &[Vec<u8
 
 /// Returns the first of these keys that is a collection.
 pub(crate) async fn find_collection<'a>(
-    session: &mut Session,
+    session: &mut Router,
     database: u8,
     keys: &'a [Vec<u8>],
 ) -> Result<Option<&'a [u8]>, Error> {

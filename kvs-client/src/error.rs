@@ -82,10 +82,14 @@ pub(crate) enum Error {
 
     /// The server no longer has all changes after the position of a watch.
     #[error(
-        "{place} no longer has all changes after this position, because it was restarted or the position is too old; \
-         watch again without --after, and then scan the keys"
+        "{place} no longer has all changes after this position, because it was restarted, slots have moved, or the \
+         position is too old; watch again without --after, and then scan the keys"
     )]
     Compacted { place: String },
+
+    /// Slots got another owner during a command, so its result could lack keys.
+    #[error("slots of {place} moved to another shard meanwhile; try again when `kvs-client status` shows no move")]
+    SlotsMoved { place: String },
 
     /// The input or the data is invalid. The message says where the problem is.
     #[error("{0}")]
@@ -160,6 +164,7 @@ impl Error {
             }
             Self::Refused { error, .. } if is_about_data(error.code) => (error.code.as_str(), 7),
             Self::Refused { error, .. } => (error.code.as_str(), 6),
+            Self::SlotsMoved { .. } => ("moved", 6),
             Self::Compacted { .. } => ("compacted", 9),
             Self::Data(_) => ("data", 7),
             Self::Storage { error, .. } => match error.cause {
@@ -228,7 +233,7 @@ mod tests {
         match error {
             Error::Data(_) | Error::Connect { .. } | Error::Broken { .. } | Error::NotAServer { .. } => true,
             Error::Timeout { .. } | Error::Refused { .. } | Error::Output(_) | Error::Runtime(_) => true,
-            Error::Compacted { .. } => true,
+            Error::Compacted { .. } | Error::SlotsMoved { .. } => true,
             // This variant repeats the message of its inner error and appends a warning.
             Error::AfterSending(error) => has_row(error),
             // These errors need no advice.
@@ -265,6 +270,7 @@ mod tests {
             (refused(ErrorCode::Forbidden), "a cause", "here", "role"),
             (refused(ErrorCode::ShuttingDown), "a cause", "here", "try again"),
             (Error::Compacted { place: place() }, "too old", "here", "scan"),
+            (Error::SlotsMoved { place: place() }, "another shard", "here", "try again"),
             (Error::Output(cause()), "a cause", "standard output", "redirected"),
             (Error::Runtime(cause()), "a cause", "cannot start", "try again"),
         ] {

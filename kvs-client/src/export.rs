@@ -3,8 +3,8 @@
 //! (see `partial`).
 //!
 //! Invariants: a key that exists during the whole export is written exactly once. A restart of the server invalidates
-//! the scan cursor. An export into a file then starts again. An export into a pipe fails, because the reader has
-//! already consumed the output.
+//! the scan cursor, and so do slots that move to another shard. An export into a file then starts again. An export into
+//! a pipe fails, because the reader has already consumed the output.
 
 mod encode;
 mod pages;
@@ -25,7 +25,7 @@ use crate::escape;
 use crate::output::{Output, print_info};
 use crate::progress::Progress;
 use crate::resume::{Checkpoint, database_flag};
-use crate::session::Session;
+use crate::shards::Router;
 
 use encode::Encoder;
 use pages::{Cursor, Pages};
@@ -37,7 +37,7 @@ const MAX_ATTEMPTS: u32 = 5;
 /// Exports the database `chosen`, or else all databases: into Redis, into a file, or to standard output if the name is
 /// `-`.
 pub(crate) async fn run(
-    session: &mut Session,
+    session: &mut Router,
     chosen: Option<u8>,
     flags: ExportFlags,
     output: Output,
@@ -85,7 +85,8 @@ struct Export {
 }
 
 impl Export {
-    async fn write_file(&mut self, session: &mut Session, file: &mut PartialFile) -> Result<(), Error> {
+    async fn write_file(&mut self, session: &mut Router, file: &mut PartialFile) -> Result<(), Error> {
+        let mut cause = "";
         for _ in 0..MAX_ATTEMPTS {
             let error = loop {
                 match self.next_page(session).await {
@@ -94,19 +95,17 @@ impl Export {
                     Err(error) => break error,
                 }
             };
-            if !self.pages.is_stale(&error) {
-                return Err(error);
-            }
-            print_info("the server was restarted during the export; starting again");
+            cause = self.pages.interruption(&error).ok_or(error)?;
+            print_info(&format!("{cause} during the export; starting again"));
             self.pages.rewind();
             self.is_first = true;
             self.progress.restart();
             file.restart()?;
         }
-        Err(Error::Data(format!("the server was restarted {MAX_ATTEMPTS} times during the export; try again later")))
+        Err(Error::Data(format!("{cause} {MAX_ATTEMPTS} times during the export; try again later")))
     }
 
-    async fn write_output(&mut self, session: &mut Session) -> Result<(), Error> {
+    async fn write_output(&mut self, session: &mut Router) -> Result<(), Error> {
         // Write through a tokio `File`, which uses a blocking thread, so that a blocked write does not stop a forwarded port.
         let duplicate = io::stdout().as_fd().try_clone_to_owned().map_err(Error::Output)?;
         let (mut output, is_terminal) = (tokio::fs::File::from_std(duplicate.into()), io::stdout().is_terminal());
@@ -128,16 +127,16 @@ impl Export {
 
     /// Explains why an export into a pipe can't continue after a restart of the server.
     fn explain(&self, error: Error) -> Error {
-        match self.pages.is_stale(&error) {
-            true => Error::Data(format!(
-                "the server was restarted during the export ({error}); export into a file, which can start again"
-            )),
-            false => error,
+        match self.pages.interruption(&error) {
+            Some(cause) if !matches!(error, Error::SlotsMoved { .. }) => {
+                Error::Data(format!("{cause} during the export ({error}); export into a file, which can start again"))
+            }
+            _ => error,
         }
     }
 
     /// Reads, counts and encodes the next page; `None` after the last one.
-    async fn next_page(&mut self, session: &mut Session) -> Result<Option<Vec<u8>>, Error> {
+    async fn next_page(&mut self, session: &mut Router) -> Result<Option<Vec<u8>>, Error> {
         let Some((database, page)) = self.pages.next(session).await? else { return Ok(None) };
         self.progress.count(page.keys(), self.progress.done + page.keys());
         Ok(Some(self.encoder.page(database, &page, std::mem::take(&mut self.is_first))))

@@ -33,7 +33,7 @@ use crate::interrupt::DeferredSignals;
 use crate::output::{Output, print_info};
 use crate::progress::Progress;
 use crate::resume::{Checkpoint, database_flag};
-use crate::session::Session;
+use crate::shards::{self, Router};
 
 use file::FileSource;
 use queue::{Batch, BatchedPart, Batches, Origin, Queue, key_of};
@@ -46,7 +46,7 @@ const SILENT_CHECK_BYTES: u64 = 256 * 1024 * 1024;
 
 /// Imports a file, standard input, or the keys of a Redis server. `chosen` is the database of `--db`.
 pub(crate) async fn run(
-    session: &mut Session,
+    session: &mut Router,
     chosen: Option<u8>,
     flags: ImportFlags,
     output: Output,
@@ -83,7 +83,7 @@ pub(crate) async fn run(
 }
 
 /// Stores all entries, and reports the result.
-async fn complete(mut import: Import, session: &mut Session, batches: Batches, output: Output) -> Result<(), Error> {
+async fn complete(mut import: Import, session: &mut Router, batches: Batches, output: Output) -> Result<(), Error> {
     let result = import.store_all(session, batches).await;
     import.progress.finish();
     result.iter().flatten().for_each(|skipped| print_info(skipped));
@@ -115,6 +115,7 @@ struct Import {
     kept: u64,
     store: StoreEndpoint,
     writer: Writer,
+    has_asked_for_shards: bool,
     progress: Progress,
 }
 
@@ -129,13 +130,14 @@ impl Import {
             kept: 0,
             store,
             writer,
+            has_asked_for_shards: false,
             progress,
         }
     }
 
     /// Starts reading a file, or standard input. With `--resume`, continues where an earlier run stopped.
     async fn of_file(
-        session: &mut Session,
+        session: &mut Router,
         chosen: Option<u8>,
         flags: &ImportFlags,
         queue: Queue,
@@ -169,12 +171,13 @@ impl Import {
             kept: 0,
             store,
             writer,
+            has_asked_for_shards: false,
             progress,
         })
     }
 
     /// Stores all entries, up to the first error. Returns the reader task's messages about skipped entries.
-    async fn store_all(&mut self, session: &mut Session, mut batches: Batches) -> Result<Vec<String>, Error> {
+    async fn store_all(&mut self, session: &mut Router, mut batches: Batches) -> Result<Vec<String>, Error> {
         while let Some(batch) = batches.next().await {
             self.store_batch(session, batch).await?;
         }
@@ -182,10 +185,10 @@ impl Import {
     }
 
     /// Stores the collections of a batch, and then the strings that precede the first collection that failed.
-    async fn store_batch(&mut self, session: &mut Session, batch: Batch) -> Result<(), Error> {
+    async fn store_batch(&mut self, session: &mut Router, batch: Batch) -> Result<(), Error> {
         let Batch { databases, requests, origins, parts } = batch;
         let (mut written, mut results) = (0, Vec::new());
-        let of_parts = self.write_parts(&parts, &mut written).await;
+        let of_parts = self.write_parts(session, &parts, &mut written).await;
         let count = parts.get(written).map_or(requests.len(), |failed| failed.strings_before);
         let of_strings = match count {
             0 => Ok(()),
@@ -206,10 +209,19 @@ impl Import {
     }
 
     /// Writes parts of collections, and counts them in `written`.
-    async fn write_parts(&mut self, parts: &[BatchedPart], written: &mut usize) -> Result<(), Error> {
+    async fn write_parts(
+        &mut self,
+        session: &mut Router,
+        parts: &[BatchedPart],
+        written: &mut usize,
+    ) -> Result<(), Error> {
         let routed: Vec<_> = parts.iter().map(|batched| (batched.database.into(), &*batched.part)).collect();
         if !parts.is_empty() && !self.store.has_collections().await? {
             return Err(Error::Data("this server stores only strings; upgrade it to import collections".into()));
+        }
+        if !parts.is_empty() && !std::mem::replace(&mut self.has_asked_for_shards, true) {
+            // A store with one shard may get more during the import.
+            self.writer.keeps_slots = shards::status(session).await?.is_some();
         }
         self.writer.write(&mut self.store, &routed, written).await
     }

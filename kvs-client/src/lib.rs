@@ -3,6 +3,7 @@
 //! A command passes through these modules, in order:
 //! * `arguments` parses the command line.
 //! * `command` creates the requests.
+//! * `shards` chooses the server of each request, if the store has several shards.
 //! * `session` holds one connection at a time, and retries requests.
 //! * `connection` sends requests and receives responses. It uses TCP, or a pod's port that `store` forwards through the
 //!   Kubernetes API.
@@ -53,7 +54,6 @@ mod retry;
 mod scan;
 mod security;
 mod session;
-#[allow(dead_code, unused_imports, reason = "the commands use it next")]
 mod shards;
 mod status;
 mod store;
@@ -69,6 +69,7 @@ use error::Error;
 use input::Input;
 use output::Output;
 use session::Session;
+use shards::Router;
 
 /// Runs one command and returns its exit code, as listed by `--help`.
 pub fn run(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
@@ -117,14 +118,14 @@ async fn dispatch(arguments: Arguments) -> Result<(), Error> {
     let session = || {
         let mut session = Session::new(flags.target(variable)?, flags.timeout());
         session.database = flags.db.unwrap_or(0);
-        Ok::<_, Error>(session)
+        Ok::<_, Error>(Router::new(session))
     };
     match arguments.command {
         Command::Data(command) => command::run(command, &mut session()?, Input::Available, output).await,
         Command::Check => command::check(&mut session()?, output).await,
         Command::Import(import) => import::run(&mut session()?, flags.db, import, output).await,
         Command::Export(export) => export::run(&mut session()?, flags.db, export, output).await,
-        Command::Backup(backup) => backup::run(&mut session()?, backup, output).await,
+        Command::Backup(backup) => backup::run(&mut *session()?, backup, output).await,
         Command::Backups(flags) => backup::list::run(&flags, output),
         Command::Bench(bench) => bench::run(&mut session()?, bench, output).await,
         Command::Repl { history } => prompt::run(session()?, history_file(history), output).await,

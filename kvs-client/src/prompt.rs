@@ -36,7 +36,7 @@ use crate::escape;
 use crate::input::{Input, Lines};
 use crate::interrupt::{enter_prompt, interruptible};
 use crate::output::{self, Output, print_error, print_info};
-use crate::session::Session;
+use crate::shards::Router;
 
 use completion::{Suggester, find_keys};
 use editor::{Editor, Read};
@@ -51,7 +51,7 @@ const CHANGES: [&str; 8] = ["set", "rm", "del", "expire", "add", "clear", "batch
 const LOOKAHEAD_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Reads and runs lines until the input ends.
-pub(crate) async fn run(mut session: Session, history: Option<PathBuf>, output: Output) -> Result<(), Error> {
+pub(crate) async fn run(mut session: Router, history: Option<PathBuf>, output: Output) -> Result<(), Error> {
     let is_terminal = std::io::stdin().is_terminal();
     let is_drawn = is_terminal && std::io::stdout().is_terminal();
     let mut prompt = Prompt { output, exit: None, is_drawn, has_database: true };
@@ -77,7 +77,7 @@ struct Prompt {
 
 impl Prompt {
     /// Reads lines from a terminal.
-    async fn edit(&mut self, session: Session, history: Option<PathBuf>) -> Result<(), Error> {
+    async fn edit(&mut self, session: Router, history: Option<PathBuf>) -> Result<(), Error> {
         let name = escape::line(&session.target_name());
         output::write(&[format!("{name}: `help` lists the commands, Ctrl-D ends\n").as_bytes()])?;
         // The editor blocks, so it runs on another thread. It uses the session to complete keys.
@@ -111,7 +111,7 @@ impl Prompt {
     }
 
     /// Runs the lines that were typed or pasted together. Ctrl-C cancels all of them.
-    async fn lines(&mut self, lines: &[String], session: &mut Session) -> Result<ControlFlow<()>, Error> {
+    async fn lines(&mut self, lines: &[String], session: &mut Router) -> Result<ControlFlow<()>, Error> {
         for line in lines {
             if self.line(line, session).await?.is_break() {
                 return Ok(Break(()));
@@ -121,7 +121,7 @@ impl Prompt {
     }
 
     /// Reads lines from a pipe or a file.
-    async fn read(&mut self, mut session: Session) -> Result<(), Error> {
+    async fn read(&mut self, mut session: Router) -> Result<(), Error> {
         let mut lines = Input::Available.lines().await?;
         while let Some((number, line)) = lines.next().await? {
             let Some(line) = text_of(&line) else {
@@ -147,7 +147,7 @@ impl Prompt {
 
     /// Runs one line, and returns `Break` if it ends the prompt. If the command fails, its error is printed. `Err`
     /// means that the output could not be written.
-    async fn line(&mut self, line: &str, session: &mut Session) -> Result<ControlFlow<()>, Error> {
+    async fn line(&mut self, line: &str, session: &mut Router) -> Result<ControlFlow<()>, Error> {
         // The error to print if Redis has no such command either.
         let mut unknown = None;
         let parsed = match words::split(line) {
@@ -155,8 +155,8 @@ impl Prompt {
             Ok(words) if is_quit(&words) => return Ok(Break(())),
             Ok(mut words) => {
                 words::notice(&words).inspect(|notice| print_info(notice));
-                if let Some(position) = position_of_redis_command(&words, session.is_in_transaction) {
-                    unknown = (!session.is_in_transaction).then(|| PromptLine::parse(words.clone()).err()).flatten();
+                if let Some(position) = position_of_redis_command(&words, session.is_in_transaction()) {
+                    unknown = (!session.is_in_transaction()).then(|| PromptLine::parse(words.clone()).err()).flatten();
                     words.insert(position, ("redis".into(), false));
                 }
                 PromptLine::parse(words)

@@ -83,6 +83,15 @@ impl Redis {
             .sum())
     }
 
+    /// Whether the server is a node of a cluster in which other nodes may have keys too.
+    pub(crate) async fn has_other_primaries(&mut self) -> Result<bool, Error> {
+        if self.figure(&["cluster_enabled"]).await? == 0 {
+            return Ok(false);
+        }
+        let info = self.connection.all([vec![&b"CLUSTER"[..], b"INFO"]]).await?.pop().and_then(Reply::into_bytes);
+        Ok(!String::from_utf8_lossy(&info.unwrap_or_default()).lines().any(|line| line == "cluster_size:1"))
+    }
+
     /// Chooses the database of later commands.
     pub(crate) async fn select(&mut self, database: u32) -> Result<(), Error> {
         if database != self.database {

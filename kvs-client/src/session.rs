@@ -24,6 +24,7 @@ mod tests;
 
 use std::time::{Duration, Instant};
 
+use kvs_protocol::shards::MOVED;
 use kvs_protocol::{Answer, ConnectOptions, ErrorCode, Info, Request, Verb, WireError};
 use tokio::time::{sleep, timeout};
 
@@ -46,6 +47,9 @@ const MAX_IDLE_TIME: Duration = Duration::from_secs(60);
 /// How often to check whether an unresponsive server has been replaced.
 const SUCCESSOR_POLL: Duration = Duration::from_millis(500);
 
+/// The result of a request, or the message of the error `moved`, with which a shard refuses a key of another one.
+pub(crate) type Routed<T> = Result<T, String>;
+
 /// The server or store that a command connects to.
 #[derive(Clone)]
 pub(crate) enum Target {
@@ -63,9 +67,11 @@ pub(crate) struct Session {
     /// The shard that requests about all keys name.
     shard: Option<u32>,
     connection: Option<Connection>,
-    /// The connection of the user's Redis commands, and whether those have begun a transaction or have watched keys.
+    /// The connection for Redis commands.
     pub(crate) redis: Option<Redis>,
-    pub(crate) is_in_transaction: bool,
+    /// The user's Redis commands from `MULTI` on; empty outside of a transaction.
+    pub(crate) transaction: Vec<Vec<Vec<u8>>>,
+    /// Whether the user's Redis commands have watched keys.
     pub(crate) is_watching: bool,
     /// The time of the last response on any connection.
     last_response: Option<Instant>,
@@ -81,7 +87,7 @@ struct Call<'a> {
     databases: &'a [u8],
     idempotency: Idempotency,
     /// The results received so far, in request order. Each attempt sends the remaining requests.
-    results: &'a mut Vec<Answer>,
+    results: &'a mut Vec<Routed<Answer>>,
     /// The time limit, which restarts with each result.
     retry: Retry,
 }
@@ -95,7 +101,7 @@ impl Session {
             shard: None,
             connection: None,
             redis: None,
-            is_in_transaction: false,
+            transaction: Vec::new(),
             is_watching: false,
             last_response: None,
             forwarded_timeout: FORWARDED_RESPONSE_TIMEOUT,
@@ -110,6 +116,21 @@ impl Session {
     /// A session with the same database and time limit, for the shard with this number at `target`.
     pub(crate) fn with_shard(&self, target: Target, number: u32) -> Self {
         Self { database: self.database, shard: Some(number), ..Self::new(target, self.timeout) }
+    }
+
+    /// Like [`another`](Self::another), but the new session takes the open connection along.
+    pub(crate) fn split_off(&mut self) -> Self {
+        Self { connection: self.connection.take(), last_response: self.last_response, ..self.another() }
+    }
+
+    /// Chooses the shard that later requests about all keys name.
+    pub(crate) fn name_shard(&mut self, shard: Option<u32>) {
+        self.shard = shard;
+        self.connection.iter_mut().for_each(|connection| connection.sender.select_shard(shard));
+    }
+
+    pub(crate) const fn is_in_transaction(&self) -> bool {
+        !self.transaction.is_empty()
     }
 
     pub(crate) const fn target(&self) -> &Target {
@@ -179,7 +200,7 @@ impl Session {
     pub(crate) async fn call_in(&mut self, database: u8, verb: Verb) -> Result<Answer, Error> {
         let (idempotency, mut results) = (Idempotency::of(&verb), Vec::new());
         self.pipeline(&[database], &[verb.into()], idempotency, &mut results).await?;
-        Ok(results.remove(0))
+        results.remove(0).map_err(|_| Error::SlotsMoved { place: self.place() })
     }
 
     /// Like [`call`](Self::call), for requests that are sent without waiting for each response. `databases` has the
@@ -190,7 +211,7 @@ impl Session {
         databases: &[u8],
         requests: &[Request],
         idempotency: Idempotency,
-        results: &mut Vec<Answer>,
+        results: &mut Vec<Routed<Answer>>,
     ) -> Result<(), Error> {
         let mut call = Call { requests, databases, idempotency, results, retry: Retry::new(self.timeout) };
         let mut history = History::default();
@@ -259,15 +280,18 @@ impl Session {
                     }
                 };
                 self.last_response = Some(Instant::now());
-                match response.body {
-                    _ if refusal.is_some() => {}
-                    Ok(result) => {
-                        call.results.push(result);
-                        call.retry.restart();
-                        has_worked = true;
+                let result = match response.body {
+                    _ if refusal.is_some() => continue,
+                    Ok(result) => Ok(result),
+                    Err(WireError { code: ErrorCode::Other, message }) if message.starts_with(MOVED) => Err(message),
+                    Err(error) => {
+                        refusal = Some(explained(error));
+                        continue;
                     }
-                    Err(error) => refusal = Some(explained(error)),
-                }
+                };
+                call.results.push(result);
+                call.retry.restart();
+                has_worked = true;
             }
             Ok(())
         };

@@ -1,6 +1,7 @@
 //! `status`: prints the address, the response time and the state of a server.
 
 mod format;
+mod shards;
 mod slow;
 mod watch;
 
@@ -14,7 +15,7 @@ use crate::databases;
 use crate::error::Error;
 use crate::escape;
 use crate::output::Output;
-use crate::session::Session;
+use crate::shards::Router;
 
 use format::plain;
 pub(crate) use slow::slow;
@@ -23,8 +24,8 @@ pub(crate) use watch::watch;
 /// The section of `info` with the state of a member.
 const REPLICATION: &str = "replication";
 
-/// Queries the server and prints its state. Fails if the server is a member of a replicated store, and is not ready.
-pub(crate) async fn run(session: &mut Session, output: Output) -> Result<(), Error> {
+/// Queries the server and prints its state. Fails if a member of a replicated store or a shard is not ready.
+pub(crate) async fn run(session: &mut Router, output: Output) -> Result<(), Error> {
     // The first request includes connecting and may include the search for a pod. The second request measures the
     // response time alone.
     session.call(Verb::Ping).await?;
@@ -37,6 +38,11 @@ pub(crate) async fn run(session: &mut Session, output: Output) -> Result<(), Err
     if !replication.is_empty() {
         info.sections.insert(REPLICATION.to_owned(), replication);
     }
+    let of_shards = match session.discover().await? {
+        Some(own) => shards::describe(session, own, &mut info).await,
+        None => Vec::new(),
+    };
+    let not_ready = not_ready.or_else(|| (!of_shards.is_empty()).then(|| of_shards.join(". ").into()));
     // A member that is not ready can't count. An engine that reports no keys would have to read all of them.
     if not_ready.is_none() && info.get("store", "keys").is_some() {
         let counts = keys_by_database(session).await?;
@@ -53,7 +59,7 @@ pub(crate) async fn run(session: &mut Session, output: Output) -> Result<(), Err
 }
 
 /// The replication state of a member; empty if the server is not replicated, or is too old to report it.
-async fn replication(session: &mut Session) -> Result<BTreeMap<String, Value>, Error> {
+async fn replication(session: &mut Router) -> Result<BTreeMap<String, Value>, Error> {
     match session.info(Some(REPLICATION)).await {
         Ok(mut info) => Ok(info.sections.remove(REPLICATION).unwrap_or_default()),
         Err(Error::Refused { error, .. }) if error.code == ErrorCode::InvalidRequest => Ok(BTreeMap::new()),
@@ -63,7 +69,7 @@ async fn replication(session: &mut Session) -> Result<BTreeMap<String, Value>, E
 
 /// The number of keys in each database that has keys, such as `db1`. Returns `None` if only database 0 has keys, or if
 /// the server refuses to count.
-async fn keys_by_database(session: &mut Session) -> Result<Option<BTreeMap<String, Value>>, Error> {
+async fn keys_by_database(session: &mut Router) -> Result<Option<BTreeMap<String, Value>>, Error> {
     let mut counts = match databases::others(session).await {
         Ok(others) if !others.is_empty() => others,
         Ok(_) | Err(Error::Refused { .. }) => return Ok(None),

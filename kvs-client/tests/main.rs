@@ -22,6 +22,7 @@ mod readme;
 mod redis_tls;
 mod security;
 mod shard_backups;
+mod shards;
 mod startup;
 #[cfg(feature = "kubernetes")]
 mod store;

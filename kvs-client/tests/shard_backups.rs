@@ -14,51 +14,11 @@ use kvs_protocol::{Answer, BackupEnd, BackupPart, Response};
 use serde_json::{Value, json};
 
 use crate::support::s3::S3;
-use crate::support::{Outcome, Server, client, fake, free_address, programs, run, until};
+use crate::support::shards::Shards;
+use crate::support::{Outcome, Server, client, fake, programs, run, until};
 
 /// A key of shard 0, and one of shard 1. Their slots are 3300 and 15495.
 const KEYS: [&str; 2] = ["b", "a"];
-
-/// The addresses of the shards of a store, each with one member.
-struct Store {
-    clients: Vec<SocketAddr>,
-    peers: Vec<SocketAddr>,
-}
-
-impl Store {
-    fn new(shards: usize) -> Self {
-        let addresses = || (0..shards).map(|_| free_address()).collect();
-        Self { clients: addresses(), peers: addresses() }
-    }
-
-    fn start(&self, shard: usize, data: &Path) -> Server {
-        let (addr, peer) = (self.clients[shard], self.peers[shard]);
-        let groups: Vec<_> =
-            self.clients.iter().zip(&self.peers).map(|(addr, peer)| format!("{addr}={peer}")).collect();
-        let role = match shard {
-            0 => format!("--store shop/orders --shards-count {} --shards-groups {}", groups.len(), groups.join(",")),
-            _ => format!("--store shop/orders-s{shard} --shards-number {shard}"),
-        };
-        let flags = format!("--addr {addr} --replication-members {peer} --replication-self {peer} {role}");
-        Server::start_with(data, &flags.split(' ').collect::<Vec<_>>())
-    }
-
-    /// Starts all shards in `PREFIX0`, `PREFIX1` and so on, and waits until each has its share of the slots.
-    fn start_all(&self, here: &Path, prefix: &str) -> Vec<Server> {
-        let start = |shard| self.start(shard, &here.join(format!("{prefix}{shard}")));
-        let servers: Vec<_> = (0..self.clients.len()).map(start).collect();
-        servers.iter().for_each(|server| wait_until_settled(server, servers.len()));
-        servers
-    }
-}
-
-fn wait_until_settled(server: &Server, count: usize) {
-    until("each shard has its slots", || {
-        let shards = ask(server.addr, &json!({"info": {"section": "shards"}}))["ok"]["shards"].take();
-        let Status { map, slots, .. } = serde_json::from_value(shards).ok()?;
-        map.filter(|map| map.is_settled && map.owners().count() == count && !slots.is_empty())
-    });
-}
 
 fn ask(addr: SocketAddr, request: &Value) -> Value {
     let mut stream = TcpStream::connect(addr).unwrap();
@@ -102,7 +62,7 @@ impl Scene {
 
     /// Backs up into `root`, whose files are in `files`, and restores from there.
     fn back_up_and_restore(&self, root: &str, files: &Path) {
-        let (here, store) = (self.here.path(), Store::new(2));
+        let (here, store) = (self.here.path(), Shards::new(2));
         let mut servers = store.start_all(here, "first-");
         let backup = |shard: usize, rest: &str| {
             format!("kvs-client -o json --addr {} backup {root}/{rest}", store.clients[shard])
@@ -149,7 +109,7 @@ impl Scene {
         // The whole store returns at other addresses, and with one more shard.
         let empty = [0, 1, 2].map(|shard| restore(shard, &format!("second-{shard}"))["empty"] == true);
         assert_eq!(empty, [false, false, true]);
-        assert_eq!(get_all(&Store::new(3).start_all(here, "second-")), ["tuesday", "tuesday"]);
+        assert_eq!(get_all(&Shards::new(3).start_all(here, "second-")), ["tuesday", "tuesday"]);
         assert_eq!(restore(0, "second-0")["restoredBefore"], true);
         assert_eq!(restore(2, "second-2")["restoredBefore"], true);
     }

@@ -65,6 +65,24 @@ fn documented_exchanges_with_authentication_and_sled_match_the_server() {
     play(&Process::start(here.path(), &["--engine", "sled"]), blocks("exchange sled"), "…", "\n");
 }
 
+#[cfg(feature = "replication")]
+#[test]
+fn documented_exchanges_with_shards_match_the_server() {
+    let [first, first_peer, second, second_peer] = [(); 4].map(|()| kvs_testing::free_address());
+    let start = |addr, peer, role: &str| {
+        let (here, flags) =
+            (tempdir().unwrap(), format!("--replication-members {peer} --replication-self {peer} {role}"));
+        let flags = format!("--addr {addr} --admin-addr 127.0.0.1:0 {flags}");
+        (Process::spawn(support::command().current_dir(here.path()).args(flags.split(' '))), here)
+    };
+    let groups = format!("--shards-count 2 --shards-groups {first}={first_peer},{second}={second_peer}");
+    let shards = [start(first, first_peer, &groups), start(second, second_peer, "--shards-number 1")];
+    kvs_testing::until("the slots have moved", || {
+        shards[0].0.admin("/status").1.replace(' ', "").contains("\"isSettled\":true").then_some(())
+    });
+    play(&shards[0].0, blocks("exchange shards"), "…", "\n");
+}
+
 #[test]
 fn every_documented_failure_response_is_produced_by_a_test() {
     let shown = shown_by_others();

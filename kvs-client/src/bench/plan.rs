@@ -1,6 +1,7 @@
 //! Generates the requests of a benchmark. The same flags give the same requests in each run.
 
 use kvs_protocol::limits::MAX_BATCH_CHANGES;
+use kvs_protocol::shards::{Map, Slots, slot_of};
 use kvs_protocol::{Change, Verb};
 
 use crate::arguments::BenchFlags;
@@ -39,13 +40,22 @@ fn key(number: u64) -> Vec<u8> {
     format!("{PREFIX}{number:012}").into_bytes()
 }
 
+/// The shards that own some of the keys, each with its slots. A store without a map is one shard.
+pub(super) fn shards(flags: &BenchFlags, map: Option<&Map>) -> Vec<(u32, Option<Slots>)> {
+    let has_key = |slots: &Slots| (0..flags.keys).any(|number| slots.contains(slot_of(&key(number))));
+    let owners = map.into_iter().flat_map(Map::owners).filter(|shard| has_key(&shard.slots));
+    let owners: Vec<_> = owners.map(|shard| (shard.number, Some(shard.slots.clone()))).collect();
+    if owners.is_empty() { vec![(0, None)] } else { owners }
+}
+
 /// The endless sequence of a connection's requests: reads and sets in the ratio of `--reads`, with uniformly
-/// distributed keys.
-pub(super) fn requests(flags: &BenchFlags, connection: u64) -> impl Iterator<Item = Verb> {
+/// distributed keys in the `slots`.
+pub(super) fn requests(flags: &BenchFlags, connection: u64, slots: Option<&Slots>) -> impl Iterator<Item = Verb> {
     let (mut random, value) = (Random(connection + 1), value(flags));
     std::iter::repeat_with(move || {
         let reads = random.below(100) < flags.reads.into();
-        let key = key(random.below(flags.keys));
+        let mut keys = std::iter::repeat_with(|| key(random.below(flags.keys)));
+        let key = keys.find(|key| slots.is_none_or(|slots| slots.contains(slot_of(key)))).expect("it is endless");
         if reads { Verb::Get { key } } else { Verb::Set { key, value: value.clone() } }
     })
 }
@@ -80,7 +90,7 @@ mod tests {
     fn the_share_of_reads_matches_the_flag() {
         for percent in [0, 30, 100] {
             let flags = plan(percent, 1_000, 10);
-            let reads = requests(&flags, 0).take(10_000).filter(|verb| matches!(verb, Verb::Get { .. })).count();
+            let reads = requests(&flags, 0, None).take(10_000).filter(|verb| matches!(verb, Verb::Get { .. })).count();
             assert!(reads.abs_diff(usize::from(percent) * 100) < 200, "{reads} of 10000 for {percent} %");
         }
     }

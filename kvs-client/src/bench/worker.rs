@@ -9,6 +9,7 @@ use std::ops::Range;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use kvs_protocol::shards::Slots;
 use kvs_protocol::{ClientError, Verb};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -30,6 +31,8 @@ pub(super) struct Worker {
     pub(super) flags: BenchFlags,
     /// The number of the connection, from 0.
     pub(super) number: u64,
+    /// The slots of the connection's shard; `None` in a store without shards.
+    pub(super) slots: Option<Slots>,
     /// The time range from the start of the warm-up to the end of the measurement.
     pub(super) time: Range<Instant>,
 }
@@ -59,7 +62,7 @@ impl Worker {
         window: &'a Semaphore,
         in_flight: UnboundedSender<(Sent, SemaphorePermit<'a>)>,
     ) -> Result<u64, ClientError> {
-        let (mut requests, mut count) = (plan::requests(&self.flags, self.number), 0);
+        let (mut requests, mut count) = (plan::requests(&self.flags, self.number, self.slots.as_ref()), 0);
         loop {
             let due = self.due(count);
             // Flush the buffered requests only when this loop is about to wait.

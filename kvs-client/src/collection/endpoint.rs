@@ -3,6 +3,7 @@
 //! Invariant: a store may receive a pipeline several times, after a broken connection or while it has no leader. So
 //! each pipeline must leave the same data when it is repeated.
 
+use kvs_protocol::shards::MOVED;
 use kvs_protocol::{ErrorCode, WireError};
 
 use super::kind::Kind;
@@ -11,7 +12,8 @@ use crate::error::Error;
 use crate::idempotency::Idempotency;
 use crate::redis::{Redis, RedisConnection, Reply};
 use crate::retry::Retry;
-use crate::session::Session;
+use crate::session::{Routed, Session};
+use crate::shards::Router;
 
 /// The words of a command.
 pub(crate) type Command = Vec<Vec<u8>>;
@@ -55,10 +57,7 @@ fn outcome(mut replies: Vec<Reply>) -> Result<Vec<Reply>, String> {
 
 impl Endpoint for Redis {
     async fn send(&mut self, database: u32, commands: &[Command]) -> Result<Vec<Reply>, Error> {
-        self.select(database).await?;
-        let borrowed: Vec<Vec<&[u8]>> =
-            commands.iter().map(|words| words.iter().map(Vec::as_slice).collect()).collect();
-        self.connection.all(borrowed).await
+        send_to(self, database, commands.iter()).await
     }
 
     fn refused(&self, text: &str) -> Error {
@@ -66,17 +65,27 @@ impl Endpoint for Redis {
     }
 }
 
-/// A store, reached with the options of a session over a second connection, which is opened on demand.
+async fn send_to(
+    redis: &mut Redis,
+    database: u32,
+    commands: impl Iterator<Item = &Command>,
+) -> Result<Vec<Reply>, Error> {
+    let borrowed: Vec<Vec<&[u8]>> = commands.map(|words| words.iter().map(Vec::as_slice).collect()).collect();
+    redis.select(database).await?;
+    redis.connection.all(borrowed).await
+}
+
+/// A store, reached with the options of a session over a second connection to each shard, which is opened on demand.
 pub(crate) struct StoreEndpoint {
-    session: Session,
-    redis: Option<Redis>,
+    session: Router,
+    is_connected: bool,
     /// Whether the server has reported that it stores collections.
     has_collections: bool,
 }
 
 impl StoreEndpoint {
-    pub(crate) fn new(session: &Session) -> Self {
-        Self { session: session.another(), redis: None, has_collections: false }
+    pub(crate) fn new(session: &Router) -> Self {
+        Self { session: session.another(), is_connected: false, has_collections: false }
     }
 
     /// Whether the server is recent enough to store collections.
@@ -99,11 +108,11 @@ impl StoreEndpoint {
     /// The type of each key that is a collection. As long as `session` finds only strings, no connection is opened.
     pub(crate) async fn kinds(
         &mut self,
-        session: &mut Session,
+        session: &mut Router,
         database: u8,
         keys: &[Vec<u8>],
     ) -> Result<Vec<Option<Kind>>, Error> {
-        if self.redis.is_none() && databases::find_collection(session, database, keys).await?.is_none() {
+        if !self.is_connected && databases::find_collection(session, database, keys).await?.is_none() {
             return Ok(vec![None; keys.len()]);
         }
         let commands: Vec<Command> = keys.iter().map(|key| command(&[b"TYPE", key])).collect();
@@ -113,51 +122,93 @@ impl StoreEndpoint {
         }
         Ok(replies.into_iter().map(|reply| Kind::named(&reply.into_bytes()?)).collect())
     }
-
-    async fn attempt(&mut self, database: u32, commands: &[Command]) -> Result<Vec<Reply>, Error> {
-        let mut redis = match self.redis.take() {
-            Some(redis) => redis,
-            None => {
-                let limit = self.session.timeout;
-                let mut connection: RedisConnection = self.session.connect(Idempotency::Idempotent, limit).await?;
-                connection.set_limit(limit);
-                Redis::over(connection)
-            }
-        };
-        let replies = redis.send(database, commands).await?;
-        self.redis = Some(redis);
-        let is_temporary = |text: &&str| matches!(code_of(text), Some(ErrorCode::Busy | ErrorCode::NoLeader));
-        let nested = replies.iter().flat_map(|reply| if let Reply::Array(inner) = reply { &inner[..] } else { &[] });
-        let refusal =
-            replies.iter().chain(nested).filter_map(Reply::error).find(is_temporary).map(|text| self.refused(text));
-        refusal.map_or(Ok(replies), Err)
-    }
 }
 
 impl Endpoint for StoreEndpoint {
     async fn send(&mut self, database: u32, commands: &[Command]) -> Result<Vec<Reply>, Error> {
-        let mut retry = Retry::new(self.session.timeout);
-        loop {
-            let error = match self.attempt(database, commands).await {
-                Ok(replies) => return Ok(replies),
-                Err(error) => error,
-            };
-            // After a timeout, the server could still apply the pipeline later, so it is not repeated.
-            let may_pass = match &error {
-                Error::Broken { .. } => true,
-                Error::Refused { error, .. } => matches!(error.code, ErrorCode::Busy | ErrorCode::NoLeader),
-                Error::Cluster(error) => error.is_interruption() || error.may_be_temporary(),
-                _ => false,
-            };
-            if !may_pass || !retry.pause().await {
-                return Err(error);
-            }
-        }
+        let (units, mut replies) = (units(commands), Vec::new());
+        let send = async |session: &mut Session, chosen: &[usize], results: &mut Vec<Routed<Vec<Reply>>>| {
+            let chosen: Vec<&[Command]> = chosen.iter().map(|index| units[*index]).collect();
+            let mut replies = send_with_retries(session, database, &chosen).await?.into_iter();
+            results.extend(chosen.iter().map(|unit| routed(replies.by_ref().take(unit.len()).collect())));
+            Ok(())
+        };
+        let keys: Vec<Vec<&[u8]>> = units.iter().map(|unit| unit.iter().filter_map(key_of).take(1).collect()).collect();
+        self.session.route(&keys, send, &mut replies).await?;
+        self.is_connected = true;
+        Ok(replies.into_iter().flatten().collect())
     }
 
     fn refused(&self, text: &str) -> Error {
         refusal(self.session.target_name(), text)
     }
+}
+
+/// Divides a pipeline into its transactions and its other commands. Each of these has the keys of one slot.
+fn units(mut commands: &[Command]) -> Vec<&[Command]> {
+    let mut units = Vec::new();
+    while let Some(first) = commands.first() {
+        let last = if first[0] == b"MULTI" { commands.iter().position(|words| words[0] == b"EXEC") } else { None };
+        units.extend(commands.split_off(..=last.unwrap_or(0)));
+    }
+    units
+}
+
+/// The first key of a command that this client builds.
+fn key_of(words: &Command) -> Option<&[u8]> {
+    match &words[0][..] {
+        b"COMMAND" => None,
+        b"MEMORY" | b"OBJECT" | b"XGROUP" | b"XINFO" => words.get(2).map(Vec::as_slice),
+        _ => words.get(1).map(Vec::as_slice),
+    }
+}
+
+/// The errors among some replies, including those in the reply to `EXEC`.
+fn errors(replies: &[Reply]) -> impl Iterator<Item = &str> {
+    let nested = replies.iter().flat_map(|reply| if let Reply::Array(inner) = reply { &inner[..] } else { &[] });
+    replies.iter().chain(nested).filter_map(Reply::error)
+}
+
+fn routed(replies: Vec<Reply>) -> Routed<Vec<Reply>> {
+    let moved = errors(&replies).find(|text| text.starts_with(MOVED)).map(str::to_owned);
+    moved.map_or(Ok(replies), Err)
+}
+
+/// Sends a pipeline to one shard, and repeats it after a failure that can pass.
+async fn send_with_retries(session: &mut Session, database: u32, units: &[&[Command]]) -> Result<Vec<Reply>, Error> {
+    let mut retry = Retry::new(session.timeout);
+    loop {
+        let error = match attempt(session, database, units).await {
+            Ok(replies) => return Ok(replies),
+            Err(error) => error,
+        };
+        // After a timeout, the server could still apply the pipeline later, so it is not repeated.
+        let may_pass = match &error {
+            Error::Broken { .. } => true,
+            Error::Refused { error, .. } => matches!(error.code, ErrorCode::Busy | ErrorCode::NoLeader),
+            Error::Cluster(error) => error.is_interruption() || error.may_be_temporary(),
+            _ => false,
+        };
+        if !may_pass || !retry.pause().await {
+            return Err(error);
+        }
+    }
+}
+
+async fn attempt(session: &mut Session, database: u32, units: &[&[Command]]) -> Result<Vec<Reply>, Error> {
+    let mut redis = match session.redis.take() {
+        Some(redis) => redis,
+        None => {
+            let mut connection: RedisConnection = session.connect(Idempotency::Idempotent, session.timeout).await?;
+            connection.set_limit(session.timeout);
+            Redis::over(connection)
+        }
+    };
+    let replies = send_to(&mut redis, database, units.iter().copied().flatten()).await?;
+    session.redis = Some(redis);
+    let is_temporary = |text: &&str| matches!(code_of(text), Some(ErrorCode::Busy | ErrorCode::NoLeader));
+    let temporary = errors(&replies).find(is_temporary).map(|text| refusal(session.target_name(), text));
+    temporary.map_or(Ok(replies), Err)
 }
 
 /// Converts the error reply of a store.
@@ -176,7 +227,7 @@ fn code_of(text: &str) -> Option<ErrorCode> {
         "NOAUTH" => ErrorCode::Unauthenticated,
         "NOPERM" => ErrorCode::Forbidden,
         "BUSY" => ErrorCode::Busy,
-        "LOADING" => ErrorCode::NoLeader,
+        "LOADING" | "CLUSTERDOWN" => ErrorCode::NoLeader,
         "MISCONF" => ErrorCode::NoSpace,
         _ => return None,
     })

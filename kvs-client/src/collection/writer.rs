@@ -6,8 +6,11 @@
 //! Invariants: a key is replaced in one step, or not at all. Each pipeline leaves the same data when it is repeated. A
 //! repeated copy begins with an empty staging key, and an abandoned staging key expires.
 
+use std::sync::LazyLock;
+
 use kvs_protocol::Expiry;
 use kvs_protocol::limits::MAX_TIME_MS;
+use kvs_protocol::shards::{SLOTS, slot_of};
 
 use super::endpoint::{Command, Endpoint, command, transact};
 use super::kind::Kind;
@@ -38,6 +41,8 @@ pub(crate) struct Writer {
     keeps_existing: bool,
     /// The number of collections that were not stored, because their keys existed.
     pub(crate) kept: u64,
+    /// Whether a staging key must be in the slot of its collection, because the store has shards.
+    pub(crate) keeps_slots: bool,
     /// The length of the longest word that the server is known to accept. A store refuses a longer element than its
     /// `maxValueBytes` only within the transaction, after the old key is removed. So longer words are staged.
     accepted_bytes: usize,
@@ -55,6 +60,7 @@ impl Writer {
         Self {
             keeps_existing,
             kept: 0,
+            keeps_slots: false,
             accepted_bytes: 0,
             is_store: true,
             piece_bytes: PIECE_BYTES,
@@ -101,7 +107,7 @@ impl Writer {
     /// The transaction that writes a small collection.
     fn replace(&self, part: &Part) -> Vec<Command> {
         // Only RENAMENX can make a transaction depend on the absence of a key.
-        let key = if self.keeps_existing { staging_key(part) } else { part.key.clone() };
+        let key = if self.keeps_existing { self.staging_key(part) } else { part.key.clone() };
         let mut commands = vec![command(&[b"DEL", &key])];
         commands.extend(add(part.kind, &key, &part.elements));
         commands.extend(part.groups.iter().map(|group| group.command(&key, self.is_store)));
@@ -116,7 +122,7 @@ impl Writer {
     /// transaction is a pipeline of its own: if an earlier one were repeated after the rename, the collection would be
     /// replaced with its end.
     async fn stage(&mut self, endpoint: &mut impl Endpoint, database: u32, part: &Part) -> Result<(), Error> {
-        let key = staging_key(part);
+        let key = self.staging_key(part);
         match self.sorter.as_mut().filter(|_| part.before > 0) {
             Some(sorter) => {
                 if sorter.add(&part.elements) || part.is_last {
@@ -150,7 +156,7 @@ impl Writer {
         part: &Part,
         elements: &[Element],
     ) -> Result<(), Error> {
-        let (key, mut length) = (staging_key(part), part.before);
+        let (key, mut length) = (self.staging_key(part), part.before);
         let mut waiting = pieces(part, elements, self.piece_bytes).into_iter();
         while let Some(piece) = waiting.next() {
             let mut commands = match (length, part.kind) {
@@ -188,7 +194,7 @@ impl Writer {
         if part.is_last || !self.has_seeds || matches!(part.kind, Kind::List | Kind::Stream) {
             return Ok(None);
         }
-        let reply = endpoint.send(database, &[command(&[b"OBJECT", b"SEED", &staging_key(part)])]).await?.pop();
+        let reply = endpoint.send(database, &[command(&[b"OBJECT", b"SEED", &self.staging_key(part)])]).await?.pop();
         self.has_seeds = !matches!(reply, Some(Reply::Error(_)));
         Ok(if let Some(Reply::Number(seed)) = reply {
             Some(Sorter::new(part.kind, seed.cast_unsigned()))
@@ -207,11 +213,31 @@ impl Writer {
     fn count_kept(&mut self, replies: &[Reply]) {
         self.kept += u64::from(self.keeps_existing && replies.last() == Some(&Reply::Number(1)));
     }
+
+    fn staging_key(&self, part: &Part) -> Vec<u8> {
+        let key = [&part.key, STAGING_SUFFIX].concat();
+        if !self.keeps_slots || slot_of(&key) == slot_of(&part.key) {
+            return key;
+        }
+        [format!("{{{}}}", TAGS[usize::from(slot_of(&part.key))]).into_bytes(), key].concat()
+    }
 }
 
-fn staging_key(part: &Part) -> Vec<u8> {
-    [&part.key, STAGING_SUFFIX].concat()
-}
+/// For each slot, the lowest number whose digits are in that slot. A key can't be its own hash tag, because it may be
+/// empty or contain `}`.
+static TAGS: LazyLock<Vec<u32>> = LazyLock::new(|| {
+    let (mut tags, mut missing) = (vec![0; SLOTS.into()], SLOTS);
+    for number in 1..u32::MAX {
+        let tag = &mut tags[usize::from(slot_of(number.to_string().as_bytes()))];
+        if *tag == 0 {
+            (*tag, missing) = (number, missing - 1);
+        }
+        if missing == 0 {
+            break;
+        }
+    }
+    tags
+});
 
 fn longest_word(part: &Part) -> usize {
     part.elements.iter().flatten().map(Vec::len).max().unwrap_or(0)

@@ -11,11 +11,11 @@ use crate::error::Error;
 use crate::escape;
 use crate::output::{Output, about};
 use crate::scan::Scan;
-use crate::session::Session;
+use crate::shards::Router;
 
 /// Runs `set`. With a flag such as `--if-missing`, stores the value only if that condition holds.
 pub(super) async fn set(
-    session: &mut Session,
+    session: &mut Router,
     key: Vec<u8>,
     value: Vec<u8>,
     options: &SetOptions,
@@ -28,7 +28,7 @@ pub(super) async fn set(
 
 /// Applies an update if its condition holds. Otherwise returns the error "nothing was {done}", where `done` is a word
 /// such as "stored".
-async fn update_if(session: &mut Session, update: Update, done: &str) -> Result<(), Error> {
+async fn update_if(session: &mut Router, update: Update, done: &str) -> Result<(), Error> {
     let cause = match update.condition {
         Expected::Missing => "the key exists already",
         Expected::Present => "the key does not exist",
@@ -41,13 +41,13 @@ async fn update_if(session: &mut Session, update: Update, done: &str) -> Result<
 }
 
 /// Removes a key, which must exist.
-pub(super) async fn remove(session: &mut Session, key: Vec<u8>) -> Result<(), Error> {
+pub(super) async fn remove(session: &mut Router, key: Vec<u8>) -> Result<(), Error> {
     session.call(Verb::Remove { key }).await.map(|_| ()).map_err(if_missing)
 }
 
 /// Removes keys. The error lists the keys that could not be removed.
 pub(super) async fn remove_all(
-    session: &mut Session,
+    session: &mut Router,
     keys: Vec<OsString>,
     value: Option<OsString>,
     output: Output,
@@ -79,14 +79,14 @@ pub(super) async fn remove_all(
 }
 
 /// Changes when a key expires.
-pub(super) async fn expire(session: &mut Session, key: Vec<u8>, expiry: Expiry, output: Output) -> Result<(), Error> {
+pub(super) async fn expire(session: &mut Router, key: Vec<u8>, expiry: Expiry, output: Output) -> Result<(), Error> {
     let action = Action::Expire { expiry, condition: ExpiryCondition::Always };
     update(session, key.clone(), action).await?;
     output.done(&about(&key, "expires", expiry != Expiry::Never))
 }
 
 /// Prints the time until a key expires.
-pub(super) async fn ttl(session: &mut Session, key: Vec<u8>, output: Output) -> Result<(), Error> {
+pub(super) async fn ttl(session: &mut Router, key: Vec<u8>, output: Output) -> Result<(), Error> {
     let left = match update(session, key.clone(), Action::ReadExpiry).await? {
         Answer::Null => None,
         Answer::Number(left) => Some(left.unsigned_abs()),
@@ -97,7 +97,7 @@ pub(super) async fn ttl(session: &mut Session, key: Vec<u8>, output: Output) -> 
 }
 
 /// Adds `by` to the number that is stored under `key`, and prints the sum.
-pub(super) async fn add(session: &mut Session, key: Vec<u8>, by: i64, output: Output) -> Result<(), Error> {
+pub(super) async fn add(session: &mut Router, key: Vec<u8>, by: i64, output: Output) -> Result<(), Error> {
     let Answer::Number(sum) = update(session, key.clone(), Action::Add { by }).await? else {
         return Err(session.unexpected("add"));
     };
@@ -105,21 +105,21 @@ pub(super) async fn add(session: &mut Session, key: Vec<u8>, by: i64, output: Ou
 }
 
 /// Removes all keys with a prefix. Without `yes`, only counts the keys.
-pub(super) async fn clear(session: &mut Session, prefix: Vec<u8>, yes: bool, output: Output) -> Result<(), Error> {
+pub(super) async fn clear(session: &mut Router, prefix: Vec<u8>, yes: bool, output: Output) -> Result<(), Error> {
     let shown = escape::bytes(&prefix);
     let database = if session.database == 0 { String::new() } else { format!(" in database {}", session.database) };
     if !yes {
         let count = Scan::new(session.database, prefix, false).count(session).await?;
         return Err(Error::Usage(format!("add --yes to remove the {count} keys that begin with '{shown}'{database}")));
     }
-    session.call(Verb::Clear { prefix }).await?;
+    session.call_each(&[session.database], Verb::Clear { prefix }).await?;
     output.report(
         &format!("removed all keys that begin with '{shown}'{database}"),
         &json!({"cleared": true, "prefix": shown}),
     )
 }
 
-async fn update(session: &mut Session, key: Vec<u8>, action: Action) -> Result<Answer, Error> {
+async fn update(session: &mut Router, key: Vec<u8>, action: Action) -> Result<Answer, Error> {
     session.call(Update { key, condition: Expected::Anything, action }.into()).await.map_err(if_missing)
 }
 

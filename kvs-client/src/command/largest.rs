@@ -8,13 +8,13 @@ use crate::escape;
 use crate::output::{Output, about};
 use crate::redis::Reply;
 use crate::scan::Scan;
-use crate::session::Session;
+use crate::shards::Router;
 
 /// The number of keys that are measured in one pipeline.
 const PAGE_KEYS: u64 = 1000;
 
 /// Prints the `limit` largest keys with a prefix, the largest first.
-pub(super) async fn run(session: &mut Session, prefix: Vec<u8>, limit: usize, output: Output) -> Result<(), Error> {
+pub(super) async fn run(session: &mut Router, prefix: Vec<u8>, limit: usize, output: Output) -> Result<(), Error> {
     let (mut store, database) = (StoreEndpoint::new(session), session.database);
     let mut ask = async |commands: Vec<Vec<Vec<u8>>>| {
         let replies = store.send(database.into(), &commands).await?;

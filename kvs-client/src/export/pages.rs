@@ -11,7 +11,7 @@ use crate::collection::{ExpiryForm, Part, Reader, StoreEndpoint};
 use crate::databases;
 use crate::error::Error;
 use crate::scan::{Scan, SeenStrings};
-use crate::session::Session;
+use crate::shards::Router;
 
 /// The place at which an export continues.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,7 +19,7 @@ pub(super) struct Cursor {
     pub(super) database: u8,
     /// Whether the strings of the database are complete.
     pub(super) is_in_collections: bool,
-    /// The server's cursor within the database.
+    /// The scan's cursor within the database.
     pub(super) page: String,
 }
 
@@ -64,7 +64,7 @@ impl Pages {
     /// Prepares to read the database of `--db`, or else all databases that have keys. Without a `form` for
     /// their expiry, collections are only named.
     pub(super) async fn open(
-        session: &mut Session,
+        session: &mut Router,
         chosen: Option<u8>,
         prefix: Vec<u8>,
         form: Option<ExpiryForm>,
@@ -91,7 +91,7 @@ impl Pages {
     }
 
     /// Reads the next page, and returns it with its database; `None` after the last one.
-    pub(super) async fn next(&mut self, session: &mut Session) -> Result<Option<(u8, Page)>, Error> {
+    pub(super) async fn next(&mut self, session: &mut Router) -> Result<Option<(u8, Page)>, Error> {
         loop {
             let database = self.databases[self.current];
             if let Some(reader) = self.reader.as_mut().filter(|reader| !reader.is_idle()) {
@@ -120,7 +120,7 @@ impl Pages {
 
     /// The start of the next page; `None` between two scans, and while collections of the last page are left.
     pub(super) fn cursor(&self) -> Option<Cursor> {
-        let page = self.scan.cursor.clone().filter(|_| self.reader.as_ref().is_none_or(Reader::is_idle))?;
+        let page = self.scan.cursor().filter(|_| self.reader.as_ref().is_none_or(Reader::is_idle))?;
         Some(Cursor { database: self.databases[self.current], is_in_collections: self.is_in_collections, page })
     }
 
@@ -140,7 +140,7 @@ impl Pages {
         if is_in_collections {
             self.begin_collections();
         }
-        self.scan.cursor = Some(page);
+        self.scan.seek(&page);
     }
 
     /// Starts again at the first page.
@@ -148,10 +148,15 @@ impl Pages {
         self.begin(0);
     }
 
-    /// Whether an error of [`next`](Self::next) means that the server has restarted, and so refuses the cursor.
-    pub(super) fn is_stale(&self, error: &Error) -> bool {
-        self.scan.cursor.is_some()
-            && matches!(error, Error::Refused { error, .. } if error.code == ErrorCode::InvalidRequest)
+    /// If an error of [`next`](Self::next) means that the export must start again, returns the cause.
+    pub(super) fn interruption(&self, error: &Error) -> Option<&'static str> {
+        match error {
+            Error::SlotsMoved { .. } => Some("slots moved to another shard"),
+            Error::Refused { error, .. } if error.code == ErrorCode::InvalidRequest => {
+                self.scan.cursor().map(|_| "the server was restarted")
+            }
+            _ => None,
+        }
     }
 
     fn begin(&mut self, index: usize) {

@@ -23,7 +23,7 @@ use crate::escape::excerpt;
 use crate::output::{Output, print_info};
 use crate::progress::Progress;
 use crate::redis::{KeyScan, Redis, RedisAddress, Reply};
-use crate::session::Session;
+use crate::shards::Router;
 
 /// The latest expiry that is written, in milliseconds since 1970. Redis refuses a time beyond 63 bits; the margin of a
 /// day is for a server whose clock is ahead.
@@ -38,7 +38,7 @@ struct Route {
 
 /// Copies the database `chosen`, or else all databases, into the Redis server at `url`.
 pub(super) async fn run(
-    session: &mut Session,
+    session: &mut Router,
     chosen: Option<u8>,
     url: &str,
     flags: &ExportFlags,
@@ -102,7 +102,7 @@ async fn all_routes(redis: &mut Redis, in_store: &[u8]) -> Result<Vec<Route>, Er
 /// The Redis server of an export, and the store that it is compared with.
 struct Target<'a> {
     redis: Redis,
-    session: &'a mut Session,
+    session: &'a mut Router,
     store: StoreEndpoint,
     prefix: &'a [u8],
     routes: Vec<Route>,
@@ -184,10 +184,10 @@ impl Target<'_> {
             let (database, page) = match pages.next(self.session).await {
                 Ok(Some(page)) => page,
                 Ok(None) => return Ok(()),
-                Err(error) if pages.is_stale(&error) => {
-                    return Err(Error::Data("the server was restarted during the export; export again".into()));
+                Err(error) => {
+                    let cause = pages.interruption(&error).ok_or(error)?;
+                    return Err(Error::Data(format!("{cause} during the export; export again")));
                 }
-                Err(error) => return Err(error),
             };
             let route = self.routes.iter().find(|route| route.from == database).expect("each database has a route");
             match &page {

@@ -21,7 +21,7 @@ use crate::databases;
 use crate::error::Error;
 use crate::input::Position;
 use crate::redis::{KeyScan, Redis, RedisAddress, RedisConnection, Reply};
-use crate::session::Session;
+use crate::shards::Router;
 
 use routes::Routes;
 
@@ -59,7 +59,7 @@ pub(super) struct RedisSource {
 impl RedisSource {
     /// Connects, authenticates and chooses the databases. `chosen` is the database of `--db`.
     pub(super) async fn open(
-        session: &mut Session,
+        session: &mut Router,
         chosen: Option<u8>,
         url: &str,
         flags: &ImportFlags,
@@ -72,16 +72,22 @@ impl RedisSource {
             ));
         }
         let mut redis = Redis::open(&address, &flags.redis.access, session.timeout).await?;
-        let routes = match flags.redis.all_databases {
+        let mut routes = match flags.redis.all_databases {
             true => Routes::all(&mut redis).await?,
             false => Routes::one(&mut redis, session, (address.database.unwrap_or(0), chosen), flags).await?,
         };
+        if redis.has_other_primaries().await? {
+            routes.notices.push(format!(
+                "only a part of the keys was copied: {} is one node of a cluster; import from each other primary too",
+                address.address
+            ));
+        }
         Self::of(session, store, redis, routes, prefix).await
     }
 
     /// The keys of the program that has loaded an RDB file.
     pub(super) async fn of_file(
-        session: &mut Session,
+        session: &mut Router,
         chosen: Option<u8>,
         mut redis: Redis,
         prefix: Vec<u8>,
@@ -95,7 +101,7 @@ impl RedisSource {
     }
 
     async fn of(
-        session: &mut Session,
+        session: &mut Router,
         store: &mut StoreEndpoint,
         mut redis: Redis,
         mut routes: Routes,

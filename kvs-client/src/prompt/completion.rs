@@ -20,7 +20,7 @@ use tokio::time::{Instant, timeout_at};
 use super::words;
 use crate::arguments::PromptLine;
 use crate::scan::Scan;
-use crate::session::Session;
+use crate::shards::Router;
 
 /// The maximum number of suggested keys. Together with [`MORE`], this makes 100 suggestions. The editor asks for
 /// confirmation before it lists more than 100.
@@ -49,7 +49,7 @@ pub(super) struct Found {
 }
 
 /// Searches for the keys with a prefix, within the time limit.
-pub(super) async fn find_keys(session: &mut Session, prefix: Vec<u8>) -> Found {
+pub(super) async fn find_keys(session: &mut Router, prefix: Vec<u8>) -> Found {
     let (mut keys, mut is_certain, mut is_truncated) = (Vec::<Vec<u8>>::new(), false, false);
     let (typed, mut scan, began) = (prefix.len(), Scan::new(session.database, prefix, false), Instant::now());
     // If `TIMEOUT` cancels a call, the session also drops its connection.

@@ -263,6 +263,7 @@ async fn an_import_resends_nothing_to_a_stalled_server() {
         received
     });
     let flags = ImportFlags { file: Some(file), ..ImportFlags::default() };
+    let mut session = crate::shards::Router::new(session);
     crate::import::run(&mut session, None, flags, Output::Text).await.unwrap();
     drop(session);
     let expected = (0..LINES).map(|number| format!("{{\"set\":{{\"key\":\"k\",\"value\":\"{number}\"}}}}"));

@@ -1,7 +1,7 @@
 //! Asks a server about the shards of its store, and opens a session with one of them.
 
-use kvs_protocol::ErrorCode;
 use kvs_protocol::shards::Status;
+use kvs_protocol::{Answer, ErrorCode, Verb};
 use serde_json::Value;
 
 use crate::error::Error;
@@ -13,9 +13,14 @@ const SECTION: &str = "shards";
 
 /// Reads what a server reports about shards; `None` if its store has none, or if the server is too old for them.
 pub(crate) async fn status(session: &mut Session) -> Result<Option<Status>, Error> {
-    let fields = match session.info(Some(SECTION)).await {
-        Ok(mut info) => info.sections.remove(SECTION).unwrap_or_default(),
-        Err(Error::Refused { error, .. }) if error.code == ErrorCode::InvalidRequest => return Ok(None),
+    let fields = match session.call(Verb::Info { section: Some(SECTION.to_owned()) }).await {
+        Ok(Answer::Info(mut info)) => info.sections.remove(SECTION).unwrap_or_default(),
+        Ok(_) => return Ok(None),
+        Err(Error::Refused { error, .. })
+            if matches!(error.code, ErrorCode::InvalidRequest | ErrorCode::UnknownVerb) =>
+        {
+            return Ok(None);
+        }
         Err(error) => return Err(error),
     };
     if fields.is_empty() {

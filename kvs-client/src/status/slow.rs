@@ -19,14 +19,22 @@ use crate::error::Error;
 use crate::escape;
 use crate::output::Output;
 use crate::session::Session;
+use crate::shards::Router;
 
 /// The section of `info` with the slow log.
 const SECTION: &str = "slowlog";
 /// The fields with a request's durations, in microseconds: the total, then each step in chronological order.
 const TIMES: [&str; 6] = ["tookUs", "queueUs", "indexUs", "logUs", "syncUs", "answerUs"];
 
-/// Prints the slow log.
-pub(crate) async fn slow(session: &mut Session, output: Output) -> Result<(), Error> {
+/// Prints the slow log of each shard.
+pub(crate) async fn slow(session: &mut Router, output: Output) -> Result<(), Error> {
+    for mut server in session.servers().await? {
+        print(&mut server, output).await?;
+    }
+    Ok(())
+}
+
+async fn print(session: &mut Session, output: Output) -> Result<(), Error> {
     let info = session.info(Some(SECTION)).await?;
     let field = |name: &str| info.get(SECTION, name).cloned().unwrap_or_default();
     let (total, requests) = (field("total"), field("requests"));

@@ -26,6 +26,7 @@ use crate::error::Error;
 use crate::escape;
 use crate::output::{self, Output};
 use crate::session::Session;
+use crate::shards::Router;
 
 /// The counters of a server at one time.
 struct Snapshot {
@@ -36,29 +37,35 @@ struct Snapshot {
 /// The buckets of a histogram, as pairs of upper bound in seconds and cumulative count. The last bound is infinite.
 type Buckets = Vec<(f64, u64)>;
 
-/// Prints the activity at intervals. Stops on Ctrl-C or after `count` updates.
+/// Prints the activity of each shard at intervals. Stops on Ctrl-C or after `count` updates.
 pub(crate) async fn watch(
-    session: &mut Session,
+    session: &mut Router,
     output: Output,
     every: Duration,
     count: Option<u64>,
 ) -> Result<(), Error> {
     let redraws = output != Output::Json && output::is_redrawable(&std::io::stdout());
-    let mut before = snapshot(session).await?;
+    let mut servers = Vec::new();
+    for mut server in session.servers().await? {
+        servers.push((snapshot(&mut server).await?, server));
+    }
     for round in 0..count.unwrap_or(u64::MAX) {
         tokio::time::sleep(every).await;
-        let now = snapshot(session).await?;
-        let activity = between(&before, &now, &session.place());
-        let text = text(&activity);
+        let mut activities = Vec::new();
+        for (before, server) in &mut servers {
+            let now = snapshot(server).await?;
+            activities.push(between(before, &now, &server.place()));
+            *before = now;
+        }
+        let text: String = activities.iter().map(text).collect();
         if output == Output::Json {
-            output.done(&activity)?;
+            activities.iter().try_for_each(|activity| output.done(activity))?;
         } else if redraws {
             let back = if round > 0 { format!("\x1b[{}A\x1b[J", text.lines().count()) } else { String::new() };
             output::write(&[(back + &output::without_wrapping(&text)).as_bytes()])?;
         } else {
             output::write(&[text.as_bytes()])?;
         }
-        before = now;
     }
     Ok(())
 }

@@ -50,6 +50,8 @@ pub struct State {
     pub break_at: &'static str,
     /// The number of port forwards so far.
     pub forwards: u32,
+    /// The servers of other pods than the store's, by the name of the pod.
+    pub other_servers: Vec<(&'static str, SocketAddr)>,
 }
 
 /// The API server.
@@ -75,6 +77,7 @@ impl Cluster {
             break_forwards: 0,
             break_at: "",
             forwards: 0,
+            other_servers: Vec::new(),
         };
         let state = Arc::new(Mutex::new(state));
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
@@ -139,7 +142,7 @@ async fn serve(mut stream: TcpStream, state: Arc<Mutex<State>>, cut: broadcast::
     while let Some(head) = peek_head(&stream).await {
         let path = head.split(' ').nth(1).unwrap().to_owned();
         if head.to_ascii_lowercase().contains("upgrade: websocket") && !is_forbidden(&state, &path) {
-            forward(stream, &state, cut).await;
+            forward(stream, &path, &state, cut).await;
             return;
         }
         stream.read_exact(&mut vec![0; head.len()]).await.unwrap();
@@ -248,14 +251,15 @@ fn status(code: u16, reason: &str, message: &str) -> Value {
 }
 
 /// Carries bytes between the WebSocket and the server.
-async fn forward(stream: TcpStream, state: &Mutex<State>, mut cut: broadcast::Receiver<()>) {
+async fn forward(stream: TcpStream, path: &str, state: &Mutex<State>, mut cut: broadcast::Receiver<()>) {
     let socket = tokio_tungstenite::accept_hdr_async(stream, choose_protocol).await.unwrap();
     let (server, breaks) = {
         let mut state = state.lock().unwrap();
         state.forwards += 1;
         let breaks = (state.break_forwards > 0).then_some(state.break_at);
         state.break_forwards -= u32::from(breaks.is_some());
-        (state.server, breaks)
+        let other = state.other_servers.iter().find(|(pod, _)| path.contains(pod));
+        (other.map(|(_, server)| *server).or(state.server), breaks)
     };
     tokio::select! {
         () = carry(socket, server, breaks) => {}

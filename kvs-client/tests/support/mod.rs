@@ -14,6 +14,7 @@ pub mod fake;
 pub mod proxy;
 pub mod redis;
 pub mod s3;
+pub mod shards;
 pub mod terminal;
 
 use std::ffi::OsStr;

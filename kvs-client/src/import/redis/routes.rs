@@ -10,7 +10,7 @@ use crate::databases;
 use crate::error::Error;
 use crate::escape::excerpt;
 use crate::redis::{KeyScan, Redis, Reply};
-use crate::session::Session;
+use crate::shards::Router;
 
 /// The databases of one import.
 pub(super) struct Routes {
@@ -50,7 +50,7 @@ impl Routes {
     /// Routes the database `from` into the database of `--db`, or else into database 0.
     pub(super) async fn one(
         redis: &mut Redis,
-        session: &mut Session,
+        session: &mut Router,
         (from, chosen): (u32, Option<u8>),
         flags: &ImportFlags,
     ) -> Result<Self, Error> {
@@ -95,7 +95,7 @@ fn not_copied(database: u32) -> String {
 /// Finds a key of the scan that is also in one of the `others` databases of Redis, and in database 0 of the store.
 async fn find_shared_key(
     redis: &mut Redis,
-    session: &mut Session,
+    session: &mut Router,
     mut scan: KeyScan,
     others: &[u32],
 ) -> Result<Option<(u32, Vec<u8>)>, Error> {

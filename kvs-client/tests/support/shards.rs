@@ -1,0 +1,53 @@
+//! Starts the shards of a store, each with one member.
+
+use std::net::SocketAddr;
+use std::path::Path;
+
+use serde_json::Value;
+
+use super::{Server, free_address, until};
+
+/// The addresses of the shards of a store.
+pub struct Shards {
+    pub clients: Vec<SocketAddr>,
+    peers: Vec<SocketAddr>,
+}
+
+impl Shards {
+    pub fn new(shards: usize) -> Self {
+        let addresses = || (0..shards).map(|_| free_address()).collect();
+        Self { clients: addresses(), peers: addresses() }
+    }
+
+    pub fn start(&self, shard: usize, data: &Path) -> Server {
+        let (addr, peer) = (self.clients[shard], self.peers[shard]);
+        let groups: Vec<_> =
+            self.clients.iter().zip(&self.peers).map(|(addr, peer)| format!("{addr}={peer}")).collect();
+        let role = match shard {
+            0 => format!("--store shop/orders --shards-count {} --shards-groups {}", groups.len(), groups.join(",")),
+            _ => format!("--store shop/orders-s{shard} --shards-number {shard}"),
+        };
+        let flags = format!("--addr {addr} --replication-members {peer} --replication-self {peer} {role}");
+        Server::start_with(data, &flags.split(' ').collect::<Vec<_>>())
+    }
+
+    /// The same store with fewer shards.
+    pub fn first(&self, count: usize) -> Self {
+        Self { clients: self.clients[..count].to_vec(), peers: self.peers[..count].to_vec() }
+    }
+
+    /// Starts all shards in `PREFIX0`, `PREFIX1` and so on, and waits until each has its share of the slots.
+    pub fn start_all(&self, here: &Path, prefix: &str) -> Vec<Server> {
+        let start = |shard| self.start(shard, &here.join(format!("{prefix}{shard}")));
+        let servers: Vec<_> = (0..self.clients.len()).map(start).collect();
+        servers.iter().for_each(|server| until("each shard has its slots", || self.is_settled(server).then_some(())));
+        servers
+    }
+
+    /// Whether a server reports that all shards serve their share of the slots.
+    pub fn is_settled(&self, server: &Server) -> bool {
+        let status: Value = serde_json::from_slice(&server.run(["status", "-o", "json"]).output).unwrap_or_default();
+        let (info, last) = (&status["info"], format!("shard{}", self.clients.len() - 1));
+        status["ok"] == true && info["shards"]["settled"] == true && info[last].is_object()
+    }
+}
