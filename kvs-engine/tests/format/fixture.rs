@@ -15,9 +15,12 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use kvs_engine::database::stored_key;
+use kvs_engine::database::{PAGES, stored_key};
+use kvs_engine::moving::{SHARD_KEY, mark_key};
 use kvs_engine::storage::{MemoryStorage, Storage};
-use kvs_engine::{Action, Expected, Expiry, Kind, KvStore, KvsEngine, Mutation, Operation, Options, Outcome};
+use kvs_engine::{
+    Action, Expected, Expiry, Kind, KvStore, KvsEngine, Limits, Mutation, Operation, Options, Outcome, Step,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::contract::collections::{KINDS, contents_of, expire, fill, fill_with_group, filled};
@@ -161,6 +164,25 @@ pub(crate) fn write() -> (MemoryStorage, Contents) {
     (disk.after_kill(), contents)
 }
 
+/// Like [`write()`], for a shard in the middle of an import: with a record, and with a marked page that has no head yet.
+pub(crate) fn write_shard() -> (MemoryStorage, Contents) {
+    let (disk, mut contents) = write();
+    let store = KvStore::open_storage(Arc::new(disk.clone()), options()).expect("a store opens after a crash");
+    let plan = r#"{"epoch":2,"source":0,"target":1,"slots":"0"}"#;
+    let step = format!(r#"{{"importing":{{"id":9,"plan":{plan},"batches":1,"isComplete":false}}}}"#);
+    let map = r#"{"epoch":1,"count":2,"shards":[],"isSettled":false}"#;
+    let record =
+        format!(r#"{{"store":5,"number":1,"group":"8","slots":"1-16383","accepted":1,"step":{step},"map":{map}}}"#);
+    set(&store, &mut contents, SHARD_KEY, record.as_bytes());
+    let keys = [mark_key(7), [PAGES, format!("{:032x}/0", 7).as_bytes()].concat()];
+    let steps = keys.map(|key| Step::Put(key, kvs_engine::Held::new(Vec::new(), None)));
+    store
+        .apply_steps(steps.into(), 0, Limits::default())
+        .and_then(|_| store.flush())
+        .expect("the directory is in memory");
+    (disk.after_kill(), contents)
+}
+
 /// Counts the sections of a checkpoint file: the full checkpoint plus its deltas. Each section ends with a `covered`
 /// line.
 pub(crate) fn parts_of(checkpoint: &[u8]) -> usize {
@@ -274,7 +296,13 @@ fn write_the_fixture() {
         let (disk, entries) = log::write();
         (disk, log::to_lines(&entries))
     } else {
-        let (mut disk, mut contents) = if is("backup-") { write_backup() } else { write() };
+        let (mut disk, mut contents) = if is("backup-") {
+            write_backup()
+        } else if is("format-8") {
+            write_shard()
+        } else {
+            write()
+        };
         // Whether the checkpoint ends with a delta depends on timing, so retry until it does.
         while is("checkpoint-") && parts_of(&content_of(&disk, "CHECKPOINT")) < 2 {
             (disk, contents) = write();

@@ -4,11 +4,12 @@ use std::path::{Path, PathBuf};
 
 use kvs_engine::backup::restore;
 use kvs_engine::log::{Entry, FramedLog};
+use kvs_engine::moving::SHARD_KEY;
 use kvs_engine::verify::verify;
 use kvs_engine::{Kind, KvStore, KvsEngine as _};
 
 use crate::contract::collections::{MANY, contents_of, fill, fill_with_group, filled, sweep};
-use crate::format::fixture::{Held, content_of, differences, from_lines, options, parts_of, write, write_backup};
+use crate::format::fixture::{Held, content_of, differences, from_lines, options, parts_of, write_backup, write_shard};
 use crate::format::log;
 
 /// The store fixtures, each with the version of its manifest.
@@ -23,6 +24,7 @@ const FORMATS: &[(&str, u32)] = &[
     ("format-6", 6),
     ("release-a4c32e31", 6),
     ("format-7", 7),
+    ("format-8", 8),
 ];
 
 pub(crate) fn directory_of(format: &str) -> PathBuf {
@@ -101,18 +103,32 @@ fn every_format_migrates_at_its_first_collection() {
 
 #[test]
 fn every_format_migrates_at_its_first_consumer_group() {
-    for (format, _) in FORMATS {
+    for (format, version) in FORMATS {
         let copy = copy_of(format);
         let store = KvStore::open_with(copy.path(), options()).expect("an old format opens");
         let stream = fill_with_group(&store, b"new stream", MANY);
         store.close().expect("the store closes");
         let manifest = std::fs::read_to_string(copy.path().join("MANIFEST")).expect("text");
-        assert!(manifest.contains(r#""version":7,"#), "{format}: {manifest}");
+        assert!(manifest.contains(&format!(r#""version":{},"#, version.max(&7))), "{format}: {manifest}");
         assert_eq!(verify(copy.path()).expect("the store is closed").findings, [], "{format}");
         let again = KvStore::open_with(copy.path(), options()).expect("the store reopens");
         assert_eq!(contents_of(&again, b"new stream"), stream, "{format}");
         again.remove("new stream").expect("the key is there");
         assert_eq!(differences(&again, &from_lines(&lines_of(format))), Vec::<String>::new(), "{format}");
+    }
+}
+
+#[test]
+fn every_format_migrates_at_the_record_of_a_shard() {
+    for (format, _) in FORMATS {
+        let (copy, mut contents) = (copy_of(format), from_lines(&lines_of(format)));
+        let store = KvStore::open_with(copy.path(), options()).expect("an old format opens");
+        store.set(SHARD_KEY, "{}").and_then(|()| store.close()).expect("the store accepts writes");
+        let manifest = std::fs::read_to_string(copy.path().join("MANIFEST")).expect("text");
+        assert!(manifest.contains(r#""version":8,"#), "{format}: {manifest}");
+        contents.insert(SHARD_KEY.to_vec(), Held::new(b"{}"));
+        let again = KvStore::open_with(copy.path(), options()).expect("the store reopens");
+        assert_eq!(differences(&again, &contents), Vec::<String>::new(), "{format}");
     }
 }
 
@@ -199,7 +215,7 @@ fn every_standalone_log_version_opens_with_all_its_entries() {
 /// Fails if the file format changed without a version bump, or if a version has no fixture.
 #[test]
 fn current_format_versions_have_fixtures() {
-    let ((store, _), (backup, _), (log, _)) = (write(), write_backup(), log::write());
+    let ((store, _), (backup, _), (log, _)) = (write_shard(), write_backup(), log::write());
     for (disk, name, fixtures) in [
         (&store, "MANIFEST", FORMATS),
         (&store, "CHECKPOINT", CHECKPOINTS),
