@@ -84,6 +84,7 @@ impl Shards {
                 names.iter().map(Vec::as_slice).filter(|it| self.check_channel(it).is_err()).collect();
             if !foreign.is_empty() {
                 subscriber.unsubscribe("sunsubscribe", Topic::Shard, &foreign, client.version());
+                subscriber.inbox().wake();
             }
         }
     }

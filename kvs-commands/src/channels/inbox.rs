@@ -92,6 +92,11 @@ impl Inbox {
         self.lock().frames.push(Arc::new(frame));
     }
 
+    /// Wakes the connection for confirmations that none of its commands has caused.
+    pub(crate) fn wake(&self) {
+        wake(self.lock());
+    }
+
     pub(super) fn lose(&self, loss: Loss) {
         let mut state = self.lock();
         state.loss.get_or_insert(loss);

@@ -28,7 +28,7 @@ const POLL_PAUSE: Duration = Duration::from_millis(100);
 const LOG_LINES: usize = 30;
 
 /// A loopback address that no other test uses, so that the ports of a stopped member stay free.
-fn own_address() -> Ipv4Addr {
+pub(crate) fn own_address() -> Ipv4Addr {
     static LAST: AtomicU8 = AtomicU8::new(2);
     let [.., high, low] = std::process::id().to_be_bytes();
     Ipv4Addr::new(127, high, low, LAST.fetch_add(1, Ordering::Relaxed))

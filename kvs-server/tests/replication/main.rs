@@ -23,6 +23,7 @@ mod pipelines;
 mod queues;
 mod random_faults;
 mod resources;
+mod shards;
 mod sizes;
 mod stores;
 #[path = "../support/mod.rs"]

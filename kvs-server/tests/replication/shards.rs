@@ -1,0 +1,197 @@
+//! Stores of several shards, with real servers. `tests/bin/cluster-clients` runs real clients on such a store, and the
+//! simulation in kvs-raft injects faults at each step of a move.
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
+
+mod load;
+mod store;
+
+use std::path::Path;
+use std::process::Command;
+
+use kvs_torture::{FileSystem, LoopMount};
+
+use crate::group::{poll, server_program};
+use crate::network::Network;
+use crate::support::resp::{Reply, bulk, error, is_error, ok};
+use crate::support::{output, say};
+use load::TAGS;
+use store::{Router, SHARDS, Store};
+
+fn start(count: u32) -> Store {
+    let store = Store::new(1, None);
+    store.start();
+    store.settle(count);
+    store
+}
+
+fn words(texts: &[&str]) -> Option<Reply> {
+    Some(Reply::Array(texts.iter().map(|text| text.parse().map_or_else(|_| bulk(text), Reply::Number)).collect()))
+}
+
+#[test]
+fn the_number_of_shards_changes_under_load_and_no_request_is_refused() {
+    let store = Store::new(1, None);
+    store.start();
+    let outcome = load::during(&store, || [3, 2, 1].into_iter().for_each(|count| store.settle(count)));
+    // On an overloaded machine, a request may time out without any move.
+    let refusals = outcome.failures.iter().filter(|it| !it.starts_with("LOADING") && !it.contains("unknown"));
+    assert_eq!(Vec::from_iter(refusals), Vec::<&String>::new());
+    // The expired keys are removed, although their slots have changed their owner.
+    poll("the sessions are removed", || matches!(store.connect(0).run("DBSIZE"), Reply::Number(..=9)).then_some(()));
+    assert_eq!([1, 2].map(|shard| store.connect(shard).run("DBSIZE")), [Reply::Number(0), Reply::Number(0)]);
+    assert_eq!(error(&store.connect(0).run("MGET a b")), None, "one shard permits several slots again");
+    store.stop_and_verify();
+}
+
+#[test]
+#[ignore = "slow; make test-long SUITE=member-faults runs it"]
+fn shards_of_distant_members_change_their_number_while_leaders_are_killed() {
+    Network::with(|network| {
+        let store = Store::new(3, Some(network));
+        store.start();
+        store.network.as_ref().unwrap().delay(50, 0);
+        let outcome = load::during(&store, || {
+            // The victims are the source and shard 0, a target, and a source.
+            for (count, victim) in [(3, 0), (2, 1), (1, 1)] {
+                store.want(count);
+                poll("the victim has a part in a move", || store.status(victim).step);
+                store.kill_leader(victim);
+                store.settle(count);
+                store.start();
+            }
+        });
+        say(&format!("{outcome:?}"));
+        store.stop_and_verify();
+    });
+}
+
+#[test]
+#[ignore = "slow; make test-long SUITE=member-faults runs it"]
+fn a_move_between_distant_members_fails_no_request() {
+    Network::with(|network| {
+        let store = Store::new(3, Some(network));
+        store.start();
+        store.network.as_ref().unwrap().delay(50, 0);
+        let outcome = load::during(&store, || [3, 2, 1].into_iter().for_each(|count| store.settle(count)));
+        say(&format!("{outcome:?}"));
+        assert_eq!(outcome.failures, Vec::<String>::new());
+        store.stop_and_verify();
+    });
+}
+
+#[test]
+#[ignore = "slow; make test-long SUITE=member-faults runs it"]
+fn a_full_target_aborts_the_move_and_nothing_is_lost() {
+    let (store, disk) = (Store::new(1, None), LoopMount::new(FileSystem::Ext4Ordered, 256).unwrap());
+    let (data, filler) = (disk.directory().join("data"), disk.directory().join("filler"));
+    std::fs::create_dir(&data).and_then(|()| std::os::unix::fs::symlink(data, store.data(1, 0))).unwrap();
+    store.start();
+    let (mut router, value) = (Router::new(&store), "v".repeat(100_000));
+    (0..400).for_each(|number| assert_eq!(router.run(&format!("SET {{a}}{number} {value}")), ok()));
+    std::io::copy(&mut std::io::repeat(0), &mut std::fs::File::create(&filler).unwrap()).unwrap_err();
+
+    store.want(2);
+    poll("the move is aborted", || store.status(0).problem.filter(|problem| problem.contains("disk is full")));
+    let mut has_all = || (0..400).all(|number| router.run(&format!("STRLEN {{a}}{number}")) == Reply::Number(100_000));
+    assert!(has_all() && store.status(1).slots.is_empty());
+    std::fs::remove_file(filler).unwrap();
+    store.settle(2);
+    assert!(has_all());
+    store.stop_and_verify();
+}
+
+#[test]
+fn a_released_store_keeps_all_its_data_through_three_shards() {
+    let (store, fixture) = (Store::new(1, None), "../kvs-engine/tests/fixtures/release-a4c32e31");
+    let copied = Command::new("cp")
+        .arg("-r")
+        .arg(Path::new(env!("CARGO_MANIFEST_DIR")).join(fixture))
+        .arg(store.data(0, 0))
+        .status();
+    assert!(copied.unwrap().success());
+    let dump = || {
+        let (code, lines, errors) =
+            output(Command::new(server_program()).args(["scan", "--values", "--data-dir"]).arg(store.data(0, 0)));
+        assert_eq!(code, Some(0), "{errors}");
+        lines.lines().map(str::to_owned).collect::<std::collections::BTreeSet<_>>()
+    };
+    let before = dump();
+    store.start();
+    store.settle(3);
+    assert!((0..SHARDS).all(|shard| matches!(store.connect(shard).run("DBSIZE"), Reply::Number(10..))));
+    store.settle(1);
+    store.stop_and_verify();
+    std::fs::remove_dir_all(store.data(0, 0).join("raft")).unwrap();
+    assert!(before.len() > 50 && dump() == before);
+}
+
+#[test]
+fn a_request_must_stay_in_one_slot_of_the_shard_that_gets_it() {
+    let store = start(3);
+    let (mut client, moved) = (store.connect(0), format!("MOVED 15495 {}", store.addrs[1][0]));
+    let script = "EVAL return(redis.pcall('set',KEYS[1],1)) 1 a";
+    for line in ["GET a", "SET a 1", "LLEN a", "BLPOP a 0", "WATCH a", "SPUBLISH a m", "SSUBSCRIBE a", script] {
+        assert_eq!(error(&client.run(line)), Some(moved.as_str()), "{line}");
+    }
+    // Shard 0 owns the slots of both `b` and `f`.
+    for line in ["MSET b 1 f 2", "RENAME b f", "SORT b BY f*"] {
+        assert!(is_error(&client.run(line), "CROSSSLOT "), "{line}");
+    }
+    for second in ["SET f 1", "SET a 1"] {
+        let replies = ["MULTI", "SET b 1", second, "EXEC"].map(|line| client.run(line));
+        assert!(is_error(&replies[3], "CROSSSLOT "), "{replies:?}");
+    }
+    assert_eq!(error(&["MULTI", "SET a 1", "EXEC"].map(|line| client.run(line))[2]), Some(moved.as_str()));
+    let undeclared = client.run("EVAL redis.call('set','b',1);redis.call('set','f',1) 1 b");
+    assert!(is_error(&undeclared, "ERR Script attempted to access keys that do not hash"), "{undeclared:?}");
+    assert_eq!(client.run("DBSIZE"), Reply::Number(0), "a refused request has no effect");
+
+    assert_eq!(client.run("EVAL return(redis.call('incr','{b}other')) 1 b"), Reply::Number(1));
+    assert_eq!(["SELECT 3", "SET b 1"].map(|line| client.run(line)), [ok(), ok()]);
+    let Reply::Array(ranges) = client.run("CLUSTER SLOTS") else { panic!() };
+    assert_eq!(ranges.len(), SHARDS);
+    assert!((1..SHARDS).all(|shard| store.connect(shard).run("CLUSTER SLOTS") == Reply::Array(ranges.clone())));
+    assert!(TAGS.iter().enumerate().all(|(shard, tag)| store.connect(shard).run(&format!("SET {tag} 1")) == ok()));
+}
+
+#[test]
+fn messages_reach_all_shards_and_waiting_clients_follow_their_slot() {
+    let store = start(2);
+    let subscribe = |shard, line: &str| {
+        let mut client = store.connect(shard);
+        assert_eq!(error(&client.run(line)), None);
+        client
+    };
+    let mut listeners = [0, 1].map(|shard| subscribe(shard, "SUBSCRIBE news"));
+    for shard in [0, 1] {
+        ["first", "second"]
+            .into_iter()
+            .for_each(|text| drop(store.connect(shard).run(&format!("PUBLISH news {text}"))));
+        for listener in &mut listeners {
+            assert_eq!(
+                [listener.reply(), listener.reply()],
+                ["first", "second"].map(|it| words(&["message", "news", it]))
+            );
+        }
+    }
+
+    let (mut subscriber, mut worker) = (subscribe(1, "SSUBSCRIBE a"), store.connect(1));
+    worker.send("BLPOP a 0\r\n");
+    store.settle(1);
+    assert_eq!(subscriber.reply(), words(&["sunsubscribe", "a", "0"]));
+    assert_eq!(worker.reply(), Some(Reply::Error(format!("MOVED 15495 {}", store.addrs[0][0]))));
+    store.connect(0).run("PUBLISH news third");
+    assert_eq!(listeners[1].reply(), words(&["message", "news", "third"]), "an emptied shard still delivers");
+}
+
+#[test]
+fn a_server_without_replication_refuses_the_data_of_one_shard() {
+    let store = start(2);
+    store.stop_and_verify();
+    let part = store.directory.path().join("part");
+    assert!(Command::new("cp").arg("-r").arg(store.data(1, 0)).arg(&part).status().unwrap().success());
+    std::fs::remove_dir_all(part.join("raft")).unwrap();
+    let (code, _, errors) =
+        output(Command::new(server_program()).args(["--addr", "127.0.0.1:0", "--data-dir"]).arg(part));
+    assert!(code != Some(0) && errors.contains("holds only shard 1"), "{errors}");
+}
