@@ -7,7 +7,7 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// The cluster client through a failover. See tests/bin/cluster-clients.
+// The cluster client through a failover and moves. See tests/bin/cluster-clients.
 func checkCluster(address, password string) {
 	options := redis.ClusterOptions{Addrs: []string{address}, Password: password, ReadTimeout: 10 * time.Second}
 	client := redis.NewClusterClient(&options)
@@ -16,9 +16,9 @@ func checkCluster(address, password string) {
 	value(client.Set(background, "running:go-redis", 1, 0).Result())
 	count := int64(0)
 	for value(client.Exists(background, "stop").Result()) == 0 {
+		found := value(client.Incr(background, fmt.Sprint("go:count:", count%7)).Result())
+		must(found == count/7+1, "the counter", found)
 		count++
-		found := value(client.Incr(background, "go:count").Result())
-		must(found == count, "the counter", found)
 	}
 	fmt.Printf("go-redis %s: %d increments, each once\n", redis.Version(), count)
 }

@@ -1,4 +1,4 @@
-"""The cluster client of redis-py through a failover: cluster.py HOST PORT PASSWORD. See tests/bin/cluster-clients."""
+"""The cluster client of redis-py through a failover and moves: cluster.py HOST PORT PASSWORD. See tests/bin/cluster-clients."""
 
 import redis
 from common import HOST, PASSWORD, PORT
@@ -19,6 +19,6 @@ for client in clients:
 clients[0].set("running:redis-py", 1)
 count = 0
 while not clients[0].exists("stop"):
+    assert clients[count % 2].incr(f"py:count:{count % 7}") == count // 7 + 1
     count += 1
-    assert clients[count % 2].incr("py:count") == count
 print(f"redis-py {redis.__version__}: {count} increments, each once")
