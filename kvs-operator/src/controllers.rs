@@ -64,6 +64,8 @@ pub async fn run(
         ManagedKind::StatefulSet.resource(),
         ApiResource::erase::<Pod>(&()),
         ApiResource::erase::<PersistentVolumeClaim>(&()),
+        // The shards of a store.
+        ApiResource::erase::<KvsStore>(&()),
     ];
     let (poller, member_changes) = MemberPoller::new();
     let poller = Arc::new(poller);

@@ -25,6 +25,7 @@ mod resources;
 mod schedule;
 mod scheduling;
 mod service;
+mod shards;
 mod status;
 mod storage;
 mod thread_pool;
@@ -60,6 +61,7 @@ pub use resources::Resources;
 pub use schedule::{ConcurrencyPolicy, Keep, KvsBackupSchedule, KvsBackupScheduleSpec, KvsBackupScheduleStatus};
 pub use scheduling::{Scheduling, Spread};
 pub use service::{IpFamilyPolicy, ServiceOptions, ServiceType, TrafficPolicy};
+pub use shards::{ShardOf, ShardStatus, ShardsStatus};
 pub use status::{
     ConditionType, Endpoints, KvsStoreStatus, Member, MemberRole, Restored, StorageStatus, TlsStatus, find_condition,
 };
@@ -111,7 +113,10 @@ pub use values_schema::store_values_schema;
         "metadata.name must begin with a letter and hold only a-z, 0-9 and '-', because a Service has this name"
     ),
     validation = storage::size_rule(),
-    validation = storage::class_rule()
+    validation = storage::class_rule(),
+    validation = shards::name_rule(),
+    validation = shards::shard_rule(),
+    validation = shards::removal_rule()
 )]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
@@ -136,6 +141,16 @@ pub use values_schema::store_values_schema;
 #[x_kube(validation = Rule::new(
     "!has(self.shards) || !has(self.service) || !has(self.service.type) || self.service.type == 'ClusterIP'"
 ).message("shards needs service.type ClusterIP, because cluster clients are sent to the Service's name in the cluster"))]
+#[x_kube(
+    validation = Rule::new("!has(self.shards) || self.engine == 'kvs'")
+        .message("shards may be set only when engine is kvs; sled has no replication")
+)]
+#[x_kube(validation = Rule::new(
+    "!has(self.shards) || !has(self.engineConfig) || !has(self.engineConfig.syncPolicy) || self.engineConfig.syncPolicy.mode == 'always'"
+).message("shards may be set only when engineConfig.syncPolicy.mode is always, so that no shard forgets which slots it owns"))]
+#[x_kube(validation = Rule::new(
+    "has(self.shardOf) == has(oldSelf.shardOf) && (!has(self.shardOf) || self.shardOf.number == oldSelf.shardOf.number)"
+).message("shardOf can't be added, removed or renumbered; change shards in the store that owns the shards"))]
 #[x_kube(validation = Rule::new(
     "has(self.bootstrap) == has(oldSelf.bootstrap) && (!has(self.bootstrap) || self.bootstrap == oldSelf.bootstrap)"
 ).message("bootstrap is immutable; set it when you create the store"))]
@@ -171,11 +186,15 @@ pub struct KvsStoreSpec {
     #[schemars(range(min = 100, max = 60_000))]
     pub max_script_ms: Option<i32>,
 
-    /// With 1, the store also serves the clients of Redis Cluster, and kubectl kvs doctor names the requests whose keys
-    /// are in several slots. A change restarts the server.
+    /// Number of shards, 1 to 32, for clients of Redis Cluster. Each shard has `replicas` members and a part of the
+    /// keys. Setting the field restarts the servers once; changing the number moves keys while the store serves.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[x_kube(validation = Rule::new("self == 1").message("shards must be 1 or unset: a store can't spread over several shards"))]
+    #[schemars(range(min = 1, max = 32))]
     pub shards: Option<i32>,
+
+    /// Set by the operator in the KvsStores that it creates for the further shards of a store.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shard_of: Option<ShardOf>,
 
     /// Limits for clients. Unset fields have the server's defaults. A change restarts the server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -283,6 +302,13 @@ pub struct KvsStoreSpec {
     /// Managed, or Paused to stop the operator from changing the store's objects. The status stays current.
     #[serde(default)]
     pub reconcile_policy: ReconcilePolicy,
+}
+
+impl KvsStoreSpec {
+    /// Whether the store has `shards`, or is one of the further shards of such a store.
+    pub(crate) fn has_shards(&self) -> bool {
+        self.shards.is_some() || self.shard_of.is_some()
+    }
 }
 
 impl KvsStore {

@@ -22,6 +22,8 @@ pub const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
 pub const INSTANCE: &str = "app.kubernetes.io/instance";
 /// The label that replaces [`INSTANCE`] on objects that must outlive their store: PVCs, and KvsBackups of a schedule.
 pub const STORE: &str = "kvs.aryavarth.io/store";
+/// The label of the members of all shards of a store. Its value is the name of that store.
+pub(crate) const SHARD_OF: &str = "kvs.aryavarth.io/shard-of";
 /// The annotation with a hash of the manifest that the operator last applied.
 pub const APPLIED_HASH: &str = "kvs.aryavarth.io/applied-hash";
 /// The StatefulSet annotation that holds a hash of the pod template and of all other settings whose change restarts the
@@ -67,6 +69,16 @@ pub fn peers_service(store: &str) -> String {
 #[must_use]
 pub fn peers_secret(store: &str, uid: &str) -> String {
     format!("{store}-peers-{}", uid.split('-').next().unwrap_or_default())
+}
+
+/// The Secret with which the shards of a store authenticate each other; see [`peers_secret`].
+pub(crate) fn shards_secret(store: &str, uid: &str) -> String {
+    format!("{store}-shards-{}", uid.split('-').next().unwrap_or_default())
+}
+
+/// The KvsStore of a shard. Shard 0 is the store itself.
+pub(crate) fn shard(store: &str, number: i32) -> String {
+    if number == 0 { store.to_owned() } else { format!("{store}-s{number}") }
 }
 
 /// The ConfigMap with the server's configuration.

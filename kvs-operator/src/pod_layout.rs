@@ -32,6 +32,12 @@ pub const PEERS_MOUNT: &str = "/etc/kvs-peers";
 pub const PEERS_VOLUME: &str = "kvs-peers";
 /// The name of the Secret entry that holds the members' shared key. The mounted file has the same name.
 pub const PEERS_KEY: &str = "key";
+/// The configuration's file name for the members of a shard.
+pub(crate) const SHARDS_CONFIG_FILE: &str = "shard.yaml";
+/// The mount path of the Secret with which the shards authenticate each other. Its entry is `PEERS_KEY`.
+pub(crate) const SHARDS_MOUNT: &str = "/etc/kvs-shards";
+/// The name of the volume that is mounted at `SHARDS_MOUNT`.
+pub(crate) const SHARDS_VOLUME: &str = "kvs-shards";
 /// The key of the token in a Secret that the operator generates.
 pub(crate) const GENERATED_TOKEN_KEY: &str = "token";
 /// The operator adds this key to the ConfigMap when the members have formed their Raft group.

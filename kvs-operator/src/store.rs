@@ -21,6 +21,7 @@ pub mod restarts;
 pub mod restore;
 mod restore_mark;
 pub mod secrets;
+mod shards;
 pub mod status;
 mod stopwatch;
 pub mod validate;
@@ -38,6 +39,7 @@ use apply::{NameConflict, Outcome, apply_with};
 use evidence::Evidence;
 use members::next_members;
 use observe::{Observed, Observer};
+use shards::{Shards, Summary};
 use status::{StatusInput, change_events, report_with};
 use validate::{Settings, ValidStore, validate};
 
@@ -47,6 +49,9 @@ use crate::runtime::backoff::jittered;
 use crate::runtime::cluster::Cluster;
 use crate::runtime::reconciler::Reconcile;
 use crate::runtime::reporter::{has_status, record};
+
+/// The time until the next reconcile while the shards have a problem. No watch reports a new certificate.
+const SHARDS_RETRY: Duration = Duration::from_secs(10);
 
 /// Reconciles stores.
 pub struct StoreReconciler {
@@ -71,15 +76,15 @@ impl Reconcile<KvsStore> for StoreReconciler {
         };
         let mut observed = self.observer.observe(store, validation.as_ref().ok()).await?;
         let wanted_bytes = self.observer.poller.wanted_bytes(store);
-        let validation =
+        let mut validation =
             validation.map(|valid| growth::next_size(next_members(valid, &observed), &observed.claims, wanted_bytes));
-        let evidence = match &validation {
+        let mut evidence = match &validation {
             Ok(valid) => Evidence::collect(&self.observer, store, valid, &observed).await?,
             Err(_) => Evidence::default(),
         };
-        let mut outcome = match &validation {
-            Ok(valid) => apply_with(&self.cluster, valid, &mut observed, &evidence).await,
-            Err(_) => Outcome::default(),
+        let (mut outcome, shards) = match &mut validation {
+            Ok(valid) => self.apply(store, valid, &mut observed, &mut evidence).await?,
+            Err(_) => Default::default(),
         };
         outcome.failure = outcome.failure.or(token.err());
         if validation.as_ref().is_ok_and(|valid| !valid.is_paused()) {
@@ -97,7 +102,7 @@ impl Reconcile<KvsStore> for StoreReconciler {
             is_crd_outdated: self.has_partial_status(store),
             now: Timestamp::from_second(Timestamp::now().as_second()).unwrap_or_default(),
         };
-        let report = report_with(&input, &evidence);
+        let report = report_with(&input, &evidence, &shards);
         self.write_status(store, &report.status).await?;
         record(&self.cluster, store, report.events).await;
         let has_several = |valid: &ValidStore| valid.group.is_some() || valid.spec.replicas > 1;
@@ -105,6 +110,9 @@ impl Reconcile<KvsStore> for StoreReconciler {
         let mut next = jittered(next_reconcile(&observed, &evidence, &outcome, has_several, report.is_progressing));
         if report.is_progressing || !evidence.is_whole && validation.as_ref().is_ok_and(ValidStore::is_running) {
             next = evidence.until_next_check().map_or(next, |check| check.min(next));
+        }
+        if shards.fault.is_some() {
+            next = next.min(jittered(SHARDS_RETRY));
         }
         if let Some(error) = outcome.failure.or(outcome.growth_failure) {
             return Err(error);
@@ -116,6 +124,34 @@ impl Reconcile<KvsStore> for StoreReconciler {
 }
 
 impl StoreReconciler {
+    /// Applies the store's own objects, and then the KvsStores of its further shards.
+    async fn apply(
+        &self,
+        store: &KvsStore,
+        valid: &mut ValidStore,
+        observed: &mut Observed,
+        evidence: &mut Evidence,
+    ) -> Result<(Outcome, Summary), Error> {
+        let Self { cluster, observer, .. } = self;
+        let Some(mut shards) = Shards::observe(observer, store, valid, observed).await? else {
+            return Ok((apply_with(cluster, valid, observed, evidence).await, Summary::default()));
+        };
+        shards.configure(valid);
+        let mut outcome = match shards.create_secret(cluster, valid, observed).await {
+            Ok(missing) => {
+                evidence.missing_secret = evidence.missing_secret.take().or(missing);
+                apply_with(cluster, valid, observed, evidence).await
+            }
+            Err(error) => Outcome { failure: Some(error), ..Outcome::default() },
+        };
+        let is_stable = shards::is_stable(observed, evidence) && outcome.failure.is_none();
+        if !outcome.conflicts.iter().any(NameConflict::blocks) {
+            let applied = shards.apply(cluster, store, valid, observed, is_stable).await;
+            outcome.failure = outcome.failure.or(applied.err());
+        }
+        Ok((outcome, shards.summary(observer, store, valid, is_stable)))
+    }
+
     async fn write_status(&self, store: &KvsStore, status: &KvsStoreStatus) -> Result<(), Error> {
         if has_status(store, status) {
             return Ok(());

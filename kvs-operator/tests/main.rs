@@ -14,6 +14,7 @@ mod pods;
 mod previous;
 mod reconcile;
 mod restore;
+mod shards;
 mod status;
 mod support;
 mod volumes;

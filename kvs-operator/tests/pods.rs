@@ -205,11 +205,3 @@ fn the_round_trip_reaches_only_replicated_servers_and_only_as_a_variable() {
     assert_eq!([distant, template("{replicas: 3, replication: {}}")], [(); 2].map(|()| template("{replicas: 3}")));
     assert_eq!(template("{replication: {roundTripMilliseconds: 200}}"), template("{}"));
 }
-
-#[test]
-fn cluster_clients_are_sent_to_the_service() {
-    let set = stateful_set(&valid(&store_with("{shards: 1, service: {port: 6379}}")), &Observed::default());
-    let env = set.spec.unwrap().template.spec.unwrap().containers.remove(0).env.unwrap();
-    let env: Vec<_> = env.iter().map(|one| (one.name.as_str(), one.value.as_deref().unwrap())).collect();
-    assert_eq!(env, [("KVS_SHARDS_COUNT", "1"), ("KVS_SHARDS_ADDRESS", "orders.shop.svc:6379")]);
-}

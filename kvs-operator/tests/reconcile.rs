@@ -17,14 +17,14 @@ use support::api_server::ApiServer;
 use support::store_with;
 use tokio::sync::watch;
 
-const STORE: &str = "/apis/kvs.aryavarth.io/v1alpha1/namespaces/shop/kvsstores/orders";
-const SET: &str = "/apis/apps/v1/namespaces/shop/statefulsets/orders";
+pub(crate) const STORE: &str = "/apis/kvs.aryavarth.io/v1alpha1/namespaces/shop/kvsstores/orders";
+pub(crate) const SET: &str = "/apis/apps/v1/namespaces/shop/statefulsets/orders";
 const CLAIM: &str = "/api/v1/namespaces/shop/persistentvolumeclaims/data-orders-0";
 /// The maximum number of requests in a reconcile that changes nothing: four reads for the store's pods and data, and a
 /// read and a dry run for each object.
 const MAX_REQUESTS: usize = 16;
 
-fn reconciler(client: kube::Client) -> StoreReconciler {
+pub(crate) fn reconciler(client: kube::Client) -> StoreReconciler {
     let cluster = Cluster { client, metrics: Arc::new(Metrics::new().unwrap()), pod_name: None };
     let absent = || watch::channel(Some(false)).1;
     StoreReconciler {

@@ -953,15 +953,39 @@ spec:
                   rule: '!has(self.loadBalancerClass) || has(self.type) && self.type == ''LoadBalancer'''
                 - message: service.nodePort needs service.type NodePort or LoadBalancer
                   rule: '!has(self.nodePort) || has(self.type) && self.type != ''ClusterIP'''
+              shardOf:
+                description: Set by the operator in the KvsStores that it creates for the further shards of a store.
+                properties:
+                  name:
+                    description: Name of the KvsStore with spec.shards, which is shard 0.
+                    maxLength: 44
+                    minLength: 1
+                    type: string
+                  number:
+                    description: Number of this shard.
+                    format: int32
+                    maximum: 31
+                    minimum: 1
+                    type: integer
+                  secretName:
+                    description: The Secret with which the shards authenticate each other.
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                required:
+                - name
+                - number
+                - secretName
+                type: object
               shards:
                 description: |-
-                  With 1, the store also serves the clients of Redis Cluster, and kubectl kvs doctor names the requests whose keys
-                  are in several slots. A change restarts the server.
+                  Number of shards, 1 to 32, for clients of Redis Cluster. Each shard has `replicas` members and a part of the
+                  keys. Setting the field restarts the servers once; changing the number moves keys while the store serves.
                 format: int32
+                maximum: 32
+                minimum: 1
                 type: integer
-                x-kubernetes-validations:
-                - message: 'shards must be 1 or unset: a store can''t spread over several shards'
-                  rule: self == 1
               storage:
                 default:
                   retentionPolicy:
@@ -1133,6 +1157,12 @@ spec:
               rule: self.replicas <= 1 || !has(self.engineConfig) || !has(self.engineConfig.syncPolicy) || self.engineConfig.syncPolicy.mode == 'always'
             - message: shards needs service.type ClusterIP, because cluster clients are sent to the Service's name in the cluster
               rule: '!has(self.shards) || !has(self.service) || !has(self.service.type) || self.service.type == ''ClusterIP'''
+            - message: shards may be set only when engine is kvs; sled has no replication
+              rule: '!has(self.shards) || self.engine == ''kvs'''
+            - message: shards may be set only when engineConfig.syncPolicy.mode is always, so that no shard forgets which slots it owns
+              rule: '!has(self.shards) || !has(self.engineConfig) || !has(self.engineConfig.syncPolicy) || self.engineConfig.syncPolicy.mode == ''always'''
+            - message: shardOf can't be added, removed or renumbered; change shards in the store that owns the shards
+              rule: has(self.shardOf) == has(oldSelf.shardOf) && (!has(self.shardOf) || self.shardOf.number == oldSelf.shardOf.number)
             - message: bootstrap is immutable; set it when you create the store
               rule: has(self.bootstrap) == has(oldSelf.bootstrap) && (!has(self.bootstrap) || self.bootstrap == oldSelf.bootstrap)
           status:
@@ -1343,12 +1373,69 @@ spec:
                   sha256:
                     description: Verified SHA-256 of the backup. Unset if spec.bootstrap names a directory.
                     type: string
+                  shards:
+                    description: Number of shards in the backup. Unset for a backup without shards.
+                    format: int32
+                    type: integer
                 required:
                 - path
                 type: object
               selector:
                 description: Label selector of the pods, for the scale subresource.
                 type: string
+              shards:
+                description: The shards of a store with spec.shards. The fields about pods and storage describe shard 0.
+                properties:
+                  active:
+                    description: Number of shards that run while the store runs, including emptied shards that still redirect clients.
+                    format: int32
+                    type: integer
+                  count:
+                    description: Number of shards that get slots. It stays below spec.shards while a new shard can't be used.
+                    format: int32
+                    type: integer
+                  emptiedAt:
+                    description: When the shards beyond count gave away their last slots. They are hibernated ten minutes later.
+                    format: date-time
+                    type: string
+                  restoring:
+                    description: True until the shards from the backup in spec.bootstrap serve all slots.
+                    type: boolean
+                  slotsToMove:
+                    description: Number of slots, of 16384, that still need another owner.
+                    format: int32
+                    type: integer
+                  stores:
+                    description: The KvsStores of the shards, in the order of their numbers.
+                    items:
+                      description: One shard of a store.
+                      properties:
+                        name:
+                          description: Name of its KvsStore.
+                          type: string
+                        number:
+                          description: Number of the shard.
+                          format: int32
+                          type: integer
+                        ready:
+                          description: Whether all its members are ready and up to date.
+                          type: boolean
+                        slots:
+                          description: Number of slots that it owns, by the last report of shard 0.
+                          format: int32
+                          type: integer
+                      required:
+                      - name
+                      - number
+                      - ready
+                      - slots
+                      type: object
+                    maxItems: 32
+                    type: array
+                required:
+                - active
+                - count
+                type: object
               storage:
                 description: Storage of the members.
                 properties:
@@ -1400,6 +1487,12 @@ spec:
         - fieldPath: .spec.storage.storageClassName
           message: storage.storageClassName is immutable; set it when you create the store, or name the class in use
           rule: has(self.spec.storage.storageClassName) == has(oldSelf.spec.storage.storageClassName) && (!has(self.spec.storage.storageClassName) || self.spec.storage.storageClassName == oldSelf.spec.storage.storageClassName) || has(oldSelf.status) && has(oldSelf.status.storage) && has(oldSelf.status.storage.storageClassName) && (!has(self.spec.storage.storageClassName) || self.spec.storage.storageClassName == oldSelf.status.storage.storageClassName)
+        - message: shards needs a metadata.name of at most 44 characters, because the names of the shards are made from it
+          rule: '!has(self.spec.shards) || size(self.metadata.name) <= 44'
+        - message: shardOf is set by the operator; to get shards, set shards in the store itself
+          rule: '!has(self.spec.shardOf) || !has(self.spec.shards) && self.metadata.name.startsWith(self.spec.shardOf.name)'
+        - message: shards can't be removed while other shards may have keys; set it to 1, and wait until status.shards.active is 1
+          rule: has(self.spec.shards) || !has(oldSelf.spec.shards) || oldSelf.spec.shards == 1 && (!has(oldSelf.status) || !has(oldSelf.status.shards) || oldSelf.status.shards.active <= 1)
     selectableFields:
     - jsonPath: .spec.engine
     served: true

@@ -12,9 +12,10 @@ metadata:
   labels:
     {{- include "kvs-operator.labels" . | nindent 4 }}
 rules:
+  # Created and patched for the further shards of a store, never deleted.
   - apiGroups: [kvs.aryavarth.io]
     resources: [kvsstores]
-    verbs: [get, list, watch]
+    verbs: [get, list, watch, create, patch]
   - apiGroups: [kvs.aryavarth.io]
     resources: [kvsstores/status]
     verbs: [patch]
@@ -51,7 +52,7 @@ rules:
   - apiGroups: [policy]
     resources: [poddisruptionbudgets]
     verbs: [get, list, watch, create, patch, delete]
-  # Created once for the members of a store and for a generated token, never changed.
+  # Created once for the members of a store, for its shards and for a generated token, never changed.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get, create]

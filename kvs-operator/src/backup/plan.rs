@@ -10,7 +10,7 @@ use kvs_protocol::names::EngineName;
 
 use super::report::Report;
 use super::{job, target};
-use crate::crd::{DesiredState, KvsBackup, KvsStore};
+use crate::crd::{DesiredState, KvsBackup, KvsStore, ShardOf};
 use crate::problem::{Effect, Problem};
 use crate::store::secrets::Secrets;
 use crate::store::validate::{ValidStore, ValidationError};
@@ -117,7 +117,7 @@ fn check(prerequisites: &Prerequisites, evidence: &Evidence, backup: &KvsBackup)
         return wait("StoreMissing", message);
     };
     let name = store.name_any();
-    if let Some(problem) = engine_problem(store).or_else(|| evidence.target_problem.clone()) {
+    if let Some(problem) = store_kind_problem(store).or_else(|| evidence.target_problem.clone()) {
         return Err(problem);
     }
     if !has_claim {
@@ -147,9 +147,14 @@ fn check(prerequisites: &Prerequisites, evidence: &Evidence, backup: &KvsBackup)
     Ok(if lacks_ca { job::build_without_ca(backup, valid) } else { job::build(backup, valid) })
 }
 
-/// Returns a problem if the store's engine has no backups.
-pub(super) fn engine_problem(store: &KvsStore) -> Option<Problem> {
+/// Returns a problem if the store can't be backed up: it is only one shard, or its engine has no backups.
+pub(super) fn store_kind_problem(store: &KvsStore) -> Option<Problem> {
     let (name, namespace) = (store.name_any(), store.namespace().unwrap_or_default());
+    if let Some(ShardOf { name: whole, .. }) = &store.spec.shard_of {
+        let message =
+            format!("KvsStore {name} is one shard of {whole}; back up {whole}, which includes all its shards");
+        return Some(Problem::blocks("StoreIsShard", message));
+    }
     let message = format!(
         "KvsStore {name} has the engine sled, which does not support backups; save its keys with kvs-client --store \
          {namespace}/{name} export FILE"

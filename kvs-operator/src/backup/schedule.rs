@@ -17,7 +17,7 @@ use kube::ResourceExt;
 use kube::api::ObjectMeta;
 
 use super::health::{self, HEALTHY};
-use super::plan::engine_problem;
+use super::plan::store_kind_problem;
 use super::status::seconds;
 use crate::crd::{
     KvsBackup, KvsBackupSchedule, KvsBackupScheduleSpec, KvsBackupScheduleStatus, KvsBackupSpec, KvsStore,
@@ -143,7 +143,7 @@ fn scheduled(spec: &KvsBackupScheduleSpec, refusal: Option<&String>) -> Conditio
 fn store_problem(spec: &KvsBackupScheduleSpec, store: Option<&KvsStore>) -> Option<Problem> {
     let name = &spec.store_ref.name;
     let message = format!("KvsStore {name} does not exist in this namespace; create it, or correct spec.storeRef");
-    store.map_or_else(|| Some(Problem::waits("StoreMissing", message)), engine_problem)
+    store.map_or_else(|| Some(Problem::waits("StoreMissing", message)), store_kind_problem)
 }
 
 /// Builds the StoreReplaced condition. `former` contains the backups of former stores, the newest first.

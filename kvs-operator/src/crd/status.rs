@@ -8,6 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::object_storage::ObjectStorage;
+use super::shards::ShardsStatus;
 
 /// Observed state of the KvsStore.
 #[derive(JsonSchema, Deserialize, Serialize, Clone, Debug, Default, PartialEq)]
@@ -67,6 +68,10 @@ pub struct KvsStoreStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 9), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub members: Vec<Member>,
+
+    /// The shards of a store with spec.shards. The fields about pods and storage describe shard 0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shards: Option<ShardsStatus>,
 }
 
 /// Addresses of a store inside the cluster.
@@ -129,6 +134,9 @@ pub struct Restored {
     /// With newest, the directory of the backup that was restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub newest_path: Option<String>,
+    /// Number of shards in the backup. Unset for a backup without shards.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shards: Option<i32>,
 }
 
 /// A member of a store.

@@ -59,6 +59,8 @@ pub fn store_values_schema() -> String {
     let spec =
         definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]["properties"].take();
     let Value::Object(mut properties) = spec else { panic!("a spec has fields") };
+    // Only the operator sets this field.
+    properties.remove("shardOf");
     for (name, property) in &mut properties {
         plain(&format!("spec/{name}"), property);
         // The chart omits empty fields from the KvsStore. So the schema must accept an empty field, even if the CRD

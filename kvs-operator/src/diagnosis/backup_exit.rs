@@ -94,6 +94,9 @@ pub(super) fn of_restore(end: &ContainerStateTerminated) -> Option<Problem> {
         let message = format!("{}; check the path in spec.bootstrap with kubectl kvs backups", first_clause(&text));
         return Some(Problem::degrades("BackupMissing", message));
     }
+    if text.contains("is a backup of the shards") {
+        return Some(Problem::degrades("BackupHasShards", format!("{}; set spec.shards", first_clause(&text))));
+    }
     if text.contains("cannot choose a backup") {
         let message = format!(
             "{}; kubectl kvs backups lists them; create the store again with the path of one backup in spec.bootstrap, \

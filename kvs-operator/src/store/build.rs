@@ -34,9 +34,10 @@ pub use server_image::server_image;
 use server_image::RESTARTED_AT;
 
 use super::observe::Observed;
+use super::shards;
 use super::validate::ValidStore;
 use crate::names;
-use crate::pod_layout::{CONFIG_FILE, FOUNDED_KEY};
+use crate::pod_layout::FOUNDED_KEY;
 
 /// The kinds of a store's managed resources.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -133,7 +134,7 @@ pub fn build(store: &ValidStore, observed: &Observed) -> Vec<Manifest> {
     let live = observed.stateful_set.as_ref();
     let set = server_image::choose(store, observed, |store, placement| {
         let config_hash = config_hash::of(&store.config, live);
-        let template = pod_template::build(store, &config_hash, &observed.members_secret(store), placement);
+        let template = pod_template::build(store, &config_hash, observed, placement);
         let mut set = stateful_set::build(store, template, live);
         observed.source.add_to(store, &mut set, live, &observed.pods);
         set
@@ -150,7 +151,7 @@ pub fn build(store: &ValidStore, observed: &Observed) -> Vec<Manifest> {
         Manifest::new(ManagedKind::Service, &services::build_client(store)),
     ];
     manifests.extend(optional.into_iter().flatten());
-    manifests.push(Manifest::new(ManagedKind::ConfigMap, &config_map(store)));
+    manifests.push(Manifest::new(ManagedKind::ConfigMap, &config_map(store, observed)));
     manifests.push(Manifest::new(ManagedKind::StatefulSet, &set));
     manifests
 }
@@ -166,11 +167,11 @@ fn service_account(store: &ValidStore) -> ServiceAccount {
 
 /// Builds the ConfigMap with the server's configuration file. Once the members have formed their Raft group, the
 /// ConfigMap also contains `FOUNDED_KEY`.
-fn config_map(store: &ValidStore) -> ConfigMap {
+fn config_map(store: &ValidStore, observed: &Observed) -> ConfigMap {
     let founded = store.is_founded.then(|| (FOUNDED_KEY.to_owned(), "true".to_owned()));
     ConfigMap {
         metadata: store.metadata(names::config_map(&store.name)),
-        data: Some([(CONFIG_FILE.to_owned(), store.config.to_yaml())].into_iter().chain(founded).collect()),
+        data: Some(shards::config_files(store, &observed.pods).into_iter().chain(founded).collect()),
         ..ConfigMap::default()
     }
 }

@@ -27,6 +27,7 @@ use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::ResourceExt;
 use kube::runtime::reflector::{ObjectRef, Store};
 use kvs_protocol::config::ADMIN_PORT;
+use kvs_protocol::shards::Status as ShardsReport;
 use serde::Deserialize;
 use tokio::net::TcpStream;
 
@@ -55,8 +56,9 @@ const CONCURRENT_POLLS: usize = 16;
 const CONNECT_LIMIT: Duration = Duration::from_millis(300);
 /// The timeout for receiving a member's whole response.
 const RESPONSE_LIMIT: Duration = Duration::from_secs(2);
-/// The maximum size of a response, in bytes. A typical response has 500 bytes, plus 300 bytes for each member.
-const RESPONSE_LIMIT_BYTES: usize = 16 * 1024;
+/// The maximum size of a response, in bytes. A typical response has 500 bytes, plus 300 bytes for each member,
+/// and up to 1,500 bytes for each shard.
+const RESPONSE_LIMIT_BYTES: usize = 128 * 1024;
 /// The capacity of the queue of stores that wait for a reconcile. If the queue is full, polling pauses.
 const WAKE_QUEUE: usize = 16;
 
@@ -75,6 +77,8 @@ struct ServerStatus {
     replication: Option<View>,
     /// `None` while the server opens its data, or if it is too old to report its volume.
     volume: Option<Volume>,
+    /// `None` for a server without shards.
+    shards: Option<ShardsReport>,
 }
 
 /// The combined reports of a store's members.
@@ -112,6 +116,8 @@ struct Member {
     view: Option<View>,
     /// The size that its volume should grow to, by that response.
     wanted_bytes: Option<u64>,
+    /// What that response says about shards, without its counters.
+    shards: Option<ShardsReport>,
 }
 
 impl Member {
@@ -130,6 +136,7 @@ impl Member {
             responds: false,
             view: None,
             wanted_bytes: None,
+            shards: None,
         }
     }
 
@@ -151,7 +158,13 @@ impl Member {
         let before = std::mem::replace(&mut self.view, view);
         let wanted_bytes = status.and_then(|status| status.volume?.wanted_bytes(status.read_only));
         let wants_other_size = std::mem::replace(&mut self.wanted_bytes, wanted_bytes) != wanted_bytes;
-        wants_other_size || before.as_ref().map(View::outline) != self.view.as_ref().map(View::outline)
+        let shards = status.and_then(|status| status.shards.clone());
+        let shards = shards.map(|it| ShardsReport { copied_records: None, cross_slot_requests: BTreeMap::new(), ..it });
+        let has_other_shards = self.shards != shards;
+        self.shards = shards;
+        wants_other_size
+            || has_other_shards
+            || before.as_ref().map(View::outline) != self.view.as_ref().map(View::outline)
     }
 
     /// Records whether one response reported a full volume. Returns whether the member's `is_full` changed.
@@ -173,6 +186,7 @@ pub struct MemberPoller {
     wake: mpsc::Sender<ObjectRef<KvsStore>>,
     has_warned: AtomicBool,
     stopwatch: Stopwatch,
+    shards_stopwatch: Stopwatch,
 }
 
 impl MemberPoller {
@@ -180,7 +194,8 @@ impl MemberPoller {
     /// changes:
     /// * a volume is full or almost full, or has space again;
     /// * the leader or the membership of the group has changed;
-    /// * a member has become unreachable, or reachable again.
+    /// * a member has become unreachable, or reachable again;
+    /// * the map of the shards has changed.
     #[must_use]
     pub fn new() -> (Self, mpsc::Receiver<ObjectRef<KvsStore>>) {
         let (wake, woken) = mpsc::channel(WAKE_QUEUE);
@@ -190,6 +205,7 @@ impl MemberPoller {
                 wake,
                 has_warned: AtomicBool::new(false),
                 stopwatch: Stopwatch::default(),
+                shards_stopwatch: Stopwatch::default(),
             },
             woken,
         )
@@ -254,12 +270,27 @@ impl MemberPoller {
         &self.stopwatch
     }
 
+    /// Like [`Self::stopwatch`], for the states of their shards.
+    pub(super) fn shards_stopwatch(&self) -> &Stopwatch {
+        &self.shards_stopwatch
+    }
+
+    /// The leader's last report about shards.
+    pub(super) fn shards(&self, store: &KvsStore) -> Option<ShardsReport> {
+        let members = self.members();
+        let leaders = members.get(&ObjectRef::from_obj(store))?.iter();
+        let leaders = leaders.filter_map(|member| Some((member.view_as_leader()?.term, member)));
+        leaders.max_by_key(|(term, _)| *term)?.1.shards.clone()
+    }
+
     /// Polls all members periodically. `stores` is the cache of all stores.
     pub async fn run(&self, stores: Store<KvsStore>) {
         loop {
             tokio::time::sleep(INTERVAL).await;
             self.members().retain(|store, _| stores.get(store).is_some());
-            self.stopwatch.retain(|store| stores.get(store).is_some());
+            for stopwatch in [&self.stopwatch, &self.shards_stopwatch] {
+                stopwatch.retain(|store| stores.get(store).is_some());
+            }
             let members = self.members().clone().into_iter();
             let members =
                 members.flat_map(|(store, members)| members.into_iter().map(move |member| (store.clone(), member)));

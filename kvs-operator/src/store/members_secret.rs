@@ -18,16 +18,25 @@ use crate::runtime::cluster::Cluster;
 /// The name of the Secret. `template` is the pod spec of the live StatefulSet. A store that returns with a new uid,
 /// after a restore or an orphaning delete, finds the name there or in the orphaned pods.
 pub(super) fn name(store: &ValidStore, template: Option<&PodSpec>, pods: &[Pod]) -> String {
-    // A pod with an owner but without a StatefulSet belongs to a deleted store, whose Secret is being deleted too.
-    let orphans = pods.iter().filter(|pod| pod.owner_references().is_empty() && has_key(pod));
-    let mounted = template.into_iter().chain(orphans.filter_map(|pod| pod.spec.as_ref())).find_map(mounted_by);
-    mounted.map_or_else(|| names::peers_secret(&store.name, &store.owner.uid), str::to_owned)
+    mounted(PEERS_VOLUME, template, pods)
+        .map_or_else(|| names::peers_secret(&store.name, &store.owner.uid), str::to_owned)
 }
 
-/// The name of the Secret that a pod mounts.
+/// The Secret that the live template or an orphaned pod has in this volume.
+pub(super) fn mounted<'a>(volume: &str, template: Option<&'a PodSpec>, pods: &'a [Pod]) -> Option<&'a str> {
+    // A pod with an owner but without a StatefulSet belongs to a deleted store, whose Secret is being deleted too.
+    let mut orphans = pods.iter().filter(|pod| pod.owner_references().is_empty() && has_key(pod));
+    in_volume(volume, template).or_else(|| orphans.find_map(|pod| in_volume(volume, pod.spec.as_ref())))
+}
+
+/// The name of the members' Secret that a pod mounts.
 pub(super) fn mounted_by(pod: &PodSpec) -> Option<&str> {
-    let volume = pod.volumes.as_ref()?.iter().find(|volume| volume.name == PEERS_VOLUME)?;
-    volume.secret.as_ref()?.secret_name.as_deref()
+    in_volume(PEERS_VOLUME, Some(pod))
+}
+
+/// The name of the Secret in a volume of a pod.
+pub(super) fn in_volume<'a>(volume: &str, pod: Option<&'a PodSpec>) -> Option<&'a str> {
+    pod?.volumes.as_ref()?.iter().find(|found| found.name == volume)?.secret.as_ref()?.secret_name.as_deref()
 }
 
 /// Whether a pod has mounted its volumes and is not being deleted. The mounted key outlives its Secret.
@@ -38,7 +47,12 @@ fn has_key(pod: &Pod) -> bool {
 
 /// Whether a new key in the Secret `name` would split the members.
 pub(super) fn is_in_use(store: &ValidStore, name: &str, pods: &[Pod]) -> bool {
-    store.members > 1 && pods.iter().any(|pod| has_key(pod) && pod.spec.as_ref().and_then(mounted_by) == Some(name))
+    store.members > 1 && is_mounted(PEERS_VOLUME, name, pods)
+}
+
+/// Whether a pod has the key of the Secret `name` in this volume.
+pub(super) fn is_mounted(volume: &str, name: &str, pods: &[Pod]) -> bool {
+    pods.iter().any(|pod| has_key(pod) && in_volume(volume, pod.spec.as_ref()) == Some(name))
 }
 
 /// The problem to report if the Secret `name` is in use but does not exist.

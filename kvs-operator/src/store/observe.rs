@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, PodSpec};
 use kube::ResourceExt;
 use tokio::sync::watch;
 
@@ -53,8 +53,12 @@ pub struct Observed {
 impl Observed {
     /// The name of the Secret with which the members authenticate each other.
     pub(super) fn members_secret(&self, store: &ValidStore) -> String {
-        let template = self.stateful_set.as_ref().and_then(|set| set.spec.as_ref()?.template.spec.as_ref());
-        members_secret::name(store, template, &self.pods)
+        members_secret::name(store, self.template(), &self.pods)
+    }
+
+    /// The pod spec of the live StatefulSet.
+    pub(super) fn template(&self) -> Option<&PodSpec> {
+        self.stateful_set.as_ref()?.spec.as_ref()?.template.spec.as_ref()
     }
 }
 

@@ -15,7 +15,8 @@ use crate::crd::{OverlayMetadata, PodTemplateOverlay};
 use crate::names;
 use crate::pod_layout::{
     ADMIN_PORT_NAME, AUTH_MOUNT, AUTH_VOLUME, BACKUP_VOLUME, CLIENT_PORT_NAME, CONFIG_MOUNT, CONFIG_VOLUME, DATA_MOUNT,
-    DATA_VOLUME, PEER_PORT_NAME, PEERS_MOUNT, PEERS_VOLUME, RESTORE_CONTAINER, SERVER_CONTAINER, TLS_MOUNT, TLS_VOLUME,
+    DATA_VOLUME, PEER_PORT_NAME, PEERS_MOUNT, PEERS_VOLUME, RESTORE_CONTAINER, SERVER_CONTAINER, SHARDS_MOUNT,
+    SHARDS_VOLUME, TLS_MOUNT, TLS_VOLUME,
 };
 
 /// The prefix of the operator's labels and annotations.
@@ -23,7 +24,8 @@ const OWN_PREFIX: &str = "kvs.aryavarth.io/";
 /// The prefix of environment variables that would override the server's configuration file.
 const SETTINGS_PREFIX: &str = "KVS_";
 /// The volumes that the operator adds to pods.
-const OWN_VOLUMES: [&str; 6] = [DATA_VOLUME, CONFIG_VOLUME, AUTH_VOLUME, TLS_VOLUME, PEERS_VOLUME, BACKUP_VOLUME];
+const OWN_VOLUMES: [&str; 7] =
+    [DATA_VOLUME, CONFIG_VOLUME, AUTH_VOLUME, TLS_VOLUME, PEERS_VOLUME, SHARDS_VOLUME, BACKUP_VOLUME];
 /// The error message for an override of a field that the operator sets.
 const OWN_FIELD: &str = "is set by the operator; leave it out";
 
@@ -183,7 +185,7 @@ fn is_own_port(port: &ContainerPort) -> bool {
 fn is_own_mount(mount: &VolumeMount) -> bool {
     let path = format!("{}/", mount.mount_path.trim_end_matches('/'));
     let covers = |own: &str| format!("{own}/").starts_with(&path) || path.starts_with(&format!("{own}/"));
-    [CONFIG_MOUNT, DATA_MOUNT, AUTH_MOUNT, TLS_MOUNT, PEERS_MOUNT].into_iter().any(covers)
+    [CONFIG_MOUNT, DATA_MOUNT, AUTH_MOUNT, TLS_MOUNT, PEERS_MOUNT, SHARDS_MOUNT].into_iter().any(covers)
         || OWN_VOLUMES.contains(&mount.name.as_str())
 }
 

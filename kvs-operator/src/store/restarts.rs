@@ -74,6 +74,12 @@ fn update_revision(observed: &Observed) -> Option<&String> {
     status.update_revision.as_ref()
 }
 
+/// Whether all pods have the StatefulSet's template.
+pub(super) fn is_rolled_out(observed: &Observed) -> bool {
+    let revision = update_revision(observed);
+    revision.is_some() && observed.pods.iter().all(|pod| pod.labels().get(REVISION) == revision)
+}
+
 /// The members of a store during a rollout.
 struct Members<'a> {
     store: &'a ValidStore,

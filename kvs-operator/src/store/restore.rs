@@ -13,6 +13,7 @@
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Container, ContainerStatus, Pod, PodSpec, PodTemplateSpec};
 use kube::ResourceExt;
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::bucket;
@@ -154,7 +155,8 @@ impl BootstrapSource {
     }
 
     fn unless_restored(source: Restored, restored: Option<&Restored>) -> Self {
-        let restored = restored.filter(|restored| Restored { newest_path: None, ..(*restored).clone() } == source);
+        let restored =
+            restored.filter(|restored| Restored { newest_path: None, shards: None, ..(*restored).clone() } == source);
         restored.cloned().map_or(Self::Backup(source), Self::Restored)
     }
 
@@ -209,8 +211,10 @@ impl BootstrapSource {
             Self::Restored(restored) => Some(restored.clone()),
             Self::Backup(source) => {
                 let pod = pods.iter().find(|pod| is_of_set(pod) && has_restored(pod, source))?;
-                let newest_path = chosen_backup(pod).map(|name| format!("{}/{name}", source.path));
-                Some(Restored { newest_path, ..source.clone() })
+                let Choice { backup, shards } = choice(pod).unwrap_or_default();
+                let newest_path = backup.map(|name| format!("{}/{name}", source.path));
+                let shards = shards.into_iter().max().map(|last| i32::from(last) + 1);
+                Some(Restored { newest_path, shards, ..source.clone() })
             }
         }
     }
@@ -247,7 +251,7 @@ fn begun(name: &str, store_uid: &str, set: &StatefulSet) -> Option<Restored> {
 fn is_in_use(source: &Restored, template: &PodTemplateSpec, live: Option<&StatefulSet>, pods: &[Pod]) -> bool {
     let is_running = |pod: &Pod| {
         let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
-        phase == Some("Running") && pod.spec.as_ref().and_then(restore_container).is_some() && !fails_again(pod)
+        phase == Some("Running") && has_restore_container(pod) && !fails_again(pod)
     };
     let live = live.and_then(|live| live.spec.as_ref()).map(|live| json!(live.template));
     // Also check `has_restored`: after the init container exits, the pod is not Running until the server starts.
@@ -285,14 +289,26 @@ fn has_restored(pod: &Pod, source: &Restored) -> bool {
     is_of_source && end.is_some_and(|end| end.exit_code == 0)
 }
 
-/// The name of the backup that the init container has chosen as the newest one.
-fn chosen_backup(pod: &Pod) -> Option<String> {
-    let message = restore_status(pod)?.state.as_ref()?.terminated.as_ref()?.message.as_deref()?;
-    serde_json::from_str::<Value>(message).ok()?["backup"].as_str().map(str::to_owned)
+/// The termination message of an init container that has restored a backup.
+#[derive(Deserialize, Default)]
+#[serde(default)]
+struct Choice {
+    /// The name of the backup that it has chosen as the newest one.
+    backup: Option<String>,
+    /// The shards that have a part in the backup.
+    shards: Vec<u8>,
+}
+
+fn choice(pod: &Pod) -> Option<Choice> {
+    serde_json::from_str(restore_status(pod)?.state.as_ref()?.terminated.as_ref()?.message.as_deref()?).ok()
 }
 
 fn restore_status(pod: &Pod) -> Option<&ContainerStatus> {
     pod.status.as_ref()?.init_container_statuses.as_ref()?.iter().find(|status| status.name == RESTORE_CONTAINER)
+}
+
+pub(super) fn has_restore_container(pod: &Pod) -> bool {
+    pod.spec.as_ref().and_then(restore_container).is_some()
 }
 
 fn restore_container(pod: &PodSpec) -> Option<&Container> {
@@ -333,6 +349,10 @@ fn command(store: &ValidStore, source: &Restored) -> Vec<String> {
     command.extend(source.newest.map(|_| "--newest"));
     if let Some(other) = store.spec.bootstrap.as_ref().and_then(|bootstrap| bootstrap.from_store.as_deref()) {
         command.extend(["--from-store", other]);
+    }
+    let shard = store.spec.shard_of.as_ref().map_or(0, |shard| shard.number).to_string();
+    if store.spec.has_shards() {
+        command.extend(["--shard", &shard]);
     }
     command.extend(["--data-dir", DATA_DIRECTORY, "--engine", "kvs", "--store", name]);
     command.extend(["--termination-log", TERMINATION_LOG]);

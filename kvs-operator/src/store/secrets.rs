@@ -240,6 +240,12 @@ fn can_verify_clients(certificates: Vec<CertificateDer<'static>>) -> bool {
     certificates.into_iter().all(|certificate| roots.add(certificate).is_ok())
 }
 
+/// Whether the certificate in a TLS Secret is valid for a DNS name.
+pub(super) fn covers(secret: Option<&Secret>, host: &str) -> bool {
+    let chain = secret.and_then(|secret| certificates(value(secret, CERTIFICATE_KEY)?));
+    chain.is_some_and(|chain| chain.first().is_some_and(|leaf| has_name(leaf, host)))
+}
+
 /// Whether a certificate is valid for a DNS name.
 fn has_name(certificate: &CertificateDer<'_>, host: &str) -> bool {
     let Ok(parsed) = ParsedCertificate::try_from(certificate) else { return false };

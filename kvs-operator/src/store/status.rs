@@ -26,7 +26,8 @@ use super::apply::{NameConflict, Outcome, Owner};
 use super::build::server_image;
 use super::evidence::Evidence;
 use super::observe::Observed;
-use super::restore::BootstrapSource;
+use super::restore::{BootstrapSource, has_restore_container};
+use super::shards::Summary;
 use super::validate::{ValidStore, ValidationError, image_tag};
 use super::volumes;
 use crate::crd::{ConditionType, Endpoints, KvsStore, KvsStoreSpec, KvsStoreStatus, Member, StorageStatus};
@@ -68,11 +69,11 @@ pub struct Report {
 /// Builds the status, without the problems that need a deadline or the views of all members.
 #[must_use]
 pub fn report(input: &StatusInput<'_>) -> Report {
-    report_with(input, &Evidence::default())
+    report_with(input, &Evidence::default(), &Summary::default())
 }
 
 /// Builds the status.
-pub(super) fn report_with(input: &StatusInput<'_>, evidence: &Evidence) -> Report {
+pub(super) fn report_with(input: &StatusInput<'_>, evidence: &Evidence, shards: &Summary) -> Report {
     let StatusInput { store, validation, observed, outcome, .. } = *input;
     let valid = validation.ok();
     let is_former_leaving = outcome.waits_for_former_store();
@@ -88,7 +89,7 @@ pub(super) fn report_with(input: &StatusInput<'_>, evidence: &Evidence) -> Repor
         false => Rollout::count(store, valid.filter(|_| held.is_empty()), observed),
     };
     let (Conditions { list: conditions, events, .. }, is_progressing) =
-        conditions(input, own, evidence, rollout, &held);
+        conditions(input, own, evidence, shards, rollout, &held);
     let previous_tls = store.status.as_ref().and_then(|status| status.tls.clone());
     let live_image = own.stateful_set.as_ref().and_then(server_image);
     let image = live_image.or_else(|| valid.map(|valid| valid.image.as_str()));
@@ -106,6 +107,7 @@ pub(super) fn report_with(input: &StatusInput<'_>, evidence: &Evidence) -> Repor
         storage: Some(storage_status(valid.map_or(&store.spec, |valid| &valid.spec), observed)),
         restored: observed.source.restored(observed.stateful_set.as_ref(), &observed.pods),
         members: members(store, valid.map_or(names::MOST_MEMBERS, |valid| valid.members), observed),
+        shards: valid.map_or_else(|| store.status.as_ref()?.shards.clone(), |_| shards.status.clone()),
     };
     Report { status, events, is_progressing }
 }
@@ -116,12 +118,20 @@ fn conditions<'a>(
     input: &StatusInput<'a>,
     own: &Observed,
     evidence: &Evidence,
+    shards: &Summary,
     rollout: Rollout,
     held: &[String],
 ) -> (Conditions<'a>, bool) {
     let StatusInput { store, validation, observed, outcome, is_crd_outdated, now } = *input;
     let (valid, is_former_leaving) = (validation.ok(), outcome.waits_for_former_store());
-    let causes = own.pods.iter().filter_map(|pod| explain(pod, claim_of(pod, &own.claims)));
+    // A store is hibernated only when all its shards have stopped.
+    let rollout =
+        Rollout { existing: rollout.existing.max(i32::from(shards.has_pods && !rollout.is_running)), ..rollout };
+    let causes = own
+        .pods
+        .iter()
+        .filter(|pod| !has_restored_shard(store, own, pod))
+        .filter_map(|pod| explain(pod, claim_of(pod, &own.claims)));
     // Report a failing pod in preference to a pod that is only waiting.
     let cause = causes.min_by_key(|cause| cause.effect == Effect::Waits);
     let accepted = accepted(validation, outcome);
@@ -134,16 +144,19 @@ fn conditions<'a>(
     let no_evidence = Evidence::default();
     let evidence = if is_former_leaving { &no_evidence } else { evidence };
     let fault = fault(input, own, evidence, cause.as_ref(), pending(input, rollout, &work));
+    let (fault, work) = (fault.or_else(|| shards.fault.clone()), work.or_waiting(shards));
     let is_ready = accepted.is_true() && fault.is_none() && work.stage == Stage::Stable && !is_former_leaving;
     let expansion = is_expanding.then_some(resized.message.as_str());
     let progress = if is_former_leaving {
         progress::awaiting_old_store_deletion(store)
     } else {
-        progress::decide(work, accepted.is_true(), fault.as_ref(), expansion)
+        progress::decide(work, accepted.is_true(), fault.as_ref(), expansion).or_moving(shards)
     };
     let ready = match &fault {
         _ if is_ready => {
-            let message = format!("{}/{} members are ready", rollout.ready, rollout.wanted);
+            let others =
+                if shards.status.as_ref().is_some_and(|status| status.active > 1) { " in each shard" } else { "" };
+            let message = format!("{}/{} members are ready{others}", rollout.ready, rollout.wanted);
             let event = Event::normal("Ready", format!("{message}; clients connect to {}", endpoints(store).client));
             ConditionValue::yes("AllMembersReady", message).with_event(Trigger::Changed, event)
         }
@@ -159,8 +172,10 @@ fn conditions<'a>(
     };
 
     let mut conditions = Conditions::new(store.conditions(), store.metadata.generation, now);
-    conditions
-        .set(ConditionType::Available.as_str(), available(rollout, own.reports.is_serving, evidence, ready_summary));
+    let available = available(rollout, own.reports.is_serving, evidence, ready_summary);
+    let outage =
+        shards.outage.as_ref().filter(|_| available.is_true()).map(|why| ConditionValue::no("NotServing", why));
+    conditions.set(ConditionType::Available.as_str(), outage.unwrap_or(available));
     conditions.set(ConditionType::Progressing.as_str(), progress.condition());
     conditions.set(ConditionType::Degraded.as_str(), degraded(fault));
     conditions.set(ConditionType::SpecAccepted.as_str(), accepted);
@@ -193,6 +208,13 @@ fn pending<'a>(input: &StatusInput<'_>, rollout: Rollout, work: &'a Progress) ->
         is_restoring || source.problem().is_some() || secrets.problems().any(|problem| problem.effect == Effect::Waits);
     let is_working = matches!(work.stage, Stage::Starting | Stage::Changing) && work.reason != WAITING_FOR_DELETION;
     (!waits && (is_working || rollout.ready < rollout.wanted)).then_some(&work.message)
+}
+
+/// Whether a pod has restored the data of a shard and waits for its replacement. Its server has no group yet, and so
+/// refuses that data.
+fn has_restored_shard(store: &KvsStore, observed: &Observed, pod: &Pod) -> bool {
+    let is_restored = || observed.source.restored(observed.stateful_set.as_ref(), &observed.pods).is_some();
+    store.spec.has_shards() && has_restore_container(pod) && is_restored()
 }
 
 fn runs_init_container(pod: &Pod) -> bool {

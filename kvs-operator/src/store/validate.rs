@@ -54,6 +54,7 @@ pub fn validate(store: &KvsStore, settings: &Settings) -> Result<ValidStore, Vec
     if members > 1 && config.sync.is_some_and(|sync| sync != SyncMode::Always) {
         checks.add("spec.engineConfig.syncPolicy", "must have mode always when replicas is above 1");
     }
+    checks.shards(store, &config);
     checks.limits(&config);
     checks.resources(spec.resources.as_ref());
     let image = spec.image.clone().unwrap_or_else(|| settings.server_image.clone());
@@ -70,7 +71,7 @@ pub fn validate(store: &KvsStore, settings: &Settings) -> Result<ValidStore, Vec
     checks.finish(ValidStore {
         owner: names::owner_reference(store),
         members,
-        group: (members > 1).then_some(members),
+        group: (members > 1 || spec.has_shards()).then_some(members),
         is_founded: false,
         warnings: [server_config::durability_warning(&config), image::warning(&image)].into_iter().flatten().collect(),
         image_pull_policy: spec.image_pull_policy.unwrap_or_else(|| image::default_pull_policy(&image)),

@@ -111,7 +111,20 @@
   spec: {auth: {mode: Token, generateToken: true, tokenSecretRef: {name: t, key: token}}}
   reject: auth must have either tokenSecretRef or generateToken
 - {title: one shard, spec: {shards: 1}, accept: true}
-- {title: several shards, spec: {shards: 4}, reject: "shards must be 1 or unset: a store can't spread over several shards"}
+- {title: the most shards, spec: {shards: 32, replicas: 3, desiredState: Hibernated}, accept: true}
+- {title: too many shards, spec: {shards: 33}, reject: shards, by: schema}
+- {title: no shards, spec: {shards: 0}, reject: shards, by: schema}
+- {title: shards of sled, spec: {shards: 1, engine: sled}, reject: shards may be set only when engine is kvs}
+- title: shards without an fsync of each write
+  spec: {shards: 2, engineConfig: {syncPolicy: {mode: os}}}
+  reject: shards may be set only when engineConfig.syncPolicy.mode is always
+- title: shards of a store with 45 characters
+  name: a23456789-123456789-123456789-123456789-12345
+  spec: {shards: 2}
+  reject: shards needs a metadata.name of at most 44 characters
+- title: a shard with another name
+  spec: {shardOf: {name: orders, number: 1, secretName: s}}
+  reject: shardOf is set by the operator
 - title: shards behind a load balancer
   spec: {shards: 1, service: {type: LoadBalancer}}
   reject: shards needs service.type ClusterIP, because cluster clients are sent to the Service's name in the cluster

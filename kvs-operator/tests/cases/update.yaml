@@ -68,3 +68,11 @@
   before: {bootstrap: {backupRef: {name: monday}}}
   spec: {}
   reject: bootstrap is immutable; set it when you create the store
+- {title: fewer shards, before: {shards: 4}, spec: {shards: 2}, accept: true}
+- {title: the only shard is removed, before: {shards: 1}, spec: {}, accept: true}
+- {title: several shards are removed, before: {shards: 2}, spec: {}, reject: shards can't be removed while other shards may have keys}
+- title: a store becomes a shard
+  name: orders-s1
+  before: {}
+  spec: {shardOf: {name: orders, number: 1, secretName: s}}
+  reject: shardOf can't be added, removed or renumbered

@@ -29,11 +29,21 @@ pub(super) fn disruption_budget(store: &ValidStore) -> Option<PodDisruptionBudge
 }
 
 /// Builds the Certificate for cert-manager, if the store names an issuer. The Certificate covers every in-cluster DNS
-/// name of the store and its members, so it stays the same when members are added.
+/// name of the store and its members, so it stays the same when members are added. All shards share it, because some
+/// clients check each shard against the name of the store.
 pub(super) fn certificate(store: &ValidStore, kinds: KnownKinds) -> Option<Value> {
     let ServerTls { secret, is_mutual, issuer } = store.tls.as_ref().filter(|_| kinds.certificates)?;
     let issuer = issuer.as_ref()?;
     let (name, namespace, peers) = (&store.name, &store.namespace, names::peers_service(&store.name));
+    let listed =
+        store.config.shards.as_ref().and_then(|shards| shards.groups.as_ref()).map_or(1, |groups| groups.0.len());
+    let of_service = |name: &str| {
+        let [host, short] = [".svc", ""].map(|end| format!("{name}.{namespace}{end}"));
+        [host, short, name.to_owned(), format!("{name}.{namespace}.svc.cluster.local")]
+    };
+    let of_members = ["svc", "svc.cluster.local"].map(|domain| format!("*.{peers}.{namespace}.{domain}"));
+    let of_shards = (1..).take(listed.saturating_sub(1)).flat_map(|number| of_service(&names::shard(name, number)));
+    let dns_names: Vec<String> = of_service(name).into_iter().chain(of_members).chain(of_shards).collect();
     let mut usages = vec!["digital signature", "key encipherment", "server auth"];
     // With mutual TLS, `kvs-client --store` presents this certificate as its client certificate.
     usages.extend(is_mutual.then_some("client auth"));
@@ -43,14 +53,7 @@ pub(super) fn certificate(store: &ValidStore, kinds: KnownKinds) -> Option<Value
         "metadata": store.metadata(name.clone()),
         "spec": {
             "secretName": secret,
-            "dnsNames": [
-                store.host(),
-                format!("{name}.{namespace}"),
-                name,
-                format!("{name}.{namespace}.svc.cluster.local"),
-                format!("*.{peers}.{namespace}.svc"),
-                format!("*.{peers}.{namespace}.svc.cluster.local"),
-            ],
+            "dnsNames": dns_names,
             "usages": usages,
             "privateKey": {"algorithm": "ECDSA", "size": 256, "rotationPolicy": "Always"},
             "issuerRef": {"name": issuer.name, "kind": issuer.kind.as_str(), "group": issuer.group},

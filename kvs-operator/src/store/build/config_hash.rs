@@ -3,7 +3,7 @@
 //!
 //! Invariants: every version of the operator computes the same hash for the same text; otherwise an upgrade would
 //! restart every pod. If only the log level changes, the pods keep their current hash and don't restart, because the
-//! server reloads the log level.
+//! server reloads the log level. The hash omits the number and the addresses of the shards for the same reason.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use kvs_protocol::config::{LogConfig, ServerConfig};
@@ -13,6 +13,7 @@ use crate::names;
 
 /// Hashes `config`. If only the log level has changed, returns the existing hash from the StatefulSet `live` instead.
 pub(super) fn of(config: &ServerConfig, live: Option<&StatefulSet>) -> String {
+    let config = &ServerConfig { shards: None, ..config.clone() };
     let template = live.and_then(|live| live.spec.as_ref()?.template.metadata.as_ref()?.annotations.as_ref());
     let running = template.and_then(|annotations| annotations.get(names::CONFIG_HASH));
     let mut with_other_levels = LogLevel::ALL.into_iter().map(|level| {

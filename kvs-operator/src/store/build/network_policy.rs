@@ -1,6 +1,6 @@
 //! Builds the NetworkPolicy, which restricts access to the ports of the members.
 //!
-//! Invariants: only members can reach the peer port. The admin port is open to every source, because Prometheus may run
+//! Invariants: only members, also those of other shards, can reach the peer port. The admin port is open to every source, because Prometheus may run
 //! anywhere, and the port exposes no keys or values. Outgoing traffic is not restricted. No policy applies to
 //! connections through `kubectl port-forward` or `kvs-client --store`, because they come from the node itself.
 
@@ -13,6 +13,7 @@ use kvs_protocol::config::{ADMIN_PORT, CLIENT_PORT, PEER_PORT};
 
 use crate::crd::{AddressBlock, NetworkPeer, NetworkPolicyMode, ServiceType};
 use crate::names;
+use crate::store::shards;
 use crate::store::validate::ValidStore;
 
 /// Builds the NetworkPolicy; `None` if the spec disables it.
@@ -24,12 +25,16 @@ pub(super) fn build(store: &ValidStore) -> Option<NetworkPolicy> {
             policy_types: Some(vec!["Ingress".to_owned()]),
             ingress: Some(vec![
                 rule(CLIENT_PORT, clients(store)),
-                rule(PEER_PORT, Some(vec![pods(names::pod_selector(&store.name))])),
+                rule(PEER_PORT, Some(members(store))),
                 rule(ADMIN_PORT, None),
             ]),
             egress: None,
         }),
     })
+}
+
+fn members(store: &ValidStore) -> Vec<NetworkPolicyPeer> {
+    [names::pod_selector(&store.name)].into_iter().chain(shards::pod_selector(store)).map(pods).collect()
 }
 
 /// The clients that can reach the client port; `None` means all. By default, a Service of type NodePort or LoadBalancer
@@ -38,7 +43,7 @@ fn clients(store: &ValidStore) -> Option<Vec<NetworkPolicyPeer>> {
     let listed = store.spec.network_policy.clients.as_deref().unwrap_or_default();
     if !listed.is_empty() {
         // Backup pods are always allowed, so that users need not list them as clients.
-        let match_labels = Some(names::backup_selector_labels(&store.name));
+        let match_labels = Some(names::backup_selector_labels(store.whole_name()));
         let backups = pods(LabelSelector { match_labels, match_expressions: None });
         return Some(listed.iter().map(peer).chain([backups]).collect());
     }

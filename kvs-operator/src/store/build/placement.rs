@@ -8,11 +8,15 @@ use k8s_openapi::api::core::v1::{Affinity, PodAffinityTerm, TopologySpreadConstr
 
 use crate::crd::Spread;
 use crate::names;
+use crate::store::shards;
 use crate::store::validate::ValidStore;
 
 /// The node labels across which members are spread if possible, with their weights. A shared node weighs more than a
 /// shared zone.
 const PREFERENCES: [(&str, i32); 2] = [("kubernetes.io/hostname", 100), (names::ZONE, 50)];
+
+/// The weight of a node without other shards. It is lower, because a shared node costs them only throughput.
+const SHARDS_PREFERENCE: (&str, i32) = ("kubernetes.io/hostname", 20);
 
 /// The version of the scheduling rules in a pod template.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,11 +63,13 @@ impl Placement {
         let mut affinity = store.affinity.clone().unwrap_or_default();
         let avoided = affinity.pod_anti_affinity.get_or_insert_default();
         let terms = avoided.preferred_during_scheduling_ignored_during_execution.get_or_insert_default();
-        terms.extend(PREFERENCES.map(|(label, weight)| WeightedPodAffinityTerm {
+        let of_members = PREFERENCES.map(|preference| (preference, names::pod_selector(&store.name)));
+        let of_shards = shards::pod_selector(store).map(|selector| (SHARDS_PREFERENCE, selector));
+        terms.extend(of_members.into_iter().chain(of_shards).map(|((label, weight), pods)| WeightedPodAffinityTerm {
             weight,
             pod_affinity_term: PodAffinityTerm {
                 topology_key: label.to_owned(),
-                label_selector: Some(names::pod_selector(&store.name)),
+                label_selector: Some(pods),
                 ..PodAffinityTerm::default()
             },
         }));
@@ -72,5 +78,6 @@ impl Placement {
 }
 
 fn is_spread(store: &ValidStore) -> bool {
-    store.spec.scheduling.spread != Spread::Disabled && (store.members > 1 || store.group.is_some())
+    store.spec.scheduling.spread != Spread::Disabled
+        && (store.members > 1 || store.group.is_some() || store.spec.has_shards())
 }

@@ -17,12 +17,14 @@ use kvs_protocol::config::{ADMIN_PORT, CLIENT_PORT, PEER_PORT};
 use super::placement::Placement;
 use crate::names;
 use crate::pod_layout::{
-    ADMIN_PORT_NAME, CA_KEY, CERTIFICATE_KEY, CLIENT_PORT_NAME, CONFIG_FILE, CONFIG_MOUNT, CONFIG_VOLUME, DATA_MOUNT,
-    DATA_VOLUME, FOUNDED_KEY, PEER_PORT_NAME, PEERS_KEY, PEERS_MOUNT, PEERS_VOLUME, PRIVATE_KEY_KEY, SERVER_BINARY,
+    ADMIN_PORT_NAME, CA_KEY, CERTIFICATE_KEY, CLIENT_PORT_NAME, CONFIG_MOUNT, CONFIG_VOLUME, DATA_MOUNT, DATA_VOLUME,
+    FOUNDED_KEY, PEER_PORT_NAME, PEERS_KEY, PEERS_MOUNT, PEERS_VOLUME, PRIVATE_KEY_KEY, SERVER_BINARY,
     SERVER_CONTAINER, mount, mount_read_only,
 };
 use crate::quantity::Amount;
 use crate::store::members::{self, MEMBERS_FLAG};
+use crate::store::observe::Observed;
+use crate::store::shards;
 use crate::store::validate::ValidStore;
 
 /// The time from SIGTERM to SIGKILL, in seconds. In this time the server finishes the requests in progress and closes
@@ -40,12 +42,12 @@ const CONFIG_FILE_MODE: i32 = 0o644;
 pub(super) fn build(
     store: &ValidStore,
     config_hash: &str,
-    members_secret: &str,
+    observed: &Observed,
     placement: Placement,
 ) -> PodTemplateSpec {
     let hash = (names::CONFIG_HASH.to_owned(), config_hash.to_owned());
     let scheduling = &store.spec.scheduling;
-    let template = PodTemplateSpec {
+    let mut template = PodTemplateSpec {
         metadata: Some(ObjectMeta {
             labels: Some(store.labels_with(None)),
             annotations: store.annotations_with(Some([hash].into())),
@@ -54,7 +56,7 @@ pub(super) fn build(
         spec: Some(PodSpec {
             service_account_name: Some(names::service_account(&store.name)),
             containers: vec![container(store)],
-            volumes: Some(volumes(store, members_secret)),
+            volumes: Some(volumes(store, &observed.members_secret(store))),
             affinity: placement.affinity(store),
             priority_class_name: scheduling.priority_class_name.clone(),
             topology_spread_constraints: placement.constraints(store),
@@ -65,6 +67,7 @@ pub(super) fn build(
             ..store.base_pod()
         }),
     };
+    shards::add_to_pod(&mut template, store, observed);
     store.pod_overrides.apply_to(template)
 }
 
@@ -74,7 +77,6 @@ fn container(store: &ValidStore) -> Container {
         env.extend([pod_name(), founded(store)].into_iter().chain(round_trip(store)).chain(short_names(store)));
     }
     env.extend(request_limits(store));
-    env.extend(shards(store));
     Container {
         env: (!env.is_empty()).then_some(env),
         ports: Some(vec![
@@ -97,7 +99,7 @@ fn container(store: &ValidStore) -> Container {
 /// Builds the server's command line. The member list is a flag and not a part of the configuration file. A pod with an
 /// old template therefore never reads a newer list.
 fn command(store: &ValidStore) -> Vec<String> {
-    let mut command = vec![SERVER_BINARY.to_owned(), "--config".to_owned(), format!("{CONFIG_MOUNT}/{CONFIG_FILE}")];
+    let mut command = vec![SERVER_BINARY.to_owned(), "--config".to_owned(), shards::config_path(store)];
     if let Some(count) = store.group {
         command.extend([MEMBERS_FLAG.to_owned(), members::addresses(store, count)]);
         // Kubernetes expands `$(MEMBER_NAME)` to the pod's name. The host name can't be used, because a pod on the host
@@ -148,18 +150,6 @@ fn request_limits(store: &ValidStore) -> impl Iterator<Item = EnvVar> {
     [("KVS_MAX_CHANGE_BYTES", change_bytes), ("KVS_MAX_SCRIPT_MS", script_ms)].into_iter().filter_map(
         |(name, value)| Some(EnvVar { name: name.to_owned(), value: Some(value?.to_string()), value_from: None }),
     )
-}
-
-/// The settings for cluster clients. They are environment variables for the same reason as the [`round_trip`].
-fn shards(store: &ValidStore) -> impl Iterator<Item = EnvVar> {
-    let address = format!("{}:{}", store.host(), store.service_port());
-    let settings =
-        store.spec.shards.map(|count| [("KVS_SHARDS_COUNT", count.to_string()), ("KVS_SHARDS_ADDRESS", address)]);
-    settings.into_iter().flatten().map(|(name, value)| EnvVar {
-        name: name.to_owned(),
-        value: Some(value),
-        value_from: None,
-    })
 }
 
 /// The environment variable with which the members look each other up by short names, if their addresses are too long.

@@ -11,6 +11,7 @@ use crate::runtime::condition::ConditionValue;
 use crate::store::members::former_claims;
 use crate::store::observe::Observed;
 use crate::store::restarts::REVISION;
+use crate::store::shards::Summary;
 
 /// The condition reason while outdated pods wait for a user to delete them.
 pub(super) const WAITING_FOR_DELETION: &str = "WaitingForDeletion";
@@ -48,6 +49,18 @@ impl Progress {
 
     fn with_event(self) -> Self {
         Self { has_event: true, ..self }
+    }
+
+    /// Once the store's own members are stable, reports the shard that is not ready.
+    pub(super) fn or_waiting(self, shards: &Summary) -> Self {
+        let waiting = shards.waiting.as_ref().filter(|_| self.stage == Stage::Stable);
+        waiting.map_or(self, |why| Self::new(Stage::Starting, "WaitingForShards", why))
+    }
+
+    /// If nothing else is in progress, reports the slots that move.
+    pub(super) fn or_moving(self, shards: &Summary) -> Self {
+        let moving = shards.moving.as_ref().filter(|_| self.stage == Stage::Stable);
+        moving.map_or(self, |progress| Self::new(Stage::Changing, "MovingSlots", progress))
     }
 
     pub(super) fn condition(&self) -> ConditionValue {

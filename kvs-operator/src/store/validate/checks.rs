@@ -9,10 +9,13 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::api::ObjectMeta;
 use kvs_protocol::config::ServerConfig;
 use kvs_protocol::limits::{DEFAULT_MAX_VALUE_BYTES, HIGHEST_MAX_VALUE_BYTES, MAX_KEY_BYTES, max_frame_bytes};
+use kvs_protocol::names::{EngineName, SyncMode};
+use kvs_protocol::shards::MAX_SHARDS;
 use serde_json::Value;
 
+use super::image::predates_shards;
 use super::{ServerTls, ValidStore};
-use crate::crd::{Auth, AuthMode, CommonMetadata, PodTemplateOverlay, Resources, SecretKeyRef, Tls, TlsMode};
+use crate::crd::{Auth, AuthMode, CommonMetadata, KvsStore, PodTemplateOverlay, Resources, SecretKeyRef, Tls, TlsMode};
 use crate::names;
 use crate::pod_layout::GENERATED_TOKEN_KEY;
 use crate::quantity::Amount;
@@ -67,6 +70,24 @@ impl Checks {
         }
         if matches!(limits.idle_deadline_ms, Some(1..100)) {
             self.add("spec.limits.idleDeadlineMs", "must be at least 100, or 0 for no limit");
+        }
+    }
+
+    pub(super) fn shards(&mut self, store: &KvsStore, config: &ServerConfig) {
+        let Some(count) = store.spec.shards else {
+            if store.status.as_ref().and_then(|status| status.shards.as_ref()).is_some_and(|shards| shards.active > 1) {
+                self.add("spec.shards", "is required while other shards may have keys; set it to 1");
+            }
+            return;
+        };
+        if !(1..=MAX_SHARDS.cast_signed()).contains(&count) {
+            self.add("spec.shards", format!("must be 1 to {MAX_SHARDS}"));
+        }
+        if store.spec.engine != EngineName::Kvs || config.sync.is_some_and(|sync| sync != SyncMode::Always) {
+            self.add("spec.shards", "needs the engine kvs and engineConfig.syncPolicy.mode always");
+        }
+        if store.spec.image.as_deref().is_some_and(predates_shards) {
+            self.add("spec.image", "has no shards; use version 0.4.0 or later, or remove spec.shards");
         }
     }
 

@@ -1,4 +1,4 @@
-//! Derives the default pull policy and a warning from the tag of the server's image. This module is pure.
+//! Derives the default pull policy, a warning and the release from the tag of the server's image. This module is pure.
 
 use crate::crd::ImagePullPolicy;
 
@@ -19,6 +19,12 @@ pub fn image_tag(image: &str) -> Option<&str> {
     let name = image.split_once('@').map_or(image, |(name, _)| name);
     let last = name.rsplit_once('/').map_or(name, |(_, last)| last);
     last.split_once(':').map(|(_, tag)| tag)
+}
+
+/// Whether the tag of an image names a release whose server rejects the settings of shards.
+pub(super) fn predates_shards(image: &str) -> bool {
+    let version = image_tag(image).unwrap_or_default().trim_start_matches('v');
+    ["0.1.", "0.2.", "0.3."].iter().any(|release| version.starts_with(release))
 }
 
 /// The API server's default pull policy for this image. The operator sets the policy explicitly, so that the API server

@@ -38,7 +38,7 @@ pub struct ValidStore {
     pub spec: KvsStoreSpec,
     /// The number of pods.
     pub members: u8,
-    /// The number of members in the Raft group; `None` if the store has never had more than one member.
+    /// The number of members in the Raft group; `None` if the store has never had several members or shards.
     pub group: Option<u8>,
     /// Whether the members have formed their Raft group. Once they have, they must never create a new, empty group.
     pub is_founded: bool,
@@ -193,6 +193,11 @@ impl ValidStore {
     #[must_use]
     pub fn host(&self) -> String {
         format!("{}.{}.svc", self.name, self.namespace)
+    }
+
+    /// The name of the store that users address: for a further shard, that of the store that owns it.
+    pub(crate) fn whole_name(&self) -> &str {
+        self.spec.shard_of.as_ref().map_or(&self.name, |shard| &shard.name)
     }
 
     /// The port of the Service for clients.

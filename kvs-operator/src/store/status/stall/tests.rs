@@ -7,6 +7,7 @@ use serde_json::json;
 use super::*;
 use crate::store::apply::Outcome;
 use crate::store::fixture::{World, pod};
+use crate::store::shards::Summary;
 use crate::store::status::{StatusInput, report_with};
 
 /// A condition at second 30, as `status reason: message`.
@@ -19,7 +20,7 @@ fn condition(world: &World, name: &str) -> String {
         is_crd_outdated: false,
         now: Timestamp::from_second(30).unwrap(),
     };
-    let conditions = report_with(&input, &world.evidence).status.conditions;
+    let conditions = report_with(&input, &world.evidence, &Summary::default()).status.conditions;
     let found = conditions.iter().find(|condition| condition.type_ == name).unwrap();
     format!("{} {}: {}", found.status, found.reason, found.message)
 }
