@@ -18,6 +18,7 @@ mod recover;
 mod repair;
 mod report;
 mod restore;
+mod shards;
 mod status;
 mod target;
 

@@ -5,6 +5,7 @@ use std::path::Path;
 use kvs_objects::Location;
 use kvs_objects::backups::{self, Backup};
 use kvs_objects::origin::Origin;
+use kvs_objects::shards::PartList;
 use serde_json::{Value, json};
 
 use super::job;
@@ -35,10 +36,14 @@ fn lines(location: &Path) -> Result<Vec<(String, Value)>, Error> {
         let (time, id) = (completed.as_deref().unwrap_or("-"), store_id.as_deref().unwrap_or("-"));
         let owner = store.as_ref().map(|store| format!("  of {store}")).unwrap_or_default();
         let text = escape::line(&format!("{time}  {bytes:>12} bytes  store {id}  {path}{owner}"));
-        let object = json!({
+        let mut object = json!({
             "path": path, "completed": completed, "bytes": bytes,
             "store": store, "storeId": store_id, "lastSequence": last_sequence,
         });
+        // A damaged list is reported by the restore.
+        if let Ok(Some(list)) = PartList::of(&location) {
+            object["shards"] = json!(list.shards());
+        }
         Ok((text, object))
     };
     found.into_iter().map(line).collect()

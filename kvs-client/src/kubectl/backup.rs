@@ -6,6 +6,7 @@
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
+use super::shards;
 use super::target::Target;
 use crate::arguments::KubectlBackupFlags;
 use crate::cluster::{BACKUP, Cluster, Condition, STORE};
@@ -26,7 +27,7 @@ pub(super) async fn run(
 ) -> Result<(), Error> {
     let store = &flags.store.name;
     // Fail early if the store does not exist. Otherwise the operator would keep the KvsBackup waiting for the store.
-    cluster.get(STORE, store).await?;
+    shards::require_whole(&cluster.get(STORE, store).await?, id)?;
     let name = flags.backup.clone().unwrap_or_else(|| name_at(store, Timestamp::now()));
     let target = Target::find(cluster, Some(store), &flags.target).await?;
     cluster.create(BACKUP, &name, json!({"storeRef": {"name": store}, "target": target.to_spec()})).await?;

@@ -41,6 +41,16 @@ pub(super) struct Listed {
     pub(super) bytes: u64,
     #[serde(flatten)]
     pub(super) origin: Origin,
+    /// The shards that have a part in the backup.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    shards: Vec<u8>,
+}
+
+impl Listed {
+    /// The number of shards that a restore needs; `None` for a backup without shards.
+    pub(super) fn shard_count(&self) -> Option<u32> {
+        self.shards.iter().max().map(|last| u32::from(*last) + 1)
+    }
 }
 
 /// Prints the backups, the oldest first.
@@ -62,7 +72,7 @@ pub(super) async fn run(cluster: &Cluster, flags: &KubectlBackupsFlags, output: 
         output.report(&row(["PATH", "COMPLETED", "BYTES", "STORE ID", "STORE"]), &Value::Null)?;
     }
     backups.iter().try_for_each(|backup| {
-        let Listed { path, completed, bytes, origin } = backup;
+        let Listed { path, completed, bytes, origin, .. } = backup;
         let [store_id, store] = [&origin.store_id, &origin.store].map(|text| text.as_deref().unwrap_or("-"));
         output.report(&row([path, completed, &bytes.to_string(), store_id, store]), &json!(backup))
     })

@@ -6,6 +6,7 @@
 
 use serde_json::{Value, json};
 
+use super::shards;
 use crate::arguments::ChangeFlags;
 use crate::cluster::{Cluster, Condition, STORE};
 use crate::error::Error;
@@ -64,6 +65,7 @@ impl Change {
     ) -> Result<(), Error> {
         let (Self { done, field, value, .. }, name) = (self, &id.name);
         let mut store = cluster.get(STORE, name).await?;
+        shards::require_whole(&store, id)?;
         let is_new = !self.is_in_spec(&store);
         if is_new {
             store = cluster.patch_store(name, &json!({"spec": {*field: value}})).await?;

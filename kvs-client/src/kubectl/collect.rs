@@ -81,7 +81,11 @@ pub(super) struct Server {
 impl Collected {
     /// Reads the store and all related objects.
     pub(super) async fn read(cluster: &Cluster, name: &str) -> Result<Self, Error> {
-        let store = cluster.get(STORE, name).await?;
+        Ok(Self::around(cluster, name, cluster.get(STORE, name).await?).await)
+    }
+
+    /// Reads the objects that are related to `store`.
+    pub(super) async fn around(cluster: &Cluster, name: &str, store: Value) -> Self {
         let client = || cluster.client.clone();
         let named = |name: &str| ListParams::default().fields(&format!("metadata.name={name}"));
         let pods_with_servers = async {
@@ -112,7 +116,7 @@ impl Collected {
             part(cluster.list(Api::<Lease>::all(client()), named(LEASE))),
         );
         let now = Timestamp::now();
-        Ok(Self { now, store, pods, pvcs, events, classes, crd, operators, leases, servers, missing_secret })
+        Self { now, store, pods, pvcs, events, classes, crd, operators, leases, servers, missing_secret }
     }
 
     /// Returns `(file name in a report, name in messages, part)` for each `Part`.

@@ -15,11 +15,13 @@ mod shards;
 mod tests;
 mod unreported;
 
+use futures::future::join_all;
 use serde_json::{Value, json};
 
 use super::collect::Collected;
 use super::finding::Finding;
-use crate::cluster::{Cluster, Condition, member_count};
+use super::shards::further;
+use crate::cluster::{Cluster, Condition, STORE, member_count};
 use crate::error::Error;
 use crate::escape;
 use crate::kubernetes::StoreName;
@@ -113,6 +115,10 @@ fn degraded(store: &Value, id: &StoreName) -> Option<Finding> {
         "MajorityLost" => (reason, id.plugin("recover")),
         "MemberUnreachable" | "NoLeader" | "Stalled" => (reason, id.plugin("logs")),
         "MembersSecretMissing" => (reason, members::restart_all(store, id)),
+        "ShardDegraded" => (reason, id.plugin("doctor")),
+        "SlotsWithoutOwner" | "MoveStuck" => (reason, id.plugin("logs")),
+        "ShardsSecretMissing" => (reason, format!("{} && {}", id.plugin("hibernate"), id.plugin("resume"))),
+        "BackupHasShards" => (reason, id.kubectl_on(EDIT)),
         "PodRefused" => (reason, id.kubectl_on("describe statefulset")),
         "NodeLost" | "NodeSilent" | "PodNotStopping" => (reason, "kubectl get nodes".to_owned()),
         "Unschedulable" => (reason, "kubectl describe nodes".to_owned()),
@@ -121,7 +127,9 @@ fn degraded(store: &Value, id: &StoreName) -> Option<Finding> {
         "NoStorageClass" => ("StorageClassMissing", "kubectl get storageclasses".to_owned()),
         "VolumeFull" if unreported::waits_for_restart(store) => (reason, unreported::restart(id)),
         "VolumeFull" | "WrongEngine" | "ConfigurationRefused" | "OutOfMemory" => (reason, id.kubectl_on(EDIT)),
-        "CertificateExpired" | "CertificateUnusable" | "CertificateMismatch" => (reason, create_certificate(store, id)),
+        "NameNotInCertificate" | "CertificateExpired" | "CertificateUnusable" | "CertificateMismatch" => {
+            (reason, create_certificate(store, id))
+        }
         "TokenUnusable" => (reason, create_token(store, id)),
         // These reasons can refer to the Secret of a bucket, the token or the certificate. If the condition TLSReady
         // has the same reason, the problem is the certificate.
@@ -201,8 +209,16 @@ fn not_ready(store: &Value, id: &StoreName) -> Option<Finding> {
 
 /// Reads the store and its related objects, and prints the findings.
 pub(super) async fn run(cluster: &Cluster, id: &StoreName, output: Output) -> Result<(), Error> {
-    let collected = Collected::read(cluster, &id.name).await?;
-    let findings = diagnose(&collected, id);
+    let store = cluster.get(STORE, &id.name).await?;
+    let others = if wants_hibernation(&store) { Vec::new() } else { further(&store, id) };
+    let read = join_all(others.iter().map(|shard| Collected::read(cluster, &shard.name)));
+    let (mut collected, read) = tokio::join!(Collected::around(cluster, &id.name, store), read);
+    let mut findings = diagnose(&collected, id);
+    // The store's own status reports a shard that does not exist.
+    for (shard, of_shard) in others.iter().zip(read).filter_map(|(shard, read)| Some((shard, read.ok()?))) {
+        shards::add_findings(&mut findings, diagnose(&of_shard, shard), shard);
+        collected.servers.extend(of_shard.servers);
+    }
     let text = text(&collected, &findings, id);
     let unknown: Vec<Value> = collected.unknown().iter().map(|(what, why)| json!({"what": what, "why": why})).collect();
     let mut object = json!({"ok": findings.is_empty(), "findings": findings, "notLookedAt": unknown});

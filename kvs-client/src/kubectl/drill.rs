@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::backups::{self, Listed};
 use super::target::Target;
-use super::{collect, restore};
+use super::{collect, restore, shards};
 use crate::arguments::DrillFlags;
 use crate::cluster::{Cluster, Condition, STORE};
 use crate::error::Error;
@@ -29,9 +29,9 @@ const NAME_PREFIX_BYTES: usize = 24;
 /// The time limit for the deletion of the scratch store's PVC.
 const CLEAN_UP_LIMIT: Duration = Duration::from_secs(60);
 /// The reasons of `Degraded` that Kubernetes may still resolve, for example by adding a node or by mounting a volume
-/// again. They say nothing about the backup.
-const PASSING_REASONS: [&str; 6] =
-    ["Unschedulable", "ContainerNotStarted", "Stalled", "NodeSilent", "NodeLost", "ApplyFailed"];
+/// again. They say nothing about the backup. For `ShardDegraded`, the reason of the shard decides.
+const PASSING_REASONS: [&str; 7] =
+    ["ShardDegraded", "Unschedulable", "ContainerNotStarted", "Stalled", "NodeSilent", "NodeLost", "ApplyFailed"];
 
 /// Runs the drill.
 pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &DrillFlags, output: Output) -> Result<(), Error> {
@@ -40,6 +40,7 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &DrillFlags, o
     let directory = target.path().unwrap_or(&id.name);
     let target = target.at(directory);
     let store = backups::store_if_any(cluster, Some(&id.name)).await?;
+    shards::require_whole(&store, id)?;
     let listed = backups::list(cluster, &store, &target, flags.image.as_deref(), limit).await?;
     let backup = choose(listed, directory, &store, id, flags.from_store.as_deref()).map_err(|cause| {
         ClusterError::WrongState(match cause {
@@ -52,15 +53,22 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &DrillFlags, o
     let (source, scratch) = (target.at(&backup.path), scratch_name(&id.name, Timestamp::now()));
     let (signals, began) = (DeferredSignals::begin(), Instant::now());
     cluster.create(STORE, &scratch, scratch_spec(&store, &source, &backup, flags.image.as_deref())).await?;
-    let verified = signals.interruptible(verify(cluster, &scratch, &source, limit)).await;
+    let parts = (1..backup.shard_count().unwrap_or(1)).map(|number| format!("{scratch}-s{number}"));
+    let stores: Vec<String> = [scratch.clone()].into_iter().chain(parts).collect();
+    let verified = signals.interruptible(verify(cluster, &stores, &source, limit)).await;
     let seconds = began.elapsed().as_secs();
-    let deleted = delete(cluster, id, &scratch, &signals).await;
+    let deleted = delete(cluster, id, &stores, &signals).await;
     if let (Err(_), Err(error)) = (&verified, &deleted) {
         print_info(&error.to_string());
     }
     let keys = verified?;
     let Listed { completed, bytes, .. } = &backup;
-    let served = keys.map_or_else(|| "its server started".to_owned(), |keys| format!("its server has {keys} keys"));
+    let served = match (keys, stores.len()) {
+        (None, 1) => "its server started".to_owned(),
+        (None, count) => format!("its {count} shards started"),
+        (Some(keys), 1) => format!("its server has {keys} keys"),
+        (Some(keys), count) => format!("its {count} shards have {keys} keys"),
+    };
     let owner = backup.origin.store.as_ref().filter(|owner| **owner != id.to_string());
     let owner = owner.map(|owner| format!("; it is a backup of the store {owner}")).unwrap_or_default();
     let text = format!(
@@ -99,7 +107,7 @@ fn scratch_name(store: &str, now: Timestamp) -> String {
     format!("{store}-drill-{:06x}", now.as_millisecond() & 0xff_ffff)
 }
 
-/// The spec of `store`, with one member that no client can reach. `store` is null if it does not exist.
+/// The spec of `store`, with one member in each shard, which no client can reach. `store` is null if it does not exist.
 fn scratch_spec(store: &Value, source: &Target, backup: &Listed, image: Option<&str>) -> Value {
     let mut spec = restore::spec(store, source.to_spec());
     if store.is_null() {
@@ -113,6 +121,11 @@ fn scratch_spec(store: &Value, source: &Target, backup: &Listed, image: Option<&
         spec["image"] = image.into();
     }
     spec["replicas"] = 1.into();
+    // With as many shards as the backup has, no slot moves.
+    if let Some(fields) = spec.as_object_mut() {
+        fields.remove("shards");
+        fields.extend(backup.shard_count().map(|count| ("shards".to_owned(), count.into())));
+    }
     spec["storage"]["retentionPolicy"] = json!({"whenDeleted": "Delete"});
     spec["monitoring"] = json!({"podMonitor": "Disabled"});
     // An empty list of clients would admit the whole namespace.
@@ -125,36 +138,52 @@ fn scratch_spec(store: &Value, source: &Target, backup: &Listed, image: Option<&
 }
 
 /// Waits until the scratch store is ready. Returns its number of keys, if the user may forward a port to ask for it.
-async fn verify(cluster: &Cluster, scratch: &str, source: &Target, limit: Duration) -> Result<Option<u64>, Error> {
+/// `stores` has the names of the scratch store and its further shards.
+async fn verify(cluster: &Cluster, stores: &[String], source: &Target, limit: Duration) -> Result<Option<u64>, Error> {
+    let scratch = &stores[0];
     let poll = async || {
-        let store = cluster.get(STORE, scratch).await?;
-        let is_final = |found: &Condition| found.holds && !PASSING_REASONS.contains(&found.reason.as_str());
-        match Condition::find(&store, "Degraded").filter(is_final) {
-            Some(degraded) => {
+        for name in stores {
+            let store = backups::store_if_any(cluster, Some(name)).await?;
+            let is_final = |found: &Condition| found.holds && !PASSING_REASONS.contains(&found.reason.as_str());
+            if let Some(degraded) = Condition::find(&store, "Degraded").filter(is_final) {
                 let cause = format!("the backup {} was not restored: {}", source.describe(), degraded.summary());
-                Err(ClusterError::WrongState(cause).into())
+                return Err(ClusterError::WrongState(cause).into());
             }
-            None => Ok(Condition::ready(&store)),
         }
+        let store = cluster.get(STORE, scratch).await?;
+        // Until the shards have purged the copies of an unfinished move, they count some keys twice.
+        let moving = Condition::find(&store, "Progressing").filter(|found| found.reason == "MovingSlots");
+        Ok(moving.map_or_else(|| Condition::ready(&store), |moving| Err(moving.summary())))
     };
     cluster.wait_or_give_up(&format!("the scratch store {scratch} is ready"), limit, poll).await?;
-    let status = collect::server_status(cluster, &format!("{scratch}-0")).await;
-    Ok(status
-        .inspect_err(|cause| print_info(&format!("the keys were not counted: {cause}")))
-        .ok()
-        .and_then(|status| status["keys"].as_u64()))
+    let mut keys = Some(0);
+    for name in stores {
+        match collect::server_status(cluster, &format!("{name}-0")).await {
+            Ok(status) => keys = keys.zip(status["keys"].as_u64()).map(|(before, own)| before + own),
+            Err(cause) => {
+                print_info(&format!("the keys were not counted: {cause}"));
+                return Ok(None);
+            }
+        }
+    }
+    Ok(keys)
 }
 
-/// Deletes the scratch store. Unless the user has interrupted the drill, waits until Kubernetes has deleted its PVC.
-async fn delete(cluster: &Cluster, id: &StoreName, scratch: &str, signals: &DeferredSignals) -> Result<(), Error> {
+/// Deletes the scratch store. Unless the user has interrupted the drill, waits until Kubernetes has deleted its PVCs.
+async fn delete(cluster: &Cluster, id: &StoreName, stores: &[String], signals: &DeferredSignals) -> Result<(), Error> {
+    let scratch = &stores[0];
     cluster.delete(STORE, scratch).await.map_err(|error| {
         let next = id.kubectl(&format!("delete kvsstore {scratch}"));
         ClusterError::WrongState(format!("the scratch store still exists, `{next}` deletes it: {}", error.short()))
     })?;
-    let named = ListParams::default().fields(&format!("metadata.name=data-{scratch}-0"));
     let poll = async || {
-        let claims = cluster.list(cluster.api::<PersistentVolumeClaim>(), named.clone()).await?;
-        Ok(if claims.is_empty() { Ok(()) } else { Err("the scratch store is being deleted".to_owned()) })
+        for name in stores {
+            let named = ListParams::default().fields(&format!("metadata.name=data-{name}-0"));
+            if !cluster.list(cluster.api::<PersistentVolumeClaim>(), named).await?.is_empty() {
+                return Ok(Err("the scratch store is being deleted".to_owned()));
+            }
+        }
+        Ok(Ok(()))
     };
     // Kubernetes completes the deletion even if this wait fails.
     let _ = signals.interruptible(cluster.wait_or_give_up("the PVC is deleted", CLEAN_UP_LIMIT, poll)).await;

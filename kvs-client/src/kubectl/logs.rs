@@ -1,4 +1,4 @@
-//! `logs`: prints the logs of a store's servers, from before and after the last container restart.
+//! `logs`: prints the logs of the servers of all shards of a store, from before and after the last container restart.
 //!
 //! Invariants: the logs of one member are in chronological order. A member without a previous run is not an error.
 
@@ -6,8 +6,10 @@ use std::io::IsTerminal as _;
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::LogParams;
+use serde_json::Value;
 
 use super::collect::SERVER_CONTAINER;
+use super::shards;
 use crate::arguments::LogsFlags;
 use crate::cluster::{Cluster, STORE, name_of, selector};
 use crate::error::Error;
@@ -20,7 +22,11 @@ const MAX_BYTES: i64 = 64 * 1024 * 1024;
 
 /// Prints the logs.
 pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &LogsFlags) -> Result<(), Error> {
-    let pods = cluster.pods(&selector(&cluster.get(STORE, &id.name).await?, &id.name)).await?;
+    let store = cluster.get(STORE, &id.name).await?;
+    let mut pods = cluster.pods(&selector(&store, &id.name)).await?;
+    for shard in shards::further(&store, id) {
+        pods.extend(cluster.pods(&selector(&Value::Null, &shard.name)).await?);
+    }
     if pods.is_empty() {
         let cause = format!("{id} has no pod, so there is no log; `{}` shows the cause", id.plugin("doctor"));
         return Err(ClusterError::WrongState(cause).into());

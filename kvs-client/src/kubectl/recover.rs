@@ -15,6 +15,7 @@ use tokio::io::AsyncReadExt as _;
 
 use super::collect::{DATA_DIRECTORY, SERVER_CONTAINER, server_status};
 use super::group::{Group, Member};
+use super::shards;
 use crate::cluster::{Cluster, Condition, STORE, member_count};
 use crate::error::Error;
 use crate::escape;
@@ -102,6 +103,7 @@ async fn leave_group(cluster: &Cluster, pod: &str) -> Result<(), ClusterError> {
 impl Survey {
     async fn take(cluster: &Cluster, id: &StoreName) -> Result<Self, Error> {
         let store = cluster.get(STORE, &id.name).await?;
+        shards::note_first_only(&store, id);
         let pods = (0..member_count(&store)).map(|ordinal| format!("{}-{ordinal}", id.name));
         let mut survey = Self::default();
         for (status, pod) in join_all(pods.map(async |pod| (server_status(cluster, &pod).await, pod))).await {

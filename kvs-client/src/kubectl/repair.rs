@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 
 use super::collect::DATA_DIRECTORY;
 use super::job::{self, Job, State, TERMINATION_LOG};
+use super::shards;
 use crate::arguments::RepairFlags;
 use crate::cluster::{Cluster, Condition, STORE, selector};
 use crate::error::Error;
@@ -36,6 +37,7 @@ enum Step {
 pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &RepairFlags, output: Output) -> Result<(), Error> {
     let (name, place) = (&id.name, id.to_string());
     let store = cluster.get(STORE, name).await?;
+    shards::note_first_only(&store, id);
     let pods = cluster.pods(&selector(&store, name)).await?.len();
     if let Some(cause) = precondition_error(&store, pods, id) {
         return Err(ClusterError::WrongState(cause).into());

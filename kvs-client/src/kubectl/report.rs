@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 use super::collect::Collected;
 use super::doctor::{self, diagnose};
 use super::logs::{self, READ_LOGS};
-use super::status;
+use super::{shards, status};
 use crate::arguments::ReportFlags;
 use crate::cluster::{Cluster, name_of};
 use crate::error::Error;
@@ -41,6 +41,7 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &ReportFlags, 
     let name = &id.name;
     let directory = flags.to.clone().unwrap_or_else(|| PathBuf::from(format!("{name}-report")));
     let collected = Collected::read(cluster, name).await?;
+    shards::note_first_only(&collected.store, id);
     let made = fs::DirBuilder::new().mode(0o700).create(&directory);
     made.map_err(|error| cannot_write(&directory, &error))?;
     let mut report = Report { directory, redaction: Redaction::default(), files: 0, missing: Vec::new() };

@@ -14,10 +14,15 @@ use crate::error::Error;
 use crate::kubernetes::{ClusterError, StoreName};
 use crate::output::Output;
 
-/// The fields that a copy of a spec must not have, as `(path of the parent, name)`. They describe the state of the
-/// original store, its volumes, or a port that only one Service can have.
-const NOT_COPIED: [(&str, &str); 4] =
-    [("", "desiredState"), ("", "reconcilePolicy"), ("/storage", "movedFromNamespace"), ("/service", "nodePort")];
+/// The fields that a copy of a spec must not have, as `(path of the parent, name)`. They describe the state or the
+/// owner of the original store, its volumes, or a port that only one Service can have.
+const NOT_COPIED: [(&str, &str); 5] = [
+    ("", "shardOf"),
+    ("", "desiredState"),
+    ("", "reconcilePolicy"),
+    ("/storage", "movedFromNamespace"),
+    ("/service", "nodePort"),
+];
 
 /// Creates the store.
 pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &RestoreFlags, output: Output) -> Result<(), Error> {

@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::doctor::from_status;
+use super::shards;
 use crate::cluster::{Cluster, Condition, STORE, name_of};
 use crate::error::Error;
 use crate::escape;
@@ -59,6 +60,7 @@ pub(super) fn text(store: &Value, id: &StoreName) -> String {
     let restored = &store["status"]["restored"];
     let backup = restored["newestPath"].as_str().or(restored["path"].as_str());
     lines.extend(backup.map(|path| format!("restored from the backup {path}")));
+    lines.extend(shards::lines(store));
     for member in store["status"]["members"].as_array().into_iter().flatten() {
         let at = |field: &str| member[field].as_str().unwrap_or("-");
         let ready = if member["ready"] == true { "ready" } else { "not ready" };

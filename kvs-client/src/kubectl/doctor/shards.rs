@@ -1,9 +1,23 @@
-//! Tells which requests of a store with one shard a store with several shards would refuse. That is a note and not a
-//! finding, because the store runs them.
+//! Adds the findings of a store's further shards, and tells which requests several shards refuse. Those requests are a
+//! note and not a finding, because only the application can change them.
 
 use std::collections::BTreeMap;
 
 use crate::kubectl::collect::Collected;
+use crate::kubectl::finding::Finding;
+use crate::kubernetes::StoreName;
+
+/// Adds the findings of a shard, except those that the whole store has too. They replace the findings of the store that
+/// only point to a shard.
+pub(super) fn add_findings(findings: &mut Vec<Finding>, mut of_shard: Vec<Finding>, shard: &StoreName) {
+    of_shard.retain(|new| new.cause != "NotReady" && findings.iter().all(|known| known.description != new.description));
+    if !of_shard.is_empty() {
+        findings.retain(|known| known.cause != "ShardDegraded" && known.cause != "NotReady");
+    }
+    let named =
+        |found: Finding| Finding { description: format!("shard {}: {}", shard.name, found.description), ..found };
+    findings.extend(of_shard.into_iter().map(named));
+}
 
 /// The requests across slots on all members, by command; `None` if no member counts them.
 pub(super) fn cross_slot_requests(collected: &Collected) -> Option<BTreeMap<&str, u64>> {
@@ -21,10 +35,12 @@ pub(super) fn cross_slot_requests(collected: &Collected) -> Option<BTreeMap<&str
 pub(super) fn note(collected: &Collected) -> Option<String> {
     let counts = cross_slot_requests(collected)?;
     let counts: Vec<_> = counts.iter().map(|(command, count)| format!("{command} ({count})")).collect();
+    let is_split = collected.store["status"]["shards"]["count"].as_u64() > Some(1);
+    let verb = if is_split { "the shards refuse" } else { "several shards would refuse" };
     Some(match counts.is_empty() {
         true => "shards: since the members started, each Redis request has stayed in one slot".to_owned(),
         false => format!(
-            "shards: several shards would refuse these requests, whose keys are in several slots: {}; give the keys of \
+            "shards: {verb} these requests, whose keys are in several slots: {}; give the keys of \
              a request one hash tag",
             counts.join(", ")
         ),

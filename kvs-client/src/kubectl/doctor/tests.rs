@@ -233,6 +233,19 @@ fn requests_across_slots_are_a_note_and_no_finding() {
 }
 
 #[test]
+fn the_cause_in_a_shard_replaces_the_summary_and_shared_causes_appear_once() {
+    let mut collected = healthy();
+    paused(&mut collected);
+    let mut findings = diagnose(&collected, &id());
+    findings.push(Finding::new("ShardDegraded", "summary", "", String::new()));
+    image_missing(&mut collected);
+    let shard = "shop/orders-s1".parse().unwrap();
+    shards::add_findings(&mut findings, diagnose(&collected, &shard), &shard);
+    assert_eq!(findings.iter().map(|found| found.cause.as_str()).collect::<Vec<_>>(), ["Paused", "ImageMissing"]);
+    assert!(findings[1].description.starts_with("shard orders-s1: ") && findings[1].next.contains("orders-s1"));
+}
+
+#[test]
 fn the_root_cause_comes_first() {
     let combinations: [(&[Fault], &[&str]); 9] = [
         (&[secret_missing, operator_down], &["OperatorDown", "SecretMissing"]),
