@@ -33,7 +33,7 @@ pub fn run(flags: &Flags) -> Result<()> {
                 None => keys += STEP_KEYS,
             }
         };
-        if !refusal.contains("-OOM") {
+        if !refusal.contains("no space left") {
             return Err(format!("a write failed, but not for a full volume: {refusal}").into());
         }
         let mebibytes = keys as f64 * VALUE_BYTES as f64 / f64::from(1 << 20);

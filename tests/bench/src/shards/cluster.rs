@@ -15,8 +15,8 @@ use crate::process::{Addresses, Process};
 use crate::slot::{SLOTS, slot_of};
 
 /// The time limit for starting, loading or moving.
-const TIMEOUT: Duration = Duration::from_secs(300);
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
+const TIMEOUT: Duration = Duration::from_secs(180);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum System {
@@ -153,7 +153,7 @@ impl Cluster {
             match check() {
                 Ok(true) => return Ok(()),
                 last if began.elapsed() > TIMEOUT => {
-                    let logs: String = self.servers().map(Process::log).collect();
+                    let logs: String = self.servers().map(Process::end_of_log).collect();
                     return Err(format!("{}: timed out: {what}: {last:?}\n{logs}", self.system.name()).into());
                 }
                 _ => std::thread::sleep(POLL_INTERVAL),

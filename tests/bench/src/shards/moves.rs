@@ -27,7 +27,7 @@ struct Calls {
 
 pub fn run(flags: &Flags) -> Result<()> {
     println!(
-        "\nMoves, emulated: from one shard to two, each with {} members, without a CPU limit. One client sets random keys \
+        "\nMoves, emulated: from one shard to two, each with {} member(s), without a CPU limit. One client sets random keys \
          meanwhile.\n",
         flags.members
     );

@@ -71,8 +71,10 @@ impl Process {
         Ok(kill(Pid::from_raw(i32::try_from(self.child.id())?), Signal::SIGHUP)?)
     }
 
-    pub fn log(&self) -> String {
-        fs::read_to_string(self.directory.join("log")).unwrap_or_default()
+    /// The last line of the log, after the name of the server's directory.
+    pub fn end_of_log(&self) -> String {
+        let log = fs::read_to_string(self.directory.join("log")).unwrap_or_default();
+        format!("{}: {}\n", self.directory.display(), log.lines().last().unwrap_or_default())
     }
 }
 

@@ -54,7 +54,7 @@ pub fn run(flags: &Flags) -> Result<()> {
     }
     let hot: Vec<u64> = (0..).filter(|number| slot_of(&key(*number)) == slot_of(&key(0))).take(HOT_KEYS).collect();
     println!(
-        "\nThroughput, emulated: each server has {} of a core. Each shard has {} members, and {CONNECTIONS} connections with \
+        "\nThroughput, emulated: each server has {} of a core. Each shard has {} member(s), and {CONNECTIONS} connections with \
          pipelines of {DEPTH}.\nValues have {VALUE_BYTES} bytes. A cell has requests/s, their ratio to one shard, and the CPU time of \
          all servers for a request:\nthe medians of {} rounds of {} s.\n",
         flags.cores, flags.members, flags.rounds, flags.seconds
