@@ -4,6 +4,7 @@
 //! * A query uses only metrics from the server's and the operator's catalogues.
 //! * A query filters by the dashboard's variables. Expressions abbreviate that filter as `{S}` or `{S,kind="dead"}`.
 //!   `{T}` selects whole stores, whichever pod is chosen, and `{O}` selects these stores in the operator's metrics.
+//!   `{W}` selects these stores with all their shards.
 //! * A panel shows a limit as the share that is used. A line for the limit would flatten the other lines.
 //! * A query computes rates over `$__rate_interval`, which expressions abbreviate as `[R]`.
 //! * A panel has a unit, and its description is the question that the panel answers.
@@ -17,6 +18,7 @@ mod operator;
 mod overview;
 mod panel;
 mod pool;
+mod shards;
 mod tile;
 
 pub use all::ALL;

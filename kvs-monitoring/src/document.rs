@@ -33,6 +33,13 @@ With several stores selected, each tile shows the worst store, and the counts ar
 * The thresholds suit daily backups and certificates that last for months. Otherwise, change them in Grafana.
 * Outside of Kubernetes, name the job `kvs-server`, and give each target the labels `namespace`, `kvsstore` and `pod`. Without
   these labels, all servers count as one store and share one line in each panel.
+
+## Stores with shards
+
+The row Shards of the overview has the slots, keys, requests and CPU time of each [shard](shards.md), and the progress of moves. The
+picture lacks it, because its store has no shards. For the store `orders`, this row includes `orders-s1` and the other shards. In all other
+rows, each shard is a store of its own. Outside of Kubernetes, give the servers of shard N the label `kvsstore` with the value `NAME-sN`, and
+those of shard 0 `NAME`. The alerts need these labels, too.
 ";
 
 /// The text of docs/metrics.md.

@@ -159,6 +159,64 @@ KvsClocksDiffer:
   series:
     'kvs_replication_clock_offset_seconds{S,member="orders-1"}': '0.9x20'
     'kvs_replication_clock_offset_seconds{S,member="orders-2"}': 0x6 3600x2 0x20
+KvsSlotsWithoutOwner:
+- what: shard 1 has no leader
+  at: 8m
+  fires: {kvsstore: orders, namespace: shop}
+  series:
+    'kvs_shard_slots{job="kvs-server",namespace="shop",kvsstore="orders",pod="orders-0",shard="0"}': '8192x30'
+    'kvs_replication_leader{job="kvs-server",namespace="shop",kvsstore="orders",pod="orders-0"}': '1x30'
+    'kvs_shard_slots{job="kvs-server",namespace="shop",kvsstore="orders-s1",pod="orders-s1-0",shard="1"}': '8192x30'
+    'kvs_replication_leader{job="kvs-server",namespace="shop",kvsstore="orders-s1",pod="orders-s1-0"}': '1x4 0x25'
+- what: shard 0 is gone, so the map is outdated
+  at: 8m
+  fires: {kvsstore: orders, namespace: shop}
+  series:
+    'kvs_shard_slots{job="kvs-server",namespace="shop",kvsstore="orders-s1",pod="orders-s1-0",shard="1"}': '8192x30'
+    'kvs_replication_leader{job="kvs-server",namespace="shop",kvsstore="orders-s1",pod="orders-s1-0"}': '1x30'
+    'kvs_shard_slots_without_owner{job="kvs-server",namespace="shop",kvsstore="orders-s1",pod="orders-s1-0",shard="1"}': '0x30'
+- what: shard 0 does not reach shard 1
+  at: 8m
+  fires: {kvsstore: orders, namespace: shop}
+  series:
+    'kvs_shard_slots{job="kvs-server",namespace="shop",kvsstore="orders",pod="orders-0",shard="0"}': '8192x30'
+    'kvs_replication_leader{job="kvs-server",namespace="shop",kvsstore="orders",pod="orders-0"}': '1x30'
+    'kvs_shard_slots{job="kvs-server",namespace="shop",kvsstore="orders-s1",pod="orders-s1-0",shard="1"}': '8192x30'
+    'kvs_replication_leader{job="kvs-server",namespace="shop",kvsstore="orders-s1",pod="orders-s1-0"}': '1x30'
+    'kvs_shard_slots_without_owner{job="kvs-server",namespace="shop",kvsstore="orders",pod="orders-0",shard="0"}': '0x4 8192x25'
+- what: an election
+  at: 6m
+  series:
+    'kvs_shard_slots{job="kvs-server",namespace="shop",kvsstore="orders",pod="orders-0",shard="0"}': '8192x30'
+    'kvs_replication_leader{job="kvs-server",namespace="shop",kvsstore="orders",pod="orders-0"}': '1x30'
+    'kvs_shard_slots{job="kvs-server",namespace="shop",kvsstore="orders-s1",pod="orders-s1-0",shard="1"}': '8192x30'
+    'kvs_replication_leader{job="kvs-server",namespace="shop",kvsstore="orders-s1",pod="orders-s1-0"}': '1x4 0 0 1x25'
+- what: the name of a healthy store ends like that of a shard
+  at: 8m
+  series:
+    'kvs_shard_slots{job="kvs-server",namespace="shop",kvsstore="cache-s3",pod="cache-s3-0",shard="0"}': '8192x30'
+    'kvs_replication_leader{job="kvs-server",namespace="shop",kvsstore="cache-s3",pod="cache-s3-0"}': '1x30'
+    'kvs_shard_slots{job="kvs-server",namespace="shop",kvsstore="cache-s3-s1",pod="cache-s3-s1-0",shard="1"}': '8192x30'
+    'kvs_replication_leader{job="kvs-server",namespace="shop",kvsstore="cache-s3-s1",pod="cache-s3-s1-0"}': '1x30'
+KvsShardMoveStuck:
+- what: nothing is copied
+  at: 20m
+  fires: {kvsstore: orders, namespace: shop}
+  series:
+    'kvs_shard_resharding{job="kvs-server",namespace="shop",kvsstore="orders",pod="orders-0",shard="0"}': '1x60'
+    'kvs_shard_copied_records{job="kvs-server",namespace="shop",kvsstore="orders-s1",pod="orders-s1-0",shard="1"}': '5000x60'
+- what: the move keeps starting again
+  at: 20m
+  fires: {kvsstore: orders, namespace: shop}
+  series:
+    'kvs_shard_resharding{job="kvs-server",namespace="shop",kvsstore="orders",pod="orders-0",shard="0"}': '1x60'
+    'kvs_shard_resharding_blocked{job="kvs-server",namespace="shop",kvsstore="orders",pod="orders-0",shard="0"}': '1x60'
+    'kvs_shard_copied_records{job="kvs-server",namespace="shop",kvsstore="orders",pod="orders-0",shard="0"}': '0+1000x60'
+- what: shard 1 copies for an hour
+  at: 55m
+  series:
+    'kvs_shard_resharding{job="kvs-server",namespace="shop",kvsstore="orders",pod="orders-0",shard="0"}': '1x60'
+    'kvs_shard_copied_records{job="kvs-server",namespace="shop",kvsstore="orders-s1",pod="orders-s1-0",shard="1"}': '0+1000x60'
 KvsErrorBudgetBurn:
 - at: 15m
   fires: {kvsstore: orders, namespace: shop}

@@ -11,6 +11,7 @@ mod pool;
 mod registry;
 mod replication;
 mod requests;
+mod shards;
 mod tls;
 
 use std::collections::BTreeSet;
@@ -70,7 +71,11 @@ pub fn registered_metrics() -> BTreeSet<&'static str> {
     // Only the leader of a replicated store exports every metric.
     let follower = json!({"address": "follower", "missingEntries": 0, "roundTripSeconds": 0, "clockOffsetSeconds": 0});
     let leader = json!({"spareMembers": 1, "members": [follower], "peers": [follower]});
-    let figures = Figures { replication: Some(leader), ..Figures::default() };
+    let figures = Figures {
+        replication: Some(leader),
+        shards: Some(kvs_protocol::shards::Status::default()),
+        ..Figures::default()
+    };
     let text = Metrics::new(labels, 1).text(&figures, &Health::default());
     catalogue::ALL.iter().map(|metric| metric.name).filter(|name| text.contains(&format!("# TYPE {name} "))).collect()
 }

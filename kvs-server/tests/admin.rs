@@ -142,8 +142,8 @@ fn metrics_match_the_catalogue_and_are_well_formed() {
     let (code, text) = server.admin("/metrics");
     assert_eq!(code, 200);
     let families = families(&text);
-    // Only servers that replicate their data have these metrics.
-    let is_of_groups = |name: &str| name.starts_with("kvs_replication_");
+    // Only servers that replicate their data, or have shards, have these metrics.
+    let is_of_groups = |name: &str| name.starts_with("kvs_replication_") || name.starts_with("kvs_shard_");
     assert!(!families.keys().any(|name| is_of_groups(name)));
     for metric in catalogue::ALL.iter().filter(|metric| !is_of_groups(metric.name)) {
         let (kind, samples) = families.get(metric.name).unwrap_or_else(|| panic!("{} is missing", metric.name));

@@ -108,6 +108,24 @@ groups:
       description: For 5 minutes, the clocks of two members of {{ $labels.namespace }}/{{ $labels.kvsstore }} have differed by more than 1 s. Keys expire early if the member whose clock is ahead becomes the leader.
       runbook_url: docs/runbooks.md#kvsclocksdiffer
       summary: The clocks of the members of a replicated store differ.
+  - alert: KvsSlotsWithoutOwner
+    expr: sum by (cluster, namespace, kvsstore) (max by (cluster, namespace, kvsstore, shard) (label_replace(label_join(kvs_shard_slots * ignoring (shard) group_left () kvs_replication_leader, "part", "/", "kvsstore", "shard"), "kvsstore", "$1", "part", "(.+)-s[0-9]+/[1-9].*"))) < 16384 or max by (cluster, namespace, kvsstore) (kvs_shard_slots_without_owner{shard="0"} * ignoring (shard) kvs_replication_leader) > 0
+    for: 2m
+    labels:
+      severity: critical
+    annotations:
+      description: For 2 minutes, some slots of {{ $labels.namespace }}/{{ $labels.kvsstore }} have had no shard that serves them, so requests for their keys fail.
+      runbook_url: docs/runbooks.md#kvsslotswithoutowner
+      summary: No shard serves some of the slots of a store.
+  - alert: KvsShardMoveStuck
+    expr: max by (cluster, namespace, kvsstore) (kvs_shard_resharding_blocked{shard="0"}) == 1 or (max by (cluster, namespace, kvsstore) (kvs_shard_resharding{shard="0"}) == 1 unless on (cluster, namespace, kvsstore) label_replace(label_join(changes(kvs_shard_slots[10m]) > 0 or changes(kvs_shard_copied_records[10m]) > 0, "part", "/", "kvsstore", "shard"), "kvsstore", "$1", "part", "(.+)-s[0-9]+/[1-9].*"))
+    for: 15m
+    labels:
+      severity: warning
+    annotations:
+      description: '{{ $labels.namespace }}/{{ $labels.kvsstore }} has slots to move, but has made no progress for at least 15 minutes.'
+      runbook_url: docs/runbooks.md#kvsshardmovestuck
+      summary: A store does not reach its number of shards.
   - alert: KvsErrorBudgetBurn
     expr: (kvs:requests_failed:ratio_rate1h > 14.4 * 0.001 and kvs:requests_failed:ratio_rate5m > 14.4 * 0.001 and kvs:requests_failed:increase1h >= 10) or (kvs:requests_failed:ratio_rate6h > 6 * 0.001 and kvs:requests_failed:ratio_rate30m > 6 * 0.001 and kvs:requests_failed:increase6h >= 10)
     for: 2m

@@ -1,9 +1,9 @@
-//! The Overview dashboard: the health tiles, then traffic, replication, compaction and pool load, then details.
+//! The Overview dashboard: the health tiles, then traffic, replication, compaction, pool load and shards, then details.
 
 use super::layout::{Layout, Row};
 use super::panel::Scale::{ByteRate, Bytes, Count, Rate, Seconds, Share};
 use super::panel::{Dashboard, Panel, lines};
-use super::{engine, health, pool};
+use super::{engine, health, pool, shards};
 
 /// The dashboard to start with.
 pub(super) const OVERVIEW: Dashboard = Dashboard {
@@ -23,6 +23,7 @@ pub(super) const LAYOUT: Layout = Layout {
         Row { title: "Replication", panels: REPLICATION },
         Row { title: "Compaction", panels: &[engine::LOG_BYTES, engine::COMPACTION_THROUGHPUT] },
         Row { title: "Pool load", panels: &[pool::UTILISATION, pool::QUEUEING_TIME] },
+        Row { title: "Shards", panels: shards::PANELS },
         Row { title: "Requests in detail", panels: REQUESTS },
         Row { title: "Clients", panels: CLIENTS },
         Row { title: "Servers", panels: SERVERS },

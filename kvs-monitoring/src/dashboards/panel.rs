@@ -80,6 +80,13 @@ pub struct Panel {
     pub may_be_empty: bool,
 }
 
+impl Panel {
+    /// Whether only a store with shards has data for this panel.
+    pub(crate) fn needs_shards(&self) -> bool {
+        self.queries.iter().all(|(expression, _)| expression.contains("kvs_shard_"))
+    }
+}
+
 /// A panel with lines.
 pub(super) const fn lines(
     title: &'static str,
@@ -113,13 +120,14 @@ pub(super) const fn heat_map(
 pub const RATE_INTERVAL: &str = "$__rate_interval";
 
 impl Dashboard {
-    /// Expands `{S}`, `{T}`, `{O}` and `[R]` in `expression`. The result is the query for the dashboard's JSON file.
+    /// Expands `{S}`, `{T}`, `{W}`, `{O}` and `[R]` in `expression`. The result is the query for the dashboard's JSON file.
     #[must_use]
     pub fn query(&self, expression: &str) -> String {
         let labels: String = self.labels.iter().map(|label| format!(",{label}=~\"${label}\"")).collect();
         expression
             .replace("{S", &format!("{{job=~\"$job\"{labels}"))
             .replace("{T", r#"{job=~"$job",namespace=~"$namespace",kvsstore=~"$kvsstore""#)
+            .replace("{W", r#"{job=~"$job",namespace=~"$namespace",kvsstore=~"($kvsstore)(-s\\d+)?""#)
             .replace("{O", r#"{store_namespace=~"$namespace",store=~"$kvsstore""#)
             .replace("[R]", &format!("[{RATE_INTERVAL}]"))
     }
@@ -132,6 +140,7 @@ impl Dashboard {
             .labels
             .iter()
             .fold(self.query(expression), |query, label| query.replace(&format!("\"${label}\""), "\".*\""));
+        let labels = labels.replace("($kvsstore)", "(.*)");
         labels.replace("\"$job\"", &format!("\"{}\"", self.job)).replace(RATE_INTERVAL, range)
     }
 }

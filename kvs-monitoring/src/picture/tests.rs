@@ -8,7 +8,8 @@ fn each_picture_in_docs_shows_every_panel_of_a_healthy_store() {
     for dashboard in crate::dashboards::ALL {
         let path = format!("{}/../docs/pictures/{}.svg", env!("CARGO_MANIFEST_DIR"), dashboard.name);
         let picture = std::fs::read_to_string(path).unwrap();
-        for panel in dashboard.panels {
+        // The pictures show a store without shards.
+        for panel in dashboard.panels.iter().filter(|panel| !panel.needs_shards()) {
             let title = format!(">{}<title>", escaped(panel.title));
             assert!(picture.contains(&title), "{}: make dashboards draws {}", dashboard.name, panel.title);
         }

@@ -92,6 +92,18 @@ macro_rules! unwatched {
     };
 }
 
+/// Gives the series of all shards of a store the `kvsstore` of shard 0. The operator calls shard N of `orders`
+/// `orders-sN`. The label `shard` is part of the pattern, because the name of shard 0 may end like that too.
+macro_rules! of_whole_store {
+    ($series:literal) => {
+        concat!(
+            "label_replace(label_join(",
+            $series,
+            ", \"part\", \"/\", \"kvsstore\", \"shard\"), \"kvsstore\", \"$1\", \"part\", \"(.+)-s[0-9]+/[1-9].*\")"
+        )
+    };
+}
+
 /// Every alert, in the order of the runbooks.
 pub const ALERTS: &[Alert] = &[
     Alert {
@@ -208,6 +220,47 @@ pub const ALERTS: &[Alert] = &[
         summary: "The clocks of the members of a replicated store differ.",
         description: "For 5 minutes, the clocks of two members of {{ $labels.namespace }}/{{ $labels.kvsstore }} have differed by more than 1 s. Keys expire early if the member whose clock is ahead becomes the leader.",
         with: &[],
+    },
+    Alert {
+        name: "KvsSlotsWithoutOwner",
+        severity: Page,
+        by: Store,
+        // The map is outdated while shard 0 has no leader. So the first condition adds up the slots of the leaders.
+        expression: concat!(
+            "sum by (%store) (max by (%store, shard) (",
+            of_whole_store!("kvs_shard_slots * ignoring (shard) group_left () kvs_replication_leader"),
+            ")) < 16384 or max by (%store) (kvs_shard_slots_without_owner{shard=\"0\"} * ignoring (shard) \
+             kvs_replication_leader) > 0"
+        ),
+        wait: "2m",
+        summary: "No shard serves some of the slots of a store.",
+        description: "For 2 minutes, some slots of {{ $labels.namespace }}/{{ $labels.kvsstore }} have had no shard that serves them, so requests for their keys fail.",
+        with: &[
+            "KvsShardMoveStuck",
+            "KvsNoLeader",
+            "KvsDown",
+            "KvsNotReady",
+            "KvsStoreNotReady",
+            "KvsStoreDegraded",
+            "KvsErrorBudgetBurn",
+            "KvsErrorBudgetSlowBurn",
+        ],
+    },
+    Alert {
+        name: "KvsShardMoveStuck",
+        severity: Ticket,
+        by: Store,
+        // A move that keeps starting again copies records too. Shard 0 reports it as blocked.
+        expression: concat!(
+            "max by (%store) (kvs_shard_resharding_blocked{shard=\"0\"}) == 1 or (max by (%store) \
+             (kvs_shard_resharding{shard=\"0\"}) == 1 unless on (%store) ",
+            of_whole_store!("changes(kvs_shard_slots[@10m]) > 0 or changes(kvs_shard_copied_records[@10m]) > 0"),
+            ")"
+        ),
+        wait: "15m",
+        summary: "A store does not reach its number of shards.",
+        description: "{{ $labels.namespace }}/{{ $labels.kvsstore }} has slots to move, but has made no progress for at least 15 minutes.",
+        with: &["KvsNoLeader", "KvsDown", "KvsReadOnly", "KvsDiskSpaceLow", "KvsStoreDegraded"],
     },
     Alert {
         name: "KvsErrorBudgetBurn",

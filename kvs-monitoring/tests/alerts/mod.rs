@@ -15,6 +15,7 @@ mod faults;
 mod member_faults;
 mod members;
 mod panicking;
+mod shards;
 mod targets;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -55,6 +56,8 @@ const NON_SERVER_ALERTS: [&str; 13] = [
 ];
 /// Alerts of replicated stores. members.rs tests them.
 const REPLICATION_ALERTS: [&str; 4] = ["KvsNoLeader", "KvsQuorumAtRisk", "KvsMemberBehind", "KvsClocksDiffer"];
+/// Alerts of stores with shards. shards.rs tests them.
+const SHARD_ALERTS: [&str; 2] = ["KvsSlotsWithoutOwner", "KvsShardMoveStuck"];
 /// Alerts that fire without any injected fault if the test machine's own disk is nearly full.
 const HOST_DISK_ALERTS: [&str; 2] = ["KvsDiskSpaceLow", "KvsDiskWillFill"];
 /// Servers whose data is on a separate volume.
@@ -346,7 +349,7 @@ fn overloading_clients_raise_their_alerts_and_no_other() {
 
 #[test]
 fn every_alert_has_a_fault() {
-    let others = NON_SERVER_ALERTS.iter().chain(&REPLICATION_ALERTS);
+    let others = NON_SERVER_ALERTS.iter().chain(&REPLICATION_ALERTS).chain(&SHARD_ALERTS);
     let known: BTreeSet<&str> = faults::all().flat_map(|fault| fault.alerts).chain(others).copied().collect();
     let all: BTreeSet<&str> = ALERTS.iter().map(|alert| alert.name).collect();
     assert_eq!(known, all);

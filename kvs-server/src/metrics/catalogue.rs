@@ -256,6 +256,22 @@ catalogue! {
     REPLICATION_CLOCK_OFFSET = gauge("kvs_replication_clock_offset_seconds", Seconds, &["member"],
         "The clock of another member's machine minus the clock of this machine.", "Are the clocks of the members synchronized?");
 
+    SHARD_SLOTS = gauge("kvs_shard_slots", Count, &["shard"],
+        "Slots that this server's shard serves, of 16,384. Only servers with shards have the metrics kvs_shard_*, and the label is always the number of their own shard.",
+        "Which part of the store does this shard hold?");
+    SHARD_SLOTS_WITHOUT_OWNER = gauge("kvs_shard_slots_without_owner", Count, &["shard"],
+        "Slots of the store whose shard does not respond to shard 0, or has lost them. The value does not change while shard 0 has no leader.",
+        "Are some keys unavailable?");
+    SHARD_SLOTS_TO_MOVE = gauge("kvs_shard_slots_to_move", Count, &["shard"],
+        "Slots of the store that still need another owner.", "How far is the store from its number of shards?");
+    SHARD_RESHARDING = gauge("kvs_shard_resharding", Flag, &["shard"],
+        "1 until each shard of the store has its share of the slots, and the last move has ended.", "Is the number of shards changing?");
+    SHARD_RESHARDING_BLOCKED = gauge("kvs_shard_resharding_blocked", Flag, &["shard"],
+        "1 while slots must move, and shard 0 reports a problem. /status has its text.", "Does the change of the shards need an administrator?");
+    SHARD_COPIED_RECORDS = gauge("kvs_shard_copied_records", Count, &["shard"],
+        "Records that this server has sent to another shard in the current move; 0 unless it is the leader of the source.",
+        "Does the move make progress?");
+
     READY = gauge("kvs_ready", Flag, &[], "1 while the server accepts requests and none of its data files is missing. A member of a replicated store must also be in its group, and have had a leader in the last 5 s.", "Is the server ready?");
     DRAINING = gauge("kvs_draining", Flag, &[], "1 while the server is shutting down.", "Is the server shutting down?");
     LOG_LINES_LOST = counter("kvs_log_lines_lost_total", Count, &[],

@@ -7,7 +7,7 @@ use kvs_engine::{Kind, Stats};
 use serde_json::Value;
 
 use super::registry::Builder;
-use super::{catalogue, replication};
+use super::{catalogue, replication, shards};
 use crate::data_dir::volume::VolumeState;
 use crate::health::State;
 use crate::pool::PoolFigures;
@@ -53,6 +53,9 @@ impl Figures {
         to.value(&catalogue::SUBSCRIBERS, channels.subscribers as u64);
         let cross_slot_requests = self.shards.iter().flat_map(|shards| shards.cross_slot_requests.values());
         to.value(&catalogue::CROSS_SLOT_REQUESTS, cross_slot_requests.sum::<u64>());
+        if let Some(status) = &self.shards {
+            shards::export(to, status);
+        }
         to.value(&catalogue::WATCHERS, watchers as u64);
         to.values(&catalogue::MESSAGES, &[("published", channels.published), ("delivered", channels.delivered)]);
 
