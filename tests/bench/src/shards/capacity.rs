@@ -7,8 +7,8 @@ use std::process::Command;
 
 use kvs_bench::Result;
 
-use crate::Flags;
 use crate::cluster::{Cluster, Shape, System, fill};
+use crate::flags::Flags;
 
 const VALUE_BYTES: usize = 10_000;
 /// The number of keys that are written before the next check for a refusal.

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use kvs_bench::{Result, ask};
 use kvs_load::{Group, Load, Outcome, Wire, keys};
 
-use crate::Flags;
+use crate::flags::Flags;
 use crate::process::{Addresses, Process};
 use crate::slot::{SLOTS, slot_of};
 

@@ -10,8 +10,8 @@ use kvs_bench::Result;
 use kvs_bench::ask::Client;
 use kvs_load::keys::{Numbers, VALUE_BYTES, key};
 
-use crate::Flags;
 use crate::cluster::{Cluster, Shape, System, fill};
+use crate::flags::Flags;
 use crate::slot::{SLOTS, slot_of};
 
 /// After this many redirects, a call counts as failed.

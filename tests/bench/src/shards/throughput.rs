@@ -11,8 +11,8 @@ use kvs_bench::samples::quantile;
 use kvs_load::keys::{VALUE_BYTES, key};
 use kvs_load::{Group, Outcome};
 
-use crate::Flags;
 use crate::cluster::{Cluster, Routes, Shape, System, drive, fill};
+use crate::flags::Flags;
 use crate::slot::slot_of;
 
 const SHARDS: [usize; 3] = [1, 2, 4];
