@@ -34,8 +34,7 @@ fn lines(location: &Path) -> Result<Vec<(String, Value)>, Error> {
         let (completed, Origin { store, store_id, last_sequence }) =
             (job::time_text(completed), job::origin(&location)?);
         let (time, id) = (completed.as_deref().unwrap_or("-"), store_id.as_deref().unwrap_or("-"));
-        let owner = store.as_ref().map(|store| format!("  of {store}")).unwrap_or_default();
-        let text = escape::line(&format!("{time}  {bytes:>12} bytes  store {id}  {path}{owner}"));
+        let text = escape::line(&format!("{time}  {bytes:>12} bytes  store {id}  {path}"));
         let mut object = json!({
             "path": path, "completed": completed, "bytes": bytes,
             "store": store, "storeId": store_id, "lastSequence": last_sequence,
