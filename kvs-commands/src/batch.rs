@@ -24,9 +24,9 @@ use crate::host::Host;
 use crate::limits::MAX_REPLY_BYTES;
 use crate::lua::{Script, Scripts};
 
+use crate::named_keys::slotted_words;
 use crate::purpose::Purpose;
 use crate::scope::Scope;
-use crate::shards::slotted_words;
 use crate::table::keys::FLUSH_KEYS;
 use crate::table::scripts::mentioned_scripts;
 use crate::value::{Failure, Result, Value};

@@ -13,7 +13,7 @@ use std::time::Instant;
 
 use kvs_protocol::resp::Version;
 
-use crate::channels::{Channels, Subscriber};
+use crate::channels::{Channels, Subscriber, Topic};
 use crate::scope::Scope;
 use crate::shards::Shards;
 use crate::statistics::{CommandId, Statistics};
@@ -105,6 +105,21 @@ impl Clients {
         });
         self.lock().insert(number, Arc::downgrade(&client));
         client
+    }
+
+    /// Ends the subscriptions to the shard channels that belong to other shards, as Redis Cluster does.
+    pub fn end_foreign_subscriptions(&self) {
+        let Some(shards) = &self.shards else { return };
+        for client in self.list() {
+            let Some(subscriber) = client.subscriber() else { continue };
+            let names = subscriber.names_of(Topic::Shard);
+            let foreign: Vec<_> =
+                names.iter().map(Vec::as_slice).filter(|it| shards.check_channel(it).is_err()).collect();
+            if !foreign.is_empty() {
+                subscriber.unsubscribe("sunsubscribe", Topic::Shard, &foreign, client.version());
+                subscriber.inbox().wake();
+            }
+        }
     }
 
     /// The connections that were not killed, oldest first.

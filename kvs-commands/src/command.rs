@@ -14,9 +14,9 @@ use crate::events::Done;
 use crate::host::Host;
 use crate::label::Label;
 use crate::lua::Scripts;
+use crate::named_keys::slotted_words;
 use crate::row::{Control, Pace, Row, Run};
 use crate::scope::Scope;
-use crate::shards::slotted_words;
 use crate::table::{self, FAMILIES};
 use crate::value::{Failure, OK, Result, Value};
 

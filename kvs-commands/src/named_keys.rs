@@ -56,3 +56,15 @@ pub(crate) fn find<'a>(row: &Row, words: &[&'a [u8]]) -> Option<Vec<&'a [u8]>> {
     let movable = Movable::of(row).map_or(Some(&[][..]), |movable| movable.find(words))?;
     Some(fixed(row).positions(words.len()).map(|position| words[position]).chain(movable.iter().copied()).collect())
 }
+
+/// The words that must have one slot: the keys of a command, and the patterns from which `SORT` makes keys.
+pub(crate) fn slotted_words<'a>(row: &Row, words: &[&'a [u8]]) -> Vec<&'a [u8]> {
+    let mut keys = find(row, words).unwrap_or_default();
+    if row.name.starts_with("sort") {
+        let is_pattern = |pair: &&[&[u8]]| {
+            (pair[0].eq_ignore_ascii_case(b"by") || pair[0].eq_ignore_ascii_case(b"get")) && pair[1].contains(&b'*')
+        };
+        keys.extend(words[2..].windows(2).filter(is_pattern).map(|pair| pair[1]));
+    }
+    keys
+}

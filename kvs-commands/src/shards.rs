@@ -10,10 +10,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use kvs_protocol::ErrorCode;
 use kvs_protocol::shards::{CLUSTER_DOWN, CROSS_SLOT, MOVED, SLOTS, Slots, Status, slot_of};
 
-use crate::channels::Topic;
-use crate::clients::Clients;
-use crate::named_keys;
-use crate::row::Row;
 use crate::value::{Failure, Result};
 
 /// The name under which a script counts that accesses a key outside of the slot of its declared keys.
@@ -75,20 +71,6 @@ impl Shards {
         lock(&self.cross_slot).clone()
     }
 
-    /// Ends the subscriptions to the shard channels that belong to other shards, as Redis Cluster does.
-    pub fn end_foreign_subscriptions(&self, clients: &Clients) {
-        for client in clients.list() {
-            let Some(subscriber) = client.subscriber() else { continue };
-            let names = subscriber.names_of(Topic::Shard);
-            let foreign: Vec<_> =
-                names.iter().map(Vec::as_slice).filter(|it| self.check_channel(it).is_err()).collect();
-            if !foreign.is_empty() {
-                subscriber.unsubscribe("sunsubscribe", Topic::Shard, &foreign, client.version());
-                subscriber.inbox().wake();
-            }
-        }
-    }
-
     pub(crate) fn current(&self) -> Arc<Status> {
         Arc::clone(&lock(&self.status))
     }
@@ -134,18 +116,6 @@ impl Shards {
         *lock(&self.cross_slot).entry(command).or_default() += 1;
         if self.is_split() { Err(Failure::new(text())) } else { Ok(()) }
     }
-}
-
-/// The words that must have one slot: the keys of a command, and the patterns from which `SORT` makes keys.
-pub(crate) fn slotted_words<'a>(row: &Row, words: &[&'a [u8]]) -> Vec<&'a [u8]> {
-    let mut keys = named_keys::find(row, words).unwrap_or_default();
-    if row.name.starts_with("sort") {
-        let is_pattern = |pair: &&[&[u8]]| {
-            (pair[0].eq_ignore_ascii_case(b"by") || pair[0].eq_ignore_ascii_case(b"get")) && pair[1].contains(&b'*')
-        };
-        keys.extend(words[2..].windows(2).filter(is_pattern).map(|pair| pair[1]));
-    }
-    keys
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -7,18 +7,11 @@ use crate::database::{PAGES, TRASH};
 use crate::draft::Held;
 use crate::head::{parse_hex, write_id};
 use crate::kind::Kind;
-use crate::kvs::backup::GROUP_KEYS;
 
 /// The key of the record that says which slots a shard owns. It stays in a restored store.
 pub const SHARD_KEY: &[u8] = b"\0raft/shard";
 /// A mark has this text in place of the number of a page.
 const MARK: &[u8] = b"/mark";
-
-/// Whether a key belongs to the replication, and not to a client.
-#[must_use]
-pub fn is_of_group(key: &[u8]) -> bool {
-    key == SHARD_KEY || GROUP_KEYS.contains(&key)
-}
 
 /// The mark of the collection with this id.
 #[must_use]

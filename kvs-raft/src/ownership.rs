@@ -25,7 +25,7 @@ use crate::base::lock::Lock as _;
 use crate::base::tasks::Instant;
 use fence::{ARRIVING, Fence};
 use outbox::Outbox;
-use record::Record;
+use record::{Applied, Record};
 use tracker::Tracker;
 
 /// The settings of a group that is a shard.
@@ -46,13 +46,6 @@ pub struct Wanted {
     pub count: u32,
     /// The addresses of the shards, in the order of their numbers. Their slots are ignored.
     pub shards: Vec<Shard>,
-}
-
-/// The record that the store has.
-pub(crate) struct Applied {
-    pub(crate) record: Record,
-    /// Whether this group has written the record. After a restore or `recover`, it may name slots that have moved on.
-    pub(crate) is_confirmed: bool,
 }
 
 /// What a member keeps only in memory.

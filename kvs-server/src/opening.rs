@@ -146,7 +146,7 @@ fn open_member(
     let shard = shards::for_replication(shards, &group.secrets)?;
     let member = kvs_raft::ReplicatedStore::open_shard(path, options, group, round_trip, domain, read_batch, shard)?;
     let (store, reloaded) = (Arc::new(member.clone()), member.clone());
-    let reload = Box::new(move |config: Option<&ShardsConfig>| reloaded.want_shards(shards::wanted(config)));
+    let reload = Box::new(move |config: &ShardsConfig| reloaded.want_shards(shards::wanted(Some(config))));
     let shard = shards::Member { status: member.shard_status(), reload };
     let source = move || {
         let identity = member.received_identity().and_then(|text| serde_json::from_slice::<Identity>(&text).ok());

@@ -18,11 +18,13 @@ use crate::settings::Settings;
 use crate::settings::shards::{groups, is_enabled};
 use crate::shared::Shared;
 
+/// Applies reloaded settings.
+type Reload = Box<dyn Fn(&ShardsConfig) + Send + Sync>;
+
 /// The shard of a member.
 pub(crate) struct Member {
     pub(crate) status: watch::Receiver<Status>,
-    /// Applies reloaded settings.
-    pub(crate) reload: Box<dyn Fn(Option<&ShardsConfig>) + Send + Sync>,
+    pub(crate) reload: Reload,
 }
 
 /// What the commands know about shards; `None` for a server that has nothing to do with them. A shard whose settings
@@ -46,7 +48,7 @@ pub(crate) async fn follow(shared: Arc<Shared>, mut statuses: watch::Receiver<St
         shards.update(status);
         if std::mem::replace(&mut before, now) != before {
             shared.handler.waiting().waiters.wake_all();
-            shards.end_foreign_subscriptions(&shared.resp_clients);
+            shared.resp_clients.end_foreign_subscriptions();
         }
         if statuses.changed().await.is_err() {
             return;

@@ -43,7 +43,15 @@ pub(crate) mod create;
 mod restore;
 
 pub use crate::backup_summary::Backup;
+use crate::moving::SHARD_KEY;
 pub use restore::{Restored, restore, restore_storage};
 
 /// The keys in which a replicated store keeps its members, its position in the Raft log, and the ID of its group.
 pub const GROUP_KEYS: [&[u8]; 3] = [b"\0raft/members", b"\0raft/position", b"\0raft/group"];
+
+/// Whether a key belongs to the replication, and not to a client.
+#[doc(hidden)]
+#[must_use]
+pub fn is_of_group(key: &[u8]) -> bool {
+    key == SHARD_KEY || GROUP_KEYS.contains(&key)
+}

@@ -12,6 +12,7 @@ use crate::draft::Held;
 use crate::error::{Error, Result};
 use crate::head::parse_hex;
 use crate::kind::Kind;
+use crate::kvs::backup::is_of_group;
 use crate::kvs::record::{self, Part, Text};
 use crate::kvs::verify::{Finding, FindingKind};
 use crate::log::format::header::{is_of_another, log_of};
@@ -19,7 +20,6 @@ use crate::log::format::manifest::Manifest;
 use crate::log::format::{MAX_FILE_BYTES, absence, frame, group, id_of};
 use crate::log::recovery::scan::{self, Scan, Verdict};
 use crate::log::segments::used::read_used;
-use crate::moving::is_of_group;
 use crate::storage::{Storage, StorageFile, read_exact_at};
 
 /// The maximum number of keys that one [`Loss`] lists. If more keys are affected, `Loss::others` is set.

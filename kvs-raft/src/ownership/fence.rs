@@ -6,8 +6,7 @@ use kvs_engine::database::{is_internal, split};
 use kvs_engine::{Admission, Error, Kind, Operation, Result, Work};
 use kvs_protocol::shards::{MOVED, slot_of};
 
-use super::Applied;
-use super::record::{Record, Step};
+use super::record::{Applied, Record, Step};
 use crate::base::intern::intern;
 
 pub(super) const NO_RECORD: &str = "CLUSTERDOWN this shard has no slots until shard 0 has reached all shards";

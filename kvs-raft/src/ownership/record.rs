@@ -27,6 +27,13 @@ pub(crate) struct Record {
     pub(crate) map: Map,
 }
 
+/// The record that the store has.
+pub(crate) struct Applied {
+    pub(crate) record: Record,
+    /// Whether this group has written the record. After a restore or `recover`, it may name slots that have moved on.
+    pub(crate) is_confirmed: bool,
+}
+
 /// The part of a shard in a move. `id` is a random number for each attempt.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase", deny_unknown_fields)]

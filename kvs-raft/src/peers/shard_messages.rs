@@ -63,8 +63,8 @@ pub(crate) enum Answer {
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Report {
-    pub(crate) record: Option<Record>,
-    /// See [`Applied::is_confirmed`](crate::ownership::Applied::is_confirmed).
+    pub(crate) record: Option<Box<Record>>,
+    /// See [`Applied::is_confirmed`](crate::ownership::record::Applied::is_confirmed).
     pub(crate) is_confirmed: bool,
     /// Why a group without a record can't become a shard.
     pub(crate) obstacle: Option<String>,

@@ -125,7 +125,7 @@ impl Coordinator {
         self.delayed = None;
         let source = plan.source as usize;
         if let Err(failure) = self.links[source].0.send_to(&map.shards[source].members, Ask::Begin(plan)).await {
-            tracing::debug!(source, cause = failure.into_text(), "a move has not begun");
+            tracing::debug!(shard = source, cause = failure.into_text(), "a move has not begun");
         }
     }
 
@@ -169,6 +169,6 @@ fn addresses(own: &Record, is_confirmed: bool, wanted: Option<&Wanted>) -> Vec<S
 
 fn log_problem(before: Option<&String>, now: Option<&String>) {
     if let Some(problem) = now.filter(|_| before != now) {
-        tracing::warn!(problem, "the shards need attention");
+        tracing::warn!(cause = problem, "the shards have a problem");
     }
 }

@@ -61,7 +61,7 @@ fn rejected<T>(cause: &str) -> Result<T> {
 
 async fn report(leader: &Leader) -> Result<Report> {
     let report = match leader.ownership().applied() {
-        Some(it) => Report { record: Some(it.record.clone()), is_confirmed: it.is_confirmed, obstacle: None },
+        Some(it) => Report { record: Some(Box::new(it.record.clone())), is_confirmed: it.is_confirmed, obstacle: None },
         None => Report { obstacle: obstacle(leader).map(str::to_owned), ..Report::default() },
     };
     leader.confirm().await.map(|()| report)

@@ -30,7 +30,7 @@ pub(super) struct Review {
 
 impl Seen {
     pub(super) fn record(&self) -> Option<&Record> {
-        if let Self::Report(report) = self { report.record.as_ref() } else { None }
+        if let Self::Report(report) = self { report.record.as_deref() } else { None }
     }
 
     /// Why a shard can't own slots. `has_slots` says that the map gives it some.

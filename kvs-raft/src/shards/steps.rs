@@ -51,7 +51,7 @@ pub(super) async fn run(leader: Leader) {
 
 /// Copies the slots to the target, and releases them.
 async fn give(leader: &Leader, id: u64, plan: &Move) -> Result<()> {
-    tracing::info!(target_shard = plan.target, slots = plan.slots.len(), "began to move slots to another shard");
+    tracing::info!(shard = plan.target, slots = plan.slots.len(), "began to move slots to another shard");
     let mut link = Link::new(leader, plan.target);
     let copied = Copy::new(leader, &mut link, id, plan).run().await;
     leader.ownership().note(|notes| notes.copied_records = None);
@@ -95,7 +95,7 @@ async fn hand_over(leader: &Leader, link: &mut Link, id: u64, plan: &Move, batch
         Err(failure) => return Err(failure),
     };
     match &rejection {
-        None => tracing::info!(target_shard = plan.target, slots = plan.slots.len(), "moved slots to another shard"),
+        None => tracing::info!(shard = plan.target, slots = plan.slots.len(), "moved slots to another shard"),
         Some(cause) => tracing::warn!(cause, "aborted a move; this shard takes its slots back"),
     }
     let end = |record: &mut Record| {

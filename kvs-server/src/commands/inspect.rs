@@ -4,9 +4,9 @@
 use std::io::Write;
 
 use clap::Args;
-use kvs_engine::backup::GROUP_KEYS;
+use kvs_engine::backup::{GROUP_KEYS, is_of_group};
 use kvs_engine::database::split;
-use kvs_engine::moving::{SHARD_KEY, is_of_group};
+use kvs_engine::moving::SHARD_KEY;
 
 use super::data_dir::{DataDirArguments, Mode, require_kvs};
 use super::result::{Verdict, stdout_error, succeed, to_json};

@@ -188,7 +188,7 @@ fn apply(mut new: Settings, current: &mut Settings, shared: &Shared, shard: Opti
         let (config, ShardsConfig { count, groups, .. }) =
             (current.shards.get_or_insert_default(), new.shards.unwrap_or_default());
         (config.count, config.groups) = (count, groups);
-        (shard.reload)(Some(config));
+        (shard.reload)(config);
     }
     shared.set_limits(current.limits.clone());
     if applied.is_empty() { "settings, with no change".to_owned() } else { applied.join(", ") }
