@@ -162,7 +162,7 @@ pub(super) fn certificate_and_key(store: &str, namespace: &str) -> Result<(Strin
 }
 
 /// Generates a CA certificate, a certificate for `store`, and the store's private key, all as PEM.
-fn issue(store: &str, namespace: &str) -> Result<(String, String, String), Failure> {
+pub(super) fn issue(store: &str, namespace: &str) -> Result<(String, String, String), Failure> {
     let failed = |error: rcgen::Error| Failure::Unexpected(format!("creating a certificate: {error}"));
     let mut params = CertificateParams::new(Vec::new()).map_err(failed)?;
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);

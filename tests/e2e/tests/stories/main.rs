@@ -78,6 +78,11 @@ fn installation() -> Vec<Test> {
 fn parallel_tests() -> Vec<Test> {
     vec![
         Test::new("a_store_gains_and_loses_members_without_a_failed_write", group::scales_without_failed_writes),
+        Test::new(
+            "shards_are_added_removed_and_restored_without_a_failed_write",
+            shards::grows_shrinks_and_is_restored,
+        )
+        .with_limit(PAGE_LIMIT),
         Test::new("a_group_that_lost_its_majority_is_diagnosed_and_recovered", group_faults::majority_is_lost),
         Test::new("a_deleted_namespace_returns_from_its_manifests_and_a_bucket", buckets::namespace_is_rebuilt),
         Test::new("a_schedule_makes_backups_and_keeps_the_latest", backup::schedule_creates_and_replaces),
