@@ -1,8 +1,9 @@
 //! Builds the NetworkPolicy, which restricts access to the ports of the members.
 //!
-//! Invariants: only members, also those of other shards, can reach the peer port. The admin port is open to every source, because Prometheus may run
-//! anywhere, and the port exposes no keys or values. Outgoing traffic is not restricted. No policy applies to
-//! connections through `kubectl port-forward` or `kvs-client --store`, because they come from the node itself.
+//! Invariants: only members, also those of other shards, can reach the peer port. The admin port is open to every
+//! source, because Prometheus may run anywhere, and the port exposes no keys or values. Outgoing traffic is not
+//! restricted. No policy applies to connections through `kubectl port-forward` or `kvs-client --store`, because they
+//! come from the node itself.
 
 use k8s_openapi::api::networking::v1::{
     IPBlock, NetworkPolicy, NetworkPolicyIngressRule, NetworkPolicyPeer, NetworkPolicyPort, NetworkPolicySpec,

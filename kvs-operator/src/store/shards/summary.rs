@@ -155,7 +155,10 @@ impl<'a> Facts<'a> {
 
     fn moving(self) -> Option<String> {
         let (count, slots) = (self.plan.count, self.slots_to_move());
-        let progress = format!("Changing to {count} shards: {slots} of {SLOTS} slots are left to move{}", self.cause());
+        let progress = format!(
+            "The number of shards changes to {count}; {slots} of {SLOTS} slots are left to move{}",
+            self.cause()
+        );
         (self.report.is_some() && !self.plan.is_settled).then_some(progress)
     }
 
