@@ -135,6 +135,9 @@ fn object(schema: &Value, rng: &mut Rng, depth: usize) -> Value {
             // Use one replica in most specs, because a random number of replicas is often invalid.
             let is_number_of_members = depth == 0 && name == "replicas";
             let given = match name.as_str() {
+                // The test counts the stores, so no store may create or be a further shard.
+                "shards" => json!(1),
+                "shardOf" => continue,
                 "affinity" => parse_json(AFFINITIES[rng.below(AFFINITIES.len())]),
                 _ if is_number_of_members && !rng.one_in(4) => json!(1),
                 _ => value(field, rng, depth + 1),
