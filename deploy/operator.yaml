@@ -22,7 +22,7 @@ metadata:
   labels:
     app.kubernetes.io/name: kvs-operator
     app.kubernetes.io/instance: kvs-operator
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/part-of: aryavarth-kvs
 spec:
   minAvailable: 1
@@ -44,7 +44,7 @@ metadata:
   labels:
     app.kubernetes.io/name: kvs-operator
     app.kubernetes.io/instance: kvs-operator
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/part-of: aryavarth-kvs
 # The operator's pod enables the token in its own spec.
 automountServiceAccountToken: false
@@ -57,7 +57,7 @@ metadata:
   labels:
     app.kubernetes.io/name: kvs-operator
     app.kubernetes.io/instance: kvs-operator
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/part-of: aryavarth-kvs
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
@@ -77,7 +77,7 @@ metadata:
   labels:
     app.kubernetes.io/name: kvs-operator
     app.kubernetes.io/instance: kvs-operator
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/part-of: aryavarth-kvs
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
@@ -94,7 +94,7 @@ metadata:
   labels:
     app.kubernetes.io/name: kvs-operator
     app.kubernetes.io/instance: kvs-operator
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/part-of: aryavarth-kvs
 rules:
   # Created and patched for the further shards of a store, never deleted.
@@ -164,7 +164,7 @@ metadata:
   labels:
     app.kubernetes.io/name: kvs-operator
     app.kubernetes.io/instance: kvs-operator
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/part-of: aryavarth-kvs
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -184,7 +184,7 @@ metadata:
   labels:
     app.kubernetes.io/name: kvs-operator
     app.kubernetes.io/instance: kvs-operator
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/part-of: aryavarth-kvs
 rules:
   - apiGroups: [coordination.k8s.io]
@@ -203,7 +203,7 @@ metadata:
   labels:
     app.kubernetes.io/name: kvs-operator
     app.kubernetes.io/instance: kvs-operator
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/part-of: aryavarth-kvs
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -222,7 +222,7 @@ metadata:
   labels:
     app.kubernetes.io/name: kvs-operator
     app.kubernetes.io/instance: kvs-operator
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/part-of: aryavarth-kvs
 spec:
   # Only the holder of the Lease reconciles, so an old and a new pod may run at the same time.
@@ -242,7 +242,7 @@ spec:
         app.kubernetes.io/instance: kvs-operator
         app.kubernetes.io/name: kvs-operator
         app.kubernetes.io/part-of: aryavarth-kvs
-        app.kubernetes.io/version: 0.3.0
+        app.kubernetes.io/version: 0.4.0
     spec:
       serviceAccountName: kvs-operator
       automountServiceAccountToken: true
@@ -257,12 +257,12 @@ spec:
           type: RuntimeDefault
       containers:
         - name: kvs-operator
-          image: "localhost/aryavarth/kvs-operator:0.3.0"
+          image: "localhost/aryavarth/kvs-operator:0.4.0"
           imagePullPolicy: IfNotPresent
           command: [/kvs-operator, run]
           env:
             - name: KVS_SERVER_IMAGE
-              value: "localhost/aryavarth/kvs-server:0.3.0"
+              value: "localhost/aryavarth/kvs-server:0.4.0"
             - name: KVS_WATCH_NAMESPACE
               value: ""
             - name: KVS_CONCURRENCY
