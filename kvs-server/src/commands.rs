@@ -58,7 +58,7 @@ pub enum Command {
     /// directory was already restored from this backup, the command changes nothing, so it can be repeated safely. Exit
     /// code 65: the backup is damaged.
     #[command(
-        after_help = "Examples:\n  kvs-server restore --from /backups/monday --data-dir kvs\n  kvs-server restore --from s3://backups/orders --newest --data-dir copy --store default/copy\n  kvs-server restore --from /backups/monday --shard 1 --data-dir shard-1"
+        after_help = "Examples:\n  kvs-server restore --from /backups/monday --data-dir kvs\n  kvs-server restore --from s3://backups/orders --newest --data-dir copy --store default/copy"
     )]
     Restore(restore::Restore),
     /// Recover a replicated store from one member after most members have lost their data

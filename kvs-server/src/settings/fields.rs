@@ -337,7 +337,7 @@ mod tests {
             shards: Some(ShardsConfig {
                 count: Some(1),
                 number: Some(0),
-                groups: Some(MemberList(vec!["example:1=example:1".into()])),
+                groups: Some(MemberList(vec!["example:1=example:2".into()])),
                 secret_file: Some("example".into()),
                 address: Some("example:1".into()),
             }),
