@@ -114,7 +114,7 @@ impl Clients {
             let Some(subscriber) = client.subscriber() else { continue };
             let names = subscriber.names_of(Topic::Shard);
             let foreign: Vec<_> =
-                names.iter().map(Vec::as_slice).filter(|it| shards.check_channel(it).is_err()).collect();
+                names.iter().map(Vec::as_slice).filter(|it| shards.check_owner(it).is_err()).collect();
             if !foreign.is_empty() {
                 subscriber.unsubscribe("sunsubscribe", Topic::Shard, &foreign, client.version());
                 subscriber.inbox().wake();

@@ -246,8 +246,12 @@ impl Session {
         if selected.is_none() && accesses_keys {
             return Err(Failure::invalid("the last SELECT was refused; select a database from 0 to 15").into());
         }
-        if let (Some(shards), None) = (self.client.shards(), &self.transaction) {
-            shards.check(row.name, slotted_words(row, words))?;
+        match (self.client.shards(), &self.transaction) {
+            (Some(shards), None) => shards.check(row.name, slotted_words(row, words))?,
+            (Some(shards), Some(_)) if shards.is_split() => {
+                shards.check_queued(slotted_words(row, words).first().copied())?;
+            }
+            _ => {}
         }
         let database = || Args::new(row.name, NO_KEY, 0, words).database_number();
         match (row.control, &mut self.transaction) {

@@ -98,10 +98,10 @@ impl Shards {
         })
     }
 
-    /// Refuses a subscription to a shard channel of another shard. A target admits all, because its slots may be on
-    /// their way.
-    pub(crate) fn check_channel(&self, channel: &[u8]) -> Result<()> {
-        let (status, slot) = (self.current(), slot_of(channel));
+    /// Refuses a shard channel or a key of another shard, as far as this member knows. A target admits all, because its
+    /// slots may be on their way.
+    pub(crate) fn check_owner(&self, name: &[u8]) -> Result<()> {
+        let (status, slot) = (self.current(), slot_of(name));
         if status.slots.contains(slot) || status.step.as_deref() == Some("importing") {
             return Ok(());
         }
@@ -110,6 +110,14 @@ impl Shards {
             None => format!("{CLUSTER_DOWN}Hash slot not served"),
         };
         Err(Failure { code: ErrorCode::WrongValue, text })
+    }
+
+    /// Redirects a command of a transaction when it is queued. Some clients would repeat only a redirected `EXEC`.
+    pub(crate) fn check_queued(&self, key: Option<&[u8]>) -> Result<()> {
+        match key.map(|key| self.check_owner(key)) {
+            Some(Err(failure)) if failure.text.starts_with(MOVED) => Err(failure),
+            _ => Ok(()),
+        }
     }
 
     fn refuse(&self, command: &'static str, text: impl FnOnce() -> String) -> Result<()> {

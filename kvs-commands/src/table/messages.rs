@@ -98,7 +98,7 @@ fn subscribe(host: &dyn Host, mut args: Args) -> Result<Value> {
         names.iter().try_for_each(|_| args.pattern().map(drop))?;
     }
     if let Some(shards) = client.shards().filter(|_| topic == Shard) {
-        names.iter().try_for_each(|name| shards.check_channel(name))?;
+        names.iter().try_for_each(|name| shards.check_owner(name))?;
     }
     client.subscriber_of(host.channels()).subscribe(args.command, topic, names, client.version())?;
     Ok(OK)

@@ -137,11 +137,10 @@ fn a_request_must_stay_in_one_slot_of_the_shard_that_gets_it() {
     for line in ["MSET b 1 f 2", "RENAME b f", "SORT b BY f*"] {
         assert!(is_error(&client.run(line), "CROSSSLOT "), "{line}");
     }
-    for second in ["SET f 1", "SET a 1"] {
-        let replies = ["MULTI", "SET b 1", second, "EXEC"].map(|line| client.run(line));
-        assert!(is_error(&replies[3], "CROSSSLOT "), "{replies:?}");
-    }
-    assert_eq!(error(&["MULTI", "SET a 1", "EXEC"].map(|line| client.run(line))[2]), Some(moved.as_str()));
+    let replies = ["MULTI", "SET b 1", "SET f 1", "EXEC"].map(|line| client.run(line));
+    assert!(is_error(&replies[3], "CROSSSLOT "), "{replies:?}");
+    let replies = ["MULTI", "SET b 1", "SET a 1", "EXEC"].map(|line| client.run(line));
+    assert!(error(&replies[2]) == Some(moved.as_str()) && is_error(&replies[3], "EXECABORT "), "{replies:?}");
     let undeclared = client.run("EVAL redis.call('set','b',1);redis.call('set','f',1) 1 b");
     assert!(is_error(&undeclared, "ERR Script attempted to access keys that do not hash"), "{undeclared:?}");
     assert_eq!(client.run("DBSIZE"), Reply::Number(0), "a refused request has no effect");
