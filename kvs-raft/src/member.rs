@@ -168,7 +168,7 @@ fn store_options(options: &Options, queue: &Arc<Queue>, ownership: &Arc<Ownershi
             }
             // One key of another shard would make the leader refuse all reads.
             if let Operation::Transaction { operations, .. } = &mut operation {
-                let fence = ownership.fence(|| true);
+                let fence = ownership.fence();
                 operations.retain(|read| read.keys().into_iter().all(|key| fence.admits(key)));
                 if operations.is_empty() {
                     return completion.complete(Ok(Outcome::All(Vec::new())));

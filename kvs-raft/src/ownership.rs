@@ -55,10 +55,19 @@ pub(crate) struct Notes {
     pub(crate) problem: Option<String>,
     /// On the leader of shard 0 without a record: whether another shard owns slots.
     pub(crate) is_barred: bool,
+    /// On shard 0 without a record, while it wants several shards: whether the store has no key of a client.
+    is_empty: bool,
     /// On the leader of a source: see [`Status::copied_records`].
     pub(crate) copied_records: Option<u64>,
     /// On the leader of a target: until when requests wait for the arriving slots.
     pub(crate) waits_until: Option<Instant>,
+}
+
+impl Notes {
+    /// An empty shard 0 may have lost its disks, so it waits until it has seen that no other shard owns slots.
+    const fn must_wait_for_record(&self) -> bool {
+        self.is_barred || self.is_empty
+    }
 }
 
 #[derive(Default)]
@@ -89,9 +98,17 @@ impl Ownership {
         self.wanted.load_full()
     }
 
-    pub(crate) fn want(&self, wanted: Option<Wanted>) {
+    /// `has_keys` tells whether the store has a key of a client.
+    pub(crate) fn want(&self, wanted: Option<Wanted>, has_keys: impl FnOnce() -> bool) {
         self.wanted.store(wanted.map(Arc::new));
-        self.note(|_| ());
+        self.note(|notes| notes.is_empty = !has_keys());
+    }
+
+    /// Call this after each change of the store's keys.
+    pub(crate) fn count_keys(&self, has_keys: impl FnOnce() -> bool) {
+        if self.wants_several() && self.applied.load().is_none() {
+            self.note(|notes| notes.is_empty = !has_keys());
+        }
     }
 
     /// Whether the settings ask for more than one shard.
@@ -133,15 +150,14 @@ impl Ownership {
         self.status.subscribe()
     }
 
-    /// Decides which keys this member may serve now. `has_keys` tells whether the store has a key of a client.
+    /// Decides which keys this member may serve now.
     #[inline]
-    pub(crate) fn fence(&self, has_keys: impl FnOnce() -> bool) -> Fence {
+    pub(crate) fn fence(&self) -> Fence {
         match self.applied() {
             Some(applied) if applied.record.number != self.number => Fence::Closed(fence::OTHER_NUMBER),
             Some(applied) if !applied.is_confirmed => Fence::Closed(fence::UNCONFIRMED),
             Some(applied) => Fence::Slots(applied),
-            // An empty shard 0 may have lost its disks, so it waits until it has seen that no other shard owns slots.
-            None if self.number > 0 || self.wants_several() && (self.notes.locked().is_barred || !has_keys()) => {
+            None if self.number > 0 || self.wants_several() && self.notes.locked().must_wait_for_record() => {
                 Fence::Closed(fence::NO_RECORD)
             }
             None => Fence::Open,
@@ -178,7 +194,7 @@ impl Ownership {
         let map = record.filter(|_| closure.is_none()).map(|record| record.map.clone());
         let slots = match record {
             Some(record) if closure.is_none() => record.slots.clone(),
-            None if self.number == 0 && !notes.is_barred => Slots::all(),
+            None if self.number == 0 && !(self.wants_several() && notes.must_wait_for_record()) => Slots::all(),
             _ => Slots::default(),
         };
         let problem = map.as_ref().and_then(|map| map.problem.clone()).or_else(|| notes.problem.clone());

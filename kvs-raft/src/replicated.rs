@@ -153,7 +153,7 @@ impl ReplicatedStore {
     /// Replaces [`ShardSettings::wanted`].
     #[doc(hidden)]
     pub fn want_shards(&self, wanted: Option<Wanted>) {
-        self.shared.frontend.store.ownership.want(wanted);
+        self.shared.frontend.store.want_shards(wanted);
     }
 
     /// The content of the founding member's `identity.json`, which arrives with a snapshot. `None` if this member has

@@ -22,6 +22,7 @@ mod coordinator;
 mod copy;
 mod leader;
 mod link;
+mod poller;
 mod purge;
 mod relay;
 pub(crate) mod requests;

@@ -9,11 +9,11 @@ use futures::future::join_all;
 use kvs_protocol::shards::{Map, Move, Shard, Slots};
 use openraft::Instant as _;
 
-use super::leader::{Failure, Leader};
-use super::link::Link;
+use super::leader::Leader;
+use super::poller::Poller;
 use super::review::{Review, Seen, review};
 use crate::base::platform::random;
-use crate::base::tasks::{Instant, sleep, timeout};
+use crate::base::tasks::{Instant, sleep};
 use crate::ownership::Wanted;
 use crate::ownership::record::Record;
 use crate::peers::shard_messages::{Ask, Report};
@@ -26,15 +26,15 @@ const MAX_BACKOFF: Duration = Duration::from_secs(300);
 
 struct Coordinator {
     leader: Leader,
-    /// The link to each shard, and since when the shard has not answered.
-    links: Vec<(Link, Option<Instant>)>,
+    /// One for each shard, from shard 0 on.
+    pollers: Vec<Poller>,
     /// The move that waits after an abort, and when it may begin.
     delayed: Option<(Move, Instant)>,
 }
 
 /// Runs until the task is aborted.
 pub(super) async fn run(leader: Leader) {
-    let mut coordinator = Coordinator { leader, links: Vec::new(), delayed: None };
+    let mut coordinator = Coordinator { leader, pollers: Vec::new(), delayed: None };
     loop {
         let ownership = coordinator.leader.ownership();
         let is_settled = match (ownership.applied(), ownership.wanted()) {
@@ -56,7 +56,7 @@ impl Coordinator {
         let needed = || seen.iter().zip(0..*count);
         let used = seen.iter().filter_map(Seen::record).max_by_key(|record| record.slots.len());
         let lost = used.map(|Record { number, .. }| {
-            format!("shard 0 has no record, but shard {number} has one; restore shard 0, or empty the other shards")
+            format!("shard 0 has no record, but shard {number} has one; check shards.groups, or restore shard 0")
         });
         let problem = lost.or_else(|| needed().find_map(|(seen, number)| seen.problem(number, false)));
         let is_complete = needed().all(|(seen, _)| matches!(seen, Seen::Report(_)));
@@ -93,7 +93,7 @@ impl Coordinator {
         }
 
         let mut adoptions = Vec::new();
-        for (((link, _), shard), seen) in self.links.iter_mut().zip(&map.shards).zip(&seen) {
+        for ((poller, shard), seen) in self.pollers.iter_mut().zip(&map.shards).zip(&seen) {
             let is_outdated = match seen {
                 Seen::Report(Report { record: Some(record), is_confirmed: true, .. }) => record.map != map,
                 Seen::Report(Report { record: Some(_), .. }) => confirms,
@@ -101,7 +101,7 @@ impl Coordinator {
                 Seen::Silent | Seen::Unreachable(_) => false,
             };
             if is_outdated {
-                adoptions.push(link.send_to(&shard.members, Ask::Adopt { map: map.clone(), confirms }));
+                adoptions.push(poller.link().send_to(&shard.members, Ask::Adopt { map: map.clone(), confirms }));
             }
         }
         // The next poll shows the effects of the new map, such as a purge after a restore.
@@ -124,33 +124,24 @@ impl Coordinator {
         }
         self.delayed = None;
         let source = plan.source as usize;
-        if let Err(failure) = self.links[source].0.send_to(&map.shards[source].members, Ask::Begin(plan)).await {
+        if let Err(failure) = self.pollers[source].link().send_to(&map.shards[source].members, Ask::Begin(plan)).await {
             tracing::debug!(shard = source, cause = failure.into_text(), "a move has not begun");
         }
     }
 
     /// Asks all shards for their reports. Waits only briefly for a shard that is not needed, which may be switched off.
     async fn poll(&mut self, shards: &[Shard], is_needed: impl Fn(u32) -> bool) -> Vec<Seen> {
-        self.links.truncate(shards.len());
-        let new = shards.iter().skip(self.links.len());
-        self.links.extend(new.map(|shard| (Link::new(&self.leader, shard.number), None)));
-        let timing = self.leader.node.own.timing;
-        let mut polls = Vec::new();
-        for ((link, silent_since), shard) in self.links.iter_mut().zip(shards) {
-            let limit = if is_needed(shard.number) { 2 * timing.outage() } else { timing.silence() };
-            polls.push(async move {
-                let began = Instant::now();
-                let report = timeout(limit, link.report(&shard.members)).await;
-                match report.unwrap_or_else(|error| Err(Failure::Interrupted(error.to_string()))) {
-                    Ok(report) => {
-                        *silent_since = None;
-                        Seen::Report(report)
-                    }
-                    Err(_) if silent_since.get_or_insert(began).elapsed() < timing.outage() => Seen::Silent,
-                    Err(failure) => Seen::Unreachable(failure.into_text()),
-                }
-            });
-        }
+        self.pollers.truncate(shards.len());
+        let new = shards.iter().skip(self.pollers.len());
+        self.pollers.extend(new.map(|shard| Poller::new(&self.leader, shard.number)));
+        let (leader, timing) = (&self.leader, self.leader.node.own.timing);
+        let limit = |shard: &Shard| if is_needed(shard.number) { 2 * timing.outage() } else { timing.silence() };
+        let polls: Vec<_> = self
+            .pollers
+            .iter_mut()
+            .zip(shards)
+            .map(|(it, shard)| it.poll(leader, &shard.members, limit(shard)))
+            .collect();
         join_all(polls).await
     }
 }

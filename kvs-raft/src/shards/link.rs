@@ -21,6 +21,8 @@ use crate::peers::{Request, Response, write_line};
 pub(super) struct Link {
     leader: Leader,
     number: u32,
+    /// Whether the shard is the leader's own group.
+    is_own: bool,
     /// `None` during a call too, so that a cancelled call closes the connection.
     connection: Option<Connection>,
 }
@@ -35,7 +37,12 @@ struct Connection {
 impl Link {
     /// A link to the shard with this number, which may be the leader's own.
     pub(super) fn new(leader: &Leader, number: u32) -> Self {
-        Self { leader: leader.clone(), number, connection: None }
+        Self { leader: leader.clone(), number, is_own: number == leader.ownership().number, connection: None }
+    }
+
+    /// A link to a group that may have the same number as the leader's own.
+    pub(super) fn to_namesake(leader: &Leader) -> Self {
+        Self { is_own: false, ..Self::new(leader, leader.ownership().number) }
     }
 
     /// Sends a request once, to the shard's members in the map of this shard.
@@ -77,7 +84,7 @@ impl Link {
             _ => 0,
         };
         let (node, envelope) = (Arc::clone(&self.leader.node), self.envelope(request));
-        if self.number == self.leader.ownership().number {
+        if self.is_own {
             return requests::serve(node, envelope).await.map_err(Failure::Interrupted);
         }
         let patience = node.own.timing.patience();

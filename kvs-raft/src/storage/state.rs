@@ -112,6 +112,7 @@ fn write(store: &CurrentStore, entry: &Entry, mut position: Position) -> io::Res
         applied => store.local.fail_on_corruption(applied).map_err(io::Error::other)?,
     };
     store.ownership.track(&effects.changes);
+    store.ownership.count_keys(|| store.has_keys());
     let events = announced.into_events(&store.feed, &results, effects);
     Ok(Some(Written { position, results, events, is_raw }))
 }
@@ -143,6 +144,7 @@ impl State {
 
     /// Reads the record of the shard. Returns whether its slots have changed.
     fn load_ownership(&self) -> io::Result<bool> {
+        self.store.ownership.count_keys(|| self.store.has_keys());
         let loaded = self.store.ownership.load(&self.store.get(), self.store.group().as_ref());
         self.store.local.fail_on_corruption(loaded).map_err(io::Error::other)
     }

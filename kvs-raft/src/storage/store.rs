@@ -16,8 +16,8 @@ use kvs_engine::{Error, KvStore, KvsEngine as _, Options, Result};
 
 use crate::base::group_id::GroupId;
 use crate::base::platform::{self, random};
-use crate::ownership::Ownership;
 use crate::ownership::fence::Fence;
+use crate::ownership::{Ownership, Wanted};
 use crate::storage::local_state::LocalState;
 use crate::storage::receipts::Receipts;
 
@@ -111,7 +111,12 @@ impl CurrentStore {
 
     /// Decides which keys this member may serve now.
     pub(crate) fn fence(&self) -> Fence {
-        self.ownership.fence(|| self.has_keys())
+        self.ownership.fence()
+    }
+
+    /// Replaces the shards that the settings ask for.
+    pub(crate) fn want_shards(&self, wanted: Option<Wanted>) {
+        self.ownership.want(wanted, || self.has_keys());
     }
 
     /// Whether the store has a key of a client.

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 mod load;
+mod mistakes;
 mod store;
 
 use std::path::Path;
@@ -188,8 +189,7 @@ fn a_server_without_replication_refuses_the_data_of_one_shard() {
     let store = start(2);
     store.stop_and_verify();
     let part = store.directory.path().join("part");
-    assert!(Command::new("cp").arg("-r").arg(store.data(1, 0)).arg(&part).status().unwrap().success());
-    std::fs::remove_dir_all(part.join("raft")).unwrap();
+    store.copy_data(1, &part);
     let (code, _, errors) =
         output(Command::new(server_program()).args(["--addr", "127.0.0.1:0", "--data-dir"]).arg(part));
     assert!(code != Some(0) && errors.contains("holds only shard 1"), "{errors}");

@@ -68,7 +68,7 @@ impl Store {
         let wanted = Some(Wanted { count, shards: (0..).zip(&self.shards).map(shard).collect() });
         self.shards[0].shard.borrow_mut().wanted.clone_from(&wanted);
         let nodes = (0..MEMBERS).filter_map(|machine| self.shards[0].node(machine));
-        nodes.for_each(|node| node.frontend.store.ownership.want(wanted.clone()));
+        nodes.for_each(|node| node.frontend.store.want_shards(wanted.clone()));
     }
 
     /// Sets the number of shards, and waits until the store has it.

@@ -2,7 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::RwLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -54,7 +54,12 @@ impl Store {
 
     /// Starts the servers that don't run, and waits until all are ready.
     pub(super) fn start(&self) {
-        let all = || (0..SHARDS).flat_map(|shard| (0..self.addrs[0].len()).map(move |member| (shard, member)));
+        self.start_first(SHARDS);
+    }
+
+    /// Like [`start`](Self::start), for this many shards.
+    pub(super) fn start_first(&self, shards: usize) {
+        let all = || (0..shards).flat_map(|shard| (0..self.addrs[0].len()).map(move |member| (shard, member)));
         for (shard, member) in all() {
             let mut command = self.command(shard, member);
             self.processes[shard][member].write().unwrap().get_or_insert_with(|| match &self.network {
@@ -137,6 +142,12 @@ impl Store {
     pub(super) fn kill_leader(&self, shard: usize) {
         let (leader, ..) = poll("a leader is elected", || self.reports(shard).find(|(_, leads, _)| *leads));
         self.processes[shard][leader].write().unwrap().take().unwrap().kill();
+    }
+
+    /// Copies the data of a shard as a restore would. Its servers must be stopped.
+    pub(super) fn copy_data(&self, shard: usize, to: &Path) {
+        assert!(Command::new("cp").arg("-r").arg(self.data(shard, 0)).arg(to).status().unwrap().success());
+        std::fs::remove_dir_all(to.join("raft")).unwrap();
     }
 
     pub(super) fn connect(&self, shard: usize) -> Client {
