@@ -7,5 +7,5 @@
 mod map;
 mod router;
 
-pub(crate) use map::{session_of, status};
+pub(crate) use map::{session_of, status, status_of};
 pub(crate) use router::{Layout, Router, needs_shard};

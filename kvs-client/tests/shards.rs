@@ -127,6 +127,22 @@ fn an_export_has_all_shards_or_fails() {
 }
 
 #[test]
+fn a_missing_shard_and_swapped_addresses_are_named() {
+    let (here, shards) = (tempdir().unwrap(), Shards::new(2));
+    let first = shards.start_listing(0, &here.path().join("0"), &[shards.clients[1], shards.clients[0]]);
+    let fails_with = |line, text| {
+        let outcome = run(&first, line);
+        (outcome.code == Some(6) && outcome.errors.contains(text)).then_some(())
+    };
+    until("the missing shard is named", || fails_with("status", "shard 1 does not respond"));
+
+    let _second = shards.start(1, &here.path().join("1"));
+    for line in ["status", "get a", "count"] {
+        until("the wrong address is named", || fails_with(line, "it is in shard 0, not in shard 1"));
+    }
+}
+
+#[test]
 fn an_import_follows_a_move_and_readers_notice_it() {
     let (here, shards) = (tempdir().unwrap(), Shards::new(2));
     let data = here.path().join("shard-0");

@@ -29,6 +29,16 @@ pub(crate) async fn status(session: &mut Session) -> Result<Option<Status>, Erro
     serde_json::from_value(Value::from_iter(fields)).map(Some).map_err(|_| session.unexpected("info"))
 }
 
+/// Like [`status`], for a session at the address of shard `number`. Fails if another shard is there.
+pub(crate) async fn status_of(session: &mut Session, number: u32) -> Result<Status, Error> {
+    let causes = match status(session).await? {
+        Some(status) if status.number == number => return Ok(status),
+        Some(status) => format!("it is in shard {}, not in shard {number}; check shards.groups", status.number),
+        None => format!("it has no shards, but should be shard {number}; check shards.groups"),
+    };
+    Err(Error::NotReady { place: session.place(), causes })
+}
+
 /// A session with shard `number`, with the TLS options, token, database and time limit of `session`. It connects on
 /// demand, and its requests about all keys name that shard. `status` must come from `session`.
 ///

@@ -12,7 +12,7 @@ use futures::future::join_all;
 use kvs_protocol::shards::{Map, NEEDS_SHARD, Shard, Slots, Status, slot_of};
 use kvs_protocol::{Answer, Change, Request, Verb};
 
-use super::map::{session_of, status};
+use super::map::{session_of, status, status_of};
 use crate::error::Error;
 use crate::escape;
 use crate::idempotency::Idempotency;
@@ -120,7 +120,10 @@ impl Router {
     /// Takes the map of the shard `from`, which has sent the error `moved`. Returns the shard that the error names.
     pub(crate) async fn follow(&mut self, from: u32, moved: &str) -> Result<u32, Error> {
         let (is_first, session) = (from == self.own(), self.shard(from)?);
-        let reported = status(session).await?.ok_or_else(|| session.unexpected("info"))?;
+        let reported = match is_first {
+            true => status(session).await?.ok_or_else(|| session.unexpected("info"))?,
+            false => status_of(session, from).await?,
+        };
         let (own, mut words) = (if is_first { reported.number } else { self.own() }, moved.split(' ').skip(1));
         let (slot, address) = (words.next().and_then(|slot| slot.parse().ok()), words.next());
         let map = map_of(&reported);
@@ -141,9 +144,9 @@ impl Router {
             let map = map_of(&first);
             let (mut served, mut has_copies) = (Slots::default(), false);
             for shard in map.owners() {
-                let reported = status(self.shard(shard.number)?).await?.unwrap_or_default();
+                let reported = status_of(self.shard(shard.number)?, shard.number).await?;
                 has_copies |= reported.step.is_some();
-                if (reported.number, &reported.slots) == (shard.number, &shard.slots) {
+                if reported.slots == shard.slots {
                     served = served.with(&shard.slots);
                 }
             }

@@ -23,7 +23,7 @@ pub(super) async fn describe(session: &mut Router, own: Status, info: &mut Info)
     info.sections.insert("shards".to_owned(), fields(summary));
     let mut causes = Vec::new();
     if map.shards.is_empty() && own.slots != Slots::all() {
-        causes.push(own.problem.unwrap_or_else(|| "shard 0 has not reached this shard yet".to_owned()));
+        causes.push(own.problem.unwrap_or_else(|| "shard 0 has not reached all shards yet".to_owned()));
     }
     for shard in map.owners() {
         let mut section = json!({"address": shard.address, "slots": shard.slots.len()});
@@ -39,8 +39,7 @@ pub(super) async fn describe(session: &mut Router, own: Status, info: &mut Info)
 /// The number of keys of a shard. Fails unless the shard serves.
 async fn keys_of(session: &mut Router, number: u32) -> Result<Value, Error> {
     let session = session.shard(number)?;
-    let (status, replication) =
-        (shards::status(session).await?.unwrap_or_default(), session.info(Some("replication")).await?);
+    let (status, replication) = (shards::status_of(session, number).await?, session.info(Some("replication")).await?);
     let not_ready = replication.get("replication", "notReady").and_then(Value::as_str).map(str::to_owned);
     if let Some(causes) = not_ready.or(status.problem.filter(|_| status.slots.is_empty())) {
         return Err(Error::NotReady { place: session.place(), causes });

@@ -20,9 +20,13 @@ impl Shards {
     }
 
     pub fn start(&self, shard: usize, data: &Path) -> Server {
+        self.start_listing(shard, data, &self.clients)
+    }
+
+    /// Like [`start`](Self::start), with other addresses for clients in `shards.groups`.
+    pub fn start_listing(&self, shard: usize, data: &Path, listed: &[SocketAddr]) -> Server {
         let (addr, peer) = (self.clients[shard], self.peers[shard]);
-        let groups: Vec<_> =
-            self.clients.iter().zip(&self.peers).map(|(addr, peer)| format!("{addr}={peer}")).collect();
+        let groups: Vec<_> = listed.iter().zip(&self.peers).map(|(addr, peer)| format!("{addr}={peer}")).collect();
         let role = match shard {
             0 => format!("--store shop/orders --shards-count {} --shards-groups {}", groups.len(), groups.join(",")),
             _ => format!("--store shop/orders-s{shard} --shards-number {shard}"),
