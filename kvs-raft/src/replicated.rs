@@ -366,7 +366,7 @@ impl KvsEngine for ReplicatedStore {
             keys: stats.keys.saturating_sub(store.group_keys()),
             disk_bytes: stats.disk_bytes + log.disk_bytes,
             syncs: log.syncs,
-            read_only: stats.read_only || log.read_only,
+            read_only: !self.shared.frontend.has_space(),
             ..stats
         }
     }

@@ -10,6 +10,7 @@ pub(crate) mod log;
 pub(crate) mod proposal;
 pub(crate) mod receipts;
 pub(crate) mod snapshot;
+pub(crate) mod stalls;
 pub(crate) mod state;
 pub(crate) mod store;
 pub(crate) mod types;

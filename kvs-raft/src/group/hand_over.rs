@@ -21,7 +21,9 @@ const LINGER: Duration = Duration::from_millis(50);
 pub(crate) async fn when_full(node: Arc<Node>) {
     loop {
         sleep(SPACE_CHECK).await;
-        if node.frontend.leadership.leader_term().is_none() || node.frontend.has_space() {
+        // A member that is elected with a full disk may never apply an entry of its own term.
+        let is_elected = node.raft.metrics().borrow_watched().state.is_leader();
+        if !is_elected || node.frontend.has_space() {
             continue;
         }
         let Some(next) = successor(&node).await else { continue };

@@ -156,7 +156,7 @@ impl Frontend {
 
     /// Whether the disk of this member has space for writes.
     pub(crate) fn has_space(&self) -> bool {
-        !self.store.get().is_read_only() && !self.log.is_read_only()
+        !self.store.get().is_read_only() && !self.log.is_read_only() && !self.store.local.stalls.has_any()
     }
 
     /// Whether this member accepts operations.

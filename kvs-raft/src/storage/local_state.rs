@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::group_id::GroupId;
 use crate::base::lock::Lock as _;
 use crate::base::platform::random;
+use crate::storage::stalls::Stalls;
 use crate::storage::types::{LogId, Vote};
 
 /// The subdirectory of the data directory that holds the Raft log, `member.json` and received snapshots.
@@ -124,7 +125,7 @@ impl Metadata {
     }
 }
 
-/// The content of `member.json`, and the fatal error of the member.
+/// The content of `member.json`, the fatal error of the member, and its waits for disk space.
 #[derive(Debug)]
 pub(crate) struct LocalState {
     directory: PathBuf,
@@ -133,6 +134,7 @@ pub(crate) struct LocalState {
     /// Held during a change, from reading the old value to the end of the fsync.
     changing: Mutex<()>,
     failure: OnceLock<Error>,
+    pub(crate) stalls: Stalls,
 }
 
 impl LocalState {
@@ -140,7 +142,7 @@ impl LocalState {
     /// written before the first [`change`](Self::change).
     pub(crate) fn new(directory: PathBuf, metadata: Option<Metadata>) -> Self {
         let metadata = Mutex::new(metadata.unwrap_or_else(|| Metadata { node: random(), ..Metadata::default() }));
-        Self { directory, metadata, changing: Mutex::default(), failure: OnceLock::new() }
+        Self { directory, metadata, changing: Mutex::default(), failure: OnceLock::new(), stalls: Stalls::default() }
     }
 
     pub(crate) fn metadata(&self) -> Metadata {

@@ -8,7 +8,6 @@ use std::collections::VecDeque;
 use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use futures::{Stream, TryStreamExt as _, stream};
 use kvs_engine::Error;
@@ -18,11 +17,11 @@ use openraft::{EntryPayload, OptionalSend, RaftLogReader};
 
 use crate::base::lock::Lock as _;
 use crate::base::platform;
-use crate::base::tasks::sleep;
 use crate::storage::entry;
 use crate::storage::leadership::Leadership;
 use crate::storage::local_state::LocalState;
 use crate::storage::proposal::Proposal;
+use crate::storage::stalls::Attempts;
 use crate::storage::types::{Entry, LogId, Types, Vote, entry_id, proposed_bytes};
 
 /// Size of the cache of the newest entries, in bytes. Followers that keep up are served from this cache alone.
@@ -31,8 +30,6 @@ const CACHE_BYTES: usize = 4 * 1024 * 1024;
 const CHUNK_BYTES: usize = 1024 * 1024;
 /// The largest payload that waits in memory until its entry is applied, in bytes.
 const MAX_PREFETCHED_BYTES: usize = 16 * 1024;
-/// Time between two attempts to append while the disk is full.
-const DISK_FULL_RETRY: Duration = Duration::from_millis(200);
 
 /// The Raft log. Clones share the same log.
 #[derive(Clone)]
@@ -163,9 +160,10 @@ impl RaftLog {
     /// Appends a line, and retries while the disk is full. Meanwhile the group continues without this member, which
     /// catches up later.
     async fn append_line(&self, line: &[u8]) -> io::Result<u64> {
+        let mut attempts = Attempts::default();
         loop {
             match self.log.enqueue(line) {
-                Err(Error::NoSpace | Error::TooManyFiles) => sleep(DISK_FULL_RETRY).await,
+                Err(Error::NoSpace | Error::TooManyFiles) => self.local.stalls.wait(&mut attempts).await,
                 result => return result.map_err(io::Error::other),
             }
         }

@@ -9,7 +9,6 @@
 
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures::{Stream, StreamExt as _};
 use kvs_engine::feed::Event;
@@ -22,19 +21,17 @@ use serde::{Deserialize, Serialize};
 use crate::base::group_id::GroupId;
 use crate::base::keys::{MEMBERS_KEY, POSITION_KEY};
 use crate::base::platform;
-use crate::base::tasks::sleep;
 use crate::storage::element::Element;
 use crate::storage::entry::Members;
 use crate::storage::events::Announced;
 use crate::storage::leadership::Leadership;
 use crate::storage::snapshot::{Builder, Snapshot};
+use crate::storage::stalls::Attempts;
 use crate::storage::store::CurrentStore;
 use crate::storage::types::{Entry, LogId, Membership, Results, StoredMembership, Types, proposed_bytes};
 
 /// A larger entry is applied on another thread, so that it does not delay heartbeats.
 const MAX_QUICK_BYTES: usize = 512 * 1024;
-/// Time between two attempts to apply an entry while the disk is full.
-const DISK_FULL_RETRY: Duration = Duration::from_millis(200);
 
 /// The last entry that the store contains.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
@@ -182,6 +179,7 @@ impl State {
             return Ok(Results::default());
         }
         let position = Position { term, index, ..self.position.unwrap_or_default() };
+        let mut attempts = Attempts::default();
         let Written { position, mut results, events, is_raw } = loop {
             let written = if proposed_bytes(entry) > MAX_QUICK_BYTES {
                 let (store, entry) = (Arc::clone(&self.store), entry.clone());
@@ -191,7 +189,7 @@ impl State {
             };
             match written {
                 Some(written) => break written,
-                None => sleep(DISK_FULL_RETRY).await,
+                None => self.store.local.stalls.wait(&mut attempts).await,
             }
         };
         self.position = Some(position);

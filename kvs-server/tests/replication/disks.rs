@@ -3,22 +3,26 @@
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use std::fs::File;
-use std::io;
 use std::path::Path;
 use std::time::Instant;
 
 use kvs_torture::{FileSystem, LoopMount};
+use rustix::fs::{FallocateFlags, fallocate};
+use rustix::io::Errno;
 use rustix::process::Signal;
 use serde_json::json;
 
-use crate::clients::{Client, work_during};
+use crate::clients::{Client, command, work_during};
 use crate::group::{MEMBERS, Members};
+use crate::support::resp::{bulk, ok};
 use crate::support::{say, until};
 
 /// The size of a member's disk, in MiB. It is enough for everything that the clients write.
 const DISK_MIB: u64 = 256;
 /// The number of acknowledged writes that the test waits for during a disk fault.
 const WRITES: usize = 2_000;
+/// How often a full disk is filled again during these writes.
+const REFILLS: usize = 10;
 
 /// Mounts a new file system, and makes `path` a symbolic link to its data directory.
 fn disk_for(path: &Path) -> LoopMount {
@@ -27,6 +31,12 @@ fn disk_for(path: &Path) -> LoopMount {
     std::fs::create_dir(&data).unwrap();
     std::os::unix::fs::symlink(data, path).unwrap();
     disk
+}
+
+/// Extends a file until its disk is full. ext4 keeps the blocks of an allocation that fails.
+fn fill(file: &File) {
+    let filled = fallocate(file, FallocateFlags::empty(), 0, DISK_MIB << 20);
+    assert_eq!(filled, Err(Errno::NOSPC));
 }
 
 #[test]
@@ -41,18 +51,20 @@ fn three_members_stay_linearizable_while_a_disk_is_full() {
         for (role, place) in [("the leader", 0), ("a follower", 1)] {
             let full = (members.leader() + place) % MEMBERS;
             let filler = disks[full].directory().join("filler");
-            let filled = io::copy(&mut io::repeat(0), &mut File::create(&filler).unwrap());
-            assert_eq!(filled.unwrap_err().kind(), io::ErrorKind::StorageFull);
             let (begin, mut client) = (Instant::now(), Client::new(&members, full));
-            // Uses up the disk space that the member has preallocated.
-            let mut number = 0;
-            until("the member has no space", || {
-                number += 1;
-                client.ask(&json!({"set": {"key": format!("large {role} {number}"), "value": large}}));
-                members.is_out_of_space(full).then_some(())
-            });
-            histories.wait_for_writes(WRITES);
-            assert!(members.is_out_of_space(full), "the member has space although its disk is full");
+            let (file, mut number) = (File::create(&filler).unwrap(), 0);
+            // The member regains space whenever it purges its log, so only the writes between two refusals count.
+            for _ in 0..REFILLS {
+                until("clients write while the member has no space", || {
+                    fill(&file);
+                    // Uses up the disk space that the member has preallocated.
+                    number += 1;
+                    client.ask(&json!({"set": {"key": format!("large {role} {number}"), "value": large}}));
+                    members.is_out_of_space(full).then(|| histories.wait_for_writes(WRITES / REFILLS))?;
+                    members.is_out_of_space(full).then_some(())
+                });
+            }
+            drop(file);
             let (pause, end) = (histories.longest_pause(begin), Instant::now());
             std::fs::remove_file(filler).unwrap();
             until("the member has space", || (!members.is_out_of_space(full)).then_some(()));
@@ -63,6 +75,35 @@ fn three_members_stay_linearizable_while_a_disk_is_full() {
             ));
         }
     });
+}
+
+/// The first expiry time raises the format, so the store needs space for a manifest although its segment has room.
+#[test]
+#[ignore = "needs root, to mount file systems"]
+fn a_leader_without_space_to_apply_an_entry_hands_over() {
+    let directory = tempfile::tempdir().unwrap();
+    let disks: Vec<_> = (0..MEMBERS).map(|number| disk_for(&directory.path().join(number.to_string()))).collect();
+    let members = Members::start_in(directory, None);
+    let full = members.leader();
+    let (other, filler) = ((full + 1) % MEMBERS, disks[full].directory().join("filler"));
+    fill(&File::create(&filler).unwrap());
+
+    assert_eq!(command(&members, other, &["SET", "session", "1", "EX", "1000"]), ok());
+    until("the member reports its full disk", || members.is_out_of_space(full).then_some(()));
+
+    // Only the full member can win the next election, because the third one lacks a write.
+    let leader = members.leader();
+    let third = (0..MEMBERS).find(|number| ![full, leader].contains(number)).unwrap();
+    members.take(third).kill();
+    assert_eq!(command(&members, leader, &["SET", "other", "1"]), ok());
+    members.take(leader).kill();
+    members.start_one(third);
+    assert_eq!(command(&members, third, &["SET", "other", "2"]), ok());
+
+    members.start_one(leader);
+    std::fs::remove_file(filler).unwrap();
+    members.wait_until_ready();
+    assert_eq!(command(&members, full, &["GET", "session"]), bulk("1"));
 }
 
 #[test]
