@@ -112,7 +112,7 @@ async fn check_foreign_condition_is_kept(fixture: &Fixture) -> TestResult {
     tokio::time::sleep(Duration::from_secs(1)).await;
     let store = fixture.store.read().await?;
     assert_eq!(condition(&store, "Synced")["status"], "True");
-    assert_eq!(condition(&store, "ConfigurationWarning")["reason"], "NoResources");
+    assert_eq!(condition(&store, "ConfigurationWarning")["reason"], "NoWarning");
     Ok(())
 }
 

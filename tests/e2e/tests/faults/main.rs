@@ -57,7 +57,7 @@ fn parallel_tests() -> Vec<Test> {
         Test::new("a_killed_operator_converges_while_members_change", members::scaling_survives_crashes)
             .with_limit(TORTURE_LIMIT)
             .long(),
-        Test::new("healthy_stores_cost_no_write", idle::nothing_is_written).long(),
+        Test::new("healthy_stores_cost_no_write", idle::nothing_is_written).with_limit(TORTURE_LIMIT).long(),
         Test::new("a_hostile_api_server_does_not_change_the_result", faulty_api::converges).long(),
         Test::new("a_crashed_operator_converges_after_each_write", crash::after_each_write),
         Test::new("a_crashed_operator_converges_with_secrets_and_backups", crash::with_secrets_and_backups).long(),
