@@ -60,8 +60,11 @@ impl Liveness {
 
     /// Records that this leader proposes an entry, which may block the Raft threads of all members for a while.
     pub(crate) fn record_proposal(&self, bytes: usize) {
-        let mut state = self.state.locked();
-        state.busy_until = state.busy_until.max(Some(Instant::now() + allowance(bytes)));
+        // Small entries don't count, or a stream of them would delay the report of an outage.
+        if allowance(bytes) >= self.timing.heartbeat() {
+            let mut state = self.state.locked();
+            state.busy_until = state.busy_until.max(Some(Instant::now() + allowance(bytes)));
+        }
     }
 
     /// Adds a tick to the leader's silence, and returns the silence.
@@ -91,8 +94,10 @@ impl Liveness {
         !is_busy && state.working_at.is_none_or(|at| at.elapsed() > self.timing.patience())
     }
 
-    /// Whether the group has had no working leader for too long.
+    /// Whether the group has had no working leader for too long. The time for a large entry does not count, because the
+    /// followers answer nothing while they read it.
     pub(crate) fn is_outage(&self) -> bool {
-        self.state.locked().working_at.is_none_or(|at| at.elapsed() > self.timing.outage())
+        let state = self.state.locked();
+        state.working_at.max(state.busy_until).is_none_or(|at| at + self.timing.outage() < Instant::now())
     }
 }
