@@ -33,7 +33,7 @@ version=$(sed -n '/^\[workspace.package\]/,/^\[/s/^version = "\(.*\)"/\1/p' Carg
 # Prints the commit for the programs' --version: the last one that changed them, so that other commits build nothing
 # again. Prints nothing outside of a git checkout.
 program_commit() {
-  local sources=(Cargo.toml Cargo.lock 'kvs-*' ':!kvs-monitoring') commit
+  local sources=(Cargo.toml Cargo.lock 'kvs-*' ':!kvs-monitoring' ':!kvs-*/tests/*') commit
   commit=$(git log -1 --abbrev=9 --format=%h -- "${sources[@]}" 2>/dev/null) || return 0
   git diff --quiet HEAD -- "${sources[@]}" || commit+=-dirty
   echo "$commit"
