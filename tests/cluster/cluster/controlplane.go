@@ -45,8 +45,9 @@ func startControlPlane(l *Layout) error {
 		"--etcd-servers=http://127.0.0.1:2379", "--bind-address=0.0.0.0", "--advertise-address="+l.Host(),
 		"--secure-port=6443", "--service-cluster-ip-range="+serviceNetwork, "--authorization-mode=Node,RBAC",
 		"--enable-admission-plugins=NodeRestriction", "--allow-privileged=true",
-		// Pods get the zone of their node as a label, which is the default since Kubernetes 1.35.
-		"--feature-gates=PodTopologyLabelsAdmission=true",
+		// Two defaults of later versions: pods get the zone of their node as a label, and a policy can add a sidecar.
+		"--feature-gates=PodTopologyLabelsAdmission=true,MutatingAdmissionPolicy=true",
+		"--runtime-config=admissionregistration.k8s.io/v1beta1=true",
 		"--client-ca-file="+pki("ca.crt"),
 		"--tls-cert-file="+pki("apiserver.crt"), "--tls-private-key-file="+pki("apiserver.key"),
 		"--kubelet-certificate-authority="+pki("ca.crt"),

@@ -96,7 +96,7 @@ async fn back_up_beside_sidecar(namespace: &Namespace) -> TestResult {
 
 /// A policy and its binding, both named after the only namespace to which they apply.
 fn sidecar_policy(name: &str) -> String {
-    let version = "admissionregistration.k8s.io/v1";
+    let version = "admissionregistration.k8s.io/v1beta1";
     let object =
         |kind: &str, spec| json!({"apiVersion": version, "kind": kind, "metadata": {"name": name}, "spec": spec});
     let pods = json!({"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]});

@@ -131,7 +131,7 @@ pub(super) async fn drill_verifies_and_cleans_up(namespace: Namespace) -> TestRe
 /// the other one.
 pub(super) async fn stores_of_one_name_share_a_bucket(namespace: Namespace) -> TestResult {
     let server = S3Server::start(&namespace, "https").await?;
-    let staging = Namespace::create(Rc::clone(&namespace.cluster), format!("{}-staging", namespace.name)).await?;
+    let staging = Namespace::unique(Rc::clone(&namespace.cluster), "staging").await?;
     let result = check_shared_bucket(&server, &namespace, &staging).await;
     staging.kubectl(["delete", "namespace", &staging.name]).limit(BACKUP_LIMIT).succeed().await?;
     result
