@@ -134,7 +134,10 @@ impl StoreReconciler {
     ) -> Result<(Outcome, Summary), Error> {
         let Self { cluster, observer, .. } = self;
         let Some(mut shards) = Shards::observe(observer, store, valid, observed).await? else {
-            return Ok((apply_with(cluster, valid, observed, evidence).await, Summary::default()));
+            let mut outcome = apply_with(cluster, valid, observed, evidence).await;
+            outcome.failure =
+                outcome.failure.or(shards::update_owners(cluster, store, &mut observed.claims).await.err());
+            return Ok((outcome, Summary::default()));
         };
         shards.configure(valid);
         let mut outcome = match shards.create_secret(cluster, valid, observed).await {

@@ -7,6 +7,7 @@
 //! * A change of the number of shards restarts no pod.
 //! * Shard 0 never gets the address of a KvsStore that is not its own shard.
 
+mod claims;
 mod member;
 mod owned;
 mod plan;
@@ -20,6 +21,7 @@ use kube::runtime::reflector::ObjectRef;
 use kvs_protocol::config::{MemberList, PEER_PORT};
 use kvs_protocol::shards::Status;
 
+pub(super) use claims::update_owners;
 pub(super) use member::{add_to_pod, config_files, config_path, pod_selector};
 pub(super) use summary::Summary;
 

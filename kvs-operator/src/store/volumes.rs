@@ -85,7 +85,7 @@ pub fn owner_patch(
     let has_pod = pod_of(claim, pods).is_some();
     let mut owners = claim.owner_references().to_vec();
     let is_owned = owners.iter().any(|owner| owner.uid == set.uid);
-    let should_be_owned = store.spec.storage.retention_policy.when_deleted == ClaimRetention::Delete;
+    let should_be_owned = store.stateful_set_retention() == ClaimRetention::Delete;
     if has_pod || is_owned == should_be_owned || claim.metadata.deletion_timestamp.is_some() {
         return None;
     }

@@ -40,7 +40,7 @@ pub(super) fn build(store: &ValidStore, wanted: PodTemplateSpec, live: Option<&S
             pod_management_policy: Some("Parallel".to_owned()),
             update_strategy: Some(update_strategy(store)),
             persistent_volume_claim_retention_policy: Some(StatefulSetPersistentVolumeClaimRetentionPolicy {
-                when_deleted: Some(store.spec.storage.retention_policy.when_deleted.as_str().to_owned()),
+                when_deleted: Some(store.stateful_set_retention().as_str().to_owned()),
                 when_scaled: Some("Retain".to_owned()),
             }),
             revision_history_limit: Some(REVISION_HISTORY_LIMIT),

@@ -6,10 +6,11 @@ use k8s_openapi::jiff::Timestamp;
 use kvs_protocol::shards::Status;
 use serde_json::{Value, json};
 
+use super::claims::owner_patch;
 use super::owned::{Found, Owner, Write, unknown_backup};
 use super::plan::Plan;
 use super::summary::{Facts, Summary};
-use crate::crd::{KvsStore, Restored, ShardsStatus};
+use crate::crd::{ClaimRetention, KvsStore, Restored, ShardsStatus};
 use crate::store::evidence::PROGRESS_DEADLINE;
 use crate::store::fixture;
 use crate::store::observe::Observed;
@@ -194,4 +195,23 @@ fn the_store_is_ready_during_a_move_but_not_without_an_owner() {
     let Summary { fault, outage, .. } = world.summary(0, Duration::ZERO);
     assert_eq!(fault.unwrap().message, "shard orders-s1 reports Why: text");
     assert!(outage.unwrap().contains("orders-s1"));
+}
+
+#[test]
+fn the_pvcs_of_a_shard_belong_to_the_whole_store_while_the_policy_is_delete() {
+    let world = World::new(json!({"shards": 2, "storage": {"retentionPolicy": {"whenDeleted": "Delete"}}}), 2);
+    let mut shard = world.found[0].store.clone().unwrap();
+    let valid = validate(&shard, &Settings { server_image: "kvs-server:1".into() }).unwrap();
+    assert_eq!(valid.stateful_set_retention(), ClaimRetention::Retain);
+    assert_eq!(world.valid().stateful_set_retention(), ClaimRetention::Delete);
+
+    let other = json!({"apiVersion": "v1", "kind": "ConfigMap", "name": "other", "uid": "other"});
+    let claim = serde_json::from_value(json!({"metadata": {"ownerReferences": [other]}})).unwrap();
+    assert_eq!(owner_patch(&world.store, &claim), None);
+    let patch = owner_patch(&shard, &claim).unwrap();
+    assert_eq!(patch["metadata"]["ownerReferences"][1]["uid"], world.valid().owner.uid);
+    let claim = serde_json::from_value(patch).unwrap();
+    assert_eq!(owner_patch(&shard, &claim), None);
+    shard.spec.storage.retention_policy.when_deleted = ClaimRetention::Retain;
+    assert_eq!(owner_patch(&shard, &claim).unwrap()["metadata"]["ownerReferences"], json!([other]));
 }

@@ -12,7 +12,8 @@ use kvs_protocol::config::{CLIENT_PORT, ServerConfig};
 
 use super::image::default_pull_policy;
 use crate::crd::{
-    DesiredState, ImagePullPolicy, IssuerRef, KvsStoreSpec, ReconcilePolicy, Resources, SecretKeyRef, UserIds,
+    ClaimRetention, DesiredState, ImagePullPolicy, IssuerRef, KvsStoreSpec, ReconcilePolicy, Resources, SecretKeyRef,
+    UserIds,
 };
 use crate::names;
 use crate::pod_layout::{
@@ -198,6 +199,15 @@ impl ValidStore {
     /// The name of the store that users address: for a further shard, that of the store that owns it.
     pub(crate) fn whole_name(&self) -> &str {
         self.spec.shard_of.as_ref().map_or(&self.name, |shard| &shard.name)
+    }
+
+    /// What happens to the PVCs when the StatefulSet is deleted. Those of a further shard last as long as the whole store.
+    pub(crate) fn stateful_set_retention(&self) -> ClaimRetention {
+        if self.spec.shard_of.is_some() {
+            ClaimRetention::Retain
+        } else {
+            self.spec.storage.retention_policy.when_deleted
+        }
     }
 
     /// The port of the Service for clients.

@@ -108,6 +108,7 @@ fn parallel_tests() -> Vec<Test> {
         Test::new("every_query_and_alert_has_data_in_a_real_prometheus", monitoring::every_query_has_data).long(),
         Test::new("an_unschedulable_pod_is_reported", lifecycle::unschedulable_pod_is_reported).long(),
         Test::new("an_almost_full_volume_grows_by_itself", expansion::volume_grows_by_itself).long(),
+        Test::new("a_deleted_shard_returns_with_its_data", shards::deleted_shard_returns).long(),
         Test::new("one_shard_serves_cluster_clients", shards::one_shard),
         Test::new("a_generated_token_is_available_before_it_is_required", access::generated_token).long(),
         Test::new("a_storage_class_without_expansion_is_reported", expansion::unsupported_by_storage_class).long(),

@@ -87,6 +87,30 @@ pub(super) async fn grows_shrinks_and_is_restored(namespace: Namespace) -> TestR
     try_join!(retire(&store), restore(&namespace, &old)).map(drop)
 }
 
+/// With `whenDeleted: Delete`, a shard that is deleted by mistake returns with its data. Its PVC goes with the store.
+pub(super) async fn deleted_shard_returns(namespace: Namespace) -> TestResult {
+    let store = namespace.store("orders");
+    store.apply("{shards: 2, storage: {size: 64Mi, retentionPolicy: {whenDeleted: Delete}}}").await?;
+    assert_eq!(settle(&store, 2).await?, [8192, 8192]);
+    let written: BTreeSet<String> = (0..10).map(|number| format!("key/{number}")).collect();
+    for key in &written {
+        store.set(key, key).await?;
+    }
+    let claim = || namespace.kubectl(["get", "pvc", "data-orders-s1-0", "--output=jsonpath={.metadata.uid}"]).succeed();
+    let before = claim().await?;
+    namespace.kubectl(["delete", "kvsstore/orders-s1", "--cascade=foreground"]).limit(READY_LIMIT).succeed().await?;
+    until("the shard has returned", READY_LIMIT, async || Ok(namespace.store("orders-s1").ready().await?)).await?;
+    assert_eq!(claim().await?, before, "the shard must keep its PVC");
+    assert_eq!(until("all keys are readable", READY_LIMIT, async || Ok(keys(&store).await?)).await?, written);
+
+    namespace.kubectl(["delete", "kvsstore/orders"]).succeed().await?;
+    until("the PVCs of both shards are deleted", READY_LIMIT, async || {
+        let left = namespace.kubectl(["get", "pvc", "--output=name"]).succeed().await?;
+        if left.is_empty() { Ok(()) } else { Err(NotYet(left)) }
+    })
+    .await
+}
+
 /// Sets the number of shards, waits until all slots have moved, and returns the number of slots of each shard.
 async fn settle(store: &Store, count: u8) -> Result<Vec<u64>, Failure> {
     let patch = json!({"spec": {"shards": count}}).to_string();
