@@ -49,7 +49,11 @@ pub(super) fn diagnose(collected: &Collected, id: &StoreName) -> Vec<Finding> {
     faults.extend(reported);
     let management = crd::find(collected).into_iter().chain(operator::find(collected)).collect();
     let findings = in_order(store, id, management, faults);
-    let findings = if findings.is_empty() { not_ready(store, id).into_iter().collect() } else { findings };
+    let findings = if findings.is_empty() {
+        Vec::from_iter(shards::outage(collected, id).or_else(|| not_ready(store, id)))
+    } else {
+        findings
+    };
     findings.into_iter().chain(shared_majority(store, id)).collect()
 }
 
@@ -243,7 +247,9 @@ pub(super) fn text(collected: &Collected, findings: &[Finding], id: &StoreName) 
         lines.push(format!("   seen: {evidence}"));
         lines.push(format!("   next: {next}"));
     }
-    lines.extend(shards::note(collected));
+    lines.extend(shards::progress(&collected.store).into_iter().chain(shards::note(collected)));
     lines.extend(collected.unknown().iter().map(|(what, why)| format!("not checked: {what} ({why})")));
+    // Several servers may have failed in the same way.
+    lines.dedup();
     escape::join(&lines)
 }

@@ -42,7 +42,7 @@ pub(super) fn lines(store: &Value) -> Vec<String> {
         let state = match shard["ready"] == true {
             _ if shard["number"].as_u64() >= status["active"].as_u64() => "emptied and hibernated",
             true => "ready",
-            false => "not ready",
+            false => "not ready or not up to date",
         };
         format!("shard    {} {state}, {} slots", shard["name"].as_str().unwrap_or("-"), shard["slots"])
     };
@@ -65,7 +65,11 @@ mod tests {
         let names: Vec<String> =
             further(&store, &"shop/orders".parse().unwrap()).iter().map(ToString::to_string).collect();
         assert_eq!(names, ["shop/orders-s1"]);
-        let expected = ["orders ready, 8192", "orders-s1 not ready, 8192", "orders-s2 emptied and hibernated, 0"];
+        let expected = [
+            "orders ready, 8192",
+            "orders-s1 not ready or not up to date, 8192",
+            "orders-s2 emptied and hibernated, 0",
+        ];
         assert_eq!(lines(&store), expected.map(|line| format!("shard    {line} slots")));
     }
 }

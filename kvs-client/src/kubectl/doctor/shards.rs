@@ -1,8 +1,11 @@
-//! Adds the findings of a store's further shards, and tells which requests several shards refuse. Those requests are a
-//! note and not a finding, because only the application can change them.
+//! The doctor's findings and notes about shards. The requests that several shards refuse are a note and not a finding,
+//! because only the application can change them.
 
 use std::collections::BTreeMap;
 
+use serde_json::Value;
+
+use crate::cluster::Condition;
 use crate::kubectl::collect::Collected;
 use crate::kubectl::finding::Finding;
 use crate::kubernetes::StoreName;
@@ -17,6 +20,20 @@ pub(super) fn add_findings(findings: &mut Vec<Finding>, mut of_shard: Vec<Findin
     let named =
         |found: Finding| Finding { description: format!("shard {}: {}", shard.name, found.description), ..found };
     findings.extend(of_shard.into_iter().map(named));
+}
+
+/// Detects slots that no shard serves. The operator calls the store degraded for that only after a deadline.
+pub(super) fn outage(collected: &Collected, id: &StoreName) -> Option<Finding> {
+    let evidence = Condition::ready(&collected.store).err()?;
+    let mut maps = collected.servers.iter().flatten().map(|server| &server.status["shards"]["map"]);
+    let problem = maps.find(|map| map["withoutOwner"].is_string())?["problem"].as_str()?;
+    Some(Finding::new("SlotsWithoutOwner", problem, evidence, id.plugin("logs")))
+}
+
+/// The line about a change of the number of shards.
+pub(super) fn progress(store: &Value) -> Option<String> {
+    let moving = Condition::find(store, "Progressing").filter(|found| found.reason == "MovingSlots")?;
+    Some(format!("shards: {}", moving.message))
 }
 
 /// The requests across slots on all members, by command; `None` if no member counts them.

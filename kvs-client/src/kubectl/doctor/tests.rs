@@ -233,6 +233,21 @@ fn requests_across_slots_are_a_note_and_no_finding() {
 }
 
 #[test]
+fn a_move_is_a_note_and_a_lost_shard_is_named_before_the_store_is_degraded() {
+    let mut collected = healthy();
+    set(&mut collected, "Progressing", "True", "MovingSlots", "7 of 16384 slots are left to move");
+    assert_eq!(causes(&collected), [""; 0]);
+    assert!(text(&collected, &[], &id()).contains("shards: 7 of 16384 slots"));
+
+    set(&mut collected, "Ready", "False", "Waiting", "some slots have no shard");
+    let problem = Some("shard 1 has lost its data".to_owned());
+    let map = kvs_protocol::shards::Map { without_owner: "8192-16383".parse().unwrap(), problem, ..Default::default() };
+    collected.servers.iter_mut().flatten().next().unwrap().status["shards"] = json!({"map": map});
+    assert_eq!(causes(&collected), ["SlotsWithoutOwner"]);
+    assert_eq!(find(&collected)[0].description, "shard 1 has lost its data");
+}
+
+#[test]
 fn the_cause_in_a_shard_replaces_the_summary_and_shared_causes_appear_once() {
     let mut collected = healthy();
     paused(&mut collected);
