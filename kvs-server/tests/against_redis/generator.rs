@@ -205,10 +205,11 @@ impl Generator {
         match self.random.below(30) {
             // Without their counts, SPOP and the scans would choose other elements on each server.
             0 if !form.contains("10000") => words.truncate(place + 1),
-            // Redis ignores a surplus word of XPENDING.
-            1 if form.starts_with("XPENDING") => {}
+            // Redis ignores a surplus word of XPENDING. The ranks of Redis 7.0 lack WITHSCORE, so its error differs.
+            1 if matches!(&words[0][..], b"XPENDING" | b"ZRANK" | b"ZREVRANK") => {}
             1 => words.push(wrong),
-            2 if place > 1 => words[place] = wrong,
+            // Without IDLE, the last words of XPENDING would be surplus too.
+            2 if place > 1 && words[place] != b"IDLE" => words[place] = wrong,
             3..6 => words[0].make_ascii_lowercase(),
             _ => {}
         }
