@@ -8,9 +8,6 @@ pub(crate) mod bank;
 mod chance;
 mod collections;
 mod exactly_once;
-#[path = "../../kvs-engine/tests/contract/history.rs"]
-#[allow(dead_code, reason = "the engine's tests use the rest")]
-mod history;
 mod late_messages;
 mod pipeline;
 mod rounds;
@@ -32,7 +29,7 @@ use crate::base::platform::{self, Conditions, random, simulate};
 use crate::base::tasks::sleep;
 use crate::group::health::not_ready;
 use chance::{random_below, wait_up_to};
-use history::{Action, Event, is_explained};
+use kvs_testing::history::{Action, Event, is_explained};
 use pipeline::Pipelines;
 use servers::{MACHINES, Servers, address};
 

@@ -3,8 +3,8 @@
 
 use tempfile::tempdir;
 
-use crate::support::resp::{self, Client, Reply, bulk, ok};
 use crate::support::{Process, assert_names, has_line_with, until};
+use kvs_testing::resp::{self, Client, Reply, bulk, ok};
 
 fn text(reply: Reply) -> String {
     let Reply::Bulk(bytes) = reply else { panic!("{reply:?}") };

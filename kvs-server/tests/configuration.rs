@@ -291,10 +291,7 @@ fn the_document_lists_every_setting_with_its_default_and_reloadability() {
         std::fs::write(&path, format!("{head}{begin}{table}{end}{tail}")).unwrap();
         return;
     }
-    assert_eq!(
-        found, table,
-        "KVS_FIX=1 cargo test -p kvs-server --test integration configuration:: rewrites the table"
-    );
+    assert_eq!(found, table, "KVS_FIX=1 cargo test --test server configuration:: rewrites the table");
 
     // The server must accept each example in the document as a configuration file.
     let here = tempdir().unwrap();

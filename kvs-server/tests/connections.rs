@@ -10,7 +10,7 @@ use std::thread;
 use std::time::Duration;
 
 use kvs_server::limits::{KEEPALIVE_IDLE, UNTAKEN_DEADLINE};
-use support::resp::command as command_of;
+use kvs_testing::resp::command as command_of;
 use support::{PATIENCE, Process, Wire};
 use tempfile::tempdir;
 

@@ -3,14 +3,11 @@
 
 use crate::support;
 
-use crate::hooked;
-
 use std::io::Write as _;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Barrier, Mutex};
 use std::time::{Duration, Instant};
 
-use hooked::Hooked;
 use kvs_engine::limits::CLEAR_BATCH_KEYS;
 use kvs_engine::storage::MemoryStorage;
 use kvs_engine::{
@@ -21,6 +18,7 @@ use kvs_protocol::config::ServerConfig;
 use kvs_protocol::names::PoolStrategy;
 use kvs_server::ServerError;
 use kvs_server::limits::{CLEAR_PATIENCE, CLEARS_TOGETHER, FATAL_DRAIN_DEADLINE, MAX_PIPELINE_REQUESTS};
+use kvs_testing::Hooked;
 use support::document::assert_documented;
 use support::{Embedded, Wire, code_of, http_get, say, until};
 

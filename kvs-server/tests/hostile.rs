@@ -13,8 +13,8 @@ use std::time::{Duration, Instant};
 use kvs_engine::{KvStore, KvsEngine as _, Options, SyncPolicy};
 use kvs_protocol::limits::{DEFAULT_MAX_FRAME_BYTES, HIGHEST_MAX_VALUE_BYTES};
 use kvs_server::limits::{MAX_OUTPUT_BYTES, UNTAKEN_DEADLINE};
+use kvs_testing::resp::{Client, Reply, bulk, command as command_of, is_error, ok};
 use rustix::process::Signal;
-use support::resp::{Client, Reply, bulk, command as command_of, is_error, ok};
 use support::{PATIENCE, Process, Wire, code_of, command, until};
 use tempfile::tempdir;
 
@@ -139,7 +139,7 @@ fn the_largest_configurable_value_is_accepted_and_one_more_byte_is_refused() {
         scope.spawn(|| {
             let mut client = Client::connect(server.addr);
             let reply = client.ask(&["SET", "over", &over[..]]);
-            assert!(support::resp::is_error_with(&reply, &names), "{reply:?}");
+            assert!(kvs_testing::resp::is_error_with(&reply, &names), "{reply:?}");
             assert_eq!(client.ask(&["GET", "over"]), Reply::Nil, "the connection stays open");
         });
         let mut client = Wire::connect(server.addr);

@@ -3,8 +3,8 @@
 
 use tempfile::{TempDir, tempdir};
 
-use crate::support::resp::{Client, Reply, bulk, error, is_error, ok};
 use crate::support::{Process, Wire, code_of};
+use kvs_testing::resp::{Client, Reply, bulk, error, is_error, ok};
 
 const ADMIN: &str = "token-of-the-administrator";
 /// The token for the databases 1 and 2, without flushes.

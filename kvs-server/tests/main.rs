@@ -5,8 +5,6 @@ mod access_matrix;
 mod admin;
 mod against_redis;
 mod aliases;
-#[path = "../../kvs-engine/tests/support/before_each.rs"]
-mod before_each;
 mod clients;
 mod command_line;
 mod commands;
@@ -14,8 +12,6 @@ mod configuration;
 mod connections;
 mod durability;
 mod faults;
-#[path = "../../kvs-engine/tests/support/hooked.rs"]
-mod hooked;
 mod hostile;
 mod limited_tokens;
 mod logs;
@@ -24,6 +20,7 @@ mod ownership;
 mod pool;
 mod protocol_document;
 mod redis_compatibility;
+mod replication;
 mod requests;
 mod resp;
 mod restarts;

@@ -8,7 +8,7 @@ use kvs_commands::rows;
 use kvs_protocol::limits::{MAX_BATCH_CHANGES, MAX_PAGE_ENTRIES};
 use kvs_protocol::resp::{COMMANDS, MAX_ARGUMENTS, MAX_PATTERN_BYTES};
 use kvs_server::limits::{Limits, MAX_NUMBERED_CURSORS, MAX_PIPELINE_REQUESTS, UNREAD_SHARE};
-use support::resp::{Client, error, is_error};
+use kvs_testing::resp::{Client, error, is_error};
 use support::{FRAME_BYTES, Process, VALUE_BYTES};
 use tempfile::tempdir;
 

@@ -13,7 +13,7 @@ use kvs_engine::MemoryEngine;
 use kvs_protocol::limits::MAX_BATCH_CHANGES;
 use kvs_protocol::names::PoolStrategy;
 use kvs_server::limits::KEYS_BYTES;
-use support::resp::{Client, Reply, bulk, command, is_error, ok};
+use kvs_testing::resp::{Client, Reply, bulk, command, is_error, ok};
 use support::{Embedded, PATIENCE, Process, Wire, until};
 use tempfile::tempdir;
 
@@ -361,7 +361,7 @@ fn error_messages_match_those_of_redis() {
         assert!(matches!(&reply, Reply::Array(forms) if forms.contains(&Reply::Word("HELP".into()))), "{reply:?}");
     }
     let long = client.ask(&[&"x".repeat(100_000), "y"]);
-    assert!(support::resp::error(&long).unwrap().len() < 300, "the error quotes the whole word");
+    assert!(kvs_testing::resp::error(&long).unwrap().len() < 300, "the error quotes the whole word");
     assert_eq!(client.ask(&["GET", "k"]), Reply::Nil, "no request ran, and the connection stays open");
     server.stop().unwrap();
 }
@@ -544,7 +544,7 @@ fn errors_of_the_connection_are_resp() {
     let server = Embedded::start(MemoryEngine::new(), PoolStrategy::Inline);
     let mut client = Client::connect(server.addr);
     client.send(format!("SET k {}\n", "v".repeat(64 * 1024)));
-    assert!(support::resp::is_error_with(&client.reply().unwrap(), &["65536 bytes", "plain text"]));
+    assert!(kvs_testing::resp::is_error_with(&client.reply().unwrap(), &["65536 bytes", "plain text"]));
     server.stop().unwrap();
 }
 

@@ -3,9 +3,9 @@
 
 use kvs_protocol::names::PoolStrategy;
 
-use crate::support::resp::Reply::{Array, Number};
-use crate::support::resp::{Client, Reply, bulk, command, ok};
 use crate::support::{Process, until};
+use kvs_testing::resp::Reply::{Array, Number};
+use kvs_testing::resp::{Client, Reply, bulk, command, ok};
 
 /// Sends the commands in one write, and returns their replies.
 fn pipeline(client: &mut Client, lines: &[String]) -> Vec<Reply> {

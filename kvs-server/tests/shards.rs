@@ -5,8 +5,8 @@
 use serde_json::{Value, json};
 use tempfile::tempdir;
 
-use crate::support::resp::{Client, Reply, bulk, error};
 use crate::support::{Process, assert_names, command, output};
+use kvs_testing::resp::{Client, Reply, bulk, error};
 
 #[test]
 fn all_slots_are_at_the_announced_address() {

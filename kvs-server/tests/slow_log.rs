@@ -3,21 +3,18 @@
 
 use crate::support;
 
-use crate::before_each;
-use crate::hooked;
-
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use before_each::BeforeEach;
-use hooked::Hooked;
 use kvs_engine::storage::MemoryStorage;
 use kvs_engine::{KvStore, KvsEngine, Operation, Options};
 use kvs_protocol::config::{LimitsConfig, ServerConfig};
 use kvs_protocol::names::{EngineName, PoolStrategy};
 use kvs_server::{Server, Settings, Stop};
+use kvs_testing::BeforeEach;
+use kvs_testing::Hooked;
 use serde_json::Value;
 use support::{Wire, http_get, until};
 

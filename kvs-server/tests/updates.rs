@@ -10,7 +10,7 @@ use kvs_engine::MemoryEngine;
 use kvs_protocol::limits::MAX_TRANSACTION_KEYS;
 use kvs_protocol::names::PoolStrategy;
 use kvs_server::limits::WATCHED_BYTES;
-use support::resp::{Client, Reply, bulk, error, is_error, is_error_with, ok};
+use kvs_testing::resp::{Client, Reply, bulk, error, is_error, is_error_with, ok};
 use support::{Embedded, Process, Wire, code_of, until};
 use tempfile::tempdir;
 

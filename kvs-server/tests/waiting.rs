@@ -4,8 +4,8 @@
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::support::resp::{Client, Reply, bulk, command, is_error, ok};
 use crate::support::{Process, Wire, has_line_with, until};
+use kvs_testing::resp::{Client, Reply, bulk, command, is_error, ok};
 
 fn start(arguments: &[&str]) -> (Process, Client, TempDir) {
     let directory = tempfile::tempdir().unwrap();

@@ -13,6 +13,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use kvs_protocol::resp::{Splitter, Words};
+use kvs_testing::resp::Frame;
 
 use crate::testing::connection::{Connection, Route};
 use crate::testing::fuzzing::check_session;
@@ -70,17 +71,14 @@ fn send(connections: &mut [Connection; 2], index: usize, command: &str) -> Vec<S
 }
 
 fn values(mut bytes: &[u8]) -> impl Iterator<Item = String> {
-    std::iter::from_fn(move || (!bytes.is_empty()).then(|| value(&mut bytes)))
+    std::iter::from_fn(move || Frame::read(&mut bytes).map(|frame| value(&frame)))
 }
 
-/// Removes one value of RESP from `bytes`, and returns it as a line that shows its type.
-fn value(bytes: &mut &[u8]) -> String {
-    let end = bytes.windows(2).position(|pair| pair == b"\r\n").unwrap();
-    let line = bytes.split_off(..end + 2).unwrap();
-    let text = String::from_utf8_lossy(&line[1..end]);
-    let count = || text.parse::<usize>().unwrap();
-    let mut list = |item: fn(&mut &[u8]) -> String| (0..count()).map(|_| item(bytes)).collect::<Vec<_>>().join(", ");
-    match (line[0], &*text) {
+/// A reply as a line that shows its type.
+fn value(frame: &Frame) -> String {
+    let text = String::from_utf8_lossy(&frame.head[1..]);
+    let items: Vec<_> = frame.items.iter().map(value).collect();
+    match (frame.head[0], &*text) {
         (b'$', "-1") => "(nil)".to_owned(),
         (b'*', "-1") => "(nil array)".to_owned(),
         (b'_', _) => "(null)".to_owned(),
@@ -88,12 +86,12 @@ fn value(bytes: &mut &[u8]) -> String {
         (b'-', _) => format!("(error) {text}"),
         (b',', _) => format!("(double) {text}"),
         (b'#', _) => format!("(boolean) {text}"),
-        (b'$', _) => format!("\"{}\"", bytes.split_off(..count() + 2).unwrap()[..count()].escape_ascii()),
-        (b'*', _) => format!("[{}]", list(value)),
-        (b'~', _) => format!("(set) [{}]", list(value)),
-        (b'>', _) => format!("(push) [{}]", list(value)),
-        (b'%', _) => format!("{{{}}}", list(|bytes| format!("{}: {}", value(bytes), value(bytes)))),
-        _ => panic!("unknown type of reply: {}", line.escape_ascii()),
+        (b'$', _) => format!("\"{}\"", frame.payload.escape_ascii()),
+        (b'*', _) => format!("[{}]", items.join(", ")),
+        (b'~', _) => format!("(set) [{}]", items.join(", ")),
+        (b'>', _) => format!("(push) [{}]", items.join(", ")),
+        (b'%', _) => format!("{{{}}}", items.chunks(2).map(|pair| pair.join(": ")).collect::<Vec<_>>().join(", ")),
+        _ => panic!("unknown type of reply: {frame}"),
     }
 }
 

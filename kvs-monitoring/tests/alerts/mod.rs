@@ -7,8 +7,6 @@
 //! loopback file systems. `KVS_FAULTS=full-disk,flood` runs only the named faults, for development.
 #![allow(clippy::unwrap_used, unreachable_pub, reason = "a panic fails the test and names the line")]
 
-#[path = "../../../kvs-engine/tests/support/before_each.rs"]
-mod before_each;
 mod clients;
 mod effects;
 mod faults;

@@ -7,8 +7,8 @@ use kvs_protocol::config::ServerConfig;
 use kvs_protocol::names::EngineName;
 use kvs_server::{Settings, Stop};
 
-use super::before_each::BeforeEach;
 use crate::support::Server;
+use kvs_testing::BeforeEach;
 
 /// A guard that stops the server on drop.
 struct Ends(Stop);

@@ -1,11 +1,10 @@
-//! A RESP connection that keeps the exact form of each reply. Unlike `support::resp`, it distinguishes all kinds of
-//! nulls and aggregates, and accepts errors that are not UTF-8.
+//! A connection that sends commands of any bytes, and keeps the exact form of each reply.
 
 use std::fmt;
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
-use std::net::{SocketAddr, TcpStream};
+use std::net::SocketAddr;
 
-use crate::support::{PATIENCE, resp};
+pub(super) use kvs_testing::resp::Frame;
+use kvs_testing::resp::{self, Client};
 
 /// The words of a command.
 #[derive(Clone)]
@@ -49,74 +48,19 @@ impl fmt::Display for Command {
     }
 }
 
-/// A reply.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Frame {
-    /// The first line, with the byte that gives the type.
-    pub(super) head: Vec<u8>,
-    /// The bytes of a string.
-    pub(super) payload: Vec<u8>,
-    /// The elements of an aggregate.
-    pub(super) items: Vec<Frame>,
-}
-
-impl Frame {
-    pub(super) fn error(&self) -> Option<&[u8]> {
-        self.head.strip_prefix(b"-")
-    }
-
-    pub(super) fn number(&self) -> Option<i64> {
-        str::from_utf8(self.head.strip_prefix(b":")?).ok()?.parse().ok()
-    }
-
-    /// The type's byte and the value of a double, or of a string that holds one.
-    pub(super) fn double(&self) -> Option<(u8, f64)> {
-        let text = self.head.strip_prefix(b",").unwrap_or(&self.payload);
-        Some((self.head[0], str::from_utf8(text).ok()?.parse().ok()?))
-    }
-}
-
-impl fmt::Display for Frame {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "{}", String::from_utf8_lossy(&self.head))?;
-        if !self.payload.is_empty() {
-            write!(out, " \"{}\"", self.payload.escape_ascii())?;
-        }
-        self.items.iter().try_for_each(|item| write!(out, " [{item}]"))
-    }
-}
-
-pub(super) struct Connection(BufReader<TcpStream>);
+pub(super) struct Connection(Client);
 
 impl Connection {
     pub(super) fn open(addr: SocketAddr) -> Self {
-        let stream = TcpStream::connect(addr).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
-        stream.set_nodelay(true).unwrap();
-        Self(BufReader::new(stream))
+        Self(Client::connect(addr))
     }
 
     pub(super) fn ask(&mut self, command: &Command) -> Frame {
-        self.0.get_mut().write_all(&resp::command(&command.0)).unwrap();
-        self.read().unwrap_or_else(|| panic!("no complete reply to {command}"))
+        self.0.send(resp::command(&command.0));
+        self.read().unwrap_or_else(|| panic!("no reply to {command}"))
     }
 
     pub(super) fn read(&mut self) -> Option<Frame> {
-        let mut line = Vec::new();
-        self.0.read_until(b'\n', &mut line).ok()?;
-        let head = line.strip_suffix(b"\r\n")?.to_vec();
-        let length = str::from_utf8(head.get(1..)?).ok().and_then(|digits| digits.parse::<usize>().ok());
-        let (mut payload, mut items) = (Vec::new(), Vec::new());
-        match (head[0], length) {
-            (b'$' | b'=', Some(length)) => {
-                let mut bytes = vec![0; length + 2];
-                self.0.read_exact(&mut bytes).ok()?;
-                payload = bytes.strip_suffix(b"\r\n")?.to_vec();
-            }
-            (b'*' | b'~' | b'>', Some(count)) => items = (0..count).map(|_| self.read()).collect::<Option<_>>()?,
-            (b'%', Some(pairs)) => items = (0..2 * pairs).map(|_| self.read()).collect::<Option<_>>()?,
-            _ => {}
-        }
-        Some(Frame { head, payload, items })
+        self.0.frame()
     }
 }

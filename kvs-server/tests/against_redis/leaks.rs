@@ -7,8 +7,8 @@ use std::time::Duration;
 use kvs_engine::{KvStore, KvsEngine as _};
 use serde_json::Value;
 
-use crate::support::resp::{Client, ok};
 use crate::support::{Process, command, output, until};
+use kvs_testing::resp::{Client, ok};
 
 /// How long a server runs before the test looks at its trash. Longer than the interval of the sweep.
 const SWEEP_TIME: Duration = Duration::from_millis(1_200);

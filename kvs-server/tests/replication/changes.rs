@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::clients::{Client, ask, work_during};
-use crate::group::{MEMBERS, Members, previous_program, server_program};
-use crate::support::resp::{self, Reply, bulk, ok};
+use crate::replication::clients::{Client, ask, work_during};
+use crate::replication::group::{MEMBERS, Members, previous_program, server_program};
 use crate::support::{Over, Wire, say, until};
+use kvs_testing::resp::{self, Reply, bulk, ok};
 
 /// How many acknowledged writes the test waits for at each group size.
 const WRITES: usize = 500;

@@ -12,10 +12,11 @@ use std::time::{Duration, Instant};
 use kvs_engine::Condition;
 use serde_json::{Value, json};
 
-use crate::group::{MEMBERS, Members};
-use crate::history::{Action, Event, is_explained};
-use crate::pipelines;
-use crate::support::{Over, PATIENCE, resp, say, until};
+use crate::replication::group::{MEMBERS, Members};
+use crate::replication::pipelines;
+use crate::support::{Over, PATIENCE, say, until};
+use kvs_testing::history::{Action, Event, is_explained};
+use kvs_testing::resp;
 
 const CLIENTS: u64 = 12;
 /// The maximum number of operations on one key. This limit bounds the search of the linearizability checker.

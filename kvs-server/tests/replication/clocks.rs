@@ -3,11 +3,11 @@
 
 use serde_json::json;
 
-use crate::clients::{ask, command};
-use crate::group::{MEMBERS, Members, poll};
-use crate::impairments::{Impairment, impair};
-use crate::support::resp::{Reply, bulk};
+use crate::replication::clients::{ask, command};
+use crate::replication::group::{MEMBERS, Members, poll};
+use crate::replication::impairments::{Impairment, impair};
 use crate::support::{has_line_with, until};
+use kvs_testing::resp::{Reply, bulk};
 
 /// The time to live of all keys. It is longer than the test, and shorter than the error of the clock.
 const TTL_SECONDS: i64 = 600;

@@ -8,10 +8,10 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::clients::{ask, command};
-use crate::group::{MEMBERS, Members, server_program};
-use crate::support::resp::{Reply, ok};
+use crate::replication::clients::{ask, command};
+use crate::replication::group::{MEMBERS, Members, server_program};
 use crate::support::{output, say};
+use kvs_testing::resp::{Reply, ok};
 
 /// The size of the store in which counting is timed, and the limit for that time. Reading all keys takes longer.
 const MANY_KEYS: u32 = 200_000;

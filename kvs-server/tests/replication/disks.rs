@@ -12,10 +12,10 @@ use rustix::io::Errno;
 use rustix::process::Signal;
 use serde_json::json;
 
-use crate::clients::{Client, command, work_during};
-use crate::group::{MEMBERS, Members};
-use crate::support::resp::{bulk, ok};
+use crate::replication::clients::{Client, command, work_during};
+use crate::replication::group::{MEMBERS, Members};
 use crate::support::{say, until};
+use kvs_testing::resp::{bulk, ok};
 
 /// The size of a member's disk, in MiB. It is enough for everything that the clients write.
 const DISK_MIB: u64 = 256;

@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::SeqCst};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use crate::clients::command;
-use crate::group::{MEMBERS, Members};
-use crate::impairments::Impairment::{FsyncMs, RoundTripMs};
-use crate::impairments::impair;
-use crate::network::Network;
-use crate::support::resp::Reply::{Array, Bulk, Number};
-use crate::support::resp::{self, Client, Reply, bulk, is_error, ok};
+use crate::replication::clients::command;
+use crate::replication::group::{MEMBERS, Members};
+use crate::replication::impairments::Impairment::{FsyncMs, RoundTripMs};
+use crate::replication::impairments::impair;
+use crate::replication::network::Network;
 use crate::support::{Over, until};
+use kvs_testing::resp::Reply::{Array, Bulk, Number};
+use kvs_testing::resp::{self, Client, Reply, bulk, is_error, ok};
 
 /// Repeats a command only after `LOADING`, which promises that it had no effect. A closed connection fails the test.
 fn ask(client: &mut Client, words: &[&str]) -> Reply {

@@ -15,8 +15,8 @@ use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::native;
-use crate::network::Network;
+use crate::replication::native;
+use crate::replication::network::Network;
 use crate::support::{Process, try_http_get, until};
 
 pub(crate) const MEMBERS: usize = 3;

@@ -6,10 +6,10 @@ use std::process::Command;
 
 use serde_json::json;
 
-use crate::clients::ask;
-use crate::group::{MEMBERS, Members};
-use crate::impairments::{Impairment, impair};
-use crate::network::Network;
+use crate::replication::clients::ask;
+use crate::replication::group::{MEMBERS, Members};
+use crate::replication::impairments::{Impairment, impair};
+use crate::replication::network::Network;
 use crate::support::output;
 
 /// A value that the test searches for in a member's files.

@@ -2,7 +2,7 @@
 //! and restart.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
-use crate::group::{MEMBERS, Members};
+use crate::replication::group::{MEMBERS, Members};
 
 /// An impairment of a group. Those of the network and of DNS need a group in a `Network`.
 #[derive(Debug, Clone, Copy)]

@@ -1,11 +1,11 @@
 //! Tests limits, listings in scripts and the sweep, on both engines and through a follower.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
-use crate::group::poll;
-use crate::stores::{on_each_store, store_of};
+use crate::replication::group::poll;
+use crate::replication::stores::{on_each_store, store_of};
 use crate::support::has_line_with;
-use crate::support::resp::Reply::{Array, Number};
-use crate::support::resp::{Client, Reply, bulk, is_error, is_error_with, ok};
+use kvs_testing::resp::Reply::{Array, Number};
+use kvs_testing::resp::{Client, Reply, bulk, is_error, is_error_with, ok};
 
 fn eval(client: &mut Client, script: &str) -> Reply {
     client.ask(&["EVAL", script, "0"])

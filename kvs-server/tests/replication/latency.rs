@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use crate::clients::{ask, work_during};
-use crate::group::{MEMBERS, Members};
-use crate::impairments::Impairment::{self, ConnectMs, DnsDown, DnsMs, FsyncMs, RoundTripMs};
-use crate::impairments::impair;
-use crate::network::Network;
+use crate::replication::clients::{ask, work_during};
+use crate::replication::group::{MEMBERS, Members};
+use crate::replication::impairments::Impairment::{self, ConnectMs, DnsDown, DnsMs, FsyncMs, RoundTripMs};
+use crate::replication::impairments::impair;
+use crate::replication::network::Network;
 use crate::support::say;
 
 /// The longest failover with default settings.

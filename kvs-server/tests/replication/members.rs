@@ -9,8 +9,8 @@ use kvs_protocol::ErrorCode;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::clients::{Client, ask, work_during};
-use crate::group::{MEMBERS, Members, poll};
+use crate::replication::clients::{Client, ask, work_during};
+use crate::replication::group::{MEMBERS, Members, poll};
 use crate::support::document::assert_documented;
 use crate::support::{Wire, code_of, is_full, output, say, until};
 

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use nix::sched::{CloneFlags, setns, unshare};
 
-use crate::native;
+use crate::replication::native;
 use crate::support::until;
 
 /// The number of members in a network.

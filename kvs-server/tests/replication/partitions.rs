@@ -3,11 +3,11 @@
 
 use std::time::Instant;
 
-use crate::clients::{Histories, work_during};
-use crate::group::{MEMBERS, Members};
-use crate::network::Network;
+use crate::replication::clients::{Histories, work_during};
+use crate::replication::group::{MEMBERS, Members};
+use crate::replication::network::Network;
+use crate::replication::transfers;
 use crate::support::say;
-use crate::transfers;
 
 /// The partitions to test. Each has a name and the (from, to) pairs of members whose packets are dropped. Member 0 is
 /// the leader when a partition begins.

@@ -14,8 +14,8 @@ use std::time::Duration;
 use kvs_testing::Random;
 use serde_json::{Value, json};
 
-use crate::clients::ask;
-use crate::group::Members;
+use crate::replication::clients::ask;
+use crate::replication::group::Members;
 use crate::support::{Over, PATIENCE, is_full, say, until};
 
 /// The number of requests that a client sends before it reads the responses.

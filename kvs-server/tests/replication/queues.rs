@@ -5,10 +5,10 @@ use std::ops::Range;
 
 use serde_json::{Value, json};
 
-use crate::clients::command;
-use crate::group::{MEMBERS, Members, poll};
+use crate::replication::clients::command;
+use crate::replication::group::{MEMBERS, Members, poll};
 use crate::support::Wire;
-use crate::support::resp::{self, Client, Reply, bulk};
+use kvs_testing::resp::{self, Client, Reply, bulk};
 
 /// Waits for a job, and keeps it in another list while it runs.
 const TAKE: [&str; 6] = ["BLMOVE", "waiting", "running", "LEFT", "RIGHT", "0"];

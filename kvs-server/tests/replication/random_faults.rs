@@ -10,12 +10,12 @@ use std::time::Duration;
 use kvs_testing::Random;
 use rustix::process::Signal;
 
-use crate::clients::{Histories, work_during};
-use crate::group::{MEMBERS, Members};
-use crate::impairments::{Impairment, impair};
-use crate::network::Network;
+use crate::replication::clients::{Histories, work_during};
+use crate::replication::group::{MEMBERS, Members};
+use crate::replication::impairments::{Impairment, impair};
+use crate::replication::network::Network;
+use crate::replication::transfers;
 use crate::support::say;
-use crate::transfers;
 
 /// The number of acknowledged writes that the test waits for between two steps. It is several times the number of
 /// clients, so that the responses that were already on their way do not suffice.

@@ -4,10 +4,10 @@
 use kvs_load::ControlGroup;
 use kvs_torture::{FileSystem, LoopMount};
 
-use crate::group::{MEMBERS, poll};
-use crate::stores::{follower, store_of};
-use crate::support::resp::Reply::{Array, Number};
-use crate::support::resp::{self, Client, is_error, ok};
+use crate::replication::group::{MEMBERS, poll};
+use crate::replication::stores::{follower, store_of};
+use kvs_testing::resp::Reply::{Array, Number};
+use kvs_testing::resp::{self, Client, is_error, ok};
 
 /// Long timeouts between members, because the unoptimized server needs much time for large messages.
 fn arguments(count: usize) -> &'static [&'static str] {

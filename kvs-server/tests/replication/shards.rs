@@ -11,10 +11,10 @@ use std::process::Command;
 
 use kvs_torture::{FileSystem, LoopMount};
 
-use crate::group::{poll, server_program};
-use crate::network::Network;
-use crate::support::resp::{Reply, bulk, error, is_error, ok};
+use crate::replication::group::{poll, server_program};
+use crate::replication::network::Network;
 use crate::support::{output, say};
+use kvs_testing::resp::{Reply, bulk, error, is_error, ok};
 use load::TAGS;
 use store::{Router, SHARDS, Store};
 

@@ -6,12 +6,12 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use crate::clients::ask;
-use crate::group::{MEMBERS, Members};
-use crate::impairments::{Impairment, impair};
-use crate::network::Network;
-use crate::support::resp::{Client, Reply, bulk, ok};
+use crate::replication::clients::ask;
+use crate::replication::group::{MEMBERS, Members};
+use crate::replication::impairments::{Impairment, impair};
+use crate::replication::network::Network;
 use crate::support::say;
+use kvs_testing::resp::{Client, Reply, bulk, ok};
 
 const MIB: usize = 1024 * 1024;
 /// The number of values of 1 MiB in the largest transaction that the default limits permit.

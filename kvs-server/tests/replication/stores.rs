@@ -3,7 +3,7 @@
 
 use std::sync::atomic::Ordering;
 
-use crate::group::{MEMBERS, Members};
+use crate::replication::group::{MEMBERS, Members};
 
 /// A store of `count` servers that has not started. A single server has no replication.
 pub(crate) fn store_of(count: usize, arguments: &[&'static str]) -> Members {

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use kvs_testing::Random;
 
-use crate::group::{MEMBERS, Members};
-use crate::support::resp::{Client, Reply, bulk, error, is_error, ok};
+use crate::replication::group::{MEMBERS, Members};
 use crate::support::{Over, is_full, say, until};
+use kvs_testing::resp::{Client, Reply, bulk, error, is_error, ok};
 
 const DATABASES: [&str; 2] = ["0", "5"];
 const ACCOUNTS: [&str; 4] = ["account 0", "account 1", "account 2", "account 3"];

@@ -4,10 +4,10 @@
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 
-use crate::clients::command;
-use crate::group::{MEMBERS, Members, poll, previous_program, server_program};
-use crate::support::resp::{Client, Reply, bulk, error, ok};
+use crate::replication::clients::command;
+use crate::replication::group::{MEMBERS, Members, poll, previous_program, server_program};
 use crate::support::{output, say};
+use kvs_testing::resp::{Client, Reply, bulk, error, ok};
 
 /// Starts a group of the previous version, or a single server with this engine.
 fn start(previous: &Path, engine: Option<&'static str>) -> Members {

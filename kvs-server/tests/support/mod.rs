@@ -1,16 +1,9 @@
 //! The helpers of the server's tests, beside those of `kvs-testing`. `Embedded` runs a server inside the test process,
 //! and `Wire` is a line-based TCP client.
-#![allow(
-    dead_code,
-    unused_imports,
-    clippy::unwrap_used,
-    unreachable_pub,
-    reason = "each test program uses only some helpers, and tests may panic"
-)]
+#![allow(clippy::unwrap_used, unreachable_pub, reason = "a panic fails the test and names the line")]
 
 pub mod certificates;
 pub mod document;
-pub mod resp;
 pub mod secure;
 
 use std::io::{BufRead as _, BufReader, Write as _};

@@ -1,17 +1,23 @@
 //! Support for the tests of all crates. It is not for users, and its items may change with any commit.
 //!
-//! Invariants: this crate depends on none of our other crates. A helper that fails panics, and so fails its test.
+//! Invariants: this crate depends on no other crate of ours than the engine. A helper that fails panics, and so fails its test.
 #![doc(hidden)]
 #![allow(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
+mod before_each;
+pub mod history;
+mod hooked;
 mod network;
 mod programs;
 mod random;
 mod redis;
+pub mod resp;
 mod server;
 mod size;
 mod waiting;
 
+pub use before_each::BeforeEach;
+pub use hooked::Hooked;
 pub use network::{free_address, http_get, try_http_get};
 pub use programs::{clean_command, program, tool};
 pub use random::Random;

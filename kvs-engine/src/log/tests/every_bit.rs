@@ -2,7 +2,7 @@
 //!
 //! The effect of a flipped bit depends only on its line and, after a crash, on the bytes that follow the line. So the
 //! main test reads one line per flip, and all eight million flips take seconds. Another test reopens the segment after
-//! each flip. That test takes a minute or two for all bits, so by default it flips only some bits. `tests/bit_flips.rs`
+//! each flip. That test takes a minute or two for all bits, so by default it flips only some bits. `tests/engine`
 //! tests whole directories, but with less data.
 
 use crate::error::Error;

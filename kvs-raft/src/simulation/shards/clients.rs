@@ -11,7 +11,7 @@ use super::store::Store;
 use crate::simulation::ADD_ONE;
 use crate::simulation::bank::Script;
 use crate::simulation::chance::{random_below, wait_up_to};
-use crate::simulation::history::{Action, Event, is_explained};
+use kvs_testing::history::{Action, Event, is_explained};
 
 const QUEUES: usize = 6;
 /// The queues start with this many elements, so that they have several levels of pages.

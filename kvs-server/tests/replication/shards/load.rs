@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use super::store::{Router, Store};
-use crate::support::resp::{Reply, error};
+use kvs_testing::resp::{Reply, error};
 
 /// With three shards, the keys with these tags are on the shards 0, 1 and 2.
 pub(super) const TAGS: [&str; 3] = ["{b}", "{a}", "{c}"];

@@ -12,10 +12,10 @@ use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::group::{own_address, poll, server_program};
-use crate::network::Network;
-use crate::support::resp::{Client, Reply, error};
+use crate::replication::group::{own_address, poll, server_program};
+use crate::replication::network::Network;
 use crate::support::{Process, output};
+use kvs_testing::resp::{Client, Reply, error};
 
 pub(super) const SHARDS: usize = 3;
 /// Cluster clients give up after about this many redirections.
