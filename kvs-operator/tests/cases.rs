@@ -10,6 +10,8 @@ use crate::support;
 use std::fs;
 use std::path::Path;
 
+use kube::CustomResourceExt;
+use kube::core::cel::{CompiledSchema, compile_schema, validate_compiled};
 use kvs_operator::backup::cron::Cron;
 use kvs_operator::crd::{KvsBackup, KvsBackupSchedule, KvsStore, definitions_yaml};
 use kvs_operator::store::validate::validate;
@@ -49,23 +51,25 @@ fn schema_of(kind: &str) -> serde_json::Value {
     definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"].clone()
 }
 
+/// The validation rules of a kind. Compiling them takes far longer than checking a case.
+fn rules_of<K: CustomResourceExt>() -> CompiledSchema {
+    compile_schema(&serde_json::json!(K::crd())["spec"]["versions"][0]["schema"]["openAPIV3Schema"])
+}
+
 /// Checks a case against the types and validation rules of a kind, and returns all errors as one text.
 macro_rules! judge {
-    ($kind:ty) => {
-        |case: &Case| -> Result<(), String> {
-            let object = |spec: &Value| -> Result<$kind, String> {
+    ($kind:ty) => {{
+        let rules = rules_of::<$kind>();
+        move |case: &Case| -> Result<(), String> {
+            let object = |spec: &Value| -> Result<serde_json::Value, String> {
                 let yaml = serde_yaml::to_string(spec).unwrap();
                 let spec = serde_yaml::from_str(&yaml).map_err(|error| error.to_string())?;
-                Ok(<$kind>::new(&case.name, spec))
+                Ok(serde_json::json!(<$kind>::new(&case.name, spec)))
             };
-            let after = object(&case.spec)?;
-            let checked = match &case.before {
-                Some(before) => after.validate_cel_update(&object(before)?),
-                None => after.validate_cel(),
-            };
-            checked.map_err(|errors| format!("{errors:?}"))
+            let (after, before) = (object(&case.spec)?, case.before.as_ref().map(object).transpose()?);
+            validate_compiled(&rules, &after, before.as_ref()).map_err(|errors| format!("{errors:?}"))
         }
-    };
+    }};
 }
 
 fn run(file: &str, least: usize, kind: &str, judge: impl Fn(&Case) -> Result<(), String>) {

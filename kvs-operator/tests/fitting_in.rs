@@ -1,6 +1,8 @@
 //! Tests the fields with which a store fits the policies and tools of a cluster.
 #![allow(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
+use std::sync::LazyLock;
+
 use crate::support;
 
 use kvs_operator::crd::{KvsStore, definitions_yaml};
@@ -26,10 +28,12 @@ fn refused_fields(spec: &str) -> Vec<String> {
 
 /// The schema of a kind.
 fn schema(kind: &str) -> Value {
-    let text = definitions_yaml();
-    let mut all = serde_yaml::Deserializer::from_str(&text).map(|document| Value::deserialize(document).unwrap());
-    all.find(|crd| crd["spec"]["names"]["kind"] == kind).unwrap()["spec"]["versions"][0]["schema"]["openAPIV3Schema"]
-        .take()
+    static ALL: LazyLock<Vec<Value>> = LazyLock::new(|| {
+        let text = definitions_yaml();
+        serde_yaml::Deserializer::from_str(&text).map(|document| Value::deserialize(document).unwrap()).collect()
+    });
+    let crd = ALL.iter().find(|crd| crd["spec"]["names"]["kind"] == kind).unwrap();
+    crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"].clone()
 }
 
 #[test]

@@ -62,7 +62,7 @@ fn the_slow_log_names_the_command_and_its_client_but_no_key() {
     std::fs::write(here.path().join("config.yaml"), "limits: {slowRequestMs: 1}").unwrap();
     let server = Process::start(here.path(), &["--config", "config.yaml"]);
     let (_first, mut client) = (named(&server, "idle"), named(&server, "report"));
-    let script = "local sum = 0 for i = 1, 3e6 do sum = sum + i end return redis.call('set', KEYS[1], sum)";
+    let script = "local sum = 0 for i = 1, 5e5 do sum = sum + i end return redis.call('set', KEYS[1], sum)";
     assert_eq!(client.ask(&["EVAL", script, "1", "canary"]), ok());
     let entry = until("the script is in the slow log", || {
         let Reply::Array(entries) = client.run("SLOWLOG GET 100") else { return None };

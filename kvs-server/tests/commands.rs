@@ -43,6 +43,7 @@ fn with_store() -> TempDir {
     store.set(b"\xff\x00".to_vec(), b"\x80".to_vec()).unwrap();
     store.set("line\n\"quoted\"", "\u{1f600}\\").unwrap();
     store.write_batch(vec![Mutation::Set { key: "batch".into(), value: "1".into() }]).unwrap();
+    kvs_testing::until("the ballast file exists", || here.path().join("kvs/RESERVE.compaction").exists().then_some(()));
     store.close().unwrap();
     here
 }

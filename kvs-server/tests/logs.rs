@@ -226,6 +226,7 @@ fn a_moved_data_directory_is_logged_once_and_again_when_it_returns() {
 }
 
 #[test]
+#[ignore = "needs much CPU time; make test-all runs it"]
 fn an_unread_log_blocks_neither_clients_nor_the_shutdown() {
     let here = tempdir().unwrap();
     let ca = Ca::new();

@@ -1,7 +1,7 @@
 //! The thread pools as a library: every strategy passes the same tests.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Barrier, Mutex, mpsc};
 use std::time::{Duration, Instant};
 
@@ -9,6 +9,8 @@ use kvs_server::pool::{
     Busy, InlinePool, MAX_NAIVE_THREADS, MAX_THREADS, NaivePool, Pool, PoolError, PoolObserver, PoolOptions, RayonPool,
     SharedQueuePool,
 };
+
+use crate::support::Over;
 
 /// Maximum time that a test waits for an event.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -251,11 +253,17 @@ fn the_inline_pool_runs_the_job_before_it_returns() {
 #[test]
 fn workers_of_the_shared_queue_run_concurrently() {
     let pool = SharedQueuePool::new(4).unwrap();
-    let together = Arc::new(Barrier::new(5));
+    let (running, is_over) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicBool::new(false)));
+    let _over = Over(&is_over);
     for _ in 0..4 {
-        let together = Arc::clone(&together);
-        pool.spawn(move || _ = together.wait()).unwrap();
+        let (running, is_over) = (Arc::clone(&running), Arc::clone(&is_over));
+        let job = move || {
+            running.fetch_add(1, Ordering::SeqCst);
+            while !is_over.load(Ordering::SeqCst) {
+                std::thread::sleep(Duration::from_millis(1));
+            }
+        };
+        pool.spawn(job).unwrap();
     }
-    // Continues only when all four jobs run at the same time.
-    together.wait();
+    until("four jobs run at the same time", || running.load(Ordering::SeqCst) == 4);
 }

@@ -9,8 +9,9 @@ use std::process::{Child, Command};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use kvs_testing::sized;
 use rustix::process::{Pid, Signal, kill_process};
-use support::{Over, PATIENCE, Process, Wire, command, is_full, say, until};
+use support::{Over, PATIENCE, Process, Wire, command, say, until};
 use tempfile::tempdir;
 
 const CLIENTS: usize = 8;
@@ -132,7 +133,7 @@ fn a_second_signal_cuts_the_drain_short() {
 #[test]
 fn restarts_under_load_lose_nothing_and_show_only_closed_connections() {
     let here = tempdir().unwrap();
-    let restarts = if is_full() { 200 } else { 10 };
+    let restarts = sized(3, 10, 200);
     let addr = quiet_addr();
     let text = addr.to_string();
     let mut server = Process::start_at(here.path(), &text);

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use kvs_engine::{KvStore, KvsEngine, MemoryEngine};
 use kvs_protocol::names::PoolStrategy;
+use kvs_testing::sized;
 use support::{Embedded, Wire, code_of};
 
 /// Creates one test per function and engine. Each test runs its function with every strategy.
@@ -226,12 +227,13 @@ fn large_and_small_values_mix_in_a_pipeline(server: &Embedded, strategy: &str) {
 
 fn a_half_closed_client_gets_all_its_responses(server: &Embedded, strategy: &str) {
     let mut client = Wire::connect(server.addr);
-    for number in 0..5000 {
+    let count = sized(1_200, 5_000, 5_000);
+    for number in 0..count {
         client
             .send(format!("{{\"set\":{{\"key\":\"last-{}\",\"value\":\"{number}\"}},\"id\":{number}}}\n", number % 10));
     }
     client.stream.shutdown(std::net::Shutdown::Write).unwrap();
-    for number in 0..5000 {
+    for number in 0..count {
         assert_eq!(client.line().unwrap(), format!("{{\"ok\":null,\"id\":{number}}}"), "{strategy}");
     }
     assert_eq!(client.line(), None, "{strategy}: the server closes its side");

@@ -207,6 +207,7 @@ fn each_unsupported_command_is_logged_once_with_its_library() {
 }
 
 #[test]
+#[ignore = "needs much CPU time; make test-all runs it"]
 fn open_transactions_do_not_starve_other_clients_of_memory() {
     let server = Embedded::start(MemoryEngine::new(), PoolStrategy::Inline);
     let value = "v".repeat(1_000_000);

@@ -1,20 +1,62 @@
 # shellcheck shell=bash disable=SC2154,SC2034 # lib.sh sets and reads the variables
 # Compiles and runs the tests of the workspace. All levels use the same flags, so that they share one build.
 
-# A clean clone compiles everything only once, and the files for incremental compilation would make that slower.
-[ -z "${CI:-}" ] || export CARGO_INCREMENTAL=0
 # Many tests wait for a server or a deadline, so the number of parallel tests can be higher than the number of cores.
-export RUST_TEST_THREADS=$(($(nproc) * 3))
+export RUST_TEST_THREADS=$(($(nproc) * 2))
 
 tests() { cargo test --locked --workspace --no-fail-fast "$@"; }
 
-# Runs the tests that are marked `#[ignore = "REASON"]` with a reason that begins with this pattern.
+# Compiles the test programs of these packages, and writes "DIRECTORY<tab>PROGRAM" for each, the largest first. The
+# programs then run without cargo, which would wait for the builds of parallel checks.
+test_programs=$logs/programs.tsv
+list_test_programs() { # flags of cargo
+  cargo test --locked --no-run --message-format json-render-diagnostics "$@" |
+    sed -n 's|.*"manifest_path":"\([^"]*\)/Cargo.toml".*"test":true},"features".*"executable":"\([^"]*\)".*|\1\t\2|p' |
+    while IFS=$'\t' read -r directory program; do printf '%s\t%s\t%s\n' "$(stat --format %s "$program")" "$directory" "$program"; done |
+    sort --numeric-sort --reverse | cut -f 2- >"$test_programs"
+  [ -s "$test_programs" ]
+}
+
+# Runs such programs side by side, because each ends with a few tests that leave the cores idle.
+# Prints the output of each program in one piece.
+side_by_side() { # flags of the test runner
+  # shellcheck disable=SC2016 # the inner shell expands the variables
+  tr '\t\n' '\0\0' | xargs --null --max-procs 3 --max-args 2 --no-run-if-empty bash -c '
+    output=$(cd "${@: -2:1}" && "$0" "${@: -1}" "${@:1:$#-2}" 2>&1) && status=0 || status=1
+    printf "     Running %s\n%s\n" "${@: -1}" "$output"
+    exit $status' "$root/tests/bin/with-open-files" "$@"
+}
+
+# Runs the tests of a plain `cargo test`. Their stores are in memory if there is room, because each store fills its
+# files with zeros. Tests of the disk choose their own directory.
+default_tests() (
+  if [ "$(df --output=avail --block-size 1G /dev/shm | tail -n 1)" -ge 6 ] && [ -w /dev/shm ] &&
+    [ "$(awk '/^MemAvailable/ { print int($2 / 2^20) }' /proc/meminfo)" -ge 8 ] && ! grep -q ' /dev/shm .*noexec' /proc/mounts; then
+    TMPDIR=$(mktemp -d -p /dev/shm kvs-tests-XXXXXX)
+    export TMPDIR
+    trap 'rm -rf "$TMPDIR"' EXIT
+    # One test runs a program as another user.
+    chmod 755 "$TMPDIR"
+  fi
+  status=0
+  side_by_side <"$test_programs" || status=$?
+  cargo test --locked --doc || status=$?
+  exit $status
+)
+
+# Runs the tests of the packages that a plain `cargo test` leaves out.
+further_tests() { grep -P '/(kvs-monitoring|tests/e2e|tests/torture)\t' "$test_programs" | side_by_side; }
+
+# Prints the functions that are marked `#[ignore = "REASON"]` with a reason that begins with this pattern.
+marked() { grep -rhE -A 1 --include '*.rs' "^ *#\[ignore = \"$1" kvs-* tests/{engine,load,torture} | sed -n 's/.*fn \(\w*\)(.*/\1/p'; }
+
+# Runs the tests that `marked` prints.
 ignored_tests() { # pattern, flags of the test runner
   local functions names
-  functions=$(grep -rhE -A 1 --include '*.rs' "^ *#\[ignore = \"$1" kvs-* tests/{load,torture} | sed -n 's/.*fn \(\w*\)(.*/\1/p')
-  mapfile -t names < <(tests --tests -- --list --ignored | sed -n 's/: test$//p' | grep -wF "$functions")
+  functions=$(marked "$1")
+  mapfile -t names < <(side_by_side --list --ignored <"$test_programs" | sed -n 's/: test$//p' | grep -wF "$functions")
   [ ${#names[@]} = "$(wc -l <<<"$functions")" ] || { echo "the build has ${#names[@]} of these tests: $functions"; return 1; }
-  tests --tests -- --ignored --exact "${names[@]}" "${@:2}"
+  side_by_side --ignored --exact "${names[@]}" "${@:2}" <"$test_programs"
 }
 
 # A new clone starts with the dependencies that an earlier run compiled. The archive has none of our own crates, and
@@ -29,7 +71,7 @@ save_dependencies() {
   mv "$dependencies.new" "$dependencies"
 }
 
-compile_tests() {
+compile_tests() { # flags of cargo
   local archive
   for archive in "$(dirname "$dependencies")"/*.tar; do
     if [ -e "$archive" ] && [ ! -e target/debug ]; then
@@ -37,5 +79,5 @@ compile_tests() {
     fi
   done
   hint="fix the compiler errors"
-  step "compile the tests" tests --no-run
+  step "compile the tests" list_test_programs "$@"
 }

@@ -2,6 +2,9 @@
 //!
 //! Invariant: an unsupported keyword fails the test instead of being ignored.
 
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+
 use regex::Regex;
 use serde_json::Value;
 
@@ -32,7 +35,7 @@ pub(crate) fn judge(schema: &Value, value: &Value, place: &str) -> Result<(), St
                 true
             }
             "enum" => wanted.as_array().unwrap().contains(value),
-            "pattern" => text.is_none_or(|text| Regex::new(wanted.as_str().unwrap()).unwrap().is_match(text)),
+            "pattern" => text.is_none_or(|text| is_match(wanted.as_str().unwrap(), text)),
             "minLength" => text.is_none_or(|text| length(text.chars().count()) >= bound()),
             "maxLength" => text.is_none_or(|text| length(text.chars().count()) <= bound()),
             "maxItems" => value.as_array().is_none_or(|items| length(items.len()) <= bound()),
@@ -80,4 +83,10 @@ pub(crate) fn judge(schema: &Value, value: &Value, place: &str) -> Result<(), St
         }
     }
     Ok(())
+}
+
+/// Compiles each pattern only once, because that is slow without optimization.
+fn is_match(pattern: &str, text: &str) -> bool {
+    static COMPILED: Mutex<BTreeMap<String, Regex>> = Mutex::new(BTreeMap::new());
+    COMPILED.lock().unwrap().entry(pattern.to_owned()).or_insert_with(|| Regex::new(pattern).unwrap()).is_match(text)
 }

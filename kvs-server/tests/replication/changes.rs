@@ -22,6 +22,7 @@ const RELEASE: &str =
     r#"if redis.call("get", KEYS[1]) == ARGV[1] then return redis.call("del", KEYS[1]) else return 0 end"#;
 
 #[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
 fn a_store_with_data_grows_to_five_members_and_shrinks_to_one_under_writes() {
     let members = Members::new(tempfile::tempdir().unwrap(), None, 5);
     members.listed.store(0, Ordering::SeqCst);

@@ -76,11 +76,13 @@ fn try_with_wrong_clock(error_seconds: i32) -> Option<()> {
 }
 
 #[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
 fn a_followers_clock_that_is_ahead_is_reported_and_changes_no_expiry() {
     until("the test runs without an election", || try_with_wrong_clock(ERROR_SECONDS));
 }
 
 #[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
 fn a_followers_clock_that_is_behind_is_reported_and_changes_no_expiry() {
     until("the test runs without an election", || try_with_wrong_clock(-ERROR_SECONDS));
 }

@@ -54,6 +54,7 @@ fn assert_counts(members: &Members, expected: u32) {
 }
 
 #[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
 fn each_member_counts_only_the_keys_of_clients() {
     let members = Members::start();
     assert_counts(&members, 0);
@@ -77,6 +78,7 @@ fn each_member_counts_only_the_keys_of_clients() {
 }
 
 #[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
 fn the_dump_of_a_members_backup_has_only_the_keys_of_clients() {
     let members = Members::start();
     set_keys(&members, 0..2);

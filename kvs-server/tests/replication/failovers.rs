@@ -69,6 +69,7 @@ fn each_job_is_popped_once_with_round_trips_of_50_ms_and_slow_fsyncs() {
 }
 
 #[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
 fn a_member_that_stays_without_a_leader_closes_its_connections() {
     let members = Members::start();
     let mut client = Client::connect(members.addrs[0]);
@@ -97,6 +98,7 @@ fn a_cursor_works_through_every_member() {
 
 /// Both keys expire at the same moment. The first write of each pipeline is slow, so that the others wait in the queue.
 #[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
 fn a_read_does_not_pass_an_earlier_write_of_another_key() {
     let members = Members::start();
     let client = &mut Client::connect(members.addrs[members.leader()]);

@@ -71,6 +71,7 @@ fn revert_disk(members: &mut Members, victim: usize) {
 }
 
 #[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
 fn an_older_copy_of_a_members_disk_is_noticed() {
     assert_noticed(revert_disk);
 }
@@ -92,6 +93,7 @@ fn an_older_copy_is_noticed_at_the_start_even_if_dns_is_slow() {
 }
 
 #[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
 fn a_copy_of_another_members_disk_is_noticed() {
     assert_noticed(|members, victim| {
         let disk = members.copy_disk((victim + 1) % MEMBERS);
@@ -101,6 +103,7 @@ fn a_copy_of_another_members_disk_is_noticed() {
 }
 
 #[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
 fn old_data_at_a_new_address_is_noticed() {
     assert_noticed(|members, victim| {
         members.take(victim).kill();
@@ -115,6 +118,7 @@ fn old_data_at_a_new_address_is_noticed() {
 }
 
 #[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
 fn a_damaged_member_file_is_noticed() {
     assert_noticed(|members, victim| {
         members.take(victim).kill();

@@ -18,6 +18,7 @@ fn transaction(client: &mut Client, commands: &[&[&str]]) -> Reply {
 }
 
 #[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
 fn a_limit_undoes_the_whole_request_and_names_its_setting() {
     on_each_store(&["--max-value-bytes", "1000", "--max-change-bytes", "1048576"], |members, number| {
         let (client, long) = (&mut Client::connect(members.addrs[number]), "x".repeat(1001));
@@ -51,6 +52,7 @@ fn a_limit_undoes_the_whole_request_and_names_its_setting() {
 }
 
 #[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
 fn large_jobs_and_backlogs_work_with_the_default_sizes() {
     let store = store_of(1, &["--max-script-ms", "60000"]);
     store.start_all();
@@ -64,6 +66,7 @@ fn large_jobs_and_backlogs_work_with_the_default_sizes() {
 }
 
 #[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
 fn keys_and_scan_see_the_changes_of_their_request() {
     on_each_store(&["--max-script-ms", "60000"], |members, number| {
         let client = &mut Client::connect(members.addrs[number]);
@@ -84,6 +87,7 @@ fn keys_and_scan_see_the_changes_of_their_request() {
 }
 
 #[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
 fn a_deleted_job_is_freed_at_once_and_a_long_list_by_the_sweep() {
     let store = store_of(1, &["--max-script-ms", "60000"]);
     store.start_all();

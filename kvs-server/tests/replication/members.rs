@@ -6,25 +6,25 @@ use std::process::Command;
 use std::time::Duration;
 
 use kvs_protocol::ErrorCode;
+use kvs_testing::sized;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use crate::replication::clients::{Client, ask, work_during};
 use crate::replication::group::{MEMBERS, Members, poll};
 use crate::support::document::assert_documented;
-use crate::support::{Wire, code_of, is_full, output, say, until};
+use crate::support::{Wire, code_of, output, say, until};
 
-const OPERATIONS: u64 = 15_000;
-const OPERATIONS_IN_FULL: u64 = 500_000;
 /// The time between two faults.
 const CALM: Duration = Duration::from_millis(2_500);
 /// How long a killed or paused member stays down. An election usually takes less time than this.
 const AWAY: Duration = Duration::from_millis(2_000);
 
 #[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
 fn three_members_stay_linearizable_while_members_are_killed_and_paused() {
     let members = Members::start();
-    let wanted = if is_full() { OPERATIONS_IN_FULL } else { OPERATIONS };
+    let wanted = sized(2_000, 15_000, 500_000);
     let (mut kills, mut pauses) = (0, 0);
     work_during(&members, |histories| {
         for round in 0.. {
@@ -57,6 +57,7 @@ fn set_until_acknowledged(client: &mut Wire) {
 }
 
 #[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
 fn a_member_without_a_leader_returns_outcome_unknown_or_no_leader() {
     let members = Members::start();
     let set = json!({"set": {"key": "k", "value": "v"}}).to_string();
@@ -100,6 +101,7 @@ fn a_member_without_a_leader_returns_outcome_unknown_or_no_leader() {
 }
 
 #[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
 fn a_member_is_not_ready_while_it_has_no_leader() {
     // The remaining member is first the former leader, and then a follower.
     let members = Members::start();
@@ -119,6 +121,7 @@ fn a_member_is_not_ready_while_it_has_no_leader() {
 }
 
 #[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
 fn a_new_disk_becomes_a_voter_while_another_of_five_members_is_down() {
     let members = Members::new(tempfile::tempdir().unwrap(), None, 5);
     members.start_all();
@@ -174,6 +177,7 @@ fn metrics_show_the_leader_and_the_lag_of_followers() {
 
 /// A client that resumes an import compares the id, and may reach another member than before.
 #[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
 fn all_members_report_the_same_store_id() {
     let members = Members::start();
     let ids = |number: usize| {
@@ -202,6 +206,7 @@ fn a_member_writes_no_core_dump_with_the_shared_secret() {
 }
 
 #[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
 fn replicated_data_cannot_be_opened_without_replication() {
     let members = Members::start();
     members.take(1).stop();
@@ -212,6 +217,7 @@ fn replicated_data_cannot_be_opened_without_replication() {
 }
 
 #[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
 fn recover_restarts_a_group_from_its_last_member() {
     let members = Members::start();
     let ask = |request: Value| until("a request succeeds", || Client::new(&members, 0).ask(&request));

@@ -12,11 +12,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use kvs_testing::Random;
+use kvs_testing::sized;
 use serde_json::{Value, json};
 
 use crate::replication::clients::ask;
 use crate::replication::group::Members;
-use crate::support::{Over, PATIENCE, is_full, say, until};
+use crate::support::{Over, PATIENCE, say, until};
 
 /// The number of requests that a client sends before it reads the responses.
 const PIPELINE: u64 = 8;
@@ -125,10 +126,11 @@ pub(crate) fn check_during(members: &Members, clients: usize, faults: impl FnOnc
 }
 
 #[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
 fn pipelined_writes_keep_their_order_through_changes_of_the_leader() {
     let members = Members::start();
     check_during(&members, 8, || {
-        for _ in 0..if is_full() { 50 } else { 8 } {
+        for _ in 0..sized(2, 8, 50) {
             let leader = members.leader();
             members.take(leader).kill();
             ask(&members, leader, &json!({"set": {"key": "k", "value": "v"}}));

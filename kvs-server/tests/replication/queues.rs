@@ -62,6 +62,7 @@ fn expect_changes(wire: &mut Wire, numbers: Range<usize>) -> Value {
 }
 
 #[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
 fn a_queue_messages_and_a_watch_continue_after_the_leader_is_killed() {
     let members = Members::start();
     let leader = members.leader();
@@ -97,6 +98,7 @@ fn a_queue_messages_and_a_watch_continue_after_the_leader_is_killed() {
 }
 
 #[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
 fn an_entry_that_was_not_acknowledged_survives_the_loss_of_the_leader() {
     let members = Members::start();
     let leader = members.leader();
@@ -121,6 +123,7 @@ fn an_entry_that_was_not_acknowledged_survives_the_loss_of_the_leader() {
 }
 
 #[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
 fn the_first_consumer_group_needs_the_version_of_every_member() {
     let members = Members::start();
     command(&members, 0, &["XADD", "jobs", "1-1", "job", "a"]);
@@ -135,6 +138,7 @@ fn the_first_consumer_group_needs_the_version_of_every_member() {
 }
 
 #[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
 fn keyspace_events_reach_a_subscriber_of_another_member() {
     let members = Members::start();
     let leader = members.leader();

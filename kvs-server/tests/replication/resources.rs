@@ -3,9 +3,11 @@
 
 use kvs_load::ControlGroup;
 use kvs_torture::{FileSystem, LoopMount};
+use serde_json::json;
 
-use crate::replication::group::{MEMBERS, poll};
+use crate::replication::group::{MEMBERS, Members, poll};
 use crate::replication::stores::{follower, store_of};
+use crate::support::{Wire, code_of, until};
 use kvs_testing::resp::Reply::{Array, Number};
 use kvs_testing::resp::{self, Client, is_error, ok};
 
@@ -39,6 +41,24 @@ fn large_replies_wait_for_memory_instead_of_failing_or_exceeding_the_limit() {
         }
         assert!(groups.iter().all(|group| group.kills().unwrap() == 0));
     }
+}
+
+#[test]
+fn a_member_without_file_descriptors_does_not_report_a_full_disk() {
+    let members = Members::new(tempfile::tempdir().unwrap(), None, 1);
+    members.start_all();
+    let (mut writer, mut observer) = (Wire::connect(members.addrs[0]), Wire::connect(members.addrs[0]));
+    for client in [&mut writer, &mut observer] {
+        client.ask(r#"{"ping":{}}"#);
+    }
+    members.with(0, |server| server.allow_descriptors(0, 1_024)).unwrap();
+    // The member needs a new file when it begins the segment that it has prepared.
+    let set = json!({"set": {"key": "key", "value": "x".repeat(100_000)}}).to_string();
+    let refusal = until("a write is refused", || Some(writer.ask(&set)).filter(|line| line.contains("error")));
+    assert!(code_of(&refusal) == "busy" && refusal.contains("ulimit"), "{refusal}");
+    assert!(observer.ask(r#"{"info":{}}"#).contains(r#""readOnly":false"#));
+    members.with(0, |server| server.allow_descriptors(1_024, 1_024)).unwrap();
+    until("writes resume", || (!writer.ask(&set).contains("error")).then_some(()));
 }
 
 #[test]

@@ -30,13 +30,14 @@ fn words(texts: &[&str]) -> Option<Reply> {
 }
 
 #[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
 fn the_number_of_shards_changes_under_load_and_no_request_is_refused() {
-    let store = Store::new(1, None);
+    let mut store = Store::new(1, None);
+    // Longer time limits, so that no request fails only because the machine is busy.
+    store.arguments = &["--replication-round-trip-ms", "1000"];
     store.start();
     let outcome = load::during(&store, || [3, 2, 1].into_iter().for_each(|count| store.settle(count)));
-    // On an overloaded machine, a request may time out without any move.
-    let refusals = outcome.failures.iter().filter(|it| !it.starts_with("LOADING") && !it.contains("unknown"));
-    assert_eq!(Vec::from_iter(refusals), Vec::<&String>::new());
+    assert_eq!(outcome.failures, Vec::<String>::new());
     // The expired keys are removed, although their slots have changed their owner.
     poll("the sessions are removed", || matches!(store.connect(0).run("DBSIZE"), Reply::Number(..=9)).then_some(()));
     assert_eq!([1, 2].map(|shard| store.connect(shard).run("DBSIZE")), [Reply::Number(0), Reply::Number(0)]);
@@ -102,6 +103,7 @@ fn a_full_target_aborts_the_move_and_nothing_is_lost() {
 }
 
 #[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
 fn a_released_store_keeps_all_its_data_through_three_shards() {
     let (store, fixture) = (Store::new(1, None), "../kvs-engine/tests/fixtures/release-a4c32e31");
     let copied = Command::new("cp")
@@ -127,6 +129,7 @@ fn a_released_store_keeps_all_its_data_through_three_shards() {
 }
 
 #[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
 fn a_request_must_stay_in_one_slot_of_the_shard_that_gets_it() {
     let store = start(3);
     let (mut client, moved) = (store.connect(0), format!("MOVED 15495 {}", store.addrs[1][0]));
@@ -155,6 +158,7 @@ fn a_request_must_stay_in_one_slot_of_the_shard_that_gets_it() {
 }
 
 #[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
 fn messages_reach_all_shards_and_waiting_clients_follow_their_slot() {
     let store = start(2);
     let subscribe = |shard, line: &str| {
@@ -185,6 +189,7 @@ fn messages_reach_all_shards_and_waiting_clients_follow_their_slot() {
 }
 
 #[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
 fn a_server_without_replication_refuses_the_data_of_one_shard() {
     let store = start(2);
     store.stop_and_verify();

@@ -8,9 +8,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use kvs_testing::Random;
+use kvs_testing::sized;
 
 use crate::replication::group::{MEMBERS, Members};
-use crate::support::{Over, is_full, say, until};
+use crate::support::{Over, say, until};
 use kvs_testing::resp::{Client, Reply, bulk, error, is_error, ok};
 
 const DATABASES: [&str; 2] = ["0", "5"];
@@ -182,11 +183,12 @@ pub(crate) fn check_during(members: &Members, faults: impl FnOnce(&Transfers)) {
 }
 
 #[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
 fn transfers_by_scripts_keep_their_sum_while_leaders_are_killed() {
     let members = Members::start();
     members.wait_until_whole();
     check_during(&members, |transfers| {
-        for _ in 0..if is_full() { 30 } else { 3 } {
+        for _ in 0..sized(2, 3, 30) {
             let leader = members.leader();
             members.take(leader).kill();
             transfers.wait_for((0..MEMBERS).filter(|member| *member != leader));
@@ -197,6 +199,7 @@ fn transfers_by_scripts_keep_their_sum_while_leaders_are_killed() {
 }
 
 #[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
 fn an_endless_script_gets_an_error_changes_nothing_and_causes_no_election() {
     const ENDLESS: &str = "redis.call('SET', KEYS[1], 'changed') while true do pcall(redis.call, 'INCR', KEYS[2]) end";
     let members = Members::start();

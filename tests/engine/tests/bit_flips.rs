@@ -20,6 +20,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use kvs_engine::storage::{MemoryStorage, Storage as _};
 use kvs_engine::{Error, KvStore, KvsEngine, Mutation, Options};
+use kvs_testing::sized;
 use support::{
     Model, Random, content_of, copy_when_prepared, data_files, figure, is_full, open_with, tiny, wait_until,
 };
@@ -235,7 +236,7 @@ fn recovery_after_kill_truncates_only_an_unterminated_line() {
         let content = content_of(&disk, &name);
         let lines = lines_of(&name, &content);
         for line in &lines {
-            for bit in line.start * 8..line.end * 8 {
+            for bit in (line.start * 8..line.end * 8).step_by(sized(7, 1, 1)) {
                 flip_and_check(&disk, &name, bit, line, &content, &model);
                 in_lines += 1;
             }
@@ -254,7 +255,7 @@ fn recovery_after_kill_truncates_only_an_unterminated_line() {
         }
     }
     figure(&format!("{in_lines} flips in lines, {behind} after them"));
-    assert!(in_lines > 10_000 && behind > 300, "{in_lines} flips in lines, {behind} after them");
+    assert!(in_lines > sized(1_400, 10_000, 10_000) && behind > 300, "{in_lines} flips in lines, {behind} after them");
 }
 
 /// Most reads in production use memory-mapped files. `MemoryStorage` does not support them, so this test uses real

@@ -19,18 +19,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use kvs_engine::storage::{MemoryStorage, Storage};
 use kvs_engine::{KvStore, KvsEngine};
+use kvs_testing::sized;
 use support::recording::{Note, Player, Promises, Recording, broken_promise};
 use support::workload::{EXPIRES_AT, apply, ask, changes, contents, expiring_key, options, options_at};
-use support::{Model, Random, content_of, figure, is_full, open_with, save_for_debugging};
+use support::{Model, Random, content_of, figure, open_with, save_for_debugging};
 
-/// Number of crash states to check.
-const STATES: u64 = 10_000;
-const STATES_IN_FULL: u64 = 100_000;
 /// Maximum number of crash states to create after one storage call.
 const STATES_PER_CALL: u64 = 12;
-/// Without `KVS_TORTURE=full`, the test creates crash states for only one in `CALLS_PER_SAMPLE` calls. Sampling spreads
-/// the checked states over several workloads.
-const CALLS_PER_SAMPLE: u64 = 5;
 /// The power fails again during recovery in one of every `SECOND_CRASHES` crash states.
 const SECOND_CRASHES: u64 = 8;
 const WRITERS: usize = 3;
@@ -160,7 +155,7 @@ fn check_second_crash(state: &MemoryStorage, promises: &Promises, random: &mut R
 
 #[test]
 fn acknowledged_writes_survive_every_power_loss_state() {
-    let wanted = if is_full() { STATES_IN_FULL } else { STATES };
+    let wanted = sized(1_000, 10_000, 100_000);
     let (states, second, workloads) = (AtomicU64::new(0), AtomicU64::new(0), AtomicU64::new(0));
     let (recycled, parts) = (AtomicU64::new(0), AtomicU64::new(0));
     std::thread::scope(|scope| {
@@ -214,7 +209,8 @@ fn check_workload(seed: u64, go_on: impl Fn() -> bool, counted: &Counted<'_>) {
         if let Some(met) = met {
             met.fetch_add(1, Ordering::Relaxed);
         }
-        if !player.play(note) || !is_full() && random.below(CALLS_PER_SAMPLE) > 0 {
+        // A sample of the calls spreads a few states over several workloads.
+        if !player.play(note) || !random.one_in(sized(50, 5, 1)) {
             continue;
         }
         let promises = player.promises();

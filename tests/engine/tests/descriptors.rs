@@ -64,6 +64,7 @@ fn writes_fail_at_the_open_file_limit_and_resume_afterwards() {
             assert!(written < 10_000, "{left} left: the limit of open files was never reached");
         };
         assert!(names_the_limit(&error), "{left} left: {error}");
+        assert!(!store.stats().read_only, "{left} left: the statistics report a full disk");
         let removed = store.remove(key(0));
         assert!(removed.as_ref().err().is_none_or(names_the_limit), "{left} left: {removed:?}");
         // `compact` is slow here, because it waits for a segment to be sealed. So call it in only one iteration.
@@ -80,7 +81,7 @@ fn writes_fail_at_the_open_file_limit_and_resume_afterwards() {
             assert!(last.as_ref().err().is_none_or(names_the_limit), "{left} left: {last:?}");
             last.is_ok()
         });
-        wait_until("the store leaves read-only mode", || !store.stats().read_only);
+        wait_until("the store leaves read-only mode", || !store.is_read_only());
         let keys = store.stats().keys;
         assert_eq!(keys, written + 1 - u64::from(removed.is_ok()));
         store.close().expect("a clean shutdown");

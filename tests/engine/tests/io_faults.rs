@@ -19,6 +19,7 @@ use std::sync::{Arc, Mutex};
 use kvs_engine::storage::{Fault, FaultKind, FaultyStorage, MemoryStorage, Storage as _};
 use kvs_engine::{Completion, Error, KvStore, KvsEngine, Operation, Options, Outcome, Scan};
 use kvs_testing::Hooked;
+use kvs_testing::sized;
 use support::workload::{Change, apply, ask, changes, contents, keys_of, options};
 use support::{Model, Random, content_of, figure, is_full, open_with, wait_until};
 
@@ -181,8 +182,9 @@ fn io_errors_are_reported_and_lose_no_acknowledged_data() {
         kinds.extend([EIO, ENOSPC, EINTR, EMFILE].map(FaultKind::Errno));
         // The store handles `ENFILE` like `EMFILE`, so test `ENFILE` only with `KVS_TORTURE=full`.
         kinds.extend(is_full().then_some(FaultKind::Errno(ENFILE)));
-        for kind in kinds {
-            for call in 0..run.calls {
+        for (first, kind) in (0..).zip(kinds) {
+            // In the short version, each call gets one of the five kinds.
+            for call in (sized(first, 0, 0)..run.calls).step_by(sized(5, 1, 1)) {
                 faults.extend([false, true].map(|for_ever| (seed, Fault { call, kind, for_ever })));
             }
         }
@@ -207,7 +209,7 @@ fn io_errors_are_reported_and_lose_no_acknowledged_data() {
     });
     let injected = injected.into_inner();
     figure(&format!("{injected} faults injected"));
-    let least = if is_full() { 5_000 } else { 1_000 };
+    let least = sized(180, 1_000, 5_000);
     assert!(injected >= least, "only {injected} faults were injected");
 }
 

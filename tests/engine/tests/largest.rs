@@ -10,6 +10,7 @@ fn largest() -> Options {
 
 /// Text is stored unchanged; binary data is stored as base64.
 #[test]
+#[ignore = "needs much CPU time; make test-all runs it"]
 fn largest_values_round_trip_and_larger_ones_are_refused() {
     let directory = tempfile::tempdir().unwrap();
     let store = KvStore::open_with(directory.path(), largest()).unwrap();

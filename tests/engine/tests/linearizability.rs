@@ -18,12 +18,10 @@ use std::sync::{Arc, Mutex};
 use kvs_engine::storage::MemoryStorage;
 use kvs_engine::{Condition, Error, Expected, Expiry, KvStore, KvsEngine, Mutation, Operation, Outcome};
 use kvs_testing::history::{Action, Event, Step, is_explained};
+use kvs_testing::sized;
 use support::slow::Slow;
-use support::{Random, figure, is_full, tiny, wait_until};
+use support::{Random, figure, tiny, wait_until};
 
-/// Number of histories to check.
-const HISTORIES: u64 = 120;
-const HISTORIES_IN_FULL: u64 = 3_000;
 /// The test with batches checks `histories() / BATCHED_SHARE` histories.
 const BATCHED_SHARE: u64 = 3;
 /// Number of crashes in each history.
@@ -290,7 +288,7 @@ fn events_of(seed: u64, workers: u64, choice: Choice) -> Vec<Event> {
 }
 
 fn histories() -> u64 {
-    if is_full() { HISTORIES_IN_FULL } else { HISTORIES }
+    sized(21, 120, 3_000)
 }
 
 #[test]

@@ -14,13 +14,12 @@ use std::time::Duration;
 
 use kvs_engine::storage::MemoryStorage;
 use kvs_engine::{Condition, Error, KvStore, KvsEngine, Mutation, Options, SyncPolicy};
+use kvs_testing::sized;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::test_runner::{Config, TestCaseError, TestRunner};
-use support::{Random, figure, is_full, open_with, tiny};
+use support::{Random, figure, open_with, tiny};
 
-const CASES: u32 = 1_000;
-const CASES_IN_FULL: u32 = 100_000;
 /// Maximum number of operations in one sequence.
 const LONGEST: usize = 40;
 /// Number of threads that run sequences of operations.
@@ -241,7 +240,7 @@ fn run_sequence((sync, steps): (SyncPolicy, Vec<Step>)) -> Result<(), TestCaseEr
 
 #[test]
 fn random_operations_with_crashes_agree_with_a_map() {
-    let cases = if is_full() { CASES_IN_FULL } else { CASES };
+    let cases = sized(100, 1_000, 100_000);
     std::thread::scope(|scope| {
         for _ in 0..THREADS {
             scope.spawn(|| {

@@ -11,8 +11,9 @@ use kvs_engine::backup::restore_storage;
 use kvs_engine::storage::{MemoryStorage, Storage as _};
 use kvs_engine::verify::verify_storage;
 use kvs_engine::{Error, KvStore, KvsEngine as _, SyncPolicy};
+use kvs_testing::sized;
 use support::read_only::ReadOnly;
-use support::{Random, content_of, is_full, open_with, tiny};
+use support::{Random, content_of, open_with, tiny};
 
 /// All files and their contents.
 fn files(disk: &MemoryStorage) -> BTreeMap<String, Vec<u8>> {
@@ -48,7 +49,7 @@ fn left(random: &mut Random, is_closed: bool) -> MemoryStorage {
 #[test]
 fn read_only_store_has_the_same_data_and_changes_no_file() {
     let mut torn = 0;
-    for seed in 0..if is_full() { 2000 } else { 60 } {
+    for seed in 0..sized(15, 60, 2_000) {
         let mut random = Random::new(seed);
         let disk = left(&mut random, seed % 4 == 0);
         let before = files(&disk);

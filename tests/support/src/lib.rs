@@ -23,5 +23,5 @@ pub use programs::{clean_command, program, tool};
 pub use random::Random;
 pub use redis::Redis;
 pub use server::ServerProcess;
-pub use size::{is_full, say};
+pub use size::{is_full, say, sized};
 pub use waiting::{TIMEOUT, poll, until, until_within};

@@ -36,6 +36,7 @@ fn an_empty_shard_0_reports_no_slots_until_it_serves() {
 }
 
 #[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
 fn a_restored_shard_0_takes_over_only_once_the_original_is_gone() {
     let live = start(2);
     let copy = borrowing_from(&live, 1);
@@ -55,6 +56,7 @@ fn a_restored_shard_0_takes_over_only_once_the_original_is_gone() {
 }
 
 #[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
 fn a_store_keeps_serving_when_it_names_the_shard_of_another() {
     let other = start(2);
     let store = borrowing_from(&other, 1);

@@ -28,6 +28,8 @@ pub(super) struct Store {
     processes: Vec<Vec<RwLock<Option<Process>>>>,
     /// With a network, the members of each shard are in different namespaces, and so are the first leaders.
     pub(super) network: Option<Network>,
+    /// Additional arguments of a starting member.
+    pub(super) arguments: &'static [&'static str],
 }
 
 fn peer(addr: SocketAddr) -> String {
@@ -47,7 +49,7 @@ impl Store {
             std::fs::write(directory.path().join(name), format!("a secret that only a test uses, for {name}")).unwrap();
         }
         let processes = (0..SHARDS).map(|_| (0..members).map(|_| RwLock::default()).collect()).collect();
-        let store = Self { directory, addrs, processes, network };
+        let store = Self { directory, addrs, processes, network, arguments: &[] };
         store.want(1);
         store
     }
@@ -75,7 +77,7 @@ impl Store {
         let (addr, mut command) = (self.addrs[shard][member], Command::new(server_program()));
         let members: Vec<_> = self.addrs[shard].iter().copied().map(peer).collect();
         command.env_clear().stdin(Stdio::null()).current_dir(&self.directory).arg("--allow-unauthenticated");
-        command.arg("--data-dir").arg(self.data(shard, member));
+        command.args(self.arguments).arg("--data-dir").arg(self.data(shard, member));
         command.args(["--addr", &addr.to_string(), "--admin-addr", &format!("{}:0", addr.ip())]);
         command.args(["--replication-members", &members.join(","), "--replication-self", &peer(addr)]);
         command.args(["--replication-secret-file", &format!("members-{shard}"), "--shards-secret-file", "shards"]);

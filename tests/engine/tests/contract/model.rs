@@ -7,16 +7,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use kvs_engine::{
     Action, Condition, Error, Expected, Expiry, ExpiryCondition, KvsEngine as _, Mutation, Operation, Outcome,
 };
+use kvs_testing::sized;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::test_runner::{Config, TestCaseError, TestRunner};
 
 use crate::contract::fixture::Fixture;
 use crate::contract::pipeline::Pipeline;
-
-/// Number of sequences for each engine. Each sequence opens its own store, so more sequences would make the suite slow
-/// on a slow disk.
-const SEQUENCES: u32 = 40;
 
 /// The value and the expiry time of each key.
 type Map = BTreeMap<Vec<u8>, (Vec<u8>, Option<u64>)>;
@@ -44,7 +41,7 @@ pub(crate) fn random_sequences_with_reopening_agree_with_a_map<F: Fixture>() {
 }
 
 fn run<F: Fixture>(sequences: BoxedStrategy<Vec<Step>>) {
-    let config = Config { cases: SEQUENCES, failure_persistence: None, ..Config::default() };
+    let config = Config { cases: sized(8, 40, 40), failure_persistence: None, ..Config::default() };
     let outcome = TestRunner::new(config).run(&sequences, |sequence| {
         let fixture = F::new();
         let now = Arc::new(AtomicU64::new(BEGIN));

@@ -6,10 +6,11 @@ use std::sync::Arc;
 use kvs_engine::Error;
 use kvs_engine::log::{Entry, FramedLog};
 use kvs_engine::storage::{Fault, FaultKind, FaultyStorage, MemoryStorage};
+use kvs_testing::sized;
 
 use crate::framed_log::fixture::{contents, entries, fill, open, open_on, payload, try_open};
 use crate::support::recording::{Note, Player, Recording};
-use crate::support::{Random, is_full, save_for_debugging};
+use crate::support::{Random, save_for_debugging};
 
 /// A named truncation or purge, to be applied to a log with 30 entries.
 type Cut = (&'static str, fn(&FramedLog) -> kvs_engine::Result<()>);
@@ -29,7 +30,7 @@ const CUTS: [Cut; 9] = [
 /// Returns directories that a crash at this moment could leave. They keep all, none or some of the unsynced data.
 fn crashes(disk: &MemoryStorage, random: &mut Random) -> Vec<MemoryStorage> {
     let mut disks = vec![disk.after_kill(), disk.after_power_loss(|| false)];
-    for _ in 0..if is_full() { 20 } else { 3 } {
+    for _ in 0..sized(1, 3, 20) {
         let kept = random.below(101);
         disks.push(disk.after_power_loss(|| random.below(100) < kept));
     }
@@ -104,7 +105,7 @@ fn crash_during_truncation_or_purge_leaves_the_old_or_the_new_log() {
             }
         }
     }
-    assert!(states > 500, "only {states} states");
+    assert!(states > sized(300, 500, 500), "only {states} states");
 }
 
 /// Injects an error into each storage call of a truncation or purge, once or permanently. After an error, the log must
@@ -140,12 +141,14 @@ fn io_error_during_truncation_or_purge_leaves_the_old_or_the_new_log() {
             (disk, faulty.calls(), old, new, Some(result))
         };
         let (_, calls, _, new, _) = run(None);
-        for kind in [EIO, EINTR, ENOSPC].map(FaultKind::Errno).into_iter().chain([FaultKind::ShortWrite]) {
+        let kinds = [EIO, EINTR, ENOSPC].map(FaultKind::Errno).into_iter().chain([FaultKind::ShortWrite]);
+        for (first, kind) in (0..).zip(kinds) {
             for for_ever in [false, true] {
                 if for_ever && kind == FaultKind::Errno(EINTR) {
                     continue; // No real system interrupts a call forever.
                 }
-                for call in 0..calls {
+                // In the short version, each call gets one of the four kinds.
+                for call in (sized(first, 0, 0)..calls).step_by(sized(4, 1, 1)) {
                     let fault = Fault { call, kind, for_ever };
                     let (disk, _, old, _, result) = run(Some(fault));
                     for disk in [disk.after_power_loss(|| false), disk.after_kill()] {
@@ -162,5 +165,5 @@ fn io_error_during_truncation_or_purge_leaves_the_old_or_the_new_log() {
             }
         }
     }
-    assert!(errors > 100, "only {errors} truncations and purges failed");
+    assert!(errors > sized(15, 100, 100), "only {errors} truncations and purges failed");
 }

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use kvs_engine::storage::{Fault, FaultKind, FaultyStorage, MemoryStorage, Storage as _};
 use kvs_engine::{Completion, KvStore, KvsEngine as _, Operation, Options};
+use kvs_testing::sized;
 
 use crate::kvs_recovery::{contents, open, options, segments, step};
 use crate::support::{Model, Random, content_of, replace, wait_until};
@@ -75,7 +76,7 @@ fn last_record_of_a_key_wins_in_parallel_replay() {
 /// or lost independently, in many combinations.
 #[test]
 fn acknowledged_writes_survive_power_loss() {
-    for seed in 0..60 {
+    for seed in 0..sized(12, 60, 60) {
         let mut random = Random::new(seed);
         let storage = MemoryStorage::new();
         let store = open(&storage).unwrap();
