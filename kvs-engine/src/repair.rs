@@ -48,7 +48,9 @@ use crate::directory::{check_empty, existing, new_copy_of, sorted_names};
 use crate::draft::{Draft, Held};
 use crate::dump;
 use crate::engine::KvsEngine as _;
-use crate::error::{Error, Result};
+#[cfg(doc)]
+use crate::error::Error;
+use crate::error::Result;
 use crate::kind::Kind;
 use crate::kvs::KvStore;
 use crate::kvs::backup::is_of_group;
@@ -224,9 +226,7 @@ impl Plan {
         let keys = KvStore::build(&target, options, |store| {
             let write = |batch: Vec<Step>| {
                 // Steps may use the ballast, but a copy that needs it would be full from the start.
-                if store.is_read_only() {
-                    return Err(Error::NoSpace);
-                }
+                store.check_growth()?;
                 // With the time 0, a collection that has just expired is stored too, so that its pages have an owner.
                 store.apply_steps(batch, 0, limits).map(|_| store.kick())
             };

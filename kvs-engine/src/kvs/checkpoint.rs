@@ -245,7 +245,7 @@ mod tests {
     #[test]
     fn any_bit_flip_or_truncation_makes_a_checkpoint_unusable() {
         let (storage, stored, content) = example();
-        for bit in 0..content.len() as u64 * 8 {
+        for bit in (0..content.len() as u64 * 8).step_by(kvs_testing::sized(7, 1, 1)) {
             storage.flip_bit(CHECKPOINT_NAME, bit);
             assert!(read(&storage, &stored).is_err(), "bit {bit} was not noticed");
             storage.flip_bit(CHECKPOINT_NAME, bit);

@@ -247,7 +247,7 @@ impl Core {
             appended_bytes,
             syncs,
             compacting: usage.is_compacting.load(Ordering::Relaxed),
-            read_only: log.space.is_read_only(),
+            read_only: log.space.check_growth() == Err(Error::NoSpace),
             append_stall_us: log.commit.stall_us(),
             checkpoints,
             ..counters

@@ -285,7 +285,16 @@ impl KvStore {
         self.core().reader.log.admits_upkeep()
     }
 
-    /// Whether the store refuses writes that add data, because the disk is full.
+    /// The error for a write that adds data.
+    ///
+    /// # Errors
+    /// [`Error::NoSpace`] or [`Error::TooManyFiles`] while [`is_read_only`](Self::is_read_only) is true.
+    #[doc(hidden)]
+    pub fn check_growth(&self) -> Result<()> {
+        self.core().reader.log.space.check_growth()
+    }
+
+    /// Whether the store refuses writes that add data, because the disk is full or no file can be opened.
     #[must_use]
     pub fn is_read_only(&self) -> bool {
         self.core().reader.log.space.is_read_only()

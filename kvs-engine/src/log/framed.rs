@@ -227,7 +227,16 @@ impl FramedLog {
         self.handle.core.log.commit.visible_sequence()
     }
 
-    /// Whether the disk is full.
+    /// The error for a write that adds data.
+    ///
+    /// # Errors
+    /// [`Error::NoSpace`] or [`Error::TooManyFiles`] while [`is_read_only`](Self::is_read_only) is true.
+    #[doc(hidden)]
+    pub fn check_growth(&self) -> Result<()> {
+        self.handle.core.log.space.check_growth()
+    }
+
+    /// Whether the disk is full or no file can be opened.
     #[must_use]
     pub fn is_read_only(&self) -> bool {
         self.handle.core.log.space.is_read_only()

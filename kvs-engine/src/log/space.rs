@@ -93,9 +93,14 @@ impl SpaceManager {
         }
     }
 
+    /// The error for a write that makes the data larger, which says whether space or file descriptors are missing.
+    pub(crate) fn check_growth(&self) -> Result<()> {
+        self.check(Purpose::Grow)
+    }
+
     /// Whether writes that make the data larger are refused.
     pub(crate) fn is_read_only(&self) -> bool {
-        self.check(Purpose::Grow).is_err()
+        self.check_growth().is_err()
     }
 
     fn reserve_bytes(&self) -> u64 {
