@@ -100,7 +100,7 @@ pub struct ServerConfig {
 
 /// TLS for clients. The server reloads the files when they change.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "indented lines such as `cert: server.pem`")]
 pub struct TlsConfig {
     /// PEM file with the server's certificate and its intermediate certificates; needs `key`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -118,7 +118,7 @@ pub struct TlsConfig {
 
 /// The members of a replicated store.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "indented lines such as `self: db-0:4001`")]
 pub struct ReplicationConfig {
     /// The addresses at which the members reach each other: a list, or a comma-separated string.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -143,7 +143,7 @@ pub struct ReplicationConfig {
 
 /// The shards of a store. Each is a group of members that owns a part of the slots.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "indented lines such as `count: 4`")]
 pub struct ShardsConfig {
     /// The number of shards that should own slots, 1 to 32. Only shard 0 acts on it.
     #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
@@ -181,7 +181,7 @@ impl<'a> Deserialize<'a> for MemberList {
 
 /// Limits for clients. A client that exceeds a limit gets an error or is disconnected.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "indented lines such as `connections: 1000`")]
 pub struct LimitsConfig {
     /// Maximum number of client connections; further clients wait in the listen backlog.
     #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
@@ -230,7 +230,7 @@ pub struct LimitsConfig {
 
 /// Level and format of the server's log.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "indented lines such as `level: info`")]
 pub struct LogConfig {
     /// `error`, `warn`, `info`, `debug`, `trace`, or a filter by module such as `kvs_engine=debug,info`.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -39,6 +39,8 @@ pub mod resp;
 mod response;
 #[doc(hidden)]
 pub mod shards;
+#[doc(hidden)]
+pub mod status;
 pub mod termination;
 mod text;
 pub mod version;

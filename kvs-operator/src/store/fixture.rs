@@ -80,7 +80,9 @@ impl World {
                               "members": members});
         let Value::Object(fields) = fields else { panic!("the fields are an object") };
         view.as_object_mut().unwrap().extend(fields);
-        self.evidence.views.insert(format!("orders-{ordinal}"), serde_json::from_value(view).unwrap());
+        self.evidence
+            .views
+            .insert(format!("orders-{ordinal}"), View::new(serde_json::from_value(view).unwrap(), false));
     }
 
     pub(super) fn view(&mut self, ordinal: usize) -> &mut View {

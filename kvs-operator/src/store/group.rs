@@ -1,8 +1,9 @@
-//! Parses and evaluates reports on the Raft group. Each member of a replicated store serves such a report at `/status`.
+//! Evaluates reports on the Raft group. Each member of a replicated store serves such a report at `/status`.
 //! This module performs no I/O.
 
 use k8s_openapi::api::core::v1::{Pod, PodSpec};
 use kube::ResourceExt;
+use kvs_protocol::status::{Member, Replication, Role, Unreachable};
 use serde::Deserialize;
 
 use crate::crd::MemberRole;
@@ -39,49 +40,26 @@ pub struct GroupMember {
 }
 
 /// Everything that one member reports about its group and about itself.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct View {
-    #[serde(flatten)]
     pub(super) group: Group,
-    role: String,
+    role: Role,
     pub(super) term: u64,
-    /// The term and index of the member's last log entry. An older server with an empty log reports `None`, even if it
-    /// belongs to a group.
+    /// See [`Replication::last_entry`].
     pub(super) last_entry: Option<(u64, u64)>,
-    /// The members that this member can't reach. Older servers don't report them.
-    #[serde(default)]
     pub(super) unreachable: Vec<Unreachable>,
     /// Why the member can't found, join or change its group.
     pub(super) problem: Option<String>,
-    /// Whether the member's store has keys. The poller sets this from another part of `/status`.
-    #[serde(skip)]
+    /// Whether the member's store has keys.
     pub(super) has_keys: bool,
 }
 
-/// A member that another member can't reach.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-pub(super) struct Unreachable {
-    pub(super) address: String,
-    pub(super) cause: UnreachableCause,
-    pub(super) message: String,
-}
-
-/// Why a member can't be reached. The most specific cause is first.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) enum UnreachableCause {
-    Secret,
-    Dns,
-    Timeout,
-    Refused,
-    #[serde(other)]
-    Other,
-}
-
 impl View {
-    pub(super) fn with_keys(self, has_keys: bool) -> Self {
-        Self { has_keys, ..self }
+    pub(super) fn new(report: Replication, has_keys: bool) -> Self {
+        let Replication { role, leader, term, last_entry, spare_members, members, unreachable, problem, .. } = report;
+        let member = |Member { address, votes, missing_entries }| GroupMember { address, votes, missing_entries };
+        let group = Group { leader, spare_members, members: members.into_iter().map(member).collect() };
+        Self { group, role, term, last_entry, unreachable, problem, has_keys }
     }
 
     pub(super) fn has_leader(&self) -> bool {
@@ -94,7 +72,7 @@ impl View {
 
     /// Whether the member does not vote: it is new, or it has lost its data.
     pub(super) fn is_learner(&self) -> bool {
-        self.role == "learner"
+        self.role == Role::Learner
     }
 
     /// The parts that affect the status of the store, without the counters that change with each write.

@@ -6,7 +6,7 @@
 //! * All members get the same size, because they hold the same data.
 
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
-use serde::Deserialize;
+use kvs_protocol::status::Volume;
 
 use super::validate::ValidStore;
 use crate::quantity::Amount;
@@ -16,20 +16,10 @@ const FREE_PART: u64 = 5;
 const MIB: u64 = 1 << 20;
 const GIB: u64 = 1 << 30;
 
-/// The file system of a member, as its `/status` reports it.
-#[derive(Debug, Clone, Copy, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct Volume {
-    capacity_bytes: u64,
-    available_bytes: u64,
-}
-
-impl Volume {
-    /// The size that the volume should grow to, in bytes; `None` if it has enough room.
-    pub(super) fn wanted_bytes(self, refuses_writes: bool) -> Option<u64> {
-        let is_short = refuses_writes || self.available_bytes < self.capacity_bytes / FREE_PART;
-        is_short.then(|| self.capacity_bytes.saturating_add(self.capacity_bytes / 2))
-    }
+/// The size that a volume should grow to, in bytes; `None` if it has enough room.
+pub(super) fn wanted_bytes(volume: Volume, refuses_writes: bool) -> Option<u64> {
+    let is_short = refuses_writes || volume.available_bytes < volume.capacity_bytes / FREE_PART;
+    is_short.then(|| volume.capacity_bytes.saturating_add(volume.capacity_bytes / 2))
 }
 
 /// Returns `store` with the size that its volumes should have now. `wanted_bytes` is the largest size that a member
@@ -75,7 +65,7 @@ mod tests {
         let claims: Vec<_> = claims.iter().map(|size| claim(size).unwrap()).collect();
         let bytes = |gib: f64| Amount::parse(&format!("{gib:.3}Gi")).unwrap().ceiling();
         let volume = Volume { capacity_bytes: bytes(capacity), available_bytes: bytes(capacity - used) };
-        next_size(store, &claims, volume.wanted_bytes(false)).spec.storage.size
+        next_size(store, &claims, wanted_bytes(volume, false)).spec.storage.size
     }
 
     #[test]
@@ -108,6 +98,6 @@ mod tests {
 
     #[test]
     fn a_server_that_refuses_writes_asks_for_more_whatever_is_free() {
-        assert_eq!(Volume { capacity_bytes: 100, available_bytes: 30 }.wanted_bytes(true), Some(150));
+        assert_eq!(wanted_bytes(Volume { capacity_bytes: 100, available_bytes: 30 }, true), Some(150));
     }
 }

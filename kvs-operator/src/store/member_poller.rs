@@ -28,11 +28,11 @@ use kube::ResourceExt;
 use kube::runtime::reflector::{ObjectRef, Store};
 use kvs_protocol::config::ADMIN_PORT;
 use kvs_protocol::shards::Status as ShardsReport;
-use serde::Deserialize;
+use kvs_protocol::status::Status;
 use tokio::net::TcpStream;
 
 use super::group::{Group, View, is_replicated};
-use super::growth::Volume;
+use super::growth;
 use super::members_secret::mounted_by;
 use super::stopwatch::Stopwatch;
 use crate::crd::{KvsStore, MemberRole};
@@ -63,23 +63,6 @@ const RESPONSE_LIMIT_BYTES: usize = 128 * 1024;
 const WAKE_QUEUE: usize = 16;
 
 type Failed = Box<dyn std::error::Error + Send + Sync>;
-
-/// The fields of a server's `/status` response that the poller reads.
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct ServerStatus {
-    /// `namespace/name` of the server's store.
-    store: Option<String>,
-    read_only: bool,
-    /// `None` while the server opens its data.
-    keys: Option<u64>,
-    /// `None` if the server does not replicate its data, or is still opening it.
-    replication: Option<View>,
-    /// `None` while the server opens its data, or if it is too old to report its volume.
-    volume: Option<Volume>,
-    /// `None` for a server without shards.
-    shards: Option<ShardsReport>,
-}
 
 /// The combined reports of a store's members.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -151,12 +134,12 @@ impl Member {
 
     /// Stores the view and the wanted size from a response. Returns whether they differ from the last ones in more
     /// than their counters.
-    fn update_view(&mut self, status: Option<&ServerStatus>) -> bool {
+    fn update_view(&mut self, status: Option<&Status>) -> bool {
         let has_keys = status.is_some_and(|status| status.keys > Some(0));
-        let view = status.and_then(|status| status.replication.clone()).map(|view| view.with_keys(has_keys));
+        let view = status.and_then(|status| status.replication.clone()).map(|report| View::new(report, has_keys));
         self.responds = status.is_some();
         let before = std::mem::replace(&mut self.view, view);
-        let wanted_bytes = status.and_then(|status| status.volume?.wanted_bytes(status.read_only));
+        let wanted_bytes = status.and_then(|status| growth::wanted_bytes(status.volume?, status.read_only?));
         let wants_other_size = std::mem::replace(&mut self.wanted_bytes, wanted_bytes) != wanted_bytes;
         let shards = status.and_then(|status| status.shards.clone());
         let shards = shards.map(|it| ShardsReport { copied_records: None, cross_slot_requests: BTreeMap::new(), ..it });
@@ -235,7 +218,8 @@ impl MemberPoller {
             if member.is_replicated || !member.responds {
                 let status = self.poll(&store, &member).await;
                 // The first poll of a ready pod sets `is_full` directly. After that, only `update_volume` changes it.
-                member.is_full = status.as_ref().filter(|_| is_new).map_or(member.is_full, |status| status.read_only);
+                member.is_full =
+                    status.as_ref().filter(|_| is_new).and_then(|status| status.read_only).unwrap_or(member.is_full);
                 member.update_view(status.as_ref());
             }
             member
@@ -324,7 +308,7 @@ impl MemberPoller {
                 members.get_mut(&store).and_then(|known| known.iter_mut().find(|known| known.uid == member.uid));
             known.is_some_and(|known| {
                 let has_other_group = known.update_view(Some(&status));
-                known.update_volume(status.read_only) || has_other_group
+                known.update_volume(status.read_only == Some(true)) || has_other_group
             })
         };
         if has_changed {
@@ -334,7 +318,7 @@ impl MemberPoller {
     }
 
     /// Polls a member; `None` if it does not respond.
-    async fn poll(&self, store: &ObjectRef<KvsStore>, member: &Member) -> Option<ServerStatus> {
+    async fn poll(&self, store: &ObjectRef<KvsStore>, member: &Member) -> Option<Status> {
         let response = tokio::time::timeout(
             RESPONSE_LIMIT + 2 * member.round_trip,
             status(member.address, &member.store_name, member.round_trip),
@@ -375,7 +359,7 @@ fn address(pod: &Pod) -> Option<SocketAddr> {
 }
 
 /// Fetches `/status` from the server at `address`. Fails if the server reports a store other than `store`.
-async fn status(address: SocketAddr, store: &str, round_trip: Duration) -> Result<ServerStatus, Failed> {
+async fn status(address: SocketAddr, store: &str, round_trip: Duration) -> Result<Status, Failed> {
     let stream = tokio::time::timeout(CONNECT_LIMIT + round_trip, TcpStream::connect(address)).await??;
     let mut client = hyper::client::conn::http1::Builder::new();
     client.max_buf_size(RESPONSE_LIMIT_BYTES);
@@ -398,10 +382,11 @@ async fn status(address: SocketAddr, store: &str, round_trip: Duration) -> Resul
         // The connection has closed, but `exchange` must still read the buffered response.
         _ = connection => exchange.await?,
     };
-    let status: ServerStatus = serde_json::from_slice(&body)?;
+    let status: Status = serde_json::from_slice(&body)?;
     match &status.store {
         // The address may belong to a pod of another store by now, because Kubernetes reuses pod addresses.
         Some(other) if other != store => Err(format!("it belongs to the store {other}").into()),
+        _ if status.read_only.is_none() => Err("it is not a kvs-server".into()),
         _ => Ok(status),
     }
 }
@@ -428,7 +413,7 @@ mod tests {
             String::from_utf8(head).unwrap()
         });
         let result = status(address, "shop/orders", Duration::ZERO).await;
-        let result = result.map(|status| status.read_only).map_err(|error| error.to_string());
+        let result = result.map(|status| status.read_only.unwrap()).map_err(|error| error.to_string());
         let head = served.await.unwrap();
         assert!(head.starts_with("GET /status HTTP/1.1\r\n"), "{head}");
         assert!(!head.to_lowercase().contains("authorization"), "{head}");

@@ -14,9 +14,10 @@ mod tests;
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
+use kvs_protocol::status::Cause;
 
 use super::evidence::Evidence;
-use super::group::{Group, UnreachableCause, View, is_replicated, pod_at};
+use super::group::{Group, View, is_replicated, pod_at};
 use super::observe::Observed;
 use super::validate::ValidStore;
 use crate::crd::{MemberRole, RolloutMode, UpdateStrategy};
@@ -131,8 +132,7 @@ impl Members<'_> {
     /// has the current one, and the others get it when they restart.
     fn reaches_others(&self, pod: &Pod) -> bool {
         self.view(pod).iter().flat_map(|view| &view.unreachable).all(|unreachable| {
-            unreachable.cause == UnreachableCause::Secret
-                || !self.evidence.views.contains_key(pod_at(&unreachable.address))
+            unreachable.cause == Cause::Secret || !self.evidence.views.contains_key(pod_at(&unreachable.address))
         })
     }
 

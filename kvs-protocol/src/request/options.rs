@@ -110,6 +110,15 @@ impl Visitor<'_> for Time {
         Ok(self.1(number))
     }
 
+    /// Data frames write whole numbers with `.0`.
+    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a changed number is refused")]
+    fn visit_f64<E: Error>(self, number: f64) -> Result<Expiry, E> {
+        match number as u64 {
+            whole if whole as f64 == number => self.visit_u64(whole),
+            _ => Err(E::invalid_type(serde::de::Unexpected::Float(number), &self)),
+        }
+    }
+
     fn visit_unit<E: Error>(self) -> Result<Expiry, E> {
         Ok(Expiry::Never)
     }

@@ -10,6 +10,7 @@ mod tests;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
+use kvs_protocol::status::{Cause, Unreachable};
 
 use crate::diagnosis::{has_started, is_ready, release_advice};
 use crate::names;
@@ -18,7 +19,7 @@ use crate::store::evidence::{
     CAUSE_DEADLINE, Evidence, MAJORITY_LOST, MEMBER_UNREACHABLE, NO_LEADER, POD_NOT_STOPPING, POD_REFUSED,
     PROGRESS_DEADLINE, STALLED,
 };
-use crate::store::group::{Unreachable, UnreachableCause, pod_at};
+use crate::store::group::pod_at;
 use crate::store::members_secret::restart_all;
 use crate::store::observe::Observed;
 use crate::store::validate::ValidStore;
@@ -104,22 +105,22 @@ impl Stall<'_> {
         let unreachable = evidence.views.values().flat_map(|view| &view.unreachable);
         if let Some(cause) = unreachable.map(|unreachable| unreachable.cause).min() {
             let (summary, advice) = match cause {
-                UnreachableCause::Secret => (
+                Cause::Secret => (
                     "members have different secrets",
                     format!("restart all members at once, with a short outage: {}", restart_all(store)),
                 ),
-                UnreachableCause::Dns => (
+                Cause::Dns => (
                     "members can't resolve each other's names",
                     format!(
                         "check the cluster's DNS, and dnsPolicy and dnsConfig in kubectl edit kvsstore {}",
                         store.name
                     ),
                 ),
-                UnreachableCause::Timeout => (
+                Cause::Timeout => (
                     "members get no response from each other",
                     "check the nodes and the network policies: kubectl get nodes,networkpolicies".to_owned(),
                 ),
-                UnreachableCause::Refused | UnreachableCause::Other => ("members can't reach each other", logs),
+                Cause::Refused | Cause::Other => ("members can't reach each other", logs),
             };
             return Some(self.with_members(MEMBER_UNREACHABLE, summary.to_owned(), &advice));
         }
