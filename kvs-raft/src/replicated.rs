@@ -143,6 +143,13 @@ impl ReplicatedStore {
         Health::of(&self.shared.node)
     }
 
+    /// The field `replication` of `/status`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn report(&self) -> kvs_protocol::status::Replication {
+        crate::group::health::report(&self.shared.node)
+    }
+
     /// The state of this member's shard, now and after each change.
     #[doc(hidden)]
     #[must_use]
@@ -366,7 +373,7 @@ impl KvsEngine for ReplicatedStore {
             keys: stats.keys.saturating_sub(store.group_keys()),
             disk_bytes: stats.disk_bytes + log.disk_bytes,
             syncs: log.syncs,
-            read_only: !self.shared.frontend.has_space(),
+            read_only: self.shared.frontend.check_space() == Err(Error::NoSpace),
             ..stats
         }
     }

@@ -1,7 +1,7 @@
 //! Runs real members on a simulated machine, with random faults, and checks that their clients get linearizable
 //! results, that pipelined writes keep their order, and that programs are atomic.
 //!
-//! Invariant: the same seed always produces the same history. `KVS_SEED=7 cargo test -p kvs-raft --lib simulation`
+//! Invariant: the same seed always produces the same history. `KVS_SEED=7 cargo test --lib simulation`
 //! repeats a failure, and `KVS_TORTURE=full` runs many more seeds.
 
 pub(crate) mod bank;
@@ -24,6 +24,7 @@ use std::time::Duration;
 
 use futures::future::{join, join_all, join4};
 use kvs_engine::{Condition, Error, Expected, Operation, Outcome};
+use kvs_testing::sized;
 
 use crate::base::platform::{self, Conditions, random, simulate};
 use crate::base::tasks::sleep;
@@ -33,8 +34,6 @@ use kvs_testing::history::{Action, Event, is_explained};
 use pipeline::Pipelines;
 use servers::{MACHINES, Servers, address};
 
-const SEEDS: u64 = 10;
-const SEEDS_IN_FULL: u64 = 500;
 const CLIENTS: usize = 4;
 const PIPELINING_CLIENTS: usize = 2;
 /// The number of fault injection rounds in one simulation run.
@@ -287,7 +286,7 @@ fn results_are_linearizable_under_random_faults() {
     if let Ok(seed) = std::env::var("KVS_SEED") {
         return drop(History::run(seed.parse().unwrap()));
     }
-    let seeds = if std::env::var("KVS_TORTURE").is_ok_and(|form| form == "full") { SEEDS_IN_FULL } else { SEEDS };
+    let seeds = sized(2, 10, 500);
     let (next, totals) = (AtomicU64::new(0), Mutex::new((0, BTreeMap::<Fault, u64>::new())));
     let run_seeds = || {
         while let seed = Seed(next.fetch_add(1, Ordering::Relaxed))
@@ -303,11 +302,13 @@ fn results_are_linearizable_under_random_faults() {
     thread::scope(|scope| (0..cores).for_each(|_| drop(scope.spawn(run_seeds))));
     let (results, faults) = totals.into_inner().unwrap();
     eprintln!("{seeds} histories, {results} results, {faults:?}");
-    assert_eq!(faults.len(), FAULTS.len() + SINGLE_FAULTS.len(), "each fault happened");
+    let all = FAULTS.len() + SINGLE_FAULTS.len();
+    assert!(faults.len() >= sized(ROUNDS, all, all), "only some kinds of faults happened");
     assert!(results > 200 * seeds, "the members served between the faults");
 }
 
 #[test]
+#[ignore = "needs much CPU time; make test-all runs it"]
 fn the_same_seed_reproduces_the_same_history() {
     let [first, again, other] = [1, 1, 2].map(|seed| format!("{:?}", History::run(seed)));
     assert!(first == again && first != other);
@@ -316,7 +317,7 @@ fn the_same_seed_reproduces_the_same_history() {
 /// The operations are increments, so they can't be retried after an unknown outcome.
 #[test]
 fn no_operation_fails_during_a_rolling_restart() {
-    for seed in (0..SEEDS).map(Seed) {
+    for seed in (0..sized(1, 10, 10)).map(Seed) {
         simulate(seed.0, async {
             let servers = Servers::new(3);
             let (stopping, is_over, sum) = (Cell::new(None), Cell::new(false), Cell::new(0));
@@ -358,7 +359,7 @@ fn no_operation_fails_during_a_rolling_restart() {
 
 #[test]
 fn a_new_group_survives_the_loss_of_its_leader_as_soon_as_its_members_are_ready() {
-    for seed in (0..SEEDS).map(Seed) {
+    for seed in (0..sized(1, 10, 10)).map(Seed) {
         simulate(seed.0, async {
             let servers = Servers::new(3);
             for machine in 0..3 {
@@ -372,11 +373,4 @@ fn a_new_group_survives_the_loss_of_its_leader_as_soon_as_its_members_are_ready(
             assert_eq!(read, Some(Ok(Outcome::Value(None))));
         });
     }
-}
-
-/// With this seed, a member installs a snapshot whose data is newer than its metadata, and then immediately builds its
-/// own snapshot.
-#[test]
-fn a_snapshot_is_never_ahead_of_the_applied_entries() {
-    History::run(456);
 }

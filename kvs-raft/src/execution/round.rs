@@ -47,14 +47,14 @@ impl Round {
     /// [`Error::Corruption`] if a request has met damaged data.
     pub(crate) fn run(node: &Node, overlay: &Overlay, batch: &PendingBatch) -> Result<Self> {
         let (store, options) = (node.frontend.store.get(), &node.frontend.store.options);
-        let (now, elapsed, has_space) = (options.clock.now(), platform::stopwatch(), node.frontend.has_space());
+        let (now, elapsed, space) = (options.clock.now(), platform::stopwatch(), node.frontend.check_space());
         let may_use = [Feature::Databases, Feature::Collections, Feature::Groups]
             .map(|it| LazyCell::new(move || check_levels(node, it)));
         let admit_key =
             |key: &[u8], kind| Feature::of(key, kind).map_or(Ok(()), |feature| (*may_use[feature as usize]).clone());
         let admit = |request: &Admission<'_>| {
-            if request.needs_space && !(has_space || request.is_upkeep && store.admits_upkeep()) {
-                return Err(Error::NoSpace);
+            if request.needs_space && space.is_err() && !(request.is_upkeep && store.admits_upkeep()) {
+                return space.clone();
             }
             request.keys().try_for_each(|(key, kind)| kind.map_or(Ok(()), |kind| admit_key(key, kind)))?;
             if request.has_groups() { (*may_use[Feature::Groups as usize]).clone() } else { Ok(()) }

@@ -23,11 +23,9 @@ pub(crate) async fn when_full(node: Arc<Node>) {
         sleep(SPACE_CHECK).await;
         // A member that is elected with a full disk may never apply an entry of its own term.
         let is_elected = node.raft.metrics().borrow_watched().state.is_leader();
-        if !is_elected || node.frontend.has_space() {
-            continue;
-        }
+        let Some(error) = node.frontend.check_space().err().filter(|_| is_elected) else { continue };
         let Some(next) = successor(&node).await else { continue };
-        tracing::warn!(next, "the disk is full, and another member takes over");
+        tracing::warn!(next, %error, "this member can't write, and another member takes over");
         if let Err(error) = node.transfer_leader(next).await {
             tracing::warn!(%error, "can't transfer the leadership yet");
         }

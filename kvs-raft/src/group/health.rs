@@ -6,15 +6,15 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use kvs_protocol::status::{self, Peer, Replication, Unreachable};
 use openraft::async_runtime::watch::WatchReceiver as _;
 use serde::Serialize;
 
 use crate::base::level::FIRST_LEVEL;
 use crate::base::lock::Lock as _;
 use crate::base::tasks::sleep;
-use crate::group::status::is_voter;
+use crate::group::status::{MemberStatus, Role, Status, is_voter};
 use crate::node::Node;
-use crate::peers::dial::Unreachable;
 
 /// A larger difference between the clocks of two machines causes a warning, in milliseconds.
 const MAX_CLOCK_OFFSET_MS: u64 = 1_000;
@@ -37,16 +37,6 @@ pub struct Health {
     peers: Vec<Peer>,
     elections: u64,
     failed_proposals: u64,
-}
-
-/// Another member that responds.
-#[derive(Debug, Clone, Serialize)]
-#[serde(rename_all = "camelCase")]
-struct Peer {
-    address: String,
-    level: u32,
-    round_trip_seconds: f64,
-    clock_offset_seconds: Option<f64>,
 }
 
 impl Health {
@@ -73,6 +63,34 @@ impl Health {
             elections: node.elections.load(Ordering::Relaxed),
             failed_proposals: node.frontend.queue.failures(),
         }
+    }
+}
+
+/// Joins [`Status`] and [`Health`] for `/status`.
+pub(crate) fn report(node: &Node) -> Replication {
+    let Status { role, leader, term, last_entry, spare_members, members } = Status::of(node);
+    let Health { not_ready, lag, level, problem, unreachable, peers, elections, failed_proposals } = Health::of(node);
+    let member = |MemberStatus { address, votes, missing_entries }| status::Member { address, votes, missing_entries };
+    Replication {
+        address: node.own.address.clone(),
+        role: match role {
+            Role::Leader => status::Role::Leader,
+            Role::Follower => status::Role::Follower,
+            Role::Learner => status::Role::Learner,
+        },
+        leader,
+        term,
+        last_entry,
+        spare_members,
+        members: members.into_iter().map(member).collect(),
+        not_ready: not_ready.map(str::to_owned),
+        lag,
+        level,
+        problem,
+        unreachable,
+        peers,
+        elections,
+        failed_proposals,
     }
 }
 

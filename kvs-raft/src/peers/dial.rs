@@ -7,7 +7,7 @@ use std::io;
 use std::net::SocketAddr;
 
 use futures::future::{BoxFuture, pending};
-use serde::Serialize;
+use kvs_protocol::status::{Cause, Unreachable};
 
 use super::connection::Connection;
 use super::hello::Hello;
@@ -15,43 +15,23 @@ use super::local_member::LocalMember;
 use crate::base::platform::{self, Endpoint};
 use crate::base::tasks::timeout;
 
-/// A member that this member can't reach.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub(crate) struct Unreachable {
-    address: String,
-    cause: Cause,
-    /// The cause and the next step, for users.
-    pub(crate) message: String,
+/// Describes a member whose connection has failed.
+pub(crate) fn unreachable(address: &str, error: &io::Error) -> Unreachable {
+    let (cause, advice) = match error.kind() {
+        io::ErrorKind::ConnectionRefused => (Cause::Refused, "; check that its server runs"),
+        io::ErrorKind::TimedOut => (Cause::Timeout, "; check its machine, the network and firewalls"),
+        // The operating system reports a local firewall with the same kind.
+        io::ErrorKind::PermissionDenied if error.raw_os_error().is_none() => {
+            (Cause::Secret, "; all members need the same secret")
+        }
+        _ => (Cause::Other, ""),
+    };
+    Unreachable { address: address.to_owned(), cause, message: format!("{address} does not respond: {error}{advice}") }
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
-enum Cause {
-    Dns,
-    Refused,
-    Timeout,
-    Secret,
-    Other,
-}
-
-impl Unreachable {
-    pub(crate) fn new(address: &str, error: &io::Error) -> Self {
-        let (cause, advice) = match error.kind() {
-            io::ErrorKind::ConnectionRefused => (Cause::Refused, "; check that its server runs"),
-            io::ErrorKind::TimedOut => (Cause::Timeout, "; check its machine, the network and firewalls"),
-            // The operating system reports a local firewall with the same kind.
-            io::ErrorKind::PermissionDenied if error.raw_os_error().is_none() => {
-                (Cause::Secret, "; all members need the same secret")
-            }
-            _ => (Cause::Other, ""),
-        };
-        Self { address: address.to_owned(), cause, message: format!("{address} does not respond: {error}{advice}") }
-    }
-
-    fn unresolved(address: &str, error: &io::Error) -> Self {
-        let message = format!("{address} does not respond: its name can't be resolved: {error}");
-        Self { address: address.to_owned(), cause: Cause::Dns, message }
-    }
+fn unresolved(address: &str, error: &io::Error) -> Unreachable {
+    let message = format!("{address} does not respond: its name can't be resolved: {error}");
+    Unreachable { address: address.to_owned(), cause: Cause::Dns, message }
 }
 
 pub(super) struct Dialer {
@@ -71,7 +51,7 @@ impl Dialer {
         let Self { address, known, lookup } = self;
         let open = async |endpoint: Option<Endpoint>| {
             let Some(endpoint) = endpoint else { return pending().await };
-            let opened = Connection::open(&endpoint, own).await.map_err(|error| Unreachable::new(address, &error));
+            let opened = Connection::open(&endpoint, own).await.map_err(|error| unreachable(address, &error));
             opened.map(|(connection, hello)| (connection, hello, endpoint))
         };
         let mut attempt = Box::pin(open(known.clone()));
@@ -89,8 +69,8 @@ impl Dialer {
                 drop(attempt);
                 open(Some(known.insert(found).clone())).await
             }
-            Err(error) if known.is_some() => attempt.await.map_err(|_| Unreachable::unresolved(address, &error)),
-            Err(error) => Err(Unreachable::unresolved(address, &error)),
+            Err(error) if known.is_some() => attempt.await.map_err(|_| unresolved(address, &error)),
+            Err(error) => Err(unresolved(address, &error)),
         }
     }
 }

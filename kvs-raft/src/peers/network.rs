@@ -8,7 +8,8 @@ use std::sync::{Arc, Mutex};
 use futures::stream::FuturesUnordered;
 use futures::{Stream, StreamExt as _};
 
-use super::dial::Unreachable;
+use kvs_protocol::status::Unreachable;
+
 use super::hello::Hello;
 use super::local_member::LocalMember;
 use super::probe::Contact;

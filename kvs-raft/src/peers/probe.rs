@@ -11,13 +11,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
+use kvs_protocol::status::Unreachable;
 use openraft::Instant as _;
 use openraft::async_runtime::watch::WatchSender as _;
 use openraft::type_config::alias::WatchSenderOf;
 use tokio::sync::Notify;
 
 use super::connection::Connection;
-use super::dial::{Dialer, Unreachable};
+use super::dial::{Dialer, unreachable};
 use super::hello::Hello;
 use super::local_member::LocalMember;
 use crate::base::platform::Endpoint;
@@ -67,7 +68,7 @@ impl Probe {
             let failure = match dialer.dial(&self.own).await {
                 Ok((connection, _, endpoint)) => {
                     let Err(error) = self.repeat(connection, endpoint, generation).await;
-                    Unreachable::new(&dialer.address, &error)
+                    unreachable(&dialer.address, &error)
                 }
                 Err(failure) => failure,
             };

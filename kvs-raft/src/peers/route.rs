@@ -8,6 +8,7 @@ use std::ops::{Deref, DerefMut};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 
+use kvs_protocol::status::Unreachable;
 use openraft::Instant as _;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::type_config::TypeConfigExt as _;
@@ -15,7 +16,7 @@ use openraft::type_config::alias::WatchReceiverOf;
 use tokio::sync::Notify;
 
 use super::connection::Connection;
-use super::dial::Unreachable;
+use super::dial::unreachable;
 use super::local_member::LocalMember;
 use super::probe::{Contact, FIRST_BACKOFF, MAX_BACKOFF, Probe, Report};
 use crate::base::lock::Lock as _;
@@ -94,7 +95,7 @@ impl Route {
         let timing = self.pool.own.timing;
         let limit = if self.report().is_none() { timing.patience() } else { timing.silence() };
         let report = timeout(limit, reports.wait_until(is_final)).await;
-        let timed_out = || Err(Unreachable::new(&self.address, &io::ErrorKind::TimedOut.into()));
+        let timed_out = || Err(unreachable(&self.address, &io::ErrorKind::TimedOut.into()));
         report.ok().and_then(Result::ok).flatten().unwrap_or_else(timed_out)
     }
 

@@ -154,9 +154,14 @@ impl Frontend {
         Arc::strong_count(&self.unconfirmed) > 1
     }
 
-    /// Whether the disk of this member has space for writes.
+    /// Fails if this member lacks the disk space or the file descriptors for writes.
+    pub(crate) fn check_space(&self) -> Result<()> {
+        self.store.get().check_growth().and(self.log.check_growth()).and(self.store.local.stalls.check())
+    }
+
+    /// Whether [`check_space`](Self::check_space) succeeds.
     pub(crate) fn has_space(&self) -> bool {
-        !self.store.get().is_read_only() && !self.log.is_read_only() && !self.store.local.stalls.has_any()
+        self.check_space().is_ok()
     }
 
     /// Whether this member accepts operations.

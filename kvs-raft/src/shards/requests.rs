@@ -143,8 +143,10 @@ async fn store_batch(leader: &Leader, id: u64, number: u64, is_last: bool, keys:
             Some(Step::Importing { id: current, batches, is_complete, .. })
                 if *current == id && number == *batches + 1 =>
             {
-                if !leader.node.frontend.has_space() {
-                    return rejected("its disk is full");
+                match leader.node.frontend.check_space() {
+                    Ok(()) => {}
+                    Err(kvs_engine::Error::NoSpace) => return rejected("its disk is full"),
+                    Err(_) => return rejected("it has too many open files"),
                 }
                 (*entry, *batches, *is_complete) = (keys.operations, number, is_last);
             }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures::future::{join, join_all};
 use kvs_engine::{Operation, Outcome};
+use kvs_testing::sized;
 use openraft::Instant as _;
 
 use super::Seed;
@@ -22,9 +23,9 @@ pub(super) const fn ms(milliseconds: u64) -> Duration {
     Duration::from_millis(milliseconds)
 }
 
-/// Runs a scenario with several seeds. It gets a whole group, and the machine of its leader.
+/// Runs a scenario with several seeds, or with one in the short version. It gets a whole group, and the machine of its leader.
 pub(super) fn with_group(members: usize, seeds: u64, scenario: impl AsyncFn(&Servers, usize)) {
-    for seed in (0..seeds).map(Seed) {
+    for seed in (0..sized(1, seeds, seeds)).map(Seed) {
         simulate(seed.0, async {
             let servers = Servers::new(members);
             servers.wait_until_stable().await;

@@ -135,16 +135,19 @@ fn survive_faults_of(role: Role) {
 }
 
 #[test]
+#[ignore = "needs much CPU time; make test-all runs it"]
 fn moves_survive_the_loss_of_the_source_at_each_step() {
     survive_faults_of(Role::Source);
 }
 
 #[test]
+#[ignore = "needs much CPU time; make test-all runs it"]
 fn moves_survive_the_loss_of_the_target_at_each_step() {
     survive_faults_of(Role::Target);
 }
 
 #[test]
+#[ignore = "needs much CPU time; make test-all runs it"]
 fn moves_survive_the_loss_of_shard_0_at_each_step() {
     survive_faults_of(Role::Coordinator);
 }
@@ -232,6 +235,7 @@ fn a_shard_that_returns_empty_serves_nothing_until_it_is_restored() {
 }
 
 #[test]
+#[ignore = "needs much CPU time; make test-all runs it"]
 fn backups_from_the_middle_of_a_move_restore_a_whole_store() {
     for moment in [Moment::Copy, Moment::Pause, Moment::Release, Moment::Accept, Moment::Purge] {
         let clients = Clients::default();

@@ -163,7 +163,9 @@ impl RaftLog {
         let mut attempts = Attempts::default();
         loop {
             match self.log.enqueue(line) {
-                Err(Error::NoSpace | Error::TooManyFiles) => self.local.stalls.wait(&mut attempts).await,
+                Err(refusal @ (Error::NoSpace | Error::TooManyFiles)) => {
+                    self.local.stalls.wait(&mut attempts, refusal).await
+                }
                 result => return result.map_err(io::Error::other),
             }
         }

@@ -85,8 +85,8 @@ fn set(key: &[u8], value: &impl Serialize) -> Step {
 }
 
 /// Writes the changes of an entry to the store, together with the new position. `position` has the id of the entry,
-/// and otherwise describes the entries before it. Returns `None` if the disk is full.
-fn write(store: &CurrentStore, entry: &Entry, mut position: Position) -> io::Result<Option<Written>> {
+/// and otherwise describes the entries before it. The inner error is a refusal that passes, such as a full disk.
+fn write(store: &CurrentStore, entry: &Entry, mut position: Position) -> io::Result<Result<Written, Error>> {
     let (Position { term, index, .. }, mut limits, mut announced) = (position, Limits::default(), Announced::default());
     let mut is_raw = false;
     let mut steps = match &entry.payload {
@@ -105,13 +105,13 @@ fn write(store: &CurrentStore, entry: &Entry, mut position: Position) -> io::Res
     };
     steps.push(set(POSITION_KEY, &position));
     let (results, effects) = match store.get().apply_steps(steps, if is_raw { 0 } else { position.at }, limits) {
-        Err(Error::NoSpace | Error::TooManyFiles) => return Ok(None),
+        Err(refusal @ (Error::NoSpace | Error::TooManyFiles)) => return Ok(Err(refusal)),
         applied => store.local.fail_on_corruption(applied).map_err(io::Error::other)?,
     };
     store.ownership.track(&effects.changes);
     store.ownership.count_keys(|| store.has_keys());
     let events = announced.into_events(&store.feed, &results, effects);
-    Ok(Some(Written { position, results, events, is_raw }))
+    Ok(Ok(Written { position, results, events, is_raw }))
 }
 
 impl State {
@@ -188,8 +188,8 @@ impl State {
                 write(&self.store, entry, position)?
             };
             match written {
-                Some(written) => break written,
-                None => self.store.local.stalls.wait(&mut attempts).await,
+                Ok(written) => break written,
+                Err(refusal) => self.store.local.stalls.wait(&mut attempts, refusal).await,
             }
         };
         self.position = Some(position);
@@ -251,5 +251,48 @@ impl RaftStateMachine<Types> for State {
             return Ok(None);
         }
         self.get_snapshot_builder().await.build_snapshot().await.map(Some)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kvs_engine::Options;
+
+    use super::*;
+    use crate::storage::local_state::LocalState;
+
+    fn id(index: u64) -> LogId {
+        LogId::new_term_index(1, index)
+    }
+
+    async fn apply(state: &mut State, index: u64) {
+        state.apply_one(&Entry { log_id: id(index), payload: EntryPayload::Blank }).await.unwrap();
+    }
+
+    fn open(directory: &std::path::Path) -> State {
+        let local = Arc::new(LocalState::new(directory.to_owned(), None));
+        let ownership = Arc::default();
+        let store = CurrentStore::open(directory, directory, Options::default(), local, ownership).unwrap();
+        State::open(Arc::new(store), Arc::default()).unwrap()
+    }
+
+    /// openraft stops if a snapshot names an entry that it has not applied.
+    #[test]
+    fn a_snapshot_is_never_ahead_of_the_applied_entries() {
+        platform::simulate(0, async {
+            let directories = [(); 2].map(|()| tempfile::tempdir().unwrap());
+            let [mut leader, mut follower] = directories.each_ref().map(|directory| open(directory.path()));
+            apply(&mut leader, 1).await;
+            let sent = leader.get_current_snapshot().await.unwrap().unwrap();
+            // The store is copied only when the snapshot is sent, so the copy has these entries too.
+            apply(&mut leader, 2).await;
+            apply(&mut leader, 3).await;
+            follower.install_snapshot(&sent.meta, sent.snapshot).await.unwrap();
+            for index in 1..=3 {
+                assert_eq!(follower.applied(), Some(id(3)));
+                assert_eq!(follower.get_snapshot_builder().await.meta.last_log_id, Some(id(index)));
+                apply(&mut follower, index + 1).await;
+            }
+        });
     }
 }

@@ -67,6 +67,8 @@ impl From<WireResult> for Result<Outcome> {
             WireResult::NoSpace => Err(Error::NoSpace),
             WireResult::NoLeader => Err(Error::NoLeader),
             WireResult::OutcomeUnknown => Err(Error::OutcomeUnknown),
+            // A variant of its own would be unknown to older members.
+            WireResult::Failed(cause) if cause == Error::TooManyFiles.to_string() => Err(Error::TooManyFiles),
             WireResult::Failed(cause) => Err(Error::io("the store's leader failed", std::io::Error::other(cause))),
         }
     }
@@ -86,6 +88,7 @@ mod tests {
             Err(Error::WrongValue { reason: "value is not a valid float" }),
             Err(Error::TooLarge { what: "value", bytes: 3, limit_bytes: 2 }),
             Err(Error::NoSpace),
+            Err(Error::TooManyFiles),
             Err(Error::OutcomeUnknown),
         ];
         for result in results {
