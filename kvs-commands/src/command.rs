@@ -110,7 +110,7 @@ impl Command {
     pub(crate) fn has_open_reply(&self) -> bool {
         let only_adds = self.row.access.flags.iter().any(|flag| matches!(*flag, "denyoom" | "pubsub"));
         let is_short = only_adds && self.row.name != "sort" || self.row.is_per_key || self.row.name.contains("expire");
-        self.needs_draft() && !self.row.returns_values && !is_short
+        self.needs_draft() && !self.row.returns_values && !is_short || matches!(self.row.run, Run::Table(_))
     }
 
     /// The type of the keys for which a blocking command waits. The names of Redis show it by their first letters.

@@ -38,6 +38,7 @@ mod scope;
 mod session;
 mod shards;
 mod statistics;
+mod syntax;
 mod table;
 #[cfg(all(test, not(fuzzing)))]
 mod testing;

@@ -24,6 +24,8 @@ pub struct Row {
     pub(crate) access: Access,
     pub(crate) keys: Keys,
     pub(crate) run: Run,
+    /// The arguments, in the notation of [`crate::syntax`].
+    pub(crate) syntax: &'static str,
     /// A description in one sentence.
     pub(crate) summary: &'static str,
     pub(crate) subcommands: &'static [Row],
@@ -124,25 +126,25 @@ pub(crate) enum Control {
 
 /// Declares a command about keys.
 pub(crate) const fn row(
-    name: &'static str,
+    usage: &'static str,
     arity: i64,
     access: Access,
     keys: Keys,
     run: fn(&mut Draft, Args) -> Result<Value>,
     summary: &'static str,
 ) -> Row {
-    Row { keys, ..Row::new(name, arity, access, Run::Draft(run), summary) }
+    Row { keys, ..Row::new(usage, arity, access, Run::Draft(run), summary) }
 }
 
 /// Declares a command about the connection, the server or all keys.
 pub(crate) const fn host_row(
-    name: &'static str,
+    usage: &'static str,
     arity: i64,
     access: Access,
     run: fn(&dyn Host, Args) -> Result<Value>,
     summary: &'static str,
 ) -> Row {
-    Row::new(name, arity, access, Run::Host(run), summary)
+    Row::new(usage, arity, access, Run::Host(run), summary)
 }
 
 /// Declares a command that consists of subcommands. It gets the subcommand `HELP`.
@@ -151,9 +153,16 @@ pub(crate) const fn parent_row(name: &'static str, subcommands: &'static [Row], 
 }
 
 impl Row {
-    pub(crate) const fn new(name: &'static str, arity: i64, access: Access, run: Run, summary: &'static str) -> Self {
+    /// `usage` is the name and then the arguments, such as `hdel key field...`.
+    pub(crate) const fn new(usage: &'static str, arity: i64, access: Access, run: Run, summary: &'static str) -> Self {
+        let mut end = 0;
+        while end < usage.len() && usage.as_bytes()[end] != b' ' {
+            end += 1;
+        }
+        let (name, syntax) = usage.split_at(end);
         Self {
             name,
+            syntax,
             arity,
             label: access.label,
             id: CommandId::of(name),

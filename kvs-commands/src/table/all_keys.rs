@@ -16,12 +16,15 @@ use crate::value::{Failure, OK, Result, Value};
 
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
-    host_row("scan", -2, READ, scan, "Returns a page of the keys.").label(Scan).pace(AllKeys),
-    host_row("keys", 2, READ, keys, "Returns all keys that match a pattern.").label(Scan).pace(AllKeys),
+    host_row("scan cursor [MATCH pattern] [COUNT count] [TYPE type]", -2, READ, scan, "Returns a page of the keys.")
+        .label(Scan).pace(AllKeys),
+    host_row("keys pattern", 2, READ, keys, "Returns all keys that match a pattern.").label(Scan).pace(AllKeys),
     host_row("randomkey", 1, READ, randomkey, "Returns a key.").label(Scan).pace(AllKeys),
     host_row("dbsize", 1, READ, dbsize, "Returns the number of keys.").label(Count).pace(AllKeys),
-    host_row("flushdb", -1, REMOVE, flushdb, "Removes every key of the database.").label(Clear).pace(AllKeys),
-    host_row("flushall", -1, REMOVE, flushall, "Removes every key of all databases.").label(Clear).pace(AllKeys),
+    host_row("flushdb [ASYNC | SYNC]", -1, REMOVE, flushdb, "Removes every key of the database.")
+        .label(Clear).pace(AllKeys),
+    host_row("flushall [ASYNC | SYNC]", -1, REMOVE, flushall, "Removes every key of all databases.")
+        .label(Clear).pace(AllKeys),
 ];
 
 /// `SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]`.

@@ -6,9 +6,11 @@ use crate::draft::Draft;
 use crate::row::{READ, Row, WRITE, row};
 use crate::value::{Failure, Result, Value};
 
+#[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
-    row("bitfield", -2, WRITE, ONE_KEY, bitfield, "Reads and changes numbers of any width in a value."),
-    row("bitfield_ro", -2, READ, ONE_KEY, bitfield, "Reads numbers of any width in a value."),
+    row("bitfield key [GET type offset | SET type offset value | INCRBY type offset number | OVERFLOW mode]...", -2,
+        WRITE, ONE_KEY, bitfield, "Reads and changes numbers of any width in a value."),
+    row("bitfield_ro key [GET type offset]...", -2, READ, ONE_KEY, bitfield, "Reads numbers of any width in a value."),
 ];
 
 /// A number in a string.

@@ -11,11 +11,11 @@ use crate::value::{Failure, Result, Value};
 pub(super) const ROWS: &[Row] = &[
     parent_row("cluster", &[
         host_row("cluster|info", 2, INSPECT, info, "Returns the state of the shards."),
-        host_row("cluster|keyslot", 3, INSPECT, key_slot, "Returns the slot of a key."),
+        host_row("cluster|keyslot key", 3, INSPECT, key_slot, "Returns the slot of a key."),
         host_row("cluster|myid", 2, INSPECT, id, "Returns the node id, which all members of a shard share."),
         host_row("cluster|myshardid", 2, INSPECT, id, "Returns the id of the shard, which is its node id."),
         host_row("cluster|nodes", 2, INSPECT, nodes, "Returns one line for each shard."),
-        host_row("cluster|replicas", 3, INSPECT, replicas, "Returns nothing, because a shard appears as one node."),
+        host_row("cluster|replicas id", 3, INSPECT, replicas, "Returns nothing, because a shard appears as one node."),
         host_row("cluster|shards", 2, INSPECT, shards, "Returns the slots and the address of each shard."),
         host_row("cluster|slots", 2, INSPECT, slots, "Returns the address of each range of slots."),
     ], "Describes the shards of the store."),

@@ -13,11 +13,14 @@ use crate::value::{Failure, OK, Result, Value};
 
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
-    Row::new("ping", -1, OPEN, Run::Pure(ping), "Returns PONG, or the given message."),
-    Row::new("echo", 2, OPEN, Run::Pure(|mut args| Ok(Value::bytes(args.word()))), "Returns the given message."),
-    host_row("hello", -1, OPEN, hello, "Selects version 2 or 3 of the protocol.").control(Control::Hello),
-    host_row("auth", -2, OPEN, auth, "Authenticates the connection.").control(Control::Auth).label(Label::Auth),
-    host_row("select", 2, OPEN, ok, "Selects a database from 0 to 15.").control(Control::Select),
+    Row::new("ping [message]", -1, OPEN, Run::Pure(ping), "Returns PONG, or the given message."),
+    Row::new("echo message", 2, OPEN, Run::Pure(|mut args| Ok(Value::bytes(args.word()))),
+        "Returns the given message."),
+    host_row("hello [version [AUTH user token] [SETNAME name]]", -1, OPEN, hello,
+        "Selects version 2 or 3 of the protocol.").control(Control::Hello),
+    host_row("auth [user] token", -2, OPEN, auth, "Authenticates the connection.")
+        .control(Control::Auth).label(Label::Auth),
+    host_row("select database", 2, OPEN, ok, "Selects a database from 0 to 15.").control(Control::Select),
     host_row("reset", 1, OPEN, reset, "Resets the state of the connection.").control(Control::Reset),
     host_row("quit", -1, OPEN, ok, "Closes the connection.").control(Control::Quit),
     host_row("readonly", 1, OPEN, ok, "Has no effect, because every member accepts every command."),

@@ -9,10 +9,13 @@ use crate::hyperloglog::{Counter, Invalid};
 use crate::row::{READ, Row, WRITE, row};
 use crate::value::{Failure, OK, Result, Value};
 
+#[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
-    row("pfadd", -2, WRITE, ONE_KEY, pfadd, "Adds elements to a counter; returns whether it has changed."),
-    row("pfcount", -2, READ, ALL_KEYS, pfcount, "Estimates the number of distinct elements in counters."),
-    row("pfmerge", -2, WRITE, ALL_KEYS, pfmerge, "Adds the elements of counters to the first one."),
+    row("pfadd key [element]...", -2, WRITE, ONE_KEY, pfadd,
+        "Adds elements to a counter; returns whether it has changed."),
+    row("pfcount key...", -2, READ, ALL_KEYS, pfcount, "Estimates the number of distinct elements in counters."),
+    row("pfmerge destination [source]...", -2, WRITE, ALL_KEYS, pfmerge,
+        "Adds the elements of counters to the first one."),
 ];
 
 /// `PFADD key [element ...]`.

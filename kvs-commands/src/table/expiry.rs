@@ -11,22 +11,25 @@ use crate::value::{Failure, Result, Value};
 
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
-    row("expire", -3, REMOVE, ONE_KEY, |draft, args| expire(draft, args, SECONDS),
+    row("expire key seconds [NX | XX | GT | LT]", -3, REMOVE, ONE_KEY, |draft, args| expire(draft, args, SECONDS),
         "Sets the time to live of a key in seconds.").label(Expire),
-    row("pexpire", -3, REMOVE, ONE_KEY, |draft, args| expire(draft, args, MILLISECONDS),
+    row("pexpire key milliseconds [NX | XX | GT | LT]", -3,
+        REMOVE, ONE_KEY, |draft, args| expire(draft, args, MILLISECONDS),
         "Sets the time to live of a key in milliseconds.").label(Expire),
-    row("expireat", -3, REMOVE, ONE_KEY, |draft, args| expire(draft, args, UNIX_SECONDS),
-        "Sets when a key expires, in seconds.").label(Expire),
-    row("pexpireat", -3, REMOVE, ONE_KEY, |draft, args| expire(draft, args, UNIX_MILLISECONDS),
+    row("expireat key unix-seconds [NX | XX | GT | LT]", -3,
+        REMOVE, ONE_KEY, |draft, args| expire(draft, args, UNIX_SECONDS), "Sets when a key expires, in seconds.")
+        .label(Expire),
+    row("pexpireat key unix-milliseconds [NX | XX | GT | LT]", -3,
+        REMOVE, ONE_KEY, |draft, args| expire(draft, args, UNIX_MILLISECONDS),
         "Sets when a key expires, in milliseconds.").label(Expire),
-    row("persist", 2, REMOVE, ONE_KEY, persist, "Removes the expiry of a key.").label(Expire),
-    row("ttl", 2, READ, ONE_KEY, |draft, args| ttl(draft, args, SECONDS),
+    row("persist key", 2, REMOVE, ONE_KEY, persist, "Removes the expiry of a key.").label(Expire),
+    row("ttl key", 2, READ, ONE_KEY, |draft, args| ttl(draft, args, SECONDS),
         "Returns the time to live of a key in seconds.").label(Ttl),
-    row("pttl", 2, READ, ONE_KEY, |draft, args| ttl(draft, args, MILLISECONDS),
+    row("pttl key", 2, READ, ONE_KEY, |draft, args| ttl(draft, args, MILLISECONDS),
         "Returns the time to live of a key in milliseconds.").label(Ttl),
-    row("expiretime", 2, READ, ONE_KEY, |draft, args| ttl(draft, args, UNIX_SECONDS),
+    row("expiretime key", 2, READ, ONE_KEY, |draft, args| ttl(draft, args, UNIX_SECONDS),
         "Returns when a key expires, in seconds.").label(Ttl),
-    row("pexpiretime", 2, READ, ONE_KEY, |draft, args| ttl(draft, args, UNIX_MILLISECONDS),
+    row("pexpiretime key", 2, READ, ONE_KEY, |draft, args| ttl(draft, args, UNIX_MILLISECONDS),
         "Returns when a key expires, in milliseconds.").label(Ttl),
 ];
 

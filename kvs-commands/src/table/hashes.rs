@@ -7,23 +7,25 @@ use crate::draft::Draft;
 use crate::row::{READ, REMOVE, Row, WRITE, row};
 use crate::value::{Failure, OK, Result, Value};
 
+#[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
-    row("hset", -4, WRITE, ONE_KEY, hset, "Sets fields; returns how many are new."),
-    row("hmset", -4, WRITE, ONE_KEY, |draft, args| hset(draft, args).map(|_| OK), "Sets fields."),
-    row("hsetnx", 4, WRITE, ONE_KEY, hsetnx, "Sets a field if it does not exist."),
-    row("hincrby", 4, WRITE, ONE_KEY, hincrby, "Adds to the whole number in a field."),
-    row("hincrbyfloat", 4, WRITE, ONE_KEY, hincrbyfloat, "Adds to the decimal number in a field."),
-    row("hdel", -3, REMOVE, ONE_KEY, hdel, "Removes fields; returns how many existed."),
-    row("hget", 3, READ, ONE_KEY, hget, "Returns the value of a field."),
-    row("hmget", -3, READ, ONE_KEY, hmget, "Returns the values of fields."),
-    row("hexists", 3, READ, ONE_KEY, hexists, "Returns whether a field exists."),
-    row("hstrlen", 3, READ, ONE_KEY, hstrlen, "Returns the length of the value of a field."),
-    row("hlen", 2, READ, ONE_KEY, hlen, "Returns the number of fields."),
-    row("hgetall", 2, READ, ONE_KEY, hgetall, "Returns all fields with their values."),
-    row("hkeys", 2, READ, ONE_KEY, hkeys, "Returns all fields."),
-    row("hvals", 2, READ, ONE_KEY, hvals, "Returns all values."),
-    row("hrandfield", -2, READ, ONE_KEY, hrandfield, "Returns random fields."),
-    row("hscan", -3, READ, ONE_KEY, hscan, "Returns a page of the fields with their values."),
+    row("hset key (field value)...", -4, WRITE, ONE_KEY, hset, "Sets fields; returns how many are new."),
+    row("hmset key (field value)...", -4, WRITE, ONE_KEY, |draft, args| hset(draft, args).map(|_| OK), "Sets fields."),
+    row("hsetnx key field value", 4, WRITE, ONE_KEY, hsetnx, "Sets a field if it does not exist."),
+    row("hincrby key field number", 4, WRITE, ONE_KEY, hincrby, "Adds to the whole number in a field."),
+    row("hincrbyfloat key field number", 4, WRITE, ONE_KEY, hincrbyfloat, "Adds to the decimal number in a field."),
+    row("hdel key field...", -3, REMOVE, ONE_KEY, hdel, "Removes fields; returns how many existed."),
+    row("hget key field", 3, READ, ONE_KEY, hget, "Returns the value of a field."),
+    row("hmget key field...", -3, READ, ONE_KEY, hmget, "Returns the values of fields."),
+    row("hexists key field", 3, READ, ONE_KEY, hexists, "Returns whether a field exists."),
+    row("hstrlen key field", 3, READ, ONE_KEY, hstrlen, "Returns the length of the value of a field."),
+    row("hlen key", 2, READ, ONE_KEY, hlen, "Returns the number of fields."),
+    row("hgetall key", 2, READ, ONE_KEY, hgetall, "Returns all fields with their values."),
+    row("hkeys key", 2, READ, ONE_KEY, hkeys, "Returns all fields."),
+    row("hvals key", 2, READ, ONE_KEY, hvals, "Returns all values."),
+    row("hrandfield key [count [WITHVALUES]]", -2, READ, ONE_KEY, hrandfield, "Returns random fields."),
+    row("hscan key cursor [MATCH pattern] [COUNT count]", -3, READ, ONE_KEY, hscan,
+        "Returns a page of the fields with their values."),
 ];
 
 /// A field and its value.

@@ -8,8 +8,11 @@ use crate::row::{INSPECT, Pace, Row, host_row};
 use crate::scope::Scope;
 use crate::value::{Result, Value};
 
-pub(super) const ROWS: &[Row] =
-    &[host_row("info", -1, INSPECT, info, "Returns information about the server.").pace(Pace::AllKeysWith("keyspace"))];
+#[rustfmt::skip]
+pub(super) const ROWS: &[Row] = &[
+    host_row("info [section]...", -1, INSPECT, info, "Returns information about the server.")
+        .pace(Pace::AllKeysWith("keyspace")),
+];
 
 /// The version that `INFO` and `HELLO` report: the Redis version whose commands are most similar. Clients use it to
 /// decide which commands to send.

@@ -3,6 +3,7 @@
 use crate::args::{Args, Keys, lower};
 use crate::named_keys::{self, Movable};
 use crate::row::{Family, OPEN, Row, Run};
+use crate::syntax;
 use crate::value::{Failure, Result, Value};
 
 /// The families of the table, each with its group in Redis.
@@ -12,9 +13,12 @@ type Table<'a> = &'a [Family];
 pub(super) const ROWS: &[Row] = &[Row {
     subcommands: &[
         Row::new("command|count", 2, OPEN, Run::Table(count), "Returns the number of commands."),
-        Row::new("command|docs", -2, OPEN, Run::Table(docs), "Returns the summary and the group of commands."),
-        Row::new("command|getkeys", -3, OPEN, Run::Table(get_keys), "Returns the keys among the words of a command."),
-        Row::new("command|info", -2, OPEN, Run::Table(info), "Returns the arity, flags and keys of commands."),
+        Row::new("command|docs [name]...", -2, OPEN, Run::Table(docs),
+            "Returns the help of commands."),
+        Row::new("command|getkeys command [word]...", -3, OPEN, Run::Table(get_keys),
+            "Returns the keys among the words of a command."),
+        Row::new("command|info [name]...", -2, OPEN, Run::Table(info),
+            "Returns the arity, flags and keys of commands."),
         Row::new("command|list", 2, OPEN, Run::Table(list), "Returns the names of the commands."),
     ],
     ..Row::new("command", -1, OPEN, Run::Table(info), "Returns information about the commands.")
@@ -142,7 +146,16 @@ fn docs(table: Table, args: Args) -> Result<Value> {
     let is_wanted =
         |row: &&Row| names.is_empty() || names.iter().any(|name| name.eq_ignore_ascii_case(row.name.as_bytes()));
     Ok(Value::fields(table.iter().flat_map(|(group, rows)| {
-        let docs = |row: &Row| Value::fields([("summary", Value::bytes(row.summary)), ("group", Value::bytes(*group))]);
-        rows.iter().filter(is_wanted).map(move |row| (row.name, docs(row)))
+        let subcommands = rows.iter().filter(|_| !names.is_empty()).flat_map(|row| row.subcommands);
+        rows.iter().chain(subcommands).filter(is_wanted).map(|row| document(row, group))
     })))
+}
+
+fn document(row: &Row, group: &str) -> (&'static str, Value) {
+    let always = [("summary", Value::bytes(row.summary)), ("group", Value::bytes(group))];
+    let arguments = syntax::describe(row.syntax).map(|arguments| ("arguments", arguments));
+    let subcommands = Some(row.subcommands).filter(|rows| !rows.is_empty());
+    let subcommands =
+        subcommands.map(|rows| ("subcommands", Value::fields(rows.iter().map(|row| document(row, group)))));
+    (row.name, Value::fields(always.into_iter().chain(arguments).chain(subcommands)))
 }

@@ -17,21 +17,27 @@ pub(crate) const FLUSH_KEYS: &Row = &row("flushkeys", -2, REMOVE, ALL_KEYS, del,
 
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
-    row("del", -2, REMOVE, ALL_KEYS, del, "Removes keys; returns how many existed.").label(Label::Remove).per_key(),
-    row("unlink", -2, REMOVE, ALL_KEYS, del, "Removes keys; returns how many existed.").label(Label::Remove).per_key(),
-    row("exists", -2, READ, ALL_KEYS, exists, "Returns how many of the keys exist.").label(Label::Exists).per_key(),
-    row("touch", -2, READ, ALL_KEYS, exists, "Returns how many of the keys exist.").label(Label::Exists).per_key(),
-    row("type", 2, READ, ONE_KEY, type_of, "Returns the type of a value.").label(Label::Exists),
-    row("rename", 3, REMOVE, TWO_KEYS, rename, "Renames a key, and replaces a key with the new name."),
-    row("renamenx", 3, REMOVE, TWO_KEYS, renamenx, "Renames a key if no key has the new name."),
-    row("copy", -3, WRITE, TWO_KEYS.and_computed(), copy, "Copies a key, also into another database."),
-    row("move", 3, REMOVE, ONE_KEY.and_computed(), move_key, "Moves a key into another database."),
+    row("del key...", -2, REMOVE, ALL_KEYS, del, "Removes keys; returns how many existed.")
+        .label(Label::Remove).per_key(),
+    row("unlink key...", -2, REMOVE, ALL_KEYS, del, "Removes keys; returns how many existed.")
+        .label(Label::Remove).per_key(),
+    row("exists key...", -2, READ, ALL_KEYS, exists, "Returns how many of the keys exist.")
+        .label(Label::Exists).per_key(),
+    row("touch key...", -2, READ, ALL_KEYS, exists, "Returns how many of the keys exist.")
+        .label(Label::Exists).per_key(),
+    row("type key", 2, READ, ONE_KEY, type_of, "Returns the type of a value.").label(Label::Exists),
+    row("rename key newkey", 3, REMOVE, TWO_KEYS, rename, "Renames a key, and replaces a key with the new name."),
+    row("renamenx key newkey", 3, REMOVE, TWO_KEYS, renamenx, "Renames a key if no key has the new name."),
+    row("copy source destination [DB database] [REPLACE]", -3, WRITE, TWO_KEYS.and_computed(), copy,
+        "Copies a key, also into another database."),
+    row("move key database", 3, REMOVE, ONE_KEY.and_computed(), move_key, "Moves a key into another database."),
     parent_row("object", &[
-        row("object|encoding", 3, READ, SUBCOMMAND_KEY, encoding, "Returns the encoding.").label(Label::Exists),
-        row("object|seed", 3, WRITE, SUBCOMMAND_KEY, seed, "Returns the key of the hash that orders the elements."),
+        row("object|encoding key", 3, READ, SUBCOMMAND_KEY, encoding, "Returns the encoding.").label(Label::Exists),
+        row("object|seed key", 3, WRITE, SUBCOMMAND_KEY, seed, "Returns the key of the hash that orders the elements."),
     ], "Describes how a value is stored."),
     parent_row("memory", &[
-        row("memory|usage", -3, READ, SUBCOMMAND_KEY, usage, "Returns the size of a value.").label(Label::Length),
+        row("memory|usage key [SAMPLES count]", -3, READ, SUBCOMMAND_KEY, usage, "Returns the size of a value.")
+            .label(Label::Length),
     ], "Returns the size of a value, with MEMORY USAGE."),
 ];
 

@@ -13,16 +13,24 @@ const ENDS: [&str; 2] = ["left", "right"];
 
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
-    row("lpop", -2, REMOVE, ONE_KEY, |draft, args| lpop(draft, args, LEFT), "Takes elements from the left."),
-    row("rpop", -2, REMOVE, ONE_KEY, |draft, args| lpop(draft, args, RIGHT), "Takes elements from the right."),
-    row("blpop", -3, REMOVE, ALL_BUT_LAST, |draft, args| blpop(draft, args, LEFT), "LPOP that waits.").blocks(),
-    row("brpop", -3, REMOVE, ALL_BUT_LAST, |draft, args| blpop(draft, args, RIGHT), "RPOP that waits.").blocks(),
-    row("lmove", 5, REMOVE, TWO_KEYS, lmove, "Moves an element to another list."),
-    row("blmove", 6, REMOVE, TWO_KEYS, lmove, "LMOVE that waits.").blocks(),
-    row("rpoplpush", 3, REMOVE, TWO_KEYS, lmove, "LMOVE from the right to the left."),
-    row("brpoplpush", 4, REMOVE, TWO_KEYS, lmove, "RPOPLPUSH that waits.").blocks(),
-    row("lmpop", -4, REMOVE, NO_KEY.and_computed(), lmpop, "Takes elements from the first list that has some."),
-    row("blmpop", -5, REMOVE, NO_KEY.and_computed(), lmpop, "LMPOP that waits.").blocks(),
+    row("lpop key [count]", -2, REMOVE, ONE_KEY, |draft, args| lpop(draft, args, LEFT),
+        "Takes elements from the left."),
+    row("rpop key [count]", -2, REMOVE, ONE_KEY, |draft, args| lpop(draft, args, RIGHT),
+        "Takes elements from the right."),
+    row("blpop key... timeout", -3, REMOVE, ALL_BUT_LAST, |draft, args| blpop(draft, args, LEFT), "LPOP that waits.")
+        .blocks(),
+    row("brpop key... timeout", -3, REMOVE, ALL_BUT_LAST, |draft, args| blpop(draft, args, RIGHT), "RPOP that waits.")
+        .blocks(),
+    row("lmove source destination (LEFT | RIGHT) (LEFT | RIGHT)", 5, REMOVE, TWO_KEYS, lmove,
+        "Moves an element to another list."),
+    row("blmove source destination (LEFT | RIGHT) (LEFT | RIGHT) timeout", 6, REMOVE, TWO_KEYS, lmove,
+        "LMOVE that waits.").blocks(),
+    row("rpoplpush source destination", 3, REMOVE, TWO_KEYS, lmove, "LMOVE from the right to the left."),
+    row("brpoplpush source destination timeout", 4, REMOVE, TWO_KEYS, lmove, "RPOPLPUSH that waits.").blocks(),
+    row("lmpop numkeys key... (LEFT | RIGHT) [COUNT count]", -4, REMOVE, NO_KEY.and_computed(), lmpop,
+        "Takes elements from the first list that has some."),
+    row("blmpop timeout numkeys key... (LEFT | RIGHT) [COUNT count]", -5, REMOVE, NO_KEY.and_computed(), lmpop,
+        "LMPOP that waits.").blocks(),
 ];
 
 /// `LPOP key [count]` and `RPOP`.

@@ -14,18 +14,24 @@ pub(super) const RIGHT: bool = true;
 
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
-    row("lpush", -3, WRITE, ONE_KEY, |draft, args| push_all(draft, args, LEFT, 0), "Adds elements on the left."),
-    row("rpush", -3, WRITE, ONE_KEY, |draft, args| push_all(draft, args, RIGHT, 0), "Adds elements on the right."),
-    row("lpushx", -3, WRITE, ONE_KEY, |draft, args| push_all(draft, args, LEFT, 1), "LPUSH to an existing list."),
-    row("rpushx", -3, WRITE, ONE_KEY, |draft, args| push_all(draft, args, RIGHT, 1), "RPUSH to an existing list."),
-    row("linsert", 5, WRITE, ONE_KEY, linsert, "Inserts an element before or after another one."),
-    row("lset", 4, WRITE, ONE_KEY, lset, "Replaces the element at an index."),
-    row("lrem", 4, REMOVE, ONE_KEY, lrem, "Removes elements with a value."),
-    row("ltrim", 4, REMOVE, ONE_KEY, ltrim, "Removes the elements outside of a range."),
-    row("llen", 2, READ, ONE_KEY, llen, "Returns the number of elements."),
-    row("lindex", 3, READ, ONE_KEY, lindex, "Returns the element at an index."),
-    row("lrange", 4, READ, ONE_KEY, lrange, "Returns a range of elements."),
-    row("lpos", -3, READ, ONE_KEY, lpos, "Returns the indexes of an element."),
+    row("lpush key element...", -3, WRITE, ONE_KEY, |draft, args| push_all(draft, args, LEFT, 0),
+        "Adds elements on the left."),
+    row("rpush key element...", -3, WRITE, ONE_KEY, |draft, args| push_all(draft, args, RIGHT, 0),
+        "Adds elements on the right."),
+    row("lpushx key element...", -3, WRITE, ONE_KEY, |draft, args| push_all(draft, args, LEFT, 1),
+        "LPUSH to an existing list."),
+    row("rpushx key element...", -3, WRITE, ONE_KEY, |draft, args| push_all(draft, args, RIGHT, 1),
+        "RPUSH to an existing list."),
+    row("linsert key (BEFORE | AFTER) pivot element", 5, WRITE, ONE_KEY, linsert,
+        "Inserts an element before or after another one."),
+    row("lset key index element", 4, WRITE, ONE_KEY, lset, "Replaces the element at an index."),
+    row("lrem key count element", 4, REMOVE, ONE_KEY, lrem, "Removes elements with a value."),
+    row("ltrim key first last", 4, REMOVE, ONE_KEY, ltrim, "Removes the elements outside of a range."),
+    row("llen key", 2, READ, ONE_KEY, llen, "Returns the number of elements."),
+    row("lindex key index", 3, READ, ONE_KEY, lindex, "Returns the element at an index."),
+    row("lrange key first last", 4, READ, ONE_KEY, lrange, "Returns a range of elements."),
+    row("lpos key element [RANK rank] [COUNT count] [MAXLEN length]", -3, READ, ONE_KEY, lpos,
+        "Returns the indexes of an element."),
 ];
 
 /// How many elements a search reads at once. Even the longest ones stay below the limit of a result.

@@ -14,20 +14,22 @@ use crate::value::{Failure, OK, Result, Value};
 
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
-    row("publish", 3, PUBLISH, NO_KEY, publish, "Sends a message to the subscribers of a channel."),
-    row("spublish", 3, PUBLISH, NO_KEY, publish, "Sends a message to the subscribers of a shard channel."),
-    subscription("subscribe", -2, subscribe, "Subscribes to channels."),
-    subscription("psubscribe", -2, subscribe, "Subscribes to the channels that match patterns."),
-    subscription("ssubscribe", -2, subscribe, "Subscribes to shard channels."),
-    subscription("unsubscribe", -1, unsubscribe, "Ends subscriptions to channels."),
-    subscription("punsubscribe", -1, unsubscribe, "Ends subscriptions to patterns."),
-    subscription("sunsubscribe", -1, unsubscribe, "Ends subscriptions to shard channels."),
+    row("publish channel message", 3, PUBLISH, NO_KEY, publish, "Sends a message to the subscribers of a channel."),
+    row("spublish channel message", 3, PUBLISH, NO_KEY, publish,
+        "Sends a message to the subscribers of a shard channel."),
+    subscription("subscribe channel...", -2, subscribe, "Subscribes to channels."),
+    subscription("psubscribe pattern...", -2, subscribe, "Subscribes to the channels that match patterns."),
+    subscription("ssubscribe channel...", -2, subscribe, "Subscribes to shard channels."),
+    subscription("unsubscribe [channel]...", -1, unsubscribe, "Ends subscriptions to channels."),
+    subscription("punsubscribe [pattern]...", -1, unsubscribe, "Ends subscriptions to patterns."),
+    subscription("sunsubscribe [channel]...", -1, unsubscribe, "Ends subscriptions to shard channels."),
     parent_row("pubsub", &[
-        inspection("pubsub|channels", -2, channels, "Returns the channels that have subscribers."),
+        inspection("pubsub|channels [pattern]", -2, channels, "Returns the channels that have subscribers."),
         inspection("pubsub|numpat", 2, count_patterns, "Counts the patterns that have subscribers."),
-        inspection("pubsub|numsub", -2, count_subscribers, "Counts the subscribers of each channel."),
-        inspection("pubsub|shardchannels", -2, channels, "Returns the shard channels that have subscribers."),
-        inspection("pubsub|shardnumsub", -2, count_subscribers, "Counts the subscribers of shard channels."),
+        inspection("pubsub|numsub [channel]...", -2, count_subscribers, "Counts the subscribers of each channel."),
+        inspection("pubsub|shardchannels [pattern]", -2, channels, "Returns the shard channels that have subscribers."),
+        inspection("pubsub|shardnumsub [channel]...", -2, count_subscribers,
+            "Counts the subscribers of shard channels."),
     ], "Describes the subscriptions on all members."),
 ];
 
@@ -35,21 +37,21 @@ pub(super) const ROWS: &[Row] = &[
 const SUBSCRIBER_PING: &Row = &Row::new("ping", -1, OPEN, Run::Pure(ping), "Returns pong and the given message.");
 
 const fn inspection(
-    name: &'static str,
+    usage: &'static str,
     arity: i64,
     run: fn(&Channels, Args) -> Result<Value>,
     summary: &'static str,
 ) -> Row {
-    Row::new(name, arity, INSPECT, Run::Channels(run), summary)
+    Row::new(usage, arity, INSPECT, Run::Channels(run), summary)
 }
 
 const fn subscription(
-    name: &'static str,
+    usage: &'static str,
     arity: i64,
     run: fn(&dyn Host, Args) -> Result<Value>,
     summary: &'static str,
 ) -> Row {
-    host_row(name, arity, INSPECT, run, summary).control(Subscribe).label(Label::Ping)
+    host_row(usage, arity, INSPECT, run, summary).control(Subscribe).label(Label::Ping)
 }
 
 /// The row that runs for a subscriber in RESP2. Such a client can't tell other replies from messages.

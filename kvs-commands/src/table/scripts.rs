@@ -20,14 +20,17 @@ const DIGEST_BYTES: usize = 40;
 // The commands about the cache are rows with a draft, so that they reach the leader of a replicated store.
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
-    row("eval", -3, SCRIPT, ANY_KEY, eval, "Runs a Lua script."),
-    row("eval_ro", -3, READ_SCRIPT, ANY_KEY, eval, "Runs a Lua script that changes no key."),
-    row("evalsha", -3, SCRIPT, ANY_KEY, evalsha, "Runs the cached script that has this SHA-1."),
-    row("evalsha_ro", -3, READ_SCRIPT, ANY_KEY, evalsha, "Runs a cached script that changes no key."),
+    row("eval script numkeys [key]... [argument]...", -3, SCRIPT, ANY_KEY, eval, "Runs a Lua script."),
+    row("eval_ro script numkeys [key]... [argument]...", -3, READ_SCRIPT, ANY_KEY, eval,
+        "Runs a Lua script that changes no key."),
+    row("evalsha sha1 numkeys [key]... [argument]...", -3, SCRIPT, ANY_KEY, evalsha,
+        "Runs the cached script that has this SHA-1."),
+    row("evalsha_ro sha1 numkeys [key]... [argument]...", -3, READ_SCRIPT, ANY_KEY, evalsha,
+        "Runs a cached script that changes no key."),
     parent_row("script", &[
-        row("script|load", 3, INSPECT, NO_KEY, load, "Adds a script to the cache; returns its SHA-1."),
-        row("script|exists", -3, INSPECT, NO_KEY, exists, "Returns which scripts are cached."),
-        row("script|flush", -2, MANAGE, NO_KEY, flush, "Empties the cache."),
+        row("script|load script", 3, INSPECT, NO_KEY, load, "Adds a script to the cache; returns its SHA-1."),
+        row("script|exists sha1...", -3, INSPECT, NO_KEY, exists, "Returns which scripts are cached."),
+        row("script|flush [ASYNC | SYNC]", -2, MANAGE, NO_KEY, flush, "Empties the cache."),
         host_row("script|kill", 2, MANAGE, kill, "Fails, because a script ends at its time limit."),
     ], "Manages the cache of scripts."),
 ];

@@ -13,13 +13,14 @@ use crate::value::{Failure, OK, Result, Value};
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
     Row::new("time", 1, OPEN, Run::Pure(time), "Returns the server's time in seconds and microseconds."),
-    host_row("wait", 3, INSPECT, wait, "Returns how many replicas have every acknowledged write."),
+    host_row("wait replicas timeout", 3, INSPECT, wait, "Returns how many replicas have every acknowledged write."),
     parent_row("config", &[
-        host_row("config|get", -3, OPEN, config, "Returns the settings that match a pattern."),
-        host_row("config|set", -2, INSPECT, set_notifications, "Sets notify-keyspace-events.").pace(Pace::NeedsGroup),
+        host_row("config|get pattern...", -3, OPEN, config, "Returns the settings that match a pattern."),
+        host_row("config|set [setting value]", -2, INSPECT, set_notifications, "Sets notify-keyspace-events.")
+            .pace(Pace::NeedsGroup),
     ], "Returns settings, with CONFIG GET."),
     parent_row("slowlog", &[
-        host_row("slowlog|get", -2, INSPECT, slow_requests, "Returns the latest slow requests."),
+        host_row("slowlog|get [count]", -2, INSPECT, slow_requests, "Returns the latest slow requests."),
         host_row("slowlog|len", 2, INSPECT, |host, _| Ok(Value::count(host.slow_requests().len())), "Counts them."),
         host_row("slowlog|reset", 2, MANAGE, clear_slow_requests, "Empties the slow log."),
     ], "Reads the slow log."),

@@ -10,9 +10,12 @@ use crate::limits::MAX_REPLY_BYTES;
 use crate::row::{READ, Row, WRITE, row};
 use crate::value::{Failure, Result, Value};
 
+#[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
-    row("sort", -2, WRITE, ONE_KEY.and_computed(), sort, "Sorts a collection; returns or stores the result."),
-    row("sort_ro", -2, READ, ONE_KEY.and_computed(), sort, "Sorts a collection, and returns the result."),
+    row("sort key [BY pattern] [LIMIT offset count] [GET pattern]... [ASC | DESC] [ALPHA] [STORE destination]",
+        -2, WRITE, ONE_KEY.and_computed(), sort, "Sorts a collection; returns or stores the result."),
+    row("sort_ro key [BY pattern] [LIMIT offset count] [GET pattern]... [ASC | DESC] [ALPHA]",
+        -2, READ, ONE_KEY.and_computed(), sort, "Sorts a collection, and returns the result."),
 ];
 
 #[derive(Default)]

@@ -19,13 +19,20 @@ const DESTINATION: Keys = ONE_KEY.and_computed();
 
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
-    row("zunion", -3, READ, SOURCES, |draft, args| reply(draft, args, Union), "Unites sorted sets."),
-    row("zinter", -3, READ, SOURCES, |draft, args| reply(draft, args, Intersection), "Intersects sorted sets."),
-    row("zdiff", -3, READ, SOURCES, |draft, args| reply(draft, args, Difference), "Subtracts sets from the first."),
-    row("zunionstore", -4, WRITE, DESTINATION, |draft, args| keep(draft, args, Union), "Stores a union."),
-    row("zinterstore", -4, WRITE, DESTINATION, |draft, args| keep(draft, args, Intersection), "Stores an intersection."),
-    row("zdiffstore", -4, WRITE, DESTINATION, |draft, args| keep(draft, args, Difference), "Stores a difference."),
-    row("zintercard", -3, READ, SOURCES, zintercard, "Counts the members of an intersection."),
+    row("zunion numkeys key... [WEIGHTS weight...] [AGGREGATE (SUM | MIN | MAX)] [WITHSCORES]",
+        -3, READ, SOURCES, |draft, args| reply(draft, args, Union), "Unites sorted sets."),
+    row("zinter numkeys key... [WEIGHTS weight...] [AGGREGATE (SUM | MIN | MAX)] [WITHSCORES]",
+        -3, READ, SOURCES, |draft, args| reply(draft, args, Intersection), "Intersects sorted sets."),
+    row("zdiff numkeys key... [WITHSCORES]", -3, READ, SOURCES, |draft, args| reply(draft, args, Difference),
+        "Subtracts sets from the first."),
+    row("zunionstore destination numkeys key... [WEIGHTS weight...] [AGGREGATE (SUM | MIN | MAX)]",
+        -4, WRITE, DESTINATION, |draft, args| keep(draft, args, Union), "Stores a union."),
+    row("zinterstore destination numkeys key... [WEIGHTS weight...] [AGGREGATE (SUM | MIN | MAX)]",
+        -4, WRITE, DESTINATION, |draft, args| keep(draft, args, Intersection), "Stores an intersection."),
+    row("zdiffstore destination numkeys key...", -4, WRITE, DESTINATION, |draft, args| keep(draft, args, Difference),
+        "Stores a difference."),
+    row("zintercard numkeys key... [LIMIT limit]", -3, READ, SOURCES, zintercard,
+        "Counts the members of an intersection."),
 ];
 
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -15,10 +15,14 @@ const ATTEMPTS: u64 = 10;
 /// The number of pending entries that a search reads at once.
 const SEARCH_ENTRIES: u64 = 128;
 
+#[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
-    row("xpending", -3, READ, ONE_KEY, xpending, "Counts or lists the entries that were not acknowledged."),
-    row("xclaim", -6, REMOVE, ONE_KEY, xclaim, "Passes pending entries to a consumer."),
-    row("xautoclaim", -6, REMOVE, ONE_KEY, xautoclaim, "Passes the next idle pending entries to a consumer."),
+    row("xpending key group [[IDLE milliseconds] first last count [consumer]]", -3, READ, ONE_KEY, xpending,
+        "Counts or lists the entries that were not acknowledged."),
+    row("xclaim key group consumer idle id... [IDLE ms] [TIME ms] [RETRYCOUNT n] [FORCE] [JUSTID] [LASTID id]",
+        -6, REMOVE, ONE_KEY, xclaim, "Passes pending entries to a consumer."),
+    row("xautoclaim key group consumer idle first [COUNT count] [JUSTID]", -6, REMOVE, ONE_KEY, xautoclaim,
+        "Passes the next idle pending entries to a consumer."),
 ];
 
 /// How entries pass to a consumer.

@@ -18,14 +18,18 @@ const SEEN_INTERVAL_MS: u64 = 1000;
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
     parent_row("xgroup", &[
-        row("xgroup|create", -5, WRITE, KEY, set_position, "Creates a group that reads after an id."),
-        row("xgroup|createconsumer", 5, WRITE, KEY, create_consumer, "Adds a consumer to a group."),
-        row("xgroup|delconsumer", 5, REMOVE, KEY, remove_consumer, "Removes a consumer and its pending entries."),
-        row("xgroup|destroy", 4, REMOVE, KEY, destroy, "Removes a group."),
-        row("xgroup|setid", -5, REMOVE, KEY, set_position, "Sets the id after which a group reads."),
+        row("xgroup|create key group (id | $) [MKSTREAM] [ENTRIESREAD count]", -5, WRITE, KEY, set_position,
+            "Creates a group that reads after an id."),
+        row("xgroup|createconsumer key group consumer", 5, WRITE, KEY, create_consumer, "Adds a consumer to a group."),
+        row("xgroup|delconsumer key group consumer", 5, REMOVE, KEY, remove_consumer,
+            "Removes a consumer and its pending entries."),
+        row("xgroup|destroy key group", 4, REMOVE, KEY, destroy, "Removes a group."),
+        row("xgroup|setid key group (id | $) [ENTRIESREAD count]", -5, REMOVE, KEY, set_position,
+            "Sets the id after which a group reads."),
     ], "Manages the consumer groups of a stream."),
-    row("xreadgroup", -7, REMOVE, NO_KEY.and_computed(), xreadgroup, "Delivers entries to a consumer.").blocks(),
-    row("xack", -4, REMOVE, ONE_KEY, xack, "Acknowledges entries; returns how many were pending."),
+    row("xreadgroup GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key... id...",
+        -7, REMOVE, NO_KEY.and_computed(), xreadgroup, "Delivers entries to a consumer.").blocks(),
+    row("xack key group id...", -4, REMOVE, ONE_KEY, xack, "Acknowledges entries; returns how many were pending."),
 ];
 
 /// `XGROUP CREATE key group id | $ [MKSTREAM] [ENTRIESREAD count]`, and `XGROUP SETID` without `MKSTREAM`.

@@ -15,9 +15,10 @@ const KEY: Keys = Keys::at(2, 2, 1);
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
     parent_row("xinfo", &[
-        row("xinfo|consumers", 4, READ, KEY, consumers, "Describes the consumers of a group."),
-        row("xinfo|groups", 3, READ, KEY, groups, "Describes the consumer groups."),
-        row("xinfo|stream", -3, READ, KEY, stream, "Returns the length, the last id and both ends."),
+        row("xinfo|consumers key group", 4, READ, KEY, consumers, "Describes the consumers of a group."),
+        row("xinfo|groups key", 3, READ, KEY, groups, "Describes the consumer groups."),
+        row("xinfo|stream key [FULL [COUNT count]]", -3, READ, KEY, stream,
+            "Returns the length, the last id and both ends."),
     ], "Describes a stream and its consumer groups."),
 ];
 

@@ -19,14 +19,19 @@ const APPROXIMATE_EXCESS: u64 = 100;
 
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
-    row("xadd", -5, WRITE, ONE_KEY, xadd, "Appends an entry; returns its id."),
-    row("xtrim", -4, REMOVE, ONE_KEY, xtrim, "Removes the oldest entries."),
-    row("xdel", -3, REMOVE, ONE_KEY, xdel, "Removes entries; returns how many existed."),
-    row("xsetid", -3, WRITE, ONE_KEY, xsetid, "Sets the id above which the next entry must be."),
-    row("xlen", 2, READ, ONE_KEY, xlen, "Returns the number of entries."),
-    row("xrange", -4, READ, ONE_KEY, |draft, args| xrange(draft, args, false), "Returns the entries between ids."),
-    row("xrevrange", -4, READ, ONE_KEY, |draft, args| xrange(draft, args, true), "XRANGE from the newest entry."),
-    row("xread", -4, READ, NO_KEY.and_computed(), xread, "Returns the entries after ids, or waits for them.").blocks(),
+    row("xadd key [NOMKSTREAM] [(MAXLEN | MINID) [= | ~] threshold [LIMIT count]] (* | id) (field value)...",
+        -5, WRITE, ONE_KEY, xadd, "Appends an entry; returns its id."),
+    row("xtrim key (MAXLEN | MINID) [= | ~] threshold [LIMIT count]", -4, REMOVE, ONE_KEY, xtrim,
+        "Removes the oldest entries."),
+    row("xdel key id...", -3, REMOVE, ONE_KEY, xdel, "Removes entries; returns how many existed."),
+    row("xsetid key id", -3, WRITE, ONE_KEY, xsetid, "Sets the id above which the next entry must be."),
+    row("xlen key", 2, READ, ONE_KEY, xlen, "Returns the number of entries."),
+    row("xrange key first last [COUNT count]", -4, READ, ONE_KEY, |draft, args| xrange(draft, args, false),
+        "Returns the entries between ids."),
+    row("xrevrange key last first [COUNT count]", -4, READ, ONE_KEY, |draft, args| xrange(draft, args, true),
+        "XRANGE from the newest entry."),
+    row("xread [COUNT count] [BLOCK milliseconds] STREAMS key... id...", -4, READ, NO_KEY.and_computed(), xread,
+        "Returns the entries after ids, or waits for them.").blocks(),
 ];
 
 /// An id, and its fields and values in turn.

@@ -15,28 +15,32 @@ const PAIRS: Keys = Keys::at(1, -1, 2);
 
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
-    row("get", 2, READ, ONE_KEY, get, "Returns the value of a key.").label(Label::Get).returns_values(),
-    row("set", -3, WRITE, ONE_KEY, set, "Stores a value, with a condition and an expiry.").label(Label::Set),
-    row("setnx", 3, WRITE, ONE_KEY, setnx, "Stores a value if the key does not exist.").label(Label::SetIf),
-    row("setex", 4, WRITE, ONE_KEY, |draft, args| setex(draft, args, SECONDS), "Stores a value for some seconds.")
-        .label(Label::Set),
-    row("psetex", 4, WRITE, ONE_KEY, |draft, args| setex(draft, args, MILLISECONDS), "Stores a value for a while.")
-        .label(Label::Set),
-    row("getset", 3, WRITE, ONE_KEY, getset, "Stores a value and returns the old one.")
+    row("get key", 2, READ, ONE_KEY, get, "Returns the value of a key.").label(Label::Get).returns_values(),
+    row("set key value [NX | XX] [GET] [EX seconds | PX ms | EXAT unix-seconds | PXAT unix-ms | KEEPTTL]",
+        -3, WRITE, ONE_KEY, set, "Stores a value, with a condition and an expiry.").label(Label::Set),
+    row("setnx key value", 3, WRITE, ONE_KEY, setnx, "Stores a value if the key does not exist.").label(Label::SetIf),
+    row("setex key seconds value", 4, WRITE, ONE_KEY, |draft, args| setex(draft, args, SECONDS),
+        "Stores a value for some seconds.").label(Label::Set),
+    row("psetex key milliseconds value", 4, WRITE, ONE_KEY, |draft, args| setex(draft, args, MILLISECONDS),
+        "Stores a value for a while.").label(Label::Set),
+    row("getset key value", 3, WRITE, ONE_KEY, getset, "Stores a value and returns the old one.")
         .label(Label::SetIf).returns_values(),
-    row("getdel", 2, REMOVE, ONE_KEY, getdel, "Returns the value of a key and removes the key.")
+    row("getdel key", 2, REMOVE, ONE_KEY, getdel, "Returns the value of a key and removes the key.")
         .label(Label::Take).returns_values(),
-    row("getex", -2, REMOVE, ONE_KEY, getex, "Returns a value and changes its expiry.")
-        .label(Label::Transaction).returns_values(),
-    row("mget", -2, READ, ALL_KEYS, mget, "Returns the values of keys.").label(Label::Get).returns_values().per_key(),
-    row("mset", -3, WRITE, PAIRS, mset, "Stores several values.").label(Label::Batch),
-    row("msetnx", -3, WRITE, PAIRS, msetnx, "Stores several values if none of the keys exists.")
+    row("getex key [EX seconds | PX ms | EXAT unix-seconds | PXAT unix-ms | PERSIST]", -2, REMOVE, ONE_KEY, getex,
+        "Returns a value and changes its expiry.").label(Label::Transaction).returns_values(),
+    row("mget key...", -2, READ, ALL_KEYS, mget, "Returns the values of keys.")
+        .label(Label::Get).returns_values().per_key(),
+    row("mset (key value)...", -3, WRITE, PAIRS, mset, "Stores several values.").label(Label::Batch),
+    row("msetnx (key value)...", -3, WRITE, PAIRS, msetnx, "Stores several values if none of the keys exists.")
         .label(Label::Transaction),
-    row("strlen", 2, READ, ONE_KEY, strlen, "Returns the length of a value.").label(Label::Length),
-    row("append", 3, WRITE, ONE_KEY, append, "Appends to a value; returns its length.").label(Label::Add),
-    row("getrange", 4, READ, ONE_KEY, getrange, "Returns a part of a value.").label(Label::Get).returns_values(),
-    row("substr", 4, READ, ONE_KEY, getrange, "Returns a part of a value.").label(Label::Get).returns_values(),
-    row("setrange", 4, WRITE, ONE_KEY, setrange, "Overwrites a part of a value; returns its length."),
+    row("strlen key", 2, READ, ONE_KEY, strlen, "Returns the length of a value.").label(Label::Length),
+    row("append key value", 3, WRITE, ONE_KEY, append, "Appends to a value; returns its length.").label(Label::Add),
+    row("getrange key first last", 4, READ, ONE_KEY, getrange, "Returns a part of a value.")
+        .label(Label::Get).returns_values(),
+    row("substr key first last", 4, READ, ONE_KEY, getrange, "Returns a part of a value.")
+        .label(Label::Get).returns_values(),
+    row("setrange key offset value", 4, WRITE, ONE_KEY, setrange, "Overwrites a part of a value; returns its length."),
 ];
 
 /// `GET key`.

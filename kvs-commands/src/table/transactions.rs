@@ -11,7 +11,7 @@ pub(super) const ROWS: &[Row] = &[
     host_row("multi", 1, OPEN, |_, _| Ok(OK), "Begins a transaction.").control(Control::Multi),
     host_row("exec", 1, OPEN, aborted_exec, "Runs the queued commands atomically.").control(Control::Exec),
     host_row("discard", 1, OPEN, unwatch, "Drops the queued commands.").control(Control::Discard),
-    Row { keys: ALL_KEYS, ..host_row("watch", -2, READ, watch, "Aborts the next transaction if a key changes.") }
+    Row { keys: ALL_KEYS, ..host_row("watch key...", -2, READ, watch, "Aborts the next transaction if a key changes.") }
         .control(Control::Watch).label(Label::Transaction).pace(Pace::NeedsLeader),
     host_row("unwatch", 1, OPEN, unwatch, "Stops watching all keys."),
 ];
