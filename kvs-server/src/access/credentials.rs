@@ -61,11 +61,20 @@ struct File {
 struct TokenEntry {
     name: String,
     role: Role,
-    databases: Option<Vec<u8>>,
-    flush: Option<bool>,
+    #[serde(default, deserialize_with = "given")]
+    databases: Limit<Vec<u8>>,
+    #[serde(default, deserialize_with = "given")]
+    flush: Limit<bool>,
     #[serde(default, deserialize_with = "secret")]
     token: Option<Zeroizing<String>>,
     sha256: Option<String>,
+}
+
+/// A limit of an entry: `None` if the field is missing, and `Some(None)` if its value is left empty.
+type Limit<T> = Option<Option<T>>;
+
+fn given<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Result<Limit<T>, D::Error> {
+    Option::deserialize(deserializer).map(Some)
 }
 
 /// Deserializes a secret, which is overwritten in memory when it is dropped.
@@ -78,8 +87,10 @@ fn secret<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Zeroizing
 struct CertificateEntry {
     name: String,
     role: Role,
-    databases: Option<Vec<u8>>,
-    flush: Option<bool>,
+    #[serde(default, deserialize_with = "given")]
+    databases: Limit<Vec<u8>>,
+    #[serde(default, deserialize_with = "given")]
+    flush: Limit<bool>,
     dns: Option<String>,
     uri: Option<String>,
 }
@@ -215,15 +226,19 @@ fn path_of(name: &str) -> &str {
 }
 
 /// The rights of an entry.
-fn grant_of(role: Role, databases: Option<Vec<u8>>, flush: Option<bool>) -> Result<Grant, String> {
-    let scope = match databases {
+fn grant_of(role: Role, databases: Limit<Vec<u8>>, flush: Limit<bool>) -> Result<Grant, String> {
+    // A template whose value is missing must not grant everything.
+    if databases == Some(None) || flush == Some(None) {
+        return Err("`databases` or `flush` is empty; give it a value, or remove the field".to_owned());
+    }
+    let scope = match databases.flatten() {
         None => Scope::DATABASES,
         Some(numbers) if numbers.is_empty() || numbers.iter().any(|number| *number >= DATABASES) => {
             return Err(format!("`databases` is a list of numbers from 0 to {}", DATABASES - 1));
         }
         Some(numbers) => numbers.into_iter().map(Scope::database).fold(Scope::NOTHING, Scope::and),
     };
-    Ok(Grant { role, scope: if flush == Some(false) { scope } else { scope.and(Scope::FLUSH) } })
+    Ok(Grant { role, scope: if flush == Some(Some(false)) { scope } else { scope.and(Scope::FLUSH) } })
 }
 
 /// Whether a word is a token file without blanks, or the beginning of one, and not a token that contains a colon.
@@ -276,6 +291,16 @@ mod tests {
         assert_eq!(scope("flush: false"), Ok(Scope::DATABASES));
         for wrong in ["databases: []", "databases: [16]", "databases: 1", "database: [1]", "flush: never"] {
             assert!(scope(wrong).is_err_and(|error| error.contains("`databases`")), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn a_limit_that_is_left_empty_is_refused() {
+        for entry in ["tokens:\n- token: t", "certificates:\n- dns: a.example"] {
+            for limit in ["databases:", "flush:", "databases: null", "flush: ~"] {
+                let parsed = Credentials::parse(&format!("{entry}\n  name: a\n  role: write\n  {limit}\n"));
+                assert!(parsed.is_err_and(|error| error.contains("is empty")), "{entry} {limit}");
+            }
         }
     }
 

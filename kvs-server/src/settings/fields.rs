@@ -47,7 +47,7 @@ const fn reloads(path: &'static str, value_name: &'static str, usual: &'static s
 /// Every setting, in the order of the file. Settings without a group come first.
 pub const FIELDS: &[Field] = &[
     fixed("addr", "HOST:PORT", "127.0.0.1:4000", "address for client connections; port 0 selects a free port"),
-    fixed("adminAddr", "HOST:PORT", "none", "address for health checks (/livez, /readyz, /status) and /metrics"),
+    fixed("adminAddr", "HOST:PORT", "none", "address for the status page, health checks (/livez, /readyz, /status) and /metrics"),
     fixed("engine", "NAME", "the engine of the data in dataDir, else kvs", "storage engine: kvs or sled"),
     fixed("dataDir", "DIR", "./kvs or ./sled, depending on the engine", "data directory"),
     fixed("pool", "NAME", "inline", "thread pool for requests: naive, sharedQueue, rayon or inline"),
@@ -117,7 +117,7 @@ pub const FIELDS: &[Field] = &[
         "replication.members",
         "HOST:PORT,...",
         "none",
-        "comma-separated peer addresses of the three or five members of a replicated store",
+        "comma-separated peer addresses of the one, three or five members of a replicated store",
     ),
     fixed(
         "replication.self",
