@@ -1,4 +1,4 @@
-//! Serves the admin port over HTTP/1.1: `/livez`, `/readyz`, `/metrics`, `/status` and `/version`.
+//! Serves the admin port over HTTP/1.1: the status page at `/`, `/livez`, `/readyz`, `/metrics`, `/status` and `/version`.
 //!
 //! Invariants:
 //! * the admin port has its own thread and runtime, so it responds while all other threads are busy;
@@ -6,16 +6,17 @@
 //! * at the connection limit, a new connection replaces the oldest one. Otherwise idle clients could make the probes
 //!   fail, and Kubernetes would restart a healthy server.
 
+mod page;
 mod status;
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use http_body_util::Full;
 use hyper::body::{Bytes, Incoming};
-use hyper::header::{ALLOW, CACHE_CONTROL, CONTENT_TYPE, HeaderValue};
+use hyper::header::{ALLOW, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderValue, X_CONTENT_TYPE_OPTIONS};
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
@@ -46,6 +47,12 @@ impl Admin {
         let (listener, addr) = listen(&runtime, addr, "--admin-addr")?;
         runtime.spawn(serve(listener, state));
         Ok(Self { addr, _runtime: runtime })
+    }
+
+    /// The address of the status page for a browser on this machine.
+    pub(crate) fn url(&self) -> String {
+        let ip = Some(self.addr.ip()).filter(|ip| !ip.is_unspecified()).unwrap_or(Ipv4Addr::LOCALHOST.into());
+        format!("http://{}/", SocketAddr::new(ip, self.addr.port()))
     }
 }
 
@@ -118,9 +125,16 @@ fn respond(state: &AdminState, request: &Request<Incoming>) -> Response<Full<Byt
             Some(reason) => response(StatusCode::SERVICE_UNAVAILABLE, TEXT, reason + "\n"),
         },
         "/metrics" => response(StatusCode::OK, TEXT_FORMAT, state.metrics_text()),
-        "/status" => response(StatusCode::OK, JSON, format!("{}\n", state.status())),
+        "/status" => response(StatusCode::OK, JSON, format!("{}\n", serde_json::json!(state.status()))),
         "/version" => response(StatusCode::OK, JSON, version()),
-        _ => response(StatusCode::NOT_FOUND, TEXT, "not found; use /livez, /readyz, /metrics, /status or /version\n"),
+        path => match page::file(path) {
+            Some((content_type, text)) => response(StatusCode::OK, content_type, text),
+            None => response(
+                StatusCode::NOT_FOUND,
+                TEXT,
+                "not found; use /, /livez, /readyz, /metrics, /status or /version\n",
+            ),
+        },
     }
 }
 
@@ -135,5 +149,7 @@ fn response(code: StatusCode, content_type: &'static str, text: impl Into<Bytes>
     *response.status_mut() = code;
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
     response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    response.headers_mut().insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static(page::POLICY));
+    response.headers_mut().insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     response
 }

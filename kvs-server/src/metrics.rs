@@ -72,7 +72,7 @@ pub fn registered_metrics() -> BTreeSet<&'static str> {
     let follower = json!({"address": "follower", "missingEntries": 0, "roundTripSeconds": 0, "clockOffsetSeconds": 0});
     let leader = json!({"spareMembers": 1, "members": [follower], "peers": [follower]});
     let figures = Figures {
-        replication: Some(leader),
+        replication: serde_json::from_value(leader).ok(),
         shards: Some(kvs_protocol::shards::Status::default()),
         ..Figures::default()
     };

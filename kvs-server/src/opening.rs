@@ -16,7 +16,7 @@ use kvs_engine::dynamic::Store;
 use kvs_engine::{KvStore, Options};
 use kvs_protocol::config::ShardsConfig;
 use kvs_protocol::names::EngineName;
-use serde_json::Value;
+use kvs_protocol::status;
 use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
 
@@ -53,7 +53,7 @@ impl Opened {
     }
 
     /// Returns a function for the replication state, as in `/status`. Its result is `None` without replication.
-    pub(crate) fn replication_status(&self) -> impl Fn() -> Option<Value> + Send + Sync + use<> {
+    pub(crate) fn replication_status(&self) -> impl Fn() -> Option<status::Replication> + Send + Sync + use<> {
         let replication = self.replication.clone();
         move || replication.as_ref().map(|replication| replication().status)
     }
@@ -64,9 +64,7 @@ type ReplicationSource = Arc<dyn Fn() -> Replication + Send + Sync>;
 
 /// The replication state, as this member reports it.
 pub(crate) struct Replication {
-    pub(crate) status: Value,
-    /// Why clients should not use the member; `None` if they can.
-    pub(crate) not_ready: Option<&'static str>,
+    pub(crate) status: status::Replication,
     received_store_id: Option<String>,
 }
 
@@ -127,13 +125,6 @@ fn open_member(
     scripts: Arc<Scripts>,
     channels: Arc<Channels>,
 ) -> Result<Member, ServerError> {
-    #[derive(serde::Serialize)]
-    struct Report {
-        #[serde(flatten)]
-        status: kvs_raft::Status,
-        #[serde(flatten)]
-        health: kvs_raft::Health,
-    }
     let ReplicationSettings { members, own, is_founded, domain, .. } = settings.clone();
     let group = kvs_raft::Group { members, own, secrets: settings.secrets()?, is_founded };
     let round_trip = Duration::from_millis(settings.round_trip_ms.unwrap_or(crate::settings::DEFAULT_ROUND_TRIP_MS));
@@ -151,8 +142,7 @@ fn open_member(
     let source = move || {
         let identity = member.received_identity().and_then(|text| serde_json::from_slice::<Identity>(&text).ok());
         let received_store_id = identity.map(|identity| identity.store_id);
-        let report = Report { status: member.status(), health: member.health() };
-        Replication { status: serde_json::json!(report), not_ready: report.health.not_ready, received_store_id }
+        Replication { status: member.report(), received_store_id }
     };
     Ok((store, Arc::new(source), shard))
 }

@@ -24,8 +24,11 @@ pub(crate) enum Protocol {
 pub(crate) const TLS_HANDSHAKE: u8 = 0x16;
 
 /// The message of the error `wrong_protocol` for an HTTP client.
-pub(crate) const NO_HTTP: &str = "this port speaks JSON lines and RESP2, not HTTP; health and metrics are on the admin port; \
-                                  the connection is closed";
+pub(crate) const NO_HTTP: &str = "this port speaks JSON lines and RESP2, not HTTP; the status page and the metrics are on the \
+                                  admin port (--admin-addr); the connection is closed";
+/// Precedes that error, so that a browser shows it. The end of the connection ends the body.
+pub(crate) const HTTP_HEAD: &[u8] =
+    b"HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\n";
 
 /// Skips the blanks and byte order marks that editors and shells write before the first request.
 pub(crate) fn without_preamble(mut input: &[u8]) -> &[u8] {

@@ -122,6 +122,8 @@ impl Server {
             metrics,
             health: Health::default(),
             addr,
+            has_tls: settings.tls.is_some(),
+            needs_authentication: settings.needs_authentication(),
             threads: settings.threads,
             data_dir: DataDir { path: data_dir.to_owned(), engine },
             started: Instant::now(),
@@ -294,7 +296,8 @@ impl Server {
             data_dir = &*self.state.data_dir.path.to_string_lossy(),
             tls = settings.tls.is_some(),
             authentication = settings.needs_authentication(),
-            "kvs-server {version} is listening on {addr} with the {engine} engine",
+            "kvs-server {version} is listening on {addr} with the {engine} engine{}",
+            self.admin.as_ref().map(|admin| format!("; its status page is at {}", admin.url())).unwrap_or_default(),
         );
         if !settings.needs_authentication() && !addr.ip().is_loopback() {
             tracing::warn!(%addr, "every client that can reach {addr} may read and write without authentication");

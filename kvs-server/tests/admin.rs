@@ -35,7 +35,8 @@ fn the_admin_port_serves_health_status_and_version_and_404_otherwise() {
         (200, &"kvs".into(), &"rayon".into(), &1.into())
     );
     assert_eq!(server.admin("/status?pretty").0, 200, "the query string is ignored");
-    for path in ["/", "/metrics/", "/../livez", "/debug"] {
+    assert!(server.admin("/").1.starts_with("<!doctype html>"));
+    for path in ["/page/", "/metrics/", "/../livez", "/debug"] {
         assert_eq!(server.admin(path).0, 404, "{path}");
     }
 }

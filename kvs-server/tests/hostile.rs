@@ -68,6 +68,10 @@ fn other_protocols_get_one_error_and_are_disconnected() {
         let mut client = Wire::connect(server.addr);
         client.send(&bytes);
         client.send(smuggled);
+        if name == "HTTP" {
+            assert_eq!(client.line().unwrap(), "HTTP/1.1 400 Bad Request\r");
+            while client.line().unwrap() != "\r" {}
+        }
         let line = client.line().unwrap();
         assert!(line.contains(name), "{:?}: {line}", String::from_utf8_lossy(&bytes));
         assert_eq!(code_of(&line), "wrong_protocol");
@@ -123,6 +127,7 @@ fn an_oversized_line_is_refused_with_bounded_memory() {
 }
 
 #[test]
+#[ignore = "needs much CPU time; make test-all runs it"]
 fn the_largest_configurable_value_is_accepted_and_one_more_byte_is_refused() {
     const LIMIT: usize = HIGHEST_MAX_VALUE_BYTES;
     let here = tempdir().unwrap();
@@ -378,6 +383,7 @@ fn small_values_pass_stalled_readers(pool: &str) {
 /// A connection must release its memory reservation after a large value. Otherwise a client that continues with small
 /// requests would block other clients.
 #[test]
+#[ignore = "needs much CPU time; make test-all runs it"]
 fn large_values_leave_no_reserved_memory_behind() {
     const CLIENTS: usize = 80;
     let here = tempdir().unwrap();

@@ -29,7 +29,7 @@ fn play(server: &Process, blocks: Vec<(usize, Vec<&str>)>, filler: &str, line_en
             let place = format!("PROTOCOL.md, line {}: {line}", number + offset);
             if let Some(request) = line.strip_prefix("> ") {
                 client.send(format!("{}{line_end}", request.replace('…', filler)));
-            } else if let Some(expected) = line.strip_prefix("< ") {
+            } else if let Some(expected) = line.strip_prefix("< ").or((line == "<").then_some("")) {
                 let found = client.line().unwrap_or_else(|| panic!("{place}: closed"));
                 let found = found.trim_end_matches('\r');
                 assert!(fits(expected, found), "{place}\nfound {found}");

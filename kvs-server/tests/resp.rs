@@ -458,10 +458,10 @@ fn resp3_differs_only_in_nulls_and_maps() {
     }
     let Reply::Array(info) = client.ask(&["COMMAND", "INFO", "get", "nobody"]) else { panic!("no table") };
     assert_eq!(info[1], Reply::Null);
-    let Reply::Map(docs) = client.ask(&["COMMAND", "DOCS", "hello"]) else { panic!("no map") };
-    let summary = [bulk("summary"), bulk("Selects version 2 or 3 of the protocol.")];
+    let Reply::Map(docs) = client.ask(&["COMMAND", "DOCS", "reset"]) else { panic!("no map") };
+    let summary = [bulk("summary"), bulk("Resets the state of the connection.")];
     let group = [bulk("group"), bulk("connection")];
-    assert_eq!(docs, [bulk("hello"), Reply::Map([summary, group].concat())]);
+    assert_eq!(docs, [bulk("reset"), Reply::Map([summary, group].concat())]);
     assert!(is_error(&client.ask(&["GET"]), "ERR wrong number"));
     // Both `HELLO 2` and `RESET` switch back to RESP2.
     assert_eq!(client.ask(&["GET", "nobody"]), Reply::Null);

@@ -6,8 +6,8 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Instant;
 
 use kvs_engine::dynamic::Store;
+use kvs_protocol::status::{self, Status};
 use kvs_protocol::version::commit;
-use serde_json::{Value, json};
 
 use crate::data_dir::DataDir;
 use crate::data_dir::volume::{MISSING, Volume, VolumeState};
@@ -21,6 +21,8 @@ pub(crate) struct AdminState {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) health: Health,
     pub(crate) addr: SocketAddr,
+    pub(crate) has_tls: bool,
+    pub(crate) needs_authentication: bool,
     pub(crate) threads: u32,
     pub(crate) data_dir: DataDir,
     pub(crate) started: Instant,
@@ -66,41 +68,43 @@ impl AdminState {
         }
         // A member is not ready while it is catching up, is leaving its group, or has no leader.
         let replication = self.open.get()?.opened.replication.as_ref()?;
-        replication().not_ready.map(str::to_owned)
+        replication().status.not_ready
     }
 
     /// The response to `/status`. The store's name and ids are null until the store is open.
-    pub(super) fn status(&self) -> Value {
-        let mut figures = self.figures();
+    pub(super) fn status(&self) -> Status {
+        let Figures { mut engine, volume, shards, replication, .. } = self.figures();
         // Before the store is open, the number of keys is unknown. A zero would look as if all data were lost.
-        figures.engine.is_partial |= self.open.get().is_none();
+        engine.is_partial |= self.open.get().is_none();
+        let mut statistics = engine.figures();
+        statistics.remove("readOnly");
         let identity = self.open.get().and_then(|open| open.opened.identity.as_ref());
-        let mut status = json!({
-            "version": env!("CARGO_PKG_VERSION"),
-            "state": if self.missing_file().is_none() { self.health.state().into_str() } else { "missing_files" },
-            "addr": self.addr,
-            "engine": self.metrics.labels.engine,
-            "pool": self.metrics.labels.pool,
-            "threads": self.threads,
-            "sync": self.metrics.labels.sync,
-            "dataDir": self.data_dir.path.to_string_lossy(),
-            "store": identity.map(|identity| &identity.store),
-            "storeId": self.open.get().and_then(|open| open.opened.store_id()()),
-            "nodeId": identity.map(|identity| &identity.node_id),
-            "uptimeSeconds": self.started.elapsed().as_secs(),
-            "connections": self.metrics.clients.open.get(),
-        });
-        let fields = status.as_object_mut().expect("the status is an object");
-        fields.extend(commit().map(|commit| ("commit".to_owned(), commit.into())));
-        if figures.volume.capacity_bytes > 0 {
-            let VolumeState { capacity_bytes, available_bytes, .. } = figures.volume;
-            let volume = json!({"capacityBytes": capacity_bytes, "availableBytes": available_bytes});
-            fields.insert("volume".to_owned(), volume);
+        let VolumeState { capacity_bytes, available_bytes, .. } = volume;
+        let state = if self.missing_file().is_none() { self.health.state().into_str() } else { "missing_files" };
+        Status {
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            commit: commit().map(str::to_owned),
+            state: state.to_owned(),
+            addr: Some(self.addr),
+            tls: self.has_tls,
+            authentication: self.needs_authentication,
+            engine: self.metrics.labels.engine.into_str().to_owned(),
+            pool: self.metrics.labels.pool.into_str().to_owned(),
+            threads: self.threads,
+            sync: self.metrics.labels.sync.into_str().to_owned(),
+            data_dir: self.data_dir.path.to_string_lossy().into_owned(),
+            store: identity.and_then(|identity| identity.store.clone()),
+            store_id: self.open.get().and_then(|open| open.opened.store_id()()),
+            node_id: identity.map(|identity| identity.node_id.clone()),
+            uptime_seconds: self.started.elapsed().as_secs(),
+            connections: self.metrics.clients.open.get(),
+            keys: statistics.remove("keys").and_then(|keys| keys.as_u64()),
+            read_only: Some(engine.read_only),
+            volume: (capacity_bytes > 0).then_some(status::Volume { capacity_bytes, available_bytes }),
+            shards,
+            replication,
+            statistics,
         }
-        fields.extend(figures.shards.map(|shards| ("shards".to_owned(), json!(shards))));
-        fields.extend(figures.replication.map(|replication| ("replication".to_owned(), replication)));
-        fields.extend(figures.engine.figures());
-        status
     }
 }
 

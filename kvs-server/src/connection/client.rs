@@ -122,7 +122,7 @@ impl Client {
     ) {
         let command = match format {
             ResponseFormat::Resp(format) => self.shared.resp_clients.statistics.name_of(format.command),
-            ResponseFormat::Json(..) => None,
+            ResponseFormat::Json(..) | ResponseFormat::Http => None,
         };
         let peer = self.responses.get().and_then(Weak::upgrade).map(|responses| responses.peer());
         let client = peer.map(|Peer { address, name, .. }| (address, name)).unwrap_or_default();

@@ -219,7 +219,7 @@ impl RequestReader {
             // The first byte has chosen this protocol, so the decoder refuses the first line only if it is HTTP.
             Err(ProtocolError::Expected { expected: '*', .. }) if !self.has_sent_command => {
                 let error = WireError::new(ErrorCode::WrongProtocol, NO_HTTP);
-                return Some(Received::Unreadable(error, ResponseFormat::json_error(None)));
+                return Some(Received::Unreadable(error, ResponseFormat::Http));
             }
             Err(error @ ProtocolError::TooLarge { limit_bytes: exceeded }) => {
                 let advice = match is_authenticated {

@@ -17,6 +17,7 @@ use super::pipeline::Pipeline;
 use crate::close_reason::CloseReason;
 use crate::diagnostics::slowlog::Times;
 use crate::limits::{STREAM_OUTPUT_BYTES, TURN_BYTES};
+use crate::protocol::HTTP_HEAD;
 use crate::responses::pending::{PendingRequest, ResponseFormat};
 use crate::responses::reply::{BackupParts, Reply, Streamed, internal_error};
 use crate::waiting::watcher::{End, Watcher};
@@ -132,6 +133,9 @@ impl ResponseWriter {
         }
         let error = body.as_ref().err().map(|error| (error.code, &error.message[..]));
         self.client.record_response(&request, times, error, self.stalled_until, now);
+        if matches!(request.format, ResponseFormat::Http) {
+            self.output.tail().extend_from_slice(HTTP_HEAD);
+        }
         let id = if let ResponseFormat::Json(id, _) = request.format { id } else { None };
         Response { body, id }.encode(self.output.tail());
     }
@@ -157,6 +161,7 @@ impl ResponseWriter {
         match format {
             ResponseFormat::Json(id, _) => Response::encode_value(value, id.as_ref(), self.output.tail()),
             ResponseFormat::Resp(format) => Replies::write_value(*format, value, self.output.tail()),
+            ResponseFormat::Http => unreachable!("an HTTP request never runs"),
         }
     }
 

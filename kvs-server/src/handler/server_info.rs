@@ -8,6 +8,7 @@ use std::time::Instant;
 
 use kvs_commands::Shards;
 use kvs_engine::dynamic::Store;
+use kvs_protocol::status::{Replication, Role};
 use kvs_protocol::version::commit;
 use kvs_protocol::{Answer, ErrorCode, Info, WireError};
 use serde_json::{Value, json};
@@ -28,7 +29,7 @@ pub(crate) struct ServerInfo {
     /// Returns the store's id, by which a client recognizes the store at any address; `None` in tests.
     pub(crate) store_id: Box<dyn Fn() -> Option<String> + Send + Sync>,
     /// Returns the replication state, as in `/status`; `None` without replication.
-    pub(crate) replication: Box<dyn Fn() -> Option<Value> + Send + Sync>,
+    pub(crate) replication: Box<dyn Fn() -> Option<Replication> + Send + Sync>,
     /// `None` unless the server serves cluster clients.
     pub(crate) shards: Option<Arc<Shards>>,
 }
@@ -59,22 +60,22 @@ impl ServerInfo {
 
     /// How many further members have every acknowledged write: the rest of a majority.
     pub(super) fn replicas(&self) -> u64 {
-        (self.replication)().and_then(|status| replication_section(&status)["members"].as_u64()).unwrap_or(0) / 2
+        (self.replication)().map_or(0, |status| status.voters().count() as u64 / 2)
     }
 
     /// Whether this server is a single server or the leader of its group.
     pub(crate) fn may_write(&self) -> bool {
-        (self.replication)().is_none_or(|status| status["role"] == "leader")
+        (self.replication)().is_none_or(|status| status.role == Role::Leader)
     }
 
     /// Whether this member has been without a leader for some seconds, or is no longer in its group.
     pub(crate) fn has_lost_group(&self) -> bool {
-        (self.replication)().is_some_and(|status| !status["notReady"].is_null())
+        (self.replication)().is_some_and(|status| status.not_ready.is_some())
     }
 
     /// Whether this member has [lost its group](Self::has_lost_group), and can't forward requests either.
     pub(crate) fn is_cut_off(&self) -> bool {
-        (self.replication)().is_some_and(|status| !status["notReady"].is_null() && status["leader"].is_null())
+        (self.replication)().is_some_and(|status| status.not_ready.is_some() && status.leader.is_none())
     }
 
     pub(super) fn server_section(&self) -> Value {
@@ -95,19 +96,13 @@ impl ServerInfo {
 }
 
 /// Summarizes the replication state of a member.
-fn replication_section(status: &Value) -> Value {
-    let voters = status["members"].as_array().into_iter().flatten().filter(|member| member["votes"] == true);
-    let mut section = json!({
-        "role": status["role"],
-        "leader": status["leader"],
-        "members": voters.count(),
-        "lag": status["lag"],
-    });
-    if !status["notReady"].is_null() {
-        let unreachable = status["unreachable"].as_array().into_iter().flatten().map(|member| &member["message"]);
-        let causes: BTreeSet<&str> = unreachable.chain([&status["problem"]]).filter_map(Value::as_str).collect();
-        section["notReady"] = status["notReady"].clone();
-        section["causes"] = json!(causes);
+fn replication_section(status: &Replication) -> Value {
+    let mut section =
+        json!({"role": status.role, "leader": status.leader, "members": status.voters().count(), "lag": status.lag});
+    if let Some(not_ready) = &status.not_ready {
+        let causes: BTreeSet<_> =
+            status.unreachable.iter().map(|member| &member.message).chain(&status.problem).collect();
+        (section["notReady"], section["causes"]) = (json!(not_ready), json!(causes));
     }
     section
 }

@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use kvs_engine::{Kind, Stats};
-use serde_json::Value;
 
 use super::registry::Builder;
 use super::{catalogue, replication, shards};
@@ -35,13 +34,13 @@ pub(crate) struct Figures {
     /// Whether the engine has stopped after a failed write or fsync.
     pub(crate) is_poisoned: bool,
     /// The replication state, as in `/status`.
-    pub(crate) replication: Option<Value>,
+    pub(crate) replication: Option<kvs_protocol::status::Replication>,
 }
 
 impl Figures {
     /// Registers the values that every server has. `pool` is the name of the thread pool.
     pub(super) fn export(&self, to: &Builder, pool: &str, state: State) {
-        let is_in_service = self.replication.as_ref().is_none_or(|status| status["notReady"].is_null());
+        let is_in_service = self.replication.as_ref().is_none_or(|status| status.not_ready.is_none());
         to.value(&catalogue::READY, (state == State::Ready && self.volume.missing.is_empty() && is_in_service).into());
         to.value(&catalogue::DRAINING, (state == State::Draining).into());
         to.seconds(&catalogue::LONGEST_WAIT, self.longest_wait);

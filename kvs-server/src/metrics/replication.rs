@@ -5,34 +5,34 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::Value;
+use kvs_protocol::status::{Replication, Role};
 
 use super::catalogue::{self, Metric};
 use super::registry::Builder;
 
 /// Registers the values of one scrape.
-pub(super) fn export(to: &Builder, status: &Value) {
-    let members = status["members"].as_array().map_or(&[][..], Vec::as_slice);
-    to.value(&catalogue::REPLICATION_MEMBERS, members.iter().filter(|member| member["votes"] == true).count() as u64);
-    to.value(&catalogue::REPLICATION_LEADER, (status["role"] == "leader").into());
-    if let Some(spare) = status["spareMembers"].as_u64() {
-        to.value(&catalogue::REPLICATION_SPARE_MEMBERS, spare);
+pub(super) fn export(to: &Builder, status: &Replication) {
+    to.value(&catalogue::REPLICATION_MEMBERS, status.voters().count() as u64);
+    to.value(&catalogue::REPLICATION_LEADER, (status.role == Role::Leader).into());
+    if let Some(spare) = status.spare_members {
+        to.value(&catalogue::REPLICATION_SPARE_MEMBERS, spare as u64);
     }
-    to.value(&catalogue::REPLICATION_ELECTIONS, status["elections"].as_u64().unwrap_or(0));
-    to.value(&catalogue::REPLICATION_FAILED_PROPOSALS, status["failedProposals"].as_u64().unwrap_or(0));
+    to.value(&catalogue::REPLICATION_ELECTIONS, status.elections);
+    to.value(&catalogue::REPLICATION_FAILED_PROPOSALS, status.failed_proposals);
 
-    let addresses: BTreeSet<&str> = members.iter().filter_map(|member| member["address"].as_str()).collect();
+    let addresses: BTreeSet<&str> = status.members.iter().map(|member| &member.address[..]).collect();
     let addresses = Vec::from_iter(addresses);
     let names: BTreeMap<&str, &str> = addresses.iter().copied().zip(names(&addresses)).collect();
-    let by_member = |metric: &Metric, list: &mut dyn Iterator<Item = &Value>, field: &str| {
-        let value = |member: &Value| Some((*names.get(member["address"].as_str()?)?, member[field].as_f64()?));
-        to.floats(metric, &list.filter_map(value).collect::<Vec<_>>());
+    let by_member = |metric: &Metric, values: &mut dyn Iterator<Item = (&String, Option<f64>)>| {
+        let named = values.filter_map(|(address, value)| Some((*names.get(&address[..])?, value?)));
+        to.floats(metric, &named.collect::<Vec<_>>());
     };
-    let mut followers = members.iter().filter(|member| member["address"] != status["leader"]);
-    by_member(&catalogue::REPLICATION_MISSING_ENTRIES, &mut followers, "missingEntries");
-    let peers = || status["peers"].as_array().into_iter().flatten();
-    by_member(&catalogue::REPLICATION_ROUND_TRIP, &mut peers(), "roundTripSeconds");
-    by_member(&catalogue::REPLICATION_CLOCK_OFFSET, &mut peers(), "clockOffsetSeconds");
+    let followers = status.members.iter().filter(|member| Some(&member.address) != status.leader.as_ref());
+    let mut missing = followers.map(|member| (&member.address, member.missing_entries.map(|count| count as f64)));
+    by_member(&catalogue::REPLICATION_MISSING_ENTRIES, &mut missing);
+    let peers = || status.peers.iter();
+    by_member(&catalogue::REPLICATION_ROUND_TRIP, &mut peers().map(|it| (&it.address, Some(it.round_trip_seconds))));
+    by_member(&catalogue::REPLICATION_CLOCK_OFFSET, &mut peers().map(|it| (&it.address, it.clock_offset_seconds)));
 }
 
 /// Returns the metric label of each member. The label is usually the pod name, which is the first part of the host
@@ -46,7 +46,7 @@ fn names<'a>(addresses: &[&'a str]) -> Vec<&'a str> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
 
@@ -54,7 +54,7 @@ mod tests {
     fn only_the_leader_exports_spare_members_and_missing_entries() {
         let text = |status: Value| {
             let scrape = Builder::default();
-            export(&scrape, &status);
+            export(&scrape, &serde_json::from_value(status).unwrap());
             let text = prometheus::TextEncoder::new().encode_to_string(&scrape.registry.gather()).unwrap();
             text.lines().filter(|line| !line.starts_with('#')).map(str::to_owned).collect::<Vec<_>>()
         };

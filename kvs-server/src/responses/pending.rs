@@ -40,6 +40,8 @@ pub(crate) type WaitingRequests = VecDeque<WaitingRequest>;
 pub(crate) enum ResponseFormat {
     Json(Option<RequestId>, Shape),
     Resp(Format),
+    /// An error in JSON as the body of an HTTP response, for a browser.
+    Http,
 }
 
 impl ResponseFormat {
@@ -52,7 +54,7 @@ impl ResponseFormat {
     pub(crate) fn id(&self) -> Option<RequestId> {
         match self {
             Self::Json(id, _) => id.clone(),
-            Self::Resp(_) => None,
+            Self::Resp(_) | Self::Http => None,
         }
     }
 }

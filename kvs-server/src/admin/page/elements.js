@@ -1,0 +1,58 @@
+// Builds the elements of the page.
+//
+// Invariant: a string becomes a text node, and never markup.
+
+/** @typedef {Node | string | false | null | undefined} Child */
+
+/** @param {string} tag @param {string} classes @param {Child[]} children an empty child is left out */
+export function element(tag, classes, ...children) {
+  const made = document.createElement(tag);
+  if (classes) made.className = classes;
+  for (const child of children) if (child) made.append(child);
+  return made;
+}
+
+/** A text behind a coloured dot. @param {string} tone @param {string} text */
+export const dot = (tone, text) => element("span", `dot ${tone}`, text);
+
+/** @param {string} title @param {Child[]} summary stands beside the title @param {Child[]} content */
+export function card(title, summary, ...content) {
+  const made = element("section", "", element("div", "heading", element("h2", "", title), ...summary), ...content);
+  made.ariaLabel = title;
+  return made;
+}
+
+/** @param {[string, Child][]} pairs names and values */
+export const facts = (pairs, classes = "") =>
+  element("dl", classes, ...pairs.flatMap(([name, value]) => [element("dt", "", name), element("dd", "", value)]));
+
+/** @param {string[]} titles @param {Child[][]} rows */
+export function table(titles, rows) {
+  /** @param {string} tag @param {Child[]} cells */
+  const row = (tag, cells) => element("tr", "", ...cells.map((cell) => element(tag, "", cell)));
+  return element("table", "", row("th", titles), ...rows.map((cells) => row("td", cells)));
+}
+
+/** @param {[string, number][]} parts the tone of each part, and its share from 0 to 1 */
+export function bar(parts) {
+  const filled = parts.map(([tone, share]) => {
+    const part = element("div", tone);
+    part.style.width = `${(100 * share).toFixed(1)}%`;
+    return part;
+  });
+  return element("div", "bar", ...filled);
+}
+
+/**
+ * Replaces the children of an element. Those that are unchanged stay, so that a selected text stays selected.
+ * @param {string} id
+ * @param {(Element | undefined)[]} children
+ */
+export function show(id, children) {
+  const parent = /** @type {HTMLElement} */ (document.getElementById(id));
+  const wanted = children.filter((child) => child !== undefined);
+  if (wanted.length !== parent.children.length) return parent.replaceChildren(...wanted);
+  wanted.forEach((child, index) => {
+    if (!child.isEqualNode(parent.children[index])) parent.children[index].replaceWith(child);
+  });
+}

@@ -1,0 +1,76 @@
+// Reads /status and /metrics every second, and shows them.
+//
+// Invariant: while the server does not answer, the page shows none of its earlier figures.
+
+import * as cards from "./cards.js";
+import { element, show } from "./elements.js";
+import { age, clock } from "./format.js";
+import { Metrics } from "./metrics.js";
+import { History } from "./plots.js";
+import { banner, judge } from "./verdict.js";
+
+const INTERVAL_MS = 1000;
+/** A server that takes longer counts as not answering. */
+const TIMEOUT_MS = 3000;
+
+const history = new History();
+const figures = /** @type {HTMLElement} */ (document.getElementById("figures"));
+/** @type {number | undefined} */
+let answeredAt;
+
+/** @param {string} path is relative, so that the page works behind a proxy */
+async function get(path) {
+  const response = await fetch(path, { signal: AbortSignal.timeout(TIMEOUT_MS) });
+  if (!response.ok) throw new Error(`${path} answers ${response.status}`);
+  return response;
+}
+
+/** @returns {Promise<[import("./status").Status, string] | undefined>} */
+const read = () =>
+  Promise.all([get("status").then((it) => it.json()), get("metrics").then((it) => it.text())]).catch(() => undefined);
+
+/** @param {import("./verdict.js").Verdict} verdict */
+function announce(verdict) {
+  document.title = `${verdict[1]} · Aryavarth KVS`;
+  show("verdict", [banner(verdict)]);
+}
+
+/** @param {import("./status").Status} status @param {Metrics} metrics */
+function showState(status, metrics) {
+  const { store, version, engine, pool, uptimeSeconds } = status;
+  const parts = [store, `version ${version}`, `engine ${engine}`, `pool ${pool}`, `up for ${age(uptimeSeconds)}`];
+  show("server", [element("span", "", parts.filter(Boolean).join(" · "))]);
+  announce(judge(status));
+  history.add(metrics);
+  show("group", [cards.members(status), cards.shards(status)]);
+  show("plots", history.cards());
+  show("data", [cards.keys(status, metrics), cards.volume(status), cards.compaction(status, metrics)]);
+  show("connect", [cards.connect(status)]);
+  // A server that opens its data has no figures yet.
+  figures.hidden = status.state === "starting";
+  answeredAt = Date.now();
+}
+
+function showOutage() {
+  history.interrupt();
+  figures.hidden = true;
+  show("server", []);
+  const since = answeredAt === undefined ? undefined : `Its last answer came at ${clock(answeredAt)}.`;
+  announce([
+    "bad",
+    "The server does not answer",
+    since,
+    "It may have stopped, or a port-forward may have ended. This page keeps trying.",
+  ]);
+}
+
+for (;;) {
+  const answers = await read();
+  if (answers) showState(answers[0], new Metrics(answers[1]));
+  else showOutage();
+  // A browser slows down the timers of a hidden tab, so showing the tab ends the pause.
+  await new Promise((resolve) => {
+    document.onvisibilitychange = resolve;
+    setTimeout(resolve, INTERVAL_MS);
+  });
+}

@@ -1,0 +1,57 @@
+// The fields of /status that the page reads. kvs-protocol/src/status.rs describes them.
+
+export interface Status {
+  version: string;
+  state: string;
+  addr: string;
+  tls: boolean;
+  authentication: boolean;
+  engine: string;
+  pool: string;
+  sync: string;
+  store: string | null;
+  uptimeSeconds: number;
+  readOnly: boolean;
+  keys?: number;
+  liveBytes?: number;
+  deadBytes?: number;
+  diskBytes: number;
+  damagedSegments?: number;
+  compacting?: boolean;
+  compactions?: number;
+  compactionFailures?: number;
+  compactionReclaimedBytes?: number;
+  compactionBacklogBytes?: number;
+  volume?: { capacityBytes: number; availableBytes: number };
+  replication?: Replication;
+  shards?: Shards;
+}
+
+export interface Replication {
+  address: string;
+  role: string;
+  leader: string | null;
+  spareMembers: number | null;
+  members: { address: string; votes: boolean; missingEntries: number | null }[];
+  notReady: string | null;
+  lag: number;
+  problem: string | null;
+  unreachable: { address: string; message: string }[];
+}
+
+export interface Shards {
+  number: number;
+  count: number;
+  slots: string;
+  step?: string;
+  copiedRecords?: number;
+  problem?: string;
+  map?: {
+    count: number;
+    shards: { number: number; address: string; slots: string }[];
+    moving?: { source: number; target: number; slots: string };
+    isSettled: boolean;
+    withoutOwner?: string;
+    problem?: string;
+  };
+}
