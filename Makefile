@@ -1,5 +1,5 @@
 # Each target runs a script in scripts or tests/bin. The comment at the top of the script describes it.
-.PHONY: help run dist up down test test-all test-long torture torture-engine torture-operator torture-server torture-fuzz torture-zoo torture-alerts scale verify fix bench-engine bench-server bench-replication bench-shards bench-queue soak bench-metrics dashboards
+.PHONY: help run dist up down test test-all test-long torture torture-engine torture-operator torture-server torture-fuzz torture-zoo torture-alerts scale verify fix bench-engine bench-server bench-replication bench-shards bench-queue soak bench-metrics bench-client dashboards screenshot
 help: ## lists the targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*##/ --/'
 run: ## builds and starts a store on this machine, without Kubernetes and without root
@@ -51,5 +51,9 @@ soak: ## runs three queue libraries through dead workers and leaders and full vo
 	@scripts/soak $(DAYS)
 bench-metrics: ## measures the throughput with and without scrapes, and the duration of a scrape
 	@scripts/bench-metrics $(FLAGS)
+bench-client: ## measures how fast the client starts and imports
+	@scripts/bench-client
 dashboards: ## regenerates the pictures of the dashboards
 	@scripts/dashboards
+screenshot: ## takes the picture of the status page in the README
+	@scripts/screenshot

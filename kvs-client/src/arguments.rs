@@ -107,7 +107,7 @@ pub(crate) fn error_format(words: &[OsString], variable: impl Fn(&str) -> Option
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::session::Target;
+    use crate::connection::session::Target;
 
     pub(super) fn parse(line: &str) -> Result<Option<Arguments>, Error> {
         Arguments::parse(std::iter::once("kvs-client").chain(line.split_whitespace()).map(OsString::from))

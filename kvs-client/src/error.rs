@@ -7,7 +7,7 @@ use kvs_objects::{Cause, InvalidLocation, ServiceError};
 use kvs_protocol::{ErrorCode, WireError};
 use serde_json::{Value, json};
 
-use crate::kubernetes::ClusterError;
+use crate::cluster::ClusterError;
 
 /// The exit codes, as `--help` lists them.
 pub(crate) const EXIT_CODES: &str = "\

@@ -1,13 +1,11 @@
 //! Implements `kvs-client` and `kubectl kvs`, the command-line clients of Aryavarth KVS.
 //!
-//! A command passes through these modules, in order:
-//! * `arguments` parses the command line.
-//! * `command` creates the requests.
-//! * `shards` chooses the server of each request, if the store has several shards.
-//! * `session` holds one connection at a time, and retries requests.
-//! * `connection` sends requests and receives responses. It uses TCP, or a pod's port that `store` forwards through the
-//!   Kubernetes API.
-//! * `output` prints the results.
+//! `arguments` parses the command line, and `output` prints the results. Between them runs one of three programs:
+//! * `shell`: the commands for keys, the status and the prompt.
+//! * `transfer`: import, export and backup.
+//! * `kubernetes`: `kubectl kvs`.
+//!
+//! All reach a store through `connection`.
 //!
 //! Invariants: data goes to standard output, everything else to standard error. An error says what happened, where, and
 //! what to do next. It is one line and has no control characters. Kubernetes is used only if the command line or
@@ -23,41 +21,18 @@
     )
 )]
 
-mod address;
 mod arguments;
-mod backup;
-mod bench;
-#[cfg(feature = "kubernetes")]
 mod cluster;
-mod collection;
-mod command;
 mod connection;
-mod databases;
 mod error;
 mod escape;
-mod export;
-mod files;
-mod idempotency;
-mod import;
 mod input;
 mod interrupt;
 #[cfg(feature = "kubernetes")]
-mod kubectl;
 mod kubernetes;
-mod manual;
 mod output;
-mod progress;
-mod prompt;
-mod redis;
-mod resume;
-mod retry;
-mod scan;
-mod security;
-mod session;
-mod shards;
-mod status;
-mod store;
-mod watch;
+mod shell;
+mod transfer;
 
 use std::ffi::OsString;
 use std::io::{self, IsTerminal as _};
@@ -65,11 +40,13 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use arguments::{Arguments, Command, error_format};
+use connection::session::Session;
+use connection::shards::Router;
 use error::Error;
 use input::Input;
 use output::Output;
-use session::Session;
-use shards::Router;
+use shell::{bench, command, manual, prompt};
+use transfer::{backup, export, import};
 
 /// Runs one command and returns its exit code, as listed by `--help`.
 pub fn run(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
@@ -117,22 +94,24 @@ async fn dispatch(arguments: Arguments) -> Result<(), Error> {
     // because, for example, the token file is missing.
     let session = || {
         let mut session = Session::new(flags.target(variable)?, flags.timeout());
-        session.database = flags.db.unwrap_or(0);
+        session.database = flags.database(variable)?.unwrap_or(0);
         Ok::<_, Error>(Router::new(session))
     };
     match arguments.command {
         Command::Data(command) => command::run(command, &mut session()?, Input::Available, output).await,
         Command::Check => command::check(&mut session()?, output).await,
-        Command::Import(import) => import::run(&mut session()?, flags.db, import, output).await,
-        Command::Export(export) => export::run(&mut session()?, flags.db, export, output).await,
+        Command::Import(import) => import::run(&mut session()?, flags.database(variable)?, import, output).await,
+        Command::Export(export) => export::run(&mut session()?, flags.database(variable)?, export, output).await,
         Command::Backup(backup) => backup::run(&mut *session()?, backup, output).await,
         Command::Backups(flags) => backup::list::run(&flags, output),
         Command::Bench(bench) => bench::run(&mut session()?, bench, output).await,
         Command::Repl { history } => prompt::run(session()?, history_file(history), output).await,
         #[cfg(feature = "kubernetes")]
-        Command::Kubectl { command } => kubectl::run(command, &flags.cluster(variable)?, flags.timeout(), output).await,
+        Command::Kubectl { command } => {
+            kubernetes::run(command, &flags.cluster(variable)?, flags.timeout(), output).await
+        }
         #[cfg(not(feature = "kubernetes"))]
-        Command::Kubectl { .. } => flags.cluster(variable).and(Err(kubernetes::ClusterError::NotBuilt.into())),
+        Command::Kubectl { .. } => flags.cluster(variable).and(Err(cluster::ClusterError::NotBuilt.into())),
         Command::Completion { shell } => manual::completion(shell),
         Command::Man { dir } => manual::pages(dir.as_deref()),
     }

@@ -163,6 +163,7 @@ fn a_rejected_line_is_reported_while_the_pipe_is_open() {
 
 /// The CSV parser must not recount all quotes of a record after each line. For this input, that would take hours.
 #[test]
+#[ignore = "needs much CPU time; make test-all runs it"]
 fn a_value_of_many_lines_is_parsed_in_linear_time() {
     const LINES: usize = 4 * 1024 * 1024;
     let directory = tempfile::tempdir().unwrap();

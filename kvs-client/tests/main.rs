@@ -17,13 +17,11 @@ mod manual;
 #[cfg(feature = "object-storage")]
 mod object_storage;
 mod output;
-mod rate;
 mod readme;
 mod redis_tls;
 mod security;
 mod shard_backups;
 mod shards;
-mod startup;
 #[cfg(feature = "kubernetes")]
 mod store;
 mod support;

@@ -135,6 +135,8 @@ fn make_run_starts_one_server_and_names_the_port_that_is_in_use() {
         let printed = shell(directory.path(), &addr, "make run");
         assert_eq!(printed.contains("start the server"), starts, "{printed}");
         assert!(printed.contains("greeting is \"hello\""), "{printed}");
+        let page = printed.split_once("status page is at http://").unwrap().1.split('/').next().unwrap();
+        assert!(page.starts_with("127.0.0.1:") && kvs_testing::http_get(page.parse().unwrap(), "/").0 == 200, "{page}");
     }
     let printed = shell(Checkout::new().path(), &addr, "make run");
     assert!(printed.contains(&format!("cannot listen on {addr}: ")) && printed.contains("KVS_ADDR="), "{printed}");

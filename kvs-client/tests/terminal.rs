@@ -63,6 +63,32 @@ fn a_prompt_runs_lines_completes_keys_and_keeps_its_history() {
 }
 
 #[test]
+fn commands_of_redis_are_completed_and_hinted_and_no_token_is_saved() {
+    let (server, directory) = server();
+    let history = directory.path().join("history");
+    server.run(["redis", "HSET", "user:1", "name", "ann"]).assert_prints("1\n");
+    let mut terminal = Terminal::start(server.client(["repl", "--history"]).arg(&history));
+    for (number, (keys, shown)) in (1..).zip([
+        ("HGETA\t us\t", "user:1"),
+        ("HSET h ", "field value [field value ...]"),
+        ("client getn\t", "name"),
+        ("SET k v keep\t", "ttl"),
+        ("AUTH canary", "canary"),
+        ("HELLO 2 AUTH default canary", "default"),
+    ]) {
+        terminal.wait_for(BEGIN_EDITING, number);
+        terminal.press(keys);
+        terminal.wait_for(shown, 1);
+        terminal.press("\r");
+    }
+    terminal.wait_for(BEGIN_EDITING, 7);
+    terminal.press("\u{4}");
+    assert_eq!(terminal.wait().code(), Some(0), "{}", terminal.seen());
+    let saved = fs::read_to_string(&history).unwrap();
+    assert!(saved.ends_with("HGETALL user:1\nHSET h \nclient getname\nSET k v keepttl\n"), "{saved}");
+}
+
+#[test]
 fn pasted_lines_run_one_by_one() {
     let (server, directory) = server();
     let history = directory.path().join("history");
@@ -354,6 +380,7 @@ fn a_dumb_terminal_gets_plain_lines() {
 }
 
 #[test]
+#[ignore = "needs much CPU time; make test-all runs it"]
 fn an_export_to_a_terminal_has_no_bar_or_control_characters() {
     let (server, directory) = server();
     let file = directory.path().join("keys.jsonl");

@@ -3,29 +3,54 @@
 //! Invariants: a flag takes precedence over an environment variable, and the variable over the default. `--addr` and
 //! `--store` exclude each other, but an environment variable never conflicts with a flag.
 
+use std::fmt;
 use std::path::PathBuf;
+use std::str::FromStr;
 use std::time::Duration;
 
 use clap::Args;
 use kvs_protocol::limits::DATABASES;
 
-use crate::address::Address;
+use crate::cluster::{ClusterAccess, StoreName};
+use crate::connection::address::Address;
+use crate::connection::redis::RedisAddress;
+use crate::connection::security::Security;
+use crate::connection::session::Target;
+use crate::connection::store::Store;
 use crate::error::Error;
-use crate::kubernetes::{ClusterAccess, StoreName};
-use crate::security::Security;
-use crate::session::Target;
-use crate::store::Store;
 
 /// The default address of a server.
 const DEFAULT_ADDRESS: &str = "127.0.0.1:4000";
+
+/// The value of `--addr`.
+#[derive(Clone)]
+enum Server {
+    Address(Address),
+    /// A URL is parsed later, because an error of the parser would quote its token.
+    Url(String),
+}
+
+impl FromStr for Server {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        if text.contains("://") { Ok(Self::Url(text.to_owned())) } else { text.parse().map(Self::Address) }
+    }
+}
+
+impl fmt::Debug for Server {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Self::Address(address) = self { address.fmt(formatter) } else { formatter.write_str("Url") }
+    }
+}
 
 /// The server or store to connect to, and the time limit.
 #[derive(Debug, Clone, Args)]
 #[command(next_help_heading = "Connection")]
 pub(crate) struct ConnectionFlags {
-    /// The address of the server, as IP:PORT or HOST:PORT [env: KVS_ADDR] [default: 127.0.0.1:4000]
+    /// The address of the server, as IP:PORT, HOST:PORT or a redis:// URL [env: KVS_ADDR] [default: 127.0.0.1:4000]
     #[arg(long, global = true, value_name = "IP:PORT")]
-    addr: Option<Address>,
+    addr: Option<Server>,
 
     /// Connect to a KvsStore instead, through the Kubernetes API [env: KVS_STORE]
     #[arg(long, global = true, value_name = "NAMESPACE/NAME")]
@@ -33,7 +58,7 @@ pub(crate) struct ConnectionFlags {
 
     /// The database, 0 to 15; by default 0, but `export` writes all databases
     #[arg(long, global = true, value_name = "NUMBER", env = "KVS_DB", value_parser = database)]
-    pub(crate) db: Option<u8>,
+    db: Option<u8>,
 
     /// For --store and the kubectl commands: the kubeconfig file; by default the same as kubectl [env: KVS_KUBECONFIG]
     #[arg(long, global = true, value_name = "FILE")]
@@ -91,11 +116,30 @@ impl ConnectionFlags {
         }
     }
 
-    fn address(&self, address: Address) -> Result<Target, Error> {
+    fn address(&self, server: Server) -> Result<Target, Error> {
         if self.kubeconfig.is_some() || self.context.is_some() {
             return Err(Error::Usage("--kubeconfig and --context go with --store NAMESPACE/NAME only".into()));
         }
-        Ok(Target::Address { address, options: Box::new(self.security.options()?) })
+        let mut options = Box::new(self.security.options()?);
+        let url = match server {
+            Server::Address(address) => return Ok(Target::Address { address, options }),
+            Server::Url(url) => RedisAddress::parse(&url)?,
+        };
+        if url.is_tls && options.tls.is_none() {
+            return Err(Error::Usage("a rediss:// address needs the server's CA; add --tls-ca FILE".into()));
+        }
+        options.token = options.token.take().or(url.password).or(url.user);
+        Ok(Target::Address { address: url.address, options })
+    }
+
+    /// The chosen database: from `--db`, else from the URL of the server.
+    pub(crate) fn database(&self, variable: impl Fn(&str) -> Option<String>) -> Result<Option<u8>, Error> {
+        let named = self.addr.clone().or_else(|| variable("KVS_ADDR").filter(|_| self.store.is_none())?.parse().ok());
+        let (None, Some(Server::Url(url))) = (self.db, named) else { return Ok(self.db) };
+        RedisAddress::parse(&url)?
+            .database
+            .map(|number| database(&number.to_string()).map_err(Error::Usage))
+            .transpose()
     }
 
     /// The time limit of one call.
@@ -110,6 +154,6 @@ pub(super) fn database(text: &str) -> Result<u8, String> {
     number.ok_or_else(|| format!("a store has the databases 0 to {}", DATABASES - 1))
 }
 
-fn parse_variable<T: std::str::FromStr<Err: std::fmt::Display>>(name: &str, value: &str) -> Result<T, Error> {
+fn parse_variable<T: FromStr<Err: fmt::Display>>(name: &str, value: &str) -> Result<T, Error> {
     value.parse().map_err(|error| Error::Usage(format!("invalid value '{value}' in {name}: {error}")))
 }

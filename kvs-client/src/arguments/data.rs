@@ -125,7 +125,7 @@ Examples:
         #[arg(long, value_name = "NUMBER", default_value_t = 20, env = "KVS_LARGEST_LIMIT")]
         limit: usize,
     },
-    /// Run any command of Redis, such as HGETALL; at the prompt, the word `redis` is optional
+    /// Run any command of Redis, such as HGETALL; at the prompt, type the command alone
     #[command(
         after_help = "Examples:\n  kvs-client redis LLEN jobs\n  kvs-client redis CLIENT LIST --store default/quickstart"
     )]

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use clap::builder::BoolishValueParser;
 use clap::{Args, ValueEnum};
 
-use crate::redis::{RedisAccess, with_export_variable};
+use crate::connection::redis::{RedisAccess, with_export_variable};
 
 /// The format of a file with entries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]

@@ -25,7 +25,7 @@ use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 
 use kvs_testing::{ServerProcess, clean_command};
-pub use kvs_testing::{TIMEOUT, free_address, is_full, poll, say, tool, until};
+pub use kvs_testing::{TIMEOUT, free_address, is_full, poll, tool, until};
 
 /// The exit code and output of a command.
 #[derive(Debug, PartialEq, Eq)]

@@ -1,0 +1,134 @@
+//! `Change`: implements `hibernate`, `resume`, `pause` and `unpause`. Each command sets one field of the store's spec
+//! and waits for one condition.
+//!
+//! Invariants: if the field already has the requested value, the store is not patched. The command ignores conditions
+//! that describe an older spec.
+
+use serde_json::{Value, json};
+
+use super::shards;
+use crate::arguments::ChangeFlags;
+use crate::cluster::StoreName;
+use crate::connection::api_server::{Cluster, Condition, STORE};
+use crate::error::Error;
+use crate::output::Output;
+
+/// One of the four commands.
+pub(super) struct Change {
+    /// The message to print when `condition` is met.
+    done: &'static str,
+    /// The name of the spec field. The command sets the field to `value`. An unset field counts as `default`.
+    field: &'static str,
+    value: &'static str,
+    default: &'static str,
+    /// The condition that shows completion: its type, its status and, if it matters, its reason.
+    condition: (&'static str, bool, Option<&'static str>),
+}
+
+pub(super) const HIBERNATE: Change = Change {
+    done: "is hibernated: no member runs, and the data is kept",
+    field: "desiredState",
+    value: "Hibernated",
+    default: "Running",
+    condition: ("Available", false, Some("Hibernated")),
+};
+pub(super) const RESUME: Change = Change {
+    done: "is running and ready",
+    field: "desiredState",
+    value: "Running",
+    default: "Running",
+    condition: ("Ready", true, None),
+};
+pub(super) const PAUSE: Change = Change {
+    done: "is paused: the operator changes nothing until `kubectl kvs unpause`",
+    field: "reconcilePolicy",
+    value: "Paused",
+    default: "Managed",
+    condition: ("Paused", true, None),
+};
+pub(super) const UNPAUSE: Change = Change {
+    done: "is managed by the operator again",
+    field: "reconcilePolicy",
+    value: "Managed",
+    default: "Managed",
+    condition: ("Paused", false, Some("Managed")),
+};
+
+impl Change {
+    /// Sets the field and waits for the condition.
+    pub(super) async fn run(
+        &self,
+        cluster: &Cluster,
+        id: &StoreName,
+        flags: &ChangeFlags,
+        output: Output,
+    ) -> Result<(), Error> {
+        let (Self { done, field, value, .. }, name) = (self, &id.name);
+        let mut store = cluster.get(STORE, name).await?;
+        shards::require_whole(&store, id)?;
+        let is_new = !self.is_in_spec(&store);
+        if is_new {
+            store = cluster.patch_store(name, &json!({"spec": {*field: value}})).await?;
+        }
+        let object =
+            |is_done: bool| json!({"store": id.to_string(), *field: value, "changed": is_new, "done": is_done});
+        let Some(limit) = flags.wait.limit() else {
+            let is_done = self.is_done(&store).is_ok();
+            let text = if is_done { format!("{id} {done}") } else { format!("{id}: {field} is {value} now") };
+            return output.report(&text, &object(is_done));
+        };
+        let (awaited, next) = (format!("{id} {done}"), id.plugin("status"));
+        cluster.wait_for(&awaited, limit, &next, async || Ok(self.is_done(&cluster.get(STORE, name).await?))).await?;
+        output.report(&format!("{awaited}{}", if is_new { "" } else { " (unchanged)" }), &object(true))
+    }
+
+    fn is_in_spec(&self, store: &Value) -> bool {
+        store.pointer(&format!("/spec/{}", self.field)).and_then(Value::as_str).unwrap_or(self.default) == self.value
+    }
+
+    /// Checks the condition. If it does not hold yet, returns the operator's explanation.
+    fn is_done(&self, store: &Value) -> Result<(), String> {
+        let (name, holds, reason) = self.condition;
+        let found = Condition::current(store, name)?;
+        if found.holds == holds && reason.is_none_or(|reason| found.reason == reason) {
+            return Ok(());
+        }
+        // The message of the Ready condition says what to do.
+        Err(Condition::current(store, "Ready").unwrap_or(found).summary())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn store(spec: &Value, generation: i64, condition: (&str, &str, &str)) -> Value {
+        let (name, status, reason) = condition;
+        json!({
+            "metadata": {"name": "orders", "generation": generation}, "spec": spec,
+            "status": {"conditions": [
+                {"type": name, "status": status, "reason": reason, "message": "words", "observedGeneration": 3},
+                {"type": "Ready", "status": "False", "reason": reason, "message": "words", "observedGeneration": 3},
+            ]},
+        })
+    }
+
+    #[test]
+    fn a_field_that_is_absent_has_its_default() {
+        assert!(RESUME.is_in_spec(&json!({"spec": {}})) && UNPAUSE.is_in_spec(&json!({})));
+        assert!(!HIBERNATE.is_in_spec(&json!({"spec": {}})));
+        assert!(PAUSE.is_in_spec(&json!({"spec": {"reconcilePolicy": "Paused"}})));
+    }
+
+    #[test]
+    fn only_a_condition_of_the_current_generation_completes_a_change() {
+        let hibernated_store = ("Available", "False", "Hibernated");
+        assert_eq!(HIBERNATE.is_done(&store(&json!({}), 3, hibernated_store)), Ok(()));
+        assert!(HIBERNATE.is_done(&store(&json!({}), 4, hibernated_store)).is_err());
+        let ending = ("Available", "False", "Hibernating");
+        assert_eq!(HIBERNATE.is_done(&store(&json!({}), 3, ending)), Err("Hibernating: words".into()));
+        assert!(HIBERNATE.is_done(&json!({})).unwrap_err().contains("kvs-operator"));
+        assert_eq!(UNPAUSE.is_done(&store(&json!({}), 3, ("Paused", "False", "Managed"))), Ok(()));
+        assert_eq!(PAUSE.is_done(&store(&json!({}), 3, ("Paused", "True", "ReconcilePolicyPaused"))), Ok(()));
+    }
+}

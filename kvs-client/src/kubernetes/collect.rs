@@ -1,0 +1,206 @@
+//! Reads a store and all related objects from the cluster, for `doctor` and `report`. It also fetches
+//! `/status` and `/metrics` from each running server, through a forwarded port. It changes nothing.
+//!
+//! Invariants: only the store itself must be readable. If another part (such as the pods or the events) is forbidden or
+//! missing, the remaining parts are still collected. All parts are read concurrently, so the slowest call determines
+//! the duration.
+
+use std::time::Duration;
+
+use futures::TryFutureExt as _;
+use futures::future::{join_all, try_join_all};
+use k8s_openapi::api::apps::v1::Deployment;
+use k8s_openapi::api::coordination::v1::Lease;
+use k8s_openapi::api::core::v1::{Event, PersistentVolumeClaim, Secret};
+use k8s_openapi::api::storage::v1::StorageClass;
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
+use k8s_openapi::jiff::Timestamp;
+use kube::Api;
+use kube::api::ListParams;
+use kvs_protocol::config::ADMIN_PORT;
+use kvs_protocol::status::Status;
+use serde_json::Value;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::time::timeout;
+
+use crate::cluster::{ClusterError, Permission};
+use crate::connection::api_server::{Cluster, STORE, json, member_count, name_of, selector};
+use crate::error::Error;
+
+/// The time limit for each part except the store itself, so that `doctor` completes within five seconds.
+const PART_LIMIT: Duration = Duration::from_secs(3);
+/// The maximum size of a response from a server's admin port, in bytes. This is about ten times the size of a
+/// `/metrics` response.
+const MAX_BYTES: u64 = 4 * 1024 * 1024;
+/// The label selector for the operator's Deployment. The Deployment can't be found by name, because its name depends on
+/// the Helm release. The selector matches no store, because stores have no Deployment.
+pub(super) const DEPLOYMENT_SELECTOR: &str = "app.kubernetes.io/part-of=aryavarth-kvs";
+/// The name of the operator's Lease.
+const LEASE: &str = "kvs-operator";
+/// The name of the server's container.
+pub(super) const SERVER_CONTAINER: &str = "kvs-server";
+/// The data directory in the server's container.
+pub(super) const DATA_DIRECTORY: &str = "/var/lib/kvs/data";
+/// The name of the pod volume with the Secret of the members.
+const MEMBERS_SECRET_VOLUME: &str = "kvs-peers";
+/// The name of the CRD of KvsStore.
+const CRD_NAME: &str = "kvsstores.kvs.aryavarth.io";
+
+/// A list of objects, or the reason why it could not be read.
+pub(super) type Part = Result<Vec<Value>, String>;
+
+/// A store and all objects related to it, as JSON.
+pub(super) struct Collected {
+    pub(super) now: Timestamp,
+    pub(super) store: Value,
+    pub(super) pods: Part,
+    pub(super) pvcs: Part,
+    /// Events about the store, its pod and its PVC.
+    pub(super) events: Part,
+    pub(super) classes: Part,
+    pub(super) crd: Part,
+    /// The Deployments of operators.
+    pub(super) operators: Part,
+    /// The Leases that operators use for leader election.
+    pub(super) leases: Part,
+    /// The responses from the admin ports of running servers.
+    pub(super) servers: Vec<Result<Server, String>>,
+    /// The name of the members' Secret, if running members use it but it does not exist.
+    pub(super) missing_secret: Result<Option<String>, String>,
+}
+
+/// The response from a running server's admin port.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(super) struct Server {
+    pub(super) pod: String,
+    /// The response to `/status`.
+    pub(super) status: Status,
+    /// The same response with all its fields, also those of a newer server.
+    pub(super) status_json: Value,
+    /// The response to `/metrics`.
+    pub(super) metrics: String,
+}
+
+impl Collected {
+    /// Reads the store and all related objects.
+    pub(super) async fn read(cluster: &Cluster, name: &str) -> Result<Self, Error> {
+        Ok(Self::around(cluster, name, cluster.get(STORE, name).await?).await)
+    }
+
+    /// Reads the objects that are related to `store`.
+    pub(super) async fn around(cluster: &Cluster, name: &str, store: Value) -> Self {
+        let client = || cluster.client.clone();
+        let named = |name: &str| ListParams::default().fields(&format!("metadata.name={name}"));
+        let pods_with_servers = async {
+            let pods = part(cluster.pods(&selector(&store, name))).await;
+            let running = pods.iter().flatten().filter(|pod| is_running(pod));
+            let servers = join_all(running.map(|pod| part(Server::query(cluster, name_of(pod)))));
+            let (servers, secret) =
+                tokio::join!(servers, part(missing_secret(cluster, pods.as_deref().unwrap_or_default())));
+            (pods, servers, secret)
+        };
+        let pod_names = (0..member_count(&store)).map(|ordinal| format!("{name}-{ordinal}"));
+        let pvc_names = pod_names.clone().map(|pod| format!("data-{pod}"));
+        let pvcs = pvc_names.clone().map(|name| cluster.list(cluster.api::<PersistentVolumeClaim>(), named(&name)));
+        let events = [name.to_owned()].into_iter().chain(pod_names).chain(pvc_names).map(|name| {
+            cluster.list(cluster.api::<Event>(), ListParams::default().fields(&format!("involvedObject.name={name}")))
+        });
+        let (resource, group) = ("customresourcedefinitions", "apiextensions.k8s.io");
+        let permission = Permission { verb: "get", resource, group, is_cluster_wide: true };
+        let crds = Api::<CustomResourceDefinition>::all(client());
+        let crd = cluster.call(permission, crds.get(CRD_NAME));
+        let ((pods, servers, missing_secret), pvcs, events, classes, crd, operators, leases) = tokio::join!(
+            pods_with_servers,
+            part(try_join_all(pvcs).map_ok(|found| found.concat())),
+            part(try_join_all(events).map_ok(|found| found.concat())),
+            part(cluster.list(Api::<StorageClass>::all(client()), ListParams::default())),
+            part(crd.map_ok(|found| vec![json(found)])),
+            part(cluster.list(Api::<Deployment>::all(client()), ListParams::default().labels(DEPLOYMENT_SELECTOR))),
+            part(cluster.list(Api::<Lease>::all(client()), named(LEASE))),
+        );
+        let now = Timestamp::now();
+        Self { now, store, pods, pvcs, events, classes, crd, operators, leases, servers, missing_secret }
+    }
+
+    /// Returns `(file name in a report, name in messages, part)` for each `Part`.
+    pub(super) fn parts(&self) -> [(&'static str, &'static str, &Part); 7] {
+        [
+            ("pods", "pods", &self.pods),
+            ("claims", "PVCs", &self.pvcs),
+            ("events", "events", &self.events),
+            ("classes", "storage classes", &self.classes),
+            ("definition", "the CRD of KvsStore", &self.crd),
+            ("operators", "the operator's Deployment", &self.operators),
+            ("leases", "the operator's Lease", &self.leases),
+        ]
+    }
+
+    /// The parts that could not be read, with the reasons.
+    pub(super) fn unknown(&self) -> Vec<(&'static str, &str)> {
+        let parts = self.parts().into_iter().filter_map(|(_, what, part)| Some((what, part.as_ref().err()?.as_str())));
+        let causes = self.servers.iter().filter_map(|server| server.as_ref().err());
+        let secret = self.missing_secret.as_ref().err().map(|cause| ("the Secret of the members", cause.as_str()));
+        parts.chain(causes.map(|cause| ("a server's status and metrics", cause.as_str()))).chain(secret).collect()
+    }
+}
+
+/// Whether the server of a pod can be queried.
+fn is_running(pod: &Value) -> bool {
+    let mut containers = pod["status"]["containerStatuses"].as_array().into_iter().flatten();
+    containers.any(|container| container["name"] == SERVER_CONTAINER && container["state"]["running"].is_object())
+}
+
+/// Reads only the metadata of the members' Secret. A store with one pod needs no check, because it gets a new Secret.
+async fn missing_secret(cluster: &Cluster, pods: &[Value]) -> Result<Option<String>, ClusterError> {
+    let running = pods.iter().filter(|pod| pods.len() > 1 && is_running(pod));
+    let mut volumes = running.flat_map(|pod| pod["spec"]["volumes"].as_array().into_iter().flatten());
+    let volume = volumes.find(|volume| volume["name"] == MEMBERS_SECRET_VOLUME);
+    let Some(name) = volume.and_then(|volume| volume["secret"]["secretName"].as_str()) else { return Ok(None) };
+    let found = cluster.call(Permission::GET_SECRET, cluster.api::<Secret>().get_metadata_opt(name)).await?;
+    Ok(found.is_none().then(|| name.to_owned()))
+}
+
+/// The `/status` of the server of a pod, or the reason why it could not be read.
+pub(super) async fn server_status(cluster: &Cluster, pod: &str) -> Result<Status, String> {
+    Ok(part(read_status(cluster, pod)).await?.0)
+}
+
+async fn read_status(cluster: &Cluster, pod: &str) -> Result<(Status, Value), ClusterError> {
+    let text = get(cluster, pod, "/status").await?;
+    let parsed = serde_json::from_str(&text).and_then(|status| Ok((status, serde_json::from_str(&text)?)));
+    parsed.map_err(|error| ClusterError::Forward { pod: pod.to_owned(), cause: format!("/status is invalid: {error}") })
+}
+
+/// Runs `work` with the timeout `PART_LIMIT`, and converts an error to a message.
+async fn part<T>(work: impl Future<Output = Result<T, ClusterError>>) -> Result<T, String> {
+    match timeout(PART_LIMIT, work).await {
+        Ok(result) => result.map_err(|error| error.short()),
+        Err(_elapsed) => Err(format!("no response within {} s", PART_LIMIT.as_secs())),
+    }
+}
+
+impl Server {
+    /// Queries the server of a pod.
+    async fn query(cluster: &Cluster, pod: &str) -> Result<Self, ClusterError> {
+        let (status, status_json) = read_status(cluster, pod).await?;
+        Ok(Self { pod: pod.to_owned(), status, status_json, metrics: get(cluster, pod, "/metrics").await? })
+    }
+}
+
+/// Sends a GET request to the admin port of a pod.
+async fn get(cluster: &Cluster, pod: &str, path: &str) -> Result<String, ClusterError> {
+    let failed = |cause: String| ClusterError::Forward { pod: pod.to_owned(), cause };
+    let mut stream = cluster.forward(pod, ADMIN_PORT).await?;
+    let mut response = Vec::new();
+    let talk = async {
+        // HTTP/1.0: the response is not chunked and ends with the connection.
+        stream.write_all(format!("GET {path} HTTP/1.0\r\nhost: {pod}\r\n\r\n").as_bytes()).await?;
+        (&mut stream).take(MAX_BYTES).read_to_end(&mut response).await
+    };
+    talk.await.map_err(|error| failed(error.to_string()))?;
+    let text = String::from_utf8_lossy(&response);
+    match text.split_once("\r\n\r\n") {
+        Some((head, body)) if head.split(' ').nth(1) == Some("200") => Ok(body.to_owned()),
+        _ => Err(failed(format!("{path} responded with {:?}", text.lines().next().unwrap_or_default()))),
+    }
+}

@@ -1,0 +1,255 @@
+//! `doctor`: finds the causes of a store's problems, and lists the root cause first. It changes nothing.
+//!
+//! The operator diagnoses a store and sets its conditions. This module prints the conditions, and adds the next command
+//! to type. The submodules detect problems that no condition can report.
+//!
+//! Invariants: [`diagnose`] and [`from_status`] do no I/O. Each finding has evidence and the next command to type.
+//! Objects that could not be read are listed, so that an empty result is not mistaken for a healthy store. Messages
+//! are printed and never parsed: decisions depend on reasons and fields.
+
+mod crd;
+mod members;
+mod operator;
+mod shards;
+#[cfg(test)]
+mod tests;
+mod unreported;
+
+use futures::future::join_all;
+use serde_json::{Value, json};
+
+use super::collect::Collected;
+use super::finding::Finding;
+use super::shards::further;
+use crate::cluster::StoreName;
+use crate::connection::api_server::{Cluster, Condition, STORE, member_count};
+use crate::connection::store::secrets::NamedSecrets;
+use crate::error::Error;
+use crate::escape;
+use crate::output::Output;
+
+/// The exit code if a problem was found and printed.
+const FOUND: u8 = 8;
+/// The command of kubectl that changes the spec of a store.
+const EDIT: &str = "edit kvsstore";
+
+/// Returns the problems of a store, with the root cause first.
+pub(super) fn diagnose(collected: &Collected, id: &StoreName) -> Vec<Finding> {
+    let store = &collected.store;
+    let reported = reported(store, id);
+    // Problems that the operator can't detect come first, because they can be the cause of the problems that the
+    // operator reports.
+    let lacks_pods = store["status"]["replicas"].as_u64() < Some(member_count(store)) && !wants_hibernation(store);
+    let mut faults = unreported::find(collected, id, lacks_pods);
+    faults.retain(|fault| reported.iter().all(|known| known.cause != fault.cause));
+    // The members report only the symptoms of any other fault, such as a pod that does not run.
+    if faults.is_empty() && degraded(store, id).is_none() && !wants_hibernation(store) {
+        faults.extend(members::find(collected, id));
+    }
+    faults.extend(reported);
+    let management = crd::find(collected).into_iter().chain(operator::find(collected)).collect();
+    let findings = in_order(store, id, management, faults);
+    let findings = if findings.is_empty() {
+        Vec::from_iter(shards::outage(collected, id).or_else(|| not_ready(store, id)))
+    } else {
+        findings
+    };
+    findings.into_iter().chain(shared_majority(store, id)).collect()
+}
+
+/// Returns the problems that the store's own status reports.
+pub(super) fn from_status(store: &Value, id: &StoreName) -> Vec<Finding> {
+    in_order(store, id, Vec::new(), reported(store, id))
+}
+
+/// Converts the conditions that report a problem to findings.
+fn reported(store: &Value, id: &StoreName) -> Vec<Finding> {
+    degraded(store, id).into_iter().chain(refused_spec(store, id)).collect()
+}
+
+/// Orders the findings. `management` holds the findings that explain why the operator is not applying the spec, such as
+/// a stopped operator.
+///
+/// If a running store has no pods, or a hibernated store still has pods, `management` comes first, because it explains
+/// the other findings. Otherwise `management` comes last.
+fn in_order(store: &Value, id: &StoreName, mut management: Vec<Finding>, faults: Vec<Finding>) -> Vec<Finding> {
+    management.extend(paused(store, id));
+    let hibernated = Vec::from_iter(hibernated(store, id));
+    let is_state_unapplied = has_pods(store) == wants_hibernation(store);
+    if is_state_unapplied {
+        [management, faults, hibernated].concat()
+    } else {
+        [hibernated, faults, management].concat()
+    }
+}
+
+fn wants_hibernation(store: &Value) -> bool {
+    store["spec"]["desiredState"] == "Hibernated"
+}
+
+fn has_pods(store: &Value) -> bool {
+    store["status"]["replicas"].as_i64().unwrap_or(0) > 0
+}
+
+fn hibernated(store: &Value, id: &StoreName) -> Option<Finding> {
+    let description = match has_pods(store) {
+        false => "the store is hibernated: no member runs, and its data is kept",
+        true => "the store is being hibernated, and its members are still running",
+    };
+    let evidence = "spec.desiredState is Hibernated";
+    wants_hibernation(store).then(|| Finding::new("Hibernated", description, evidence, id.plugin("resume")))
+}
+
+fn paused(store: &Value, id: &StoreName) -> Option<Finding> {
+    let description = "the store is paused: the operator repairs and changes nothing";
+    let evidence = "spec.reconcilePolicy is Paused";
+    (store["spec"]["reconcilePolicy"] == "Paused")
+        .then(|| Finding::new("Paused", description, evidence, id.plugin("unpause")))
+}
+
+/// Converts the condition Degraded to a finding. The reason of the condition determines the suggested command.
+fn degraded(store: &Value, id: &StoreName) -> Option<Finding> {
+    let degraded = Condition::find(store, "Degraded").filter(|degraded| degraded.holds)?;
+    let reason = degraded.reason.as_str();
+    let is_about_bucket = degraded.message.contains(" for bucket ");
+    let (cause, next) = match reason {
+        "LogCorrupted" => (reason, after_corruption(store, id)),
+        "StorePoisoned" | "ServerFailed" | "CrashLoop" => (reason, id.plugin("logs --previous")),
+        "BackupDamaged" => (reason, id.kubectl("get kvsbackups")),
+        "MajorityLost" => (reason, id.plugin("recover")),
+        "MemberUnreachable" | "NoLeader" | "Stalled" => (reason, id.plugin("logs")),
+        "MembersSecretMissing" => (reason, members::restart_all(store, id)),
+        "ShardDegraded" => (reason, id.plugin("doctor")),
+        "SlotsWithoutOwner" | "MoveStuck" => (reason, id.plugin("logs")),
+        "ShardsSecretMissing" => (reason, format!("{} && {}", id.plugin("hibernate"), id.plugin("resume"))),
+        "BackupHasShards" => (reason, id.kubectl_on(EDIT)),
+        "PodRefused" => (reason, id.kubectl_on("describe statefulset")),
+        "NodeLost" | "NodeSilent" | "PodNotStopping" => (reason, "kubectl get nodes".to_owned()),
+        "Unschedulable" => (reason, "kubectl describe nodes".to_owned()),
+        // For compatibility, these two causes are named differently from their condition reasons.
+        "ImagePullFailed" => ("ImageMissing", id.kubectl_on(EDIT)),
+        "NoStorageClass" => ("StorageClassMissing", "kubectl get storageclasses".to_owned()),
+        "VolumeFull" if unreported::waits_for_restart(store) => (reason, unreported::restart(id)),
+        "VolumeFull" | "WrongEngine" | "ConfigurationRefused" | "OutOfMemory" => (reason, id.kubectl_on(EDIT)),
+        "NameNotInCertificate" | "CertificateExpired" | "CertificateUnusable" | "CertificateMismatch" => {
+            (reason, create_certificate(store, id))
+        }
+        "TokenUnusable" => (reason, create_token(store, id)),
+        // These reasons can refer to the Secret of a bucket, the token or the certificate. If the condition TLSReady
+        // has the same reason, the problem is the certificate.
+        "SecretMissing" | "SecretKeyMissing" if is_about_bucket => (reason, id.kubectl("get secrets")),
+        "SecretMissing" | "SecretKeyMissing" => match Condition::find(store, "TLSReady") {
+            Some(tls) if tls.reason == reason => {
+                let evidence = format!("condition TLSReady: {}", tls.summary());
+                return Some(Finding::new(reason, tls.message, evidence, create_certificate(store, id)));
+            }
+            _ => (reason, create_token(store, id)),
+        },
+        _ => (reason, id.kubectl_on("describe kvsstore")),
+    };
+    Some(Finding::new(cause, &degraded.message, format!("condition Degraded: {}", degraded.summary()), next))
+}
+
+/// The next command for a damaged log. A single member needs a repair. If a majority of several members is serving, the
+/// user only has to watch: the damaged member copies the data from the others when it restarts. Without a majority, the
+/// user must first find out why the other members are down.
+fn after_corruption(store: &Value, id: &StoreName) -> String {
+    let members = store["status"]["members"].as_array().map(Vec::as_slice).unwrap_or_default();
+    let serving = members.iter().filter(|member| member["ready"] == true && member["role"].is_string()).count();
+    match members.len() {
+        0 | 1 => format!("{} && {}", id.plugin("hibernate"), id.plugin("repair")),
+        count if serving * 2 > count => id.plugin("status"),
+        _ => id.plugin("logs"),
+    }
+}
+
+/// The command that creates the Secret with the token.
+fn create_token(store: &Value, id: &StoreName) -> String {
+    match NamedSecrets::of(store).token {
+        Some((name, key)) => id.kubectl(&format!("create secret generic {name} --from-file={key}=token.txt")),
+        None => id.kubectl("get secrets"),
+    }
+}
+
+/// The command that creates the Secret with the certificate, or shows why cert-manager does not create it.
+fn create_certificate(store: &Value, id: &StoreName) -> String {
+    let has_issuer = store["spec"]["tls"]["issuerRef"]["name"].as_str().is_some_and(|name| !name.is_empty());
+    match NamedSecrets::of(store).certificate {
+        Some(_) if has_issuer => id.kubectl_on("describe certificate"),
+        // `create secret tls` has no option for the CA certificate, with which clients verify the server.
+        Some(name) => id.kubectl(&format!(
+            "create secret generic {name} --type=kubernetes.io/tls --from-file=tls.crt --from-file=tls.key --from-file=ca.crt"
+        )),
+        None => id.kubectl("get secrets"),
+    }
+}
+
+/// Detects a spec that the operator rejects, can't fulfil, or accepts with a security warning.
+fn refused_spec(store: &Value, id: &StoreName) -> Option<Finding> {
+    let accepted =
+        Condition::find(store, "SpecAccepted").filter(|accepted| !accepted.holds && !accepted.message.is_empty());
+    let resized = || Condition::find(store, "StorageResized").filter(|resized| resized.reason == "GrowthRefused");
+    let warning = || Condition::find(store, "ConfigurationWarning").filter(|warning| warning.reason == "OpenToNetwork");
+    let condition = accepted.or_else(resized).or_else(warning)?;
+    Some(Finding::new(&condition.reason, condition.message.clone(), condition.summary(), id.kubectl_on(EDIT)))
+}
+
+/// Detects members that share a node, or a zone although the spec spreads them across zones. Otherwise a shared zone is
+/// only a warning in the status, because many clusters have fewer than three zones.
+fn shared_majority(store: &Value, id: &StoreName) -> Option<Finding> {
+    let needs_zones = store["spec"]["scheduling"]["topologyKey"] == "topology.kubernetes.io/zone";
+    let warning = Condition::find(store, "ConfigurationWarning")?;
+    let evidence = format!("condition ConfigurationWarning: {}", warning.reason);
+    (warning.reason == "MajorityOnOneNode" || warning.reason == "MajorityInOneZone" && needs_zones)
+        .then(|| Finding::new(&warning.reason, &warning.message, evidence, id.kubectl("get pods --output wide")))
+}
+
+/// Detects a store that is not Ready for an unknown reason.
+fn not_ready(store: &Value, id: &StoreName) -> Option<Finding> {
+    let why = Condition::ready(store).err()?;
+    let description = "the store is not Ready yet, and no cause was found";
+    Some(Finding::new("NotReady", description, why, id.plugin("status")))
+}
+
+/// Reads the store and its related objects, and prints the findings.
+pub(super) async fn run(cluster: &Cluster, id: &StoreName, output: Output) -> Result<(), Error> {
+    let store = cluster.get(STORE, &id.name).await?;
+    let others = if wants_hibernation(&store) { Vec::new() } else { further(&store, id) };
+    let read = join_all(others.iter().map(|shard| Collected::read(cluster, &shard.name)));
+    let (mut collected, read) = tokio::join!(Collected::around(cluster, &id.name, store), read);
+    let mut findings = diagnose(&collected, id);
+    // The store's own status reports a shard that does not exist.
+    for (shard, of_shard) in others.iter().zip(read).filter_map(|(shard, read)| Some((shard, read.ok()?))) {
+        shards::add_findings(&mut findings, diagnose(&of_shard, shard), shard);
+        collected.servers.extend(of_shard.servers);
+    }
+    let text = text(&collected, &findings, id);
+    let unknown: Vec<Value> = collected.unknown().iter().map(|(what, why)| json!({"what": what, "why": why})).collect();
+    let mut object = json!({"ok": findings.is_empty(), "findings": findings, "notLookedAt": unknown});
+    if let Some(counts) = shards::cross_slot_requests(&collected) {
+        object["crossSlotRequests"] = json!(counts);
+    }
+    output.report(&text, &object)?;
+    // For a hibernated or paused store, `doctor` also exits with `FOUND`, because scripts use the exit code to check
+    // whether the store serves requests.
+    if findings.is_empty() { Ok(()) } else { Err(Error::Reported(FOUND)) }
+}
+
+/// The findings as text.
+pub(super) fn text(collected: &Collected, findings: &[Finding], id: &StoreName) -> String {
+    let mut lines = vec![match findings {
+        [] => format!("{id}: no problems found"),
+        [first] => format!("{id}: {}", first.description),
+        [first, others @ ..] => format!("{id}: {} (and {} more, below)", first.description, others.len()),
+    }];
+    for (number, Finding { cause, description, evidence, next }) in findings.iter().enumerate() {
+        lines.push(format!("{}. {cause}: {description}", number + 1));
+        lines.push(format!("   seen: {evidence}"));
+        lines.push(format!("   next: {next}"));
+    }
+    lines.extend(shards::progress(&collected.store).into_iter().chain(shards::note(collected)));
+    lines.extend(collected.unknown().iter().map(|(what, why)| format!("not checked: {what} ({why})")));
+    // Several servers may have failed in the same way.
+    lines.dedup();
+    escape::join(&lines)
+}

@@ -1,0 +1,212 @@
+//! `Job`: builds, creates and watches the Jobs of `kubectl kvs`, which run one program of the server's image.
+//!
+//! Invariants: a pod satisfies the Pod Security Standard `restricted`, and has no token for the Kubernetes API. It has
+//! the store's resources and common labels, so that quotas and policies admit it. A Job counts as ended when its own
+//! container has exited, even if a sidecar keeps running.
+
+use k8s_openapi::api::batch::v1 as batch;
+use k8s_openapi::api::core::v1::Event;
+use kube::api::{DeleteParams, ListParams, PostParams};
+use serde_json::{Value, json};
+
+use crate::cluster::{ClusterError, Permission};
+use crate::connection::api_server::{Cluster, name_of};
+
+/// The file from which Kubernetes reads a container's termination message.
+pub(super) const TERMINATION_LOG: &str = "/dev/termination-log";
+/// The user id and group id of the images.
+const USER_ID: i64 = 65532;
+/// The time for which a finished Job is kept, in seconds, so that its log can be read.
+const KEPT_SECONDS: i64 = 3_600;
+/// The reasons for a waiting container that need a user's action.
+const BLOCKING_REASONS: [&str; 4] =
+    ["CreateContainerConfigError", "ErrImageNeverPull", "ImagePullBackOff", "InvalidImageName"];
+const CREATE_JOB: Permission = Permission::namespaced("create", "jobs", "batch");
+const GET_JOB: Permission = Permission::namespaced("get", "jobs", "batch");
+const DELETE_JOB: Permission = Permission::namespaced("delete", "jobs", "batch");
+
+/// The state of a Job. The `String` in a variant describes the state to the user.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum State {
+    InProgress(String),
+    /// The pod can't start without a user's action.
+    Blocked(String),
+    /// The Job failed before its container exited.
+    Failed(String),
+    /// The container has exited, with this termination message.
+    Ended {
+        pod: String,
+        exit_code: i64,
+        message: String,
+    },
+}
+
+/// Builds a Job whose container is named `component`. `store` is null if the Job belongs to no store.
+///
+/// The labels differ from those of the store's members, so that no Service or PodDisruptionBudget selects the pod. The
+/// label `app.kubernetes.io/instance` is omitted, because Argo CD would otherwise prune the Job.
+pub(super) fn manifest(store: &Value, prefix: &str, component: &str, image: &Value, command: &[&str]) -> Value {
+    let (spec, scheduling) = (&store["spec"], &store["spec"]["scheduling"]);
+    let (mut labels, annotations) = (spec["commonMetadata"]["labels"].clone(), &spec["commonMetadata"]["annotations"]);
+    labels["app.kubernetes.io/name"] = format!("kvs-{component}").into();
+    labels["app.kubernetes.io/component"] = component.into();
+    labels["app.kubernetes.io/part-of"] = "aryavarth-kvs".into();
+    labels["app.kubernetes.io/managed-by"] = "kubectl-kvs".into();
+    if !store.is_null() {
+        labels["kvs.aryavarth.io/store"] = name_of(store).into();
+    }
+    // Without ids, the pod runs as the user that the platform assigns, or else as the user of the image.
+    let id = (!store.is_null() && spec["userIds"] != "Platform").then_some(USER_ID);
+    let pod = json!({
+        "automountServiceAccountToken": false,
+        "enableServiceLinks": false,
+        "restartPolicy": "Never",
+        "imagePullSecrets": spec["imagePullSecrets"],
+        "nodeSelector": scheduling["nodeSelector"],
+        "tolerations": scheduling["tolerations"],
+        "priorityClassName": scheduling["priorityClassName"],
+        "securityContext": {
+            "runAsNonRoot": true, "runAsUser": id, "runAsGroup": id, "fsGroup": id,
+            "fsGroupChangePolicy": "OnRootMismatch", "seccompProfile": {"type": "RuntimeDefault"},
+        },
+        "containers": [{
+            "name": component, "image": image, "imagePullPolicy": "IfNotPresent", "resources": resources(spec),
+            "command": command, "terminationMessagePath": TERMINATION_LOG,
+            "securityContext": {
+                "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true,
+                "capabilities": {"drop": ["ALL"]},
+            },
+        }],
+    });
+    json!({
+        "apiVersion": "batch/v1", "kind": "Job",
+        "metadata": {"generateName": prefix, "labels": labels, "annotations": annotations},
+        "spec": {
+            // A retry would fail for the same reason.
+            "backoffLimit": 0, "ttlSecondsAfterFinished": KEPT_SECONDS,
+            "template": {"metadata": {"labels": labels, "annotations": annotations}, "spec": pod},
+        },
+    })
+}
+
+/// The store's resources. A spec may have an amount as a number, but the Rust type of a pod needs a string.
+fn resources(spec: &Value) -> Value {
+    let mut resources = spec["resources"].clone();
+    let kinds = resources.as_object_mut().into_iter().flat_map(|kinds| kinds.values_mut());
+    for amount in kinds.filter_map(Value::as_object_mut).flat_map(|amounts| amounts.values_mut()) {
+        if amount.is_number() {
+            *amount = amount.to_string().into();
+        }
+    }
+    resources
+}
+
+/// A Job that exists in the cluster.
+pub(super) struct Job<'a> {
+    cluster: &'a Cluster,
+    pub(super) name: String,
+    container: String,
+}
+
+impl<'a> Job<'a> {
+    /// Creates the Job of a [`manifest`].
+    pub(super) async fn create(cluster: &'a Cluster, manifest: Value) -> Result<Self, ClusterError> {
+        let container = manifest["spec"]["template"]["spec"]["containers"][0]["name"].as_str();
+        let container = container.unwrap_or_default().to_owned();
+        let job: batch::Job = serde_json::from_value(manifest).expect("the fields of a Job");
+        let created = cluster.call(CREATE_JOB, cluster.api().create(&PostParams::default(), &job)).await?;
+        Ok(Self { cluster, name: created.metadata.name.unwrap_or_default(), container })
+    }
+
+    /// The label selector for the Job's pod.
+    pub(super) fn selector(&self) -> String {
+        format!("batch.kubernetes.io/job-name={}", self.name)
+    }
+
+    /// Reads the state of the Job and its pod.
+    pub(super) async fn state(&self) -> Result<State, ClusterError> {
+        // Read the Job before its pod. If the Job has already failed, the pod status that is read next is final.
+        let job = self.cluster.call(GET_JOB, self.cluster.api::<batch::Job>().get(&self.name)).await?;
+        let has_failed = job.status.and_then(|status| status.failed).is_some_and(|count| count > 0);
+        let state = match self.cluster.pods(&self.selector()).await?.pop() {
+            Some(pod) => state_of(&pod, &self.container),
+            None => self.refusal().await.map_or_else(|| State::InProgress("it has no pod".to_owned()), State::Blocked),
+        };
+        Ok(match state {
+            State::InProgress(cause) | State::Blocked(cause) if has_failed => State::Failed(cause),
+            state => state,
+        })
+    }
+
+    /// Why the API server refuses the pod; `None` if no event says so, or the user may not list events.
+    async fn refusal(&self) -> Option<String> {
+        let fields = format!("involvedObject.name={},reason=FailedCreate", self.name);
+        let events =
+            self.cluster.list(self.cluster.api::<Event>(), ListParams::default().fields(&fields)).await.ok()?;
+        events.last()?["message"].as_str().map(str::to_owned)
+    }
+
+    /// Deletes the Job with its pod.
+    pub(super) async fn delete(&self) -> Result<(), ClusterError> {
+        let jobs = self.cluster.api::<batch::Job>();
+        self.cluster.call(DELETE_JOB, jobs.delete(&self.name, &DeleteParams::background())).await.map(drop)
+    }
+}
+
+/// The state of a pod's container, as Kubernetes reports it.
+fn state_of(pod: &Value, container: &str) -> State {
+    let status = &pod["status"];
+    let mut containers = status["containerStatuses"].as_array().into_iter().flatten();
+    let state = &containers.find(|found| found["name"] == container).unwrap_or(&Value::Null)["state"];
+    if let Some(exit_code) = state["terminated"]["exitCode"].as_i64() {
+        let message = state["terminated"]["message"].as_str().unwrap_or_default().to_owned();
+        return State::Ended { pod: name_of(pod).to_owned(), exit_code, message };
+    }
+    let mut conditions = status["conditions"].as_array().into_iter().flatten();
+    let unscheduled =
+        conditions.find(|condition| condition["type"] == "PodScheduled" && condition["status"] == "False");
+    let mut objects = [Some(status), Some(&state["waiting"]), unscheduled].into_iter().flatten();
+    let cause =
+        objects.find_map(|object| Some((object["reason"].as_str()?, object["message"].as_str().unwrap_or_default())));
+    let Some((reason, message)) = cause else { return State::InProgress("its pod is running".to_owned()) };
+    let words = format!("{reason} {message}").trim_end().to_owned();
+    // Only the scheduler's message says that a PVC does not exist.
+    let lacks_claim = message.contains("persistentvolumeclaim \"") && message.contains("not found");
+    if lacks_claim || BLOCKING_REASONS.contains(&reason) { State::Blocked(words) } else { State::InProgress(words) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_state_says_why_a_pod_has_not_finished() {
+        let state = |status: Value| state_of(&json!({"metadata": {"name": "p"}, "status": status}), "ours");
+        let beside_sidecar = |ours: Value| {
+            state(
+                json!({"containerStatuses": [{"name": "a", "state": {"running": {}}}, {"name": "ours", "state": ours}]}),
+            )
+        };
+        let waiting = |reason: &str| beside_sidecar(json!({"waiting": {"reason": reason}}));
+        assert_eq!(waiting("ErrImagePull"), State::InProgress("ErrImagePull".into()));
+        assert_eq!(waiting("ImagePullBackOff"), State::Blocked("ImagePullBackOff".into()));
+        assert_eq!(beside_sidecar(json!({"running": {}})), State::InProgress("its pod is running".into()));
+        let ended = State::Ended { pod: "p".into(), exit_code: 7, message: "why".into() };
+        assert_eq!(beside_sidecar(json!({"terminated": {"exitCode": 7, "message": "why"}})), ended);
+        let evicted = state(json!({"phase": "Failed", "reason": "Evicted", "message": "the node has no memory"}));
+        assert_eq!(evicted, State::InProgress("Evicted the node has no memory".into()));
+    }
+
+    #[test]
+    fn a_job_has_the_stores_labels_resources_and_user_ids() {
+        let store = json!({"metadata": {"name": "orders"}, "spec": {
+            "userIds": "Platform", "resources": {"limits": {"cpu": 0.5}}, "commonMetadata": {"labels": {"team": "shop"}},
+        }});
+        let job = manifest(&store, "orders-", "backups", &"image".into(), &[]);
+        let job = json!(serde_json::from_value::<batch::Job>(job).unwrap());
+        let template = &job["spec"]["template"];
+        assert!([&job, template].iter().all(|object| object["metadata"]["labels"]["team"] == "shop"), "{job}");
+        assert_eq!(template["spec"]["containers"][0]["resources"], json!({"limits": {"cpu": "0.5"}}));
+        assert_eq!(template["spec"]["securityContext"].get("runAsUser"), None);
+    }
+}

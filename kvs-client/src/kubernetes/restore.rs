@@ -1,0 +1,120 @@
+//! `restore`: creates a KvsStore from a KvsBackup, or from a directory on a PVC or in a bucket, and waits until it is
+//! ready. The spec is copied from the store that `--like` names, or else from the store of the KvsBackup.
+//!
+//! Invariants: no existing store is changed. The new store is running and managed, even if the old store is
+//! hibernated or paused.
+
+use serde_json::{Value, json};
+
+use super::backup::State;
+use super::target::Target;
+use crate::arguments::RestoreFlags;
+use crate::cluster::{ClusterError, StoreName};
+use crate::connection::api_server::{BACKUP, Cluster, Condition, STORE};
+use crate::error::Error;
+use crate::output::Output;
+
+/// The fields that a copy of a spec must not have, as `(path of the parent, name)`. They describe the state or the
+/// owner of the original store, its volumes, or a port that only one Service can have.
+const NOT_COPIED: [(&str, &str); 5] = [
+    ("", "shardOf"),
+    ("", "desiredState"),
+    ("", "reconcilePolicy"),
+    ("/storage", "movedFromNamespace"),
+    ("/service", "nodePort"),
+];
+
+/// Creates the store.
+pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &RestoreFlags, output: Output) -> Result<(), Error> {
+    let (from, mut spec) = match &flags.from {
+        Some(from) => (from.clone(), of_backup(cluster, from, flags).await?),
+        None => of_target(cluster, &id.name, flags).await?,
+    };
+    if let Some(size) = &flags.size {
+        spec["storage"]["size"] = size.as_str().into();
+    }
+    cluster.create(STORE, &id.name, spec).await?;
+    let mut object = json!({"store": id.to_string(), "backup": from, "done": false});
+    let Some(limit) = flags.wait.limit() else {
+        return output.report(&format!("{id} was created; `{}` shows its progress", id.plugin("status")), &object);
+    };
+    let backup = if flags.newest { "the newest backup in" } else { "backup" };
+    let (awaited, next) = (format!("{id} is ready with the data of {backup} {from}"), id.plugin("doctor"));
+    let poll = async || Ok(Condition::ready(&cluster.get(STORE, &id.name).await?));
+    cluster.wait_for(&awaited, limit, &next, poll).await?;
+    object["done"] = true.into();
+    output.report(&awaited, &object)
+}
+
+/// Builds the spec of a store that starts from a directory. Also returns a description of that directory.
+async fn of_target(cluster: &Cluster, name: &str, flags: &RestoreFlags) -> Result<(String, Value), Error> {
+    let target = Target::of_flags(&flags.target)?.filter(|target| flags.newest || target.path().is_some());
+    let target = target.ok_or_else(|| {
+        let advice =
+            "name the backup with --from BACKUP, or with --claim or --bucket and either --path DIR or --newest";
+        Error::Usage(advice.to_owned())
+    })?;
+    let target = target.at(target.path().or(flags.like.as_deref()).unwrap_or(name));
+    let mut bootstrap = target.to_spec();
+    if flags.newest {
+        bootstrap["newest"] = true.into();
+    }
+    if let Some(store) = &flags.from_store {
+        bootstrap["fromStore"] = store.as_str().into();
+    }
+    let model = match &flags.like {
+        Some(like) => cluster.get(STORE, like).await?,
+        None => Value::Null,
+    };
+    Ok((target.describe(), spec(&model, bootstrap)))
+}
+
+/// Builds the spec of a store that starts from the KvsBackup `from`.
+async fn of_backup(cluster: &Cluster, from: &str, flags: &RestoreFlags) -> Result<Value, Error> {
+    let namespace = &cluster.namespace;
+    let backup = cluster.get(BACKUP, from).await?;
+    if !matches!(State::of(&backup), State::Made | State::Found(_)) {
+        let cause = format!(
+            "backup {namespace}/{from} is not complete, and a store created from it would never start; `kubectl \
+             --namespace {namespace} get kvsbackups` lists the complete backups"
+        );
+        return Err(ClusterError::WrongState(cause).into());
+    }
+    let backed_up = backup["spec"]["storeRef"]["name"].as_str().unwrap_or_default();
+    let model = cluster.get(STORE, flags.like.as_deref().unwrap_or(backed_up)).await.map_err(|error| match error {
+        ClusterError::NotFound { .. } if flags.like.is_none() => ClusterError::WrongState(format!(
+            "the store {namespace}/{backed_up} that was backed up does not exist; copy the spec of another store \
+             with --like STORE"
+        )),
+        error => error,
+    })?;
+    Ok(spec(&model, json!({"backupRef": {"name": from}})))
+}
+
+/// Builds the spec of a new store from the spec of `model`. If `model` is null, all other fields get their defaults.
+pub(super) fn spec(model: &Value, bootstrap: Value) -> Value {
+    let mut spec = model["spec"].clone();
+    for (parent, name) in NOT_COPIED {
+        if let Some(fields) = spec.pointer_mut(parent).and_then(Value::as_object_mut) {
+            fields.remove(name);
+        }
+    }
+    spec["bootstrap"] = bootstrap;
+    spec
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_spec_is_copied_except_state_policy_node_port_and_bootstrap() {
+        let model = json!({"spec": {
+            "engine": "kvs", "desiredState": "Hibernated", "reconcilePolicy": "Paused",
+            "bootstrap": {"backupRef": {"name": "older"}}, "service": {"type": "NodePort", "nodePort": 30400},
+        }});
+        let bootstrap = json!({"backupRef": {"name": "monday"}});
+        let expected = json!({"engine": "kvs", "bootstrap": bootstrap, "service": {"type": "NodePort"}});
+        assert_eq!(spec(&model, bootstrap), expected);
+    }
+}

@@ -1,0 +1,140 @@
+//! `Target`: the PVC or bucket that holds backups. It comes from the flags of a command, or from the store's schedules
+//! and backups in the cluster.
+
+use serde_json::{Value, json};
+
+use crate::arguments::TargetFlags;
+use crate::connection::api_server::{BACKUP, Cluster, SCHEDULE};
+use crate::error::Error;
+
+const VOLUME: &str = "persistentVolumeClaim";
+const BUCKET: &str = "objectStorage";
+/// The mount path of the PVC in a pod.
+const VOLUME_MOUNT: &str = "/backups";
+/// The mount path of the endpoint's CA in a pod.
+const CA_MOUNT: &str = "/etc/kvs-bucket";
+/// The key of the CA in the Secret of `--ca-secret`, and its file name in a pod.
+const CA_KEY: &str = "ca.crt";
+
+/// A PVC or a bucket, optionally with a directory.
+#[derive(Debug, Clone)]
+pub(super) struct Target {
+    /// The name of the field in a KvsBackup's `target`, which is also its name in `bootstrap`.
+    kind: &'static str,
+    fields: Value,
+}
+
+impl Target {
+    /// The target that the flags name, if any.
+    pub(super) fn of_flags(flags: &TargetFlags) -> Result<Option<Self>, Error> {
+        let TargetFlags { claim, bucket, path, endpoint, region, secret, service_account, ca_secret } = flags;
+        let (kind, mut fields) = match (claim, bucket) {
+            (Some(claim), _) => (VOLUME, json!({"claimName": claim, "path": path})),
+            (None, Some(_)) if secret.is_none() && service_account.is_none() => {
+                return Err(Error::Usage("--bucket needs credentials: --secret NAME or --service-account NAME".into()));
+            }
+            (None, Some(bucket)) if bucket.contains('/') => {
+                return Err(Error::Usage(
+                    "--bucket takes the bucket's name alone; give the directory with --path".into(),
+                ));
+            }
+            (None, Some(bucket)) => {
+                let fields = json!({
+                    "bucket": bucket, "path": path, "endpoint": endpoint, "region": region,
+                    "credentialsSecretRef": secret.as_ref().map(|name| json!({"name": name})),
+                    "serviceAccountName": service_account,
+                    "caSecretRef": ca_secret.as_ref().map(|name| json!({"name": name, "key": CA_KEY})),
+                });
+                (BUCKET, fields)
+            }
+            (None, None) => return Ok(None),
+        };
+        fields.as_object_mut().expect("the fields are an object").retain(|_, value| !value.is_null());
+        Ok(Some(Self { kind, fields }))
+    }
+
+    /// The target that the flags name. The default is the target of the store's newest schedule or, without a schedule,
+    /// of its newest KvsBackup.
+    pub(super) async fn find(cluster: &Cluster, store: Option<&str>, flags: &TargetFlags) -> Result<Self, Error> {
+        if let Some(target) = Self::of_flags(flags)? {
+            return Ok(target);
+        }
+        let advice = "name the place of the backups with --claim PVC or --bucket NAME";
+        let Some(store) = store else { return Err(Error::Usage(format!("name a store, or {advice}"))) };
+        for kind in [SCHEDULE, BACKUP] {
+            let objects = cluster.all(kind).await?;
+            let own = objects.iter().filter(|object| object["spec"]["storeRef"]["name"] == store);
+            let Some(newest) = own.max_by_key(|object| object["metadata"]["creationTimestamp"].as_str()) else {
+                continue;
+            };
+            let target = &newest["spec"]["target"];
+            let kind = if target[BUCKET].is_object() { BUCKET } else { VOLUME };
+            let target = Self { kind, fields: target[kind].clone() };
+            return Ok(flags.path.as_deref().map_or_else(|| target.clone(), |path| target.at(path)));
+        }
+        Err(Error::Usage(format!("store {}/{store} has no schedule and no KvsBackup; {advice}", cluster.namespace)))
+    }
+
+    /// The directory, if the target names one.
+    pub(super) fn path(&self) -> Option<&str> {
+        self.fields["path"].as_str()
+    }
+
+    /// The same PVC or bucket with another directory.
+    pub(super) fn at(&self, path: &str) -> Self {
+        let mut target = self.clone();
+        target.fields["path"] = path.into();
+        target
+    }
+
+    /// The value of `target` in a KvsBackup, or of `bootstrap` in a KvsStore.
+    pub(super) fn to_spec(&self) -> Value {
+        json!({self.kind: self.fields})
+    }
+
+    /// Names the target in a message.
+    pub(super) fn describe(&self) -> String {
+        match (self.fields["claimName"].as_str(), self.path()) {
+            (Some(claim), Some(path)) => format!("{path} of PVC {claim}"),
+            (Some(claim), None) => format!("PVC {claim}"),
+            (None, _) => self.location(),
+        }
+    }
+
+    /// The directory or URL under which a pod finds the target after [`Self::grant`].
+    pub(super) fn location(&self) -> String {
+        let root =
+            self.fields["bucket"].as_str().map_or_else(|| VOLUME_MOUNT.into(), |bucket| format!("s3://{bucket}"));
+        self.path().map_or_else(|| root.clone(), |path| format!("{root}/{path}"))
+    }
+
+    /// Lets the first container of a pod read the target.
+    pub(super) fn grant(&self, pod: &mut Value) {
+        let fields = &self.fields;
+        let mut mount = |path: &str, volume: Value| {
+            pod["volumes"] = json!([volume]);
+            pod["containers"][0]["volumeMounts"] = json!([{"name": "target", "mountPath": path, "readOnly": true}]);
+        };
+        if self.kind == VOLUME {
+            return mount(VOLUME_MOUNT, json!({"name": "target", VOLUME: {"claimName": fields["claimName"]}}));
+        }
+        let mut variables = Vec::new();
+        if let Some(ca) = fields.get("caSecretRef") {
+            let secret = json!({"secretName": ca["name"], "items": [{"key": ca["key"], "path": CA_KEY}]});
+            mount(CA_MOUNT, json!({"name": "target", "secret": secret}));
+            variables.push(json!({"name": "AWS_CA_BUNDLE", "value": format!("{CA_MOUNT}/{CA_KEY}")}));
+        }
+        for (name, field) in [("AWS_ENDPOINT_URL", "endpoint"), ("AWS_REGION", "region")] {
+            variables.extend(fields.get(field).map(|value| json!({"name": name, "value": value})));
+        }
+        if let Some(secret) = fields.get("credentialsSecretRef") {
+            let keys = [("AWS_ACCESS_KEY_ID", false), ("AWS_SECRET_ACCESS_KEY", false), ("AWS_SESSION_TOKEN", true)];
+            variables.extend(keys.map(|(key, optional)| {
+                let reference = json!({"name": secret["name"], "key": key, "optional": optional});
+                json!({"name": key, "valueFrom": {"secretKeyRef": reference}})
+            }));
+        }
+        pod["serviceAccountName"] = fields["serviceAccountName"].clone();
+        pod["containers"][0]["env"] = variables.into();
+    }
+}

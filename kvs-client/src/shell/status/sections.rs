@@ -1,0 +1,75 @@
+//! Formats the sections of `info` for `status`. The text has the figures that users look for, with units; JSON has all.
+
+use std::collections::BTreeMap;
+
+use kvs_protocol::Info;
+use serde_json::Value;
+
+use super::format::{plain, size};
+use crate::escape;
+
+type Fields = BTreeMap<String, Value>;
+
+/// Formats each section as a newline followed by a line such as `server: version 0.4.0, engine kvs, ...`.
+pub(super) fn describe(info: &Info) -> String {
+    let line = |(section, fields): (&String, &Fields)| {
+        let named = |name: &str| Some(format!("{name} {}", plain(fields.get(name)?)));
+        let parts = match &section[..] {
+            "clients" => vec![fields.get("connectedClients").map(|count| format!("{} connected", plain(count)))],
+            "server" => {
+                ["version", "commit", "engine", "pool", "sync"].map(named).into_iter().chain([uptime(fields)]).collect()
+            }
+            "store" => [named("keys")].into_iter().chain(space(fields)).chain(events(fields)).collect(),
+            _ => fields.keys().map(|name| named(name)).collect(),
+        };
+        let parts: Vec<String> = parts.into_iter().flatten().collect();
+        // The text comes from the server, so it must be escaped for the terminal.
+        format!("\n{}", escape::line(&format!("{section}: {}", parts.join(", "))))
+    };
+    info.sections.iter().map(line).collect()
+}
+
+fn uptime(fields: &Fields) -> Option<String> {
+    Some(match fields.get("uptimeSeconds")?.as_u64()? {
+        seconds @ ..120 => format!("up for {seconds} s"),
+        seconds @ ..7_200 => format!("up for {} min", seconds / 60),
+        seconds @ ..172_800 => format!("up for {} h", seconds / 3_600),
+        seconds => format!("up for {} days", seconds / 86_400),
+    })
+}
+
+fn space(fields: &Fields) -> [Option<String>; 4] {
+    [("liveBytes", "live"), ("deadBytes", "reclaimable"), ("diskBytes", "on disk"), ("indexBytes", "index")]
+        .map(|(field, label)| Some(format!("{label} {}", size(Some(fields.get(field)?.as_f64()?)))))
+}
+
+/// Compactions, and the problems if there are any.
+fn events(fields: &Fields) -> [Option<String>; 5] {
+    let count =
+        |field: &str, label: &str| Some(format!("{label} {}", fields.get(field)?.as_u64().filter(|count| *count > 0)?));
+    let flag = |field: &str, text: &str| (fields.get(field)? == true).then(|| text.to_owned());
+    [
+        count("compactions", "compactions"),
+        flag("compacting", "a compaction runs"),
+        count("compactionFailures", "failed compactions"),
+        count("damagedSegments", "damaged files"),
+        flag("readOnly", "the volume is full and writes are refused"),
+    ]
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn each_section_is_one_escaped_line_with_units() {
+        let store = json!({"keys": 3, "diskBytes": 27_262_976, "syncs": 9, "compactions": 0, "readOnly": true});
+        let sections = json!({"server": {"engine": "kvs\n\u{1b}[2J", "uptimeSeconds": 700}, "store": store});
+        assert_eq!(
+            describe(&serde_json::from_value(sections).unwrap()),
+            "\nserver: engine kvs\\n\\u{1b}[2J, up for 11 min\nstore: keys 3, on disk 27.3 MB, the volume is full and writes are refused"
+        );
+    }
+}

@@ -1,0 +1,101 @@
+//! `backup`: streams a backup of a running store into a directory or a bucket, DIR. `kvs-server restore` creates a
+//! store from it. The command also writes DIR.sha256 and the file of `--termination-log`, and deletes the older backups
+//! that `--remove` names. Only the modules `directory` and `bucket` depend on the kind of DIR.
+//!
+//! Invariant: an older backup is removed only after the new backup is complete.
+
+mod bucket;
+mod directory;
+mod existing;
+mod job;
+pub(crate) mod list;
+mod partial;
+mod shards;
+mod sink;
+mod stream;
+
+use kvs_objects::Location;
+use kvs_protocol::backup_record::BackupReport;
+use kvs_protocol::shards::NEEDS_SHARD;
+use serde_json::json;
+
+use crate::arguments::BackupFlags;
+use crate::connection::session::Session;
+use crate::error::Error;
+use crate::output::Output;
+
+use existing::{CompletedBackup, exists};
+use partial::PartialBackup;
+
+/// Runs `backup` and prints the result.
+pub(crate) async fn run(session: &mut Session, flags: BackupFlags, output: Output) -> Result<(), Error> {
+    let backup = make(session, &flags).await;
+    if let Some(path) = &flags.termination_log {
+        let message = backup.as_ref().map_or_else(Error::as_json, |backup| json!(backup));
+        job::write_termination_log(path, &message)?;
+    }
+    let backup = backup?;
+    let BackupReport { folder: name, files, bytes, .. } = &backup.report;
+    let advice = match backup.shards.len() {
+        0 => "--data-dir DIR` makes a store of it".to_owned(),
+        count => format!("--shard NUMBER --data-dir DIR` restores one of its {count} shards"),
+    };
+    let text =
+        format!("backed up into {name}: {files} files of {bytes} bytes; `kvs-server restore --from {name} {advice}");
+    output.report(&text, &json!(backup))
+}
+
+/// Downloads a backup or finds an existing one. Then removes the older backups that `--remove` names.
+async fn make(session: &mut Session, flags: &BackupFlags) -> Result<CompletedBackup, Error> {
+    let location = &Location::parse(&flags.directory)?;
+    flags.remove.iter().try_for_each(|name| existing::check_name(location, name))?;
+    match location {
+        Location::Local(path) if flags.parents => directory::make_parents(path)?,
+        Location::Remote(object) if object.key.is_empty() => {
+            return Err(Error::Usage(format!("{location} is a whole bucket; add a name, as in {location}/monday")));
+        }
+        _ => {}
+    }
+    let mut backup = if flags.reuse && exists(location)? {
+        CompletedBackup::existing(location)?
+    } else if job::is_set(job::REPORT_EXISTING)
+        && let Some(existing) = job::earlier_backup(location)?
+    {
+        let mut backup = CompletedBackup::existing(&existing)?;
+        for name in &flags.remove {
+            if exists(&location.parent().join(name))? {
+                backup.kept.push(name.clone());
+            }
+        }
+        return Ok(backup);
+    } else if job::is_set(job::EXISTING_ONLY) {
+        return Err(Error::Data(format!(
+            "{} holds no backup of this name and store; a new backup is impossible, because the store is missing or \
+             is waiting to be restored from this backup",
+            location.parent()
+        )));
+    } else {
+        CompletedBackup::new(download(session, location).await?, location)?
+    };
+    for name in &flags.remove {
+        if job::is_set(job::SAME_STORE) && existing::is_of_another_store(location, name, backup.store_id.as_deref())? {
+            backup.kept.push(name.clone());
+        } else {
+            existing::remove(location, name)?;
+        }
+    }
+    Ok(backup)
+}
+
+/// Makes a new backup. A server that has only a part of the store refuses an ordinary one.
+async fn download(session: &mut Session, location: &Location) -> Result<BackupReport, Error> {
+    let mut incoming = PartialBackup::begin(location)?;
+    let report = stream::receive(session, &mut incoming).await.and_then(|end| incoming.finish(&end));
+    match report.inspect_err(|_| incoming.discard()) {
+        Err(Error::Refused { error, .. }) if error.message == NEEDS_SHARD => {
+            drop(incoming);
+            shards::download(session, location).await
+        }
+        report => report,
+    }
+}

@@ -1,0 +1,195 @@
+//! `Page`: the transaction that reads some elements of a collection together with its expiry, and its replies.
+
+use kvs_protocol::Expiry;
+
+use crate::connection::redis::Reply;
+use crate::transfer::collection::endpoint::{Command, command};
+use crate::transfer::collection::groups::GroupPart;
+use crate::transfer::collection::kind::Kind;
+use crate::transfer::collection::part::Element;
+use crate::transfer::collection::word::StreamId;
+
+/// The number of pending entries in a page.
+const PENDING_COUNT: usize = 5000;
+
+/// How the expiry of a key is read.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum ExpiryForm {
+    /// As a point in time, for a file. Redis has this command only from version 7 on.
+    Time,
+    /// As the remaining time, for another server, whose clock may differ.
+    TimeLeft,
+}
+
+/// The place at which a page begins.
+#[derive(Debug, Clone)]
+pub(super) enum Start {
+    /// The index in a list.
+    Index(usize),
+    /// The cursor of HSCAN, SSCAN or ZSCAN.
+    Cursor(&'static [u8], Vec<u8>),
+    /// The lowest id in a stream. From the second page on, also the highest, so that a growing stream has an end, and
+    /// whether the stream has consumer groups.
+    Id(StreamId, Option<(StreamId, bool)>),
+    /// The groups of a stream with this last id.
+    Groups(StreamId),
+    /// The pending entries of the last of these groups, from an id on. The first page has its consumers too.
+    Members { last_id: StreamId, groups: Vec<Vec<u8>>, first: StreamId },
+}
+
+impl Start {
+    /// The start of the first page.
+    pub(super) fn of(kind: Kind) -> Self {
+        match kind {
+            Kind::List => Self::Index(0),
+            Kind::Hash => Self::Cursor(b"HSCAN", b"0".to_vec()),
+            Kind::Set => Self::Cursor(b"SSCAN", b"0".to_vec()),
+            Kind::SortedSet => Self::Cursor(b"ZSCAN", b"0".to_vec()),
+            Kind::Stream => Self::Id(StreamId::default(), None),
+        }
+    }
+
+    /// The transaction that reads about `count` elements from here.
+    pub(super) fn commands(&self, key: &[u8], count: usize, form: ExpiryForm) -> Vec<Command> {
+        let word = |number: usize| number.to_string().into_bytes();
+        let expiry = command(&[if matches!(form, ExpiryForm::Time) { b"PEXPIRETIME" } else { b"PTTL" }, key]);
+        match self {
+            Self::Index(first) => {
+                let range = command(&[b"LRANGE", key, &word(*first), &word(first + count - 1)]);
+                vec![expiry, range, command(&[b"LLEN", key])]
+            }
+            Self::Cursor(name, cursor) => vec![expiry, command(&[name, key, cursor, b"COUNT", &word(count)])],
+            Self::Id(first, last) => {
+                let (first, end) = (first.to_string(), last.map_or_else(|| "+".to_owned(), |(id, _)| id.to_string()));
+                let range = command(&[b"XRANGE", key, first.as_bytes(), end.as_bytes(), b"COUNT", &word(count)]);
+                [expiry, range]
+                    .into_iter()
+                    .chain(last.is_none().then(|| command(&[b"XINFO", b"STREAM", key])))
+                    .collect()
+            }
+            Self::Groups(_) => vec![expiry, command(&[b"XINFO", b"GROUPS", key])],
+            Self::Members { groups, first, .. } => {
+                let group = groups.last().expect("a group is left");
+                let pending =
+                    command(&[b"XPENDING", key, group, first.to_string().as_bytes(), b"+", &word(PENDING_COUNT)]);
+                let consumers = (*first == StreamId::default()).then(|| command(&[b"XINFO", b"CONSUMERS", key, group]));
+                [expiry, pending].into_iter().chain(consumers).collect()
+            }
+        }
+    }
+}
+
+/// Some elements of a collection.
+pub(super) struct Page {
+    pub(super) elements: Vec<Element>,
+    /// The start of the next page; `None` after the last.
+    pub(super) next: Option<Start>,
+    pub(super) expiry: Expiry,
+    /// The length of a list.
+    pub(super) length: Option<usize>,
+    /// The last id of a stream.
+    pub(super) last_id: Option<StreamId>,
+    pub(super) groups: Vec<GroupPart>,
+}
+
+impl Page {
+    /// Parses the replies to [`Start::commands`]. Returns `None` if the key was removed, or has another type now.
+    pub(super) fn parse(
+        replies: Vec<Reply>,
+        kind: Kind,
+        (start, count): (&Start, usize),
+        form: ExpiryForm,
+    ) -> Result<Option<Self>, String> {
+        let error = replies.iter().find_map(Reply::error);
+        if replies.first() == Some(&Reply::Number(-2)) || error.is_some_and(|text| text.starts_with("WRONGTYPE")) {
+            return Ok(None);
+        }
+        if let Some(text) = error {
+            return Err(text.to_owned());
+        }
+        let page = Self::of(replies, kind, (start, count), form);
+        page.map(Some).ok_or_else(|| format!("unexpected reply for a {}", kind.name()))
+    }
+
+    fn of(replies: Vec<Reply>, kind: Kind, (start, count): (&Start, usize), form: ExpiryForm) -> Option<Self> {
+        let mut replies = replies.into_iter();
+        let Reply::Number(time) = replies.next()? else { return None };
+        let expiry = match (u64::try_from(time), form) {
+            (Err(_), _) => Expiry::Never,
+            (Ok(time), ExpiryForm::Time) => Expiry::At(time),
+            (Ok(left), ExpiryForm::TimeLeft) => Expiry::After(left),
+        };
+        let mut page =
+            Self { elements: Vec::new(), next: None, expiry, length: None, last_id: None, groups: Vec::new() };
+        match start {
+            Start::Index(first) => {
+                page.elements = grouped(words(replies.next()?)?, 1)?;
+                let (end, length) = (first + page.elements.len(), replies.next()?.count()?);
+                (page.next, page.length) = ((end < length).then_some(Start::Index(end)), Some(length));
+            }
+            Start::Cursor(name, _) => {
+                let [cursor, found] = replies.next()?.into_pair()?;
+                page.elements = grouped(words(found)?, if kind == Kind::Set { 1 } else { 2 })?;
+                page.next = Some(cursor.into_bytes()?)
+                    .filter(|cursor| cursor != b"0")
+                    .map(|cursor| Start::Cursor(name, cursor));
+            }
+            Start::Id(_, last) => {
+                page.elements = replies.next()?.into_array()?.into_iter().map(entry).collect::<Option<_>>()?;
+                let end @ (last_id, has_groups) = last.or_else(|| stream_info(&replies.next()?))?;
+                if page.elements.len() >= count {
+                    let next = StreamId::parse(&page.elements.last()?[0])?.next();
+                    page.next = next.filter(|id| *id <= last_id).map(|id| Start::Id(id, Some(end)));
+                }
+                (page.last_id, page.next) = (Some(last_id), page.next.or(has_groups.then_some(Start::Groups(last_id))));
+            }
+            Start::Groups(last_id) => {
+                page.groups = replies.next()?.into_array()?.iter().map(GroupPart::of_group).collect::<Option<_>>()?;
+                let groups = page.groups.iter().rev().map(|part| part.group().to_vec()).collect();
+                (page.last_id, page.next) = (Some(*last_id), first_members(*last_id, groups));
+            }
+            Start::Members { last_id, groups, .. } => {
+                let (group, others) = groups.split_last()?;
+                let pending =
+                    replies.next()?.into_array()?.into_iter().map(|reply| GroupPart::of_pending(group, reply));
+                let pending: Vec<_> = pending.collect::<Option<_>>()?;
+                let rest = match pending.get(PENDING_COUNT - 1) {
+                    Some(GroupPart::Pending { id, .. }) => id.next(),
+                    _ => None,
+                };
+                let rest = rest.map(|first| Start::Members { last_id: *last_id, groups: groups.clone(), first });
+                let consumers = replies.next().map_or(Some(Vec::new()), Reply::into_array)?;
+                let consumers = consumers.iter().map(|reply| GroupPart::of_consumer(group, reply));
+                page.groups = pending.into_iter().map(Some).chain(consumers).collect::<Option<_>>()?;
+                (page.last_id, page.next) = (Some(*last_id), rest.or_else(|| first_members(*last_id, others.to_vec())));
+            }
+        }
+        Some(page)
+    }
+}
+
+fn words(reply: Reply) -> Option<Vec<Vec<u8>>> {
+    reply.into_array()?.into_iter().map(Reply::into_bytes).collect()
+}
+
+/// Divides words into elements of `width` words.
+fn grouped(words: Vec<Vec<u8>>, width: usize) -> Option<Vec<Element>> {
+    let count = words.len().is_multiple_of(width).then_some(words.len() / width)?;
+    let mut words = words.into_iter();
+    Some((0..count).map(|_| words.by_ref().take(width).collect()).collect())
+}
+
+fn entry(reply: Reply) -> Option<Element> {
+    let [id, fields] = reply.into_pair()?;
+    Some([id.into_bytes()?].into_iter().chain(words(fields)?).collect())
+}
+
+/// The last id of a stream and whether it has consumer groups, from the reply to XINFO STREAM.
+fn stream_info(reply: &Reply) -> Option<(StreamId, bool)> {
+    Some((StreamId::parse(reply.field("last-generated-id")?.bytes()?)?, reply.field("groups")?.count()? > 0))
+}
+
+/// The first page of the last of these groups.
+fn first_members(last_id: StreamId, groups: Vec<Vec<u8>>) -> Option<Start> {
+    (!groups.is_empty()).then(|| Start::Members { last_id, groups, first: StreamId::default() })
+}

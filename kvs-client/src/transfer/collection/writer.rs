@@ -1,0 +1,312 @@
+//! `Writer`: stores collections in a store or in Redis.
+//!
+//! A collection that fits into one transaction is written directly. A larger one is built under a staging key, which is
+//! renamed at the end.
+//!
+//! Invariants: a key is replaced in one step, or not at all. Each pipeline leaves the same data when it is repeated. A
+//! repeated copy begins with an empty staging key, and an abandoned staging key expires.
+
+use std::sync::LazyLock;
+
+use kvs_protocol::Expiry;
+use kvs_protocol::limits::MAX_TIME_MS;
+use kvs_protocol::shards::{SLOTS, slot_of};
+
+use super::endpoint::{Command, Endpoint, command, transact};
+use super::kind::Kind;
+use super::part::{Element, PIECE_BYTES, Part, split};
+use super::sorter::Sorter;
+use crate::connection::redis::Reply;
+use crate::error::Error;
+use crate::escape::excerpt;
+
+/// The end of a staging key. Its beginning is the collection's key, so that Redis' permissions for a prefix cover it.
+const STAGING_SUFFIX: &[u8] = b".kvs-client-partial";
+/// A staging key expires this long after its last write: a day, because the input can be a slow pipe.
+const STAGING_EXPIRY: Expiry = Expiry::After(86_400_000);
+/// The size of the elements in one command, in bytes. A store with the lowest `maxValueBytes` accepts it.
+const COMMAND_BYTES: usize = 256 * 1024;
+/// The limits of a pipeline of small collections. It must be stored within the time limit of one exchange.
+const PIPELINE_KEYS: usize = 1_000;
+const PIPELINE_BYTES: usize = 4 * 1024 * 1024;
+/// The errors that a repeated transaction causes: the stream has the entry or the group already, or the staging key was
+/// renamed.
+const REPETITIONS: [&str; 3] = ["ERR The ID specified in XADD is equal or smaller", "BUSYGROUP", "ERR no such key"];
+/// A store's error contains this if a transaction rewrites too many pages.
+const TOO_MANY_CHANGES: &str = "batch of ";
+
+/// Stores collections.
+pub(crate) struct Writer {
+    /// Whether an existing key keeps its value.
+    keeps_existing: bool,
+    /// The number of collections that were not stored, because their keys existed.
+    pub(crate) kept: u64,
+    /// Whether a staging key must be in the slot of its collection, because the store has shards.
+    pub(crate) keeps_slots: bool,
+    /// The length of the longest word that the server is known to accept. A store refuses a longer element than its
+    /// `maxValueBytes` only within the transaction, after the old key is removed. So longer words are staged.
+    accepted_bytes: usize,
+    is_store: bool,
+    /// The size of a transaction for a staging key. It shrinks when a store refuses one as too large.
+    piece_bytes: usize,
+    /// Whether the server may tell the order of a collection's elements.
+    has_seeds: bool,
+    /// The elements of the staged collection that are not written yet.
+    sorter: Option<Sorter>,
+}
+
+impl Writer {
+    pub(crate) const fn for_store(keeps_existing: bool) -> Self {
+        Self {
+            keeps_existing,
+            kept: 0,
+            keeps_slots: false,
+            accepted_bytes: 0,
+            is_store: true,
+            piece_bytes: PIECE_BYTES,
+            has_seeds: true,
+            sorter: None,
+        }
+    }
+
+    /// Redis refuses a word that is too long before it runs the transaction.
+    pub(crate) fn for_redis() -> Self {
+        Self { accepted_bytes: usize::MAX, is_store: false, has_seeds: false, ..Self::for_store(false) }
+    }
+
+    /// Writes parts, each into its database. `written` must be 0, and counts the parts up to the first that failed.
+    pub(crate) async fn write(
+        &mut self,
+        endpoint: &mut impl Endpoint,
+        parts: &[(u32, &Part)],
+        written: &mut usize,
+    ) -> Result<(), Error> {
+        while let Some(&(database, first)) = parts.get(*written) {
+            let mut bytes = 0;
+            let small = parts[*written..].iter().take(PIPELINE_KEYS).take_while(|(other, part)| {
+                let has_room = bytes < PIPELINE_BYTES;
+                bytes += part.bytes();
+                has_room && *other == database && is_small(part) && longest_word(part) <= self.accepted_bytes
+            });
+            let transactions: Vec<_> = small.map(|(_, part)| self.replace(part)).collect();
+            if transactions.is_empty() {
+                self.stage(endpoint, database, first).await?;
+                // A word that waits in the sorter is not accepted yet, but its refusal would end the copy.
+                self.accepted_bytes = self.accepted_bytes.max(longest_word(first));
+                *written += 1;
+                continue;
+            }
+            for outcome in transact(endpoint, database, transactions).await? {
+                self.count_kept(&check(endpoint, outcome)?);
+                *written += 1;
+            }
+        }
+        Ok(())
+    }
+
+    /// The transaction that writes a small collection.
+    fn replace(&self, part: &Part) -> Vec<Command> {
+        // Only RENAMENX can make a transaction depend on the absence of a key.
+        let key = if self.keeps_existing { self.staging_key(part) } else { part.key.clone() };
+        let mut commands = vec![command(&[b"DEL", &key])];
+        commands.extend(add(part.kind, &key, &part.elements));
+        commands.extend(part.groups.iter().map(|group| group.command(&key, self.is_store)));
+        commands.extend(complete(part, &key));
+        if self.keeps_existing {
+            commands.extend(self.rename(part, &key));
+        }
+        commands
+    }
+
+    /// Appends a part of a large collection to the staging key, and renames that key after the last part. Each
+    /// transaction is a pipeline of its own: if an earlier one were repeated after the rename, the collection would be
+    /// replaced with its end.
+    async fn stage(&mut self, endpoint: &mut impl Endpoint, database: u32, part: &Part) -> Result<(), Error> {
+        let key = self.staging_key(part);
+        match self.sorter.as_mut().filter(|_| part.before > 0) {
+            Some(sorter) => {
+                if sorter.add(&part.elements) || part.is_last {
+                    let elements = sorter.take();
+                    self.append(endpoint, database, part, &elements).await?;
+                }
+            }
+            None => {
+                self.append(endpoint, database, part, &part.elements).await?;
+                self.sorter = self.sorter_for(endpoint, database, part).await?;
+            }
+        }
+        if !part.groups.is_empty() {
+            let groups = part.groups.iter().map(|group| group.command(&key, self.is_store));
+            run(endpoint, database, groups.chain([expire(&key, STAGING_EXPIRY)]).collect()).await?;
+        }
+        if part.is_last {
+            let mut commands = vec![expire(&key, Expiry::Never)];
+            commands.extend(complete(part, &key).into_iter().chain(self.rename(part, &key)));
+            let replies = run(endpoint, database, commands).await?;
+            self.count_kept(&replies);
+        }
+        Ok(())
+    }
+
+    /// Adds elements to the staging key, in place of those of `part`.
+    async fn append(
+        &mut self,
+        endpoint: &mut impl Endpoint,
+        database: u32,
+        part: &Part,
+        elements: &[Element],
+    ) -> Result<(), Error> {
+        let (key, mut length) = (self.staging_key(part), part.before);
+        let mut waiting = pieces(part, elements, self.piece_bytes).into_iter();
+        while let Some(piece) = waiting.next() {
+            let mut commands = match (length, part.kind) {
+                (0, _) => vec![command(&[b"DEL", &key])],
+                // Removes what an earlier attempt of this transaction has appended.
+                (_, Kind::List) => vec![command(&[b"LTRIM", &key, b"0", (length - 1).to_string().as_bytes()])],
+                _ => Vec::new(),
+            };
+            commands.extend(add(part.kind, &key, piece).into_iter().chain([expire(&key, STAGING_EXPIRY)]));
+            commands.extend((part.kind == Kind::List).then(|| command(&[b"LLEN", &key])));
+            let replies = match run(endpoint, database, commands).await {
+                Err(Error::Data(text)) if text.contains(TOO_MANY_CHANGES) && piece.len() > 1 => {
+                    self.piece_bytes /= 2;
+                    waiting = pieces(part, &elements[length - part.before..], self.piece_bytes).into_iter();
+                    continue;
+                }
+                replies => replies?,
+            };
+            length += piece.len();
+            if part.kind == Kind::List && replies.last().and_then(Reply::count) != Some(length) {
+                let key = excerpt(&key);
+                return Err(Error::Data(format!("another client has changed '{key}'; copy again, one copy at a time")));
+            }
+        }
+        Ok(())
+    }
+
+    /// The sorter for the parts after this one; `None` if their order does not matter, or is not known.
+    async fn sorter_for(
+        &mut self,
+        endpoint: &mut impl Endpoint,
+        database: u32,
+        part: &Part,
+    ) -> Result<Option<Sorter>, Error> {
+        if part.is_last || !self.has_seeds || matches!(part.kind, Kind::List | Kind::Stream) {
+            return Ok(None);
+        }
+        let reply = endpoint.send(database, &[command(&[b"OBJECT", b"SEED", &self.staging_key(part)])]).await?.pop();
+        self.has_seeds = !matches!(reply, Some(Reply::Error(_)));
+        Ok(if let Some(Reply::Number(seed)) = reply {
+            Some(Sorter::new(part.kind, seed.cast_unsigned()))
+        } else {
+            None
+        })
+    }
+
+    /// The commands that turn the staging key into the collection's key.
+    fn rename(&self, part: &Part, staging_key: &[u8]) -> [Command; 2] {
+        let name: &[u8] = if self.keeps_existing { b"RENAMENX" } else { b"RENAME" };
+        [command(&[name, staging_key, &part.key]), command(&[b"DEL", staging_key])]
+    }
+
+    /// Counts a collection that was not stored. Its staging key was still there for the final DEL.
+    fn count_kept(&mut self, replies: &[Reply]) {
+        self.kept += u64::from(self.keeps_existing && replies.last() == Some(&Reply::Number(1)));
+    }
+
+    fn staging_key(&self, part: &Part) -> Vec<u8> {
+        let key = [&part.key, STAGING_SUFFIX].concat();
+        if !self.keeps_slots || slot_of(&key) == slot_of(&part.key) {
+            return key;
+        }
+        [format!("{{{}}}", TAGS[usize::from(slot_of(&part.key))]).into_bytes(), key].concat()
+    }
+}
+
+/// For each slot, the lowest number whose digits are in that slot. A key can't be its own hash tag, because it may be
+/// empty or contain `}`.
+static TAGS: LazyLock<Vec<u32>> = LazyLock::new(|| {
+    let (mut tags, mut missing) = (vec![0; SLOTS.into()], SLOTS);
+    for number in 1..u32::MAX {
+        let tag = &mut tags[usize::from(slot_of(number.to_string().as_bytes()))];
+        if *tag == 0 {
+            (*tag, missing) = (number, missing - 1);
+        }
+        if missing == 0 {
+            break;
+        }
+    }
+    tags
+});
+
+fn longest_word(part: &Part) -> usize {
+    part.elements.iter().flatten().map(Vec::len).max().unwrap_or(0)
+}
+
+/// Whether a part is a whole collection that fits into one transaction.
+fn is_small(part: &Part) -> bool {
+    part.before == 0 && part.is_last && pieces(part, &part.elements, PIECE_BYTES).len() == 1
+}
+
+/// The elements of each transaction. Each entry of a stream is a command of its own, which repeats the key.
+fn pieces<'a>(part: &Part, elements: &'a [Element], max_bytes: usize) -> Vec<&'a [Element]> {
+    split(elements, max_bytes, if part.kind == Kind::Stream { part.key.len() + STAGING_SUFFIX.len() } else { 0 })
+}
+
+/// The commands that add elements.
+fn add(kind: Kind, key: &[u8], elements: &[Element]) -> Vec<Command> {
+    let (name, max_bytes): (&[u8], _) = match kind {
+        Kind::Hash => (b"HSET", COMMAND_BYTES),
+        Kind::List => (b"RPUSH", COMMAND_BYTES),
+        Kind::Set => (b"SADD", COMMAND_BYTES),
+        Kind::SortedSet => (b"ZADD", COMMAND_BYTES),
+        Kind::Stream => (b"XADD", 0),
+    };
+    let build = |run: &[Element]| {
+        let mut words = command(&[name, key]);
+        for element in run {
+            match kind {
+                Kind::SortedSet => words.extend(element.iter().rev().cloned()),
+                _ => words.extend(element.iter().cloned()),
+            }
+        }
+        words
+    };
+    split(elements, max_bytes, 0).into_iter().filter(|run| !run.is_empty()).map(build).collect()
+}
+
+/// The commands that follow the last element: they set the last id of a stream, and the expiry.
+fn complete(part: &Part, key: &[u8]) -> Vec<Command> {
+    let (mut commands, mut last_id) = (Vec::new(), part.last_id);
+    if part.kind == Kind::Stream && part.end() == 0 {
+        // A stream exists without entries, but only XADD creates one.
+        commands.push(command(&[b"XADD", key, b"MAXLEN", b"0", b"0-1", b"", b""]));
+        last_id.get_or_insert_default();
+    }
+    commands.extend(last_id.map(|id| command(&[b"XSETID", key, id.to_string().as_bytes()])));
+    commands.extend((part.expiry != Expiry::Never).then(|| expire(key, part.expiry)));
+    commands
+}
+
+fn expire(key: &[u8], expiry: Expiry) -> Command {
+    let time = |time: u64| time.min(MAX_TIME_MS).to_string();
+    match expiry {
+        Expiry::At(at) => command(&[b"PEXPIREAT", key, time(at).as_bytes()]),
+        Expiry::After(left) => command(&[b"PEXPIRE", key, time(left).as_bytes()]),
+        _ => command(&[b"PERSIST", key]),
+    }
+}
+
+/// Runs one transaction, and returns its replies.
+async fn run(endpoint: &mut impl Endpoint, database: u32, commands: Vec<Command>) -> Result<Vec<Reply>, Error> {
+    let outcome = transact(endpoint, database, vec![commands]).await?.remove(0);
+    check(endpoint, outcome)
+}
+
+/// Returns the replies of a transaction, unless one of its commands has failed.
+fn check(endpoint: &impl Endpoint, outcome: Result<Vec<Reply>, String>) -> Result<Vec<Reply>, Error> {
+    let replies = outcome.map_err(|text| endpoint.refused(&text))?;
+    let is_failure = |text: &&str| !REPETITIONS.iter().any(|start| text.starts_with(start));
+    let failure = replies.iter().filter_map(Reply::error).find(is_failure).map(|text| endpoint.refused(text));
+    failure.map_or(Ok(replies), Err)
+}

@@ -1,0 +1,265 @@
+//! `export --to-redis`: copies the keys of a store into a running Redis or Valkey server.
+//!
+//! Usually Redis still has the data from before the move. A string there that the store lacks was probably deleted in
+//! the store, and would come back. So the export refuses such *extra* strings, unless the user decides about them.
+//!
+//! An extra collection only causes a warning, because it may never have been copied into the store.
+//!
+//! Invariants: a key and its expiry are written in one step. Only `--delete-extra` deletes a string or replaces a key of
+//! another type, and only `--delete-extra-collections` deletes a collection. A refusal comes before the first write. Two
+//! databases are never merged.
+
+use std::time::UNIX_EPOCH;
+
+use kvs_protocol::limits::DATABASES;
+use kvs_protocol::{Entry, ErrorCode};
+
+use super::pages::{Page, Pages};
+use crate::arguments::ExportFlags;
+use crate::connection::databases;
+use crate::connection::redis::{KeyScan, Redis, RedisAddress, Reply};
+use crate::connection::shards::Router;
+use crate::error::Error;
+use crate::escape::excerpt;
+use crate::output::{Output, print_info};
+use crate::transfer::collection::{ExpiryForm, Kind, Part, StoreEndpoint, Writer};
+use crate::transfer::progress::Progress;
+
+/// The latest expiry that is written, in milliseconds since 1970. Redis refuses a time beyond 63 bits; the margin of a
+/// day is for a server whose clock is ahead.
+const LATEST_EXPIRY_MS: u64 = i64::MAX.unsigned_abs() - 86_400_000;
+
+/// A database of the store, and the database of Redis that receives its keys.
+#[derive(Clone, Copy)]
+struct Route {
+    from: u8,
+    to: u32,
+}
+
+/// Copies the database `chosen`, or else all databases, into the Redis server at `url`.
+pub(super) async fn run(
+    session: &mut Router,
+    chosen: Option<u8>,
+    url: &str,
+    flags: &ExportFlags,
+    output: Output,
+) -> Result<(), Error> {
+    let (address, prefix) = (RedisAddress::parse(url)?, flags.prefix.as_encoded_bytes());
+    let mut pages = Pages::open(session, chosen, prefix.to_vec(), Some(ExpiryForm::TimeLeft)).await?;
+    let route = single_route(chosen, address.database, pages.databases())?;
+    let mut redis = Redis::open(&address, &flags.redis, session.timeout).await?;
+    let routes = match route {
+        Some(route) => vec![route],
+        None => all_routes(&mut redis, pages.databases()).await?,
+    };
+    let mut target = Target { redis, store: StoreEndpoint::new(session), session, prefix, routes };
+    let extra_collections = target.check(flags).await?;
+    let mut progress = Progress::new("exported", 0, pages.total);
+    let result = target.copy(&mut pages, &mut progress).await;
+    progress.finish();
+    result?;
+    pages.warnings().iter().for_each(|warning| print_info(warning));
+    if flags.delete_extra {
+        let deleted = target.delete(|found| found.strings).await?;
+        print_info(&format!("{deleted} strings were deleted in Redis, because the store does not have them"));
+    }
+    if flags.delete_extra_collections {
+        let deleted = target.delete(|found| found.collections).await?;
+        print_info(&format!("{deleted} collections were deleted in Redis, because the store does not have them"));
+    } else if !extra_collections.is_empty() && !flags.keep_extra {
+        print_info(&format!(
+            "Redis keeps collections that the store does not have ({}); if the application emptied them, such as a \
+             queue whose jobs are done, export again with --delete-extra-collections",
+            extra_collections.join("; ")
+        ));
+    }
+    progress.report(output)
+}
+
+/// The route if `--db` or the address names a database; `None` if each database goes into its own.
+fn single_route(chosen: Option<u8>, named: Option<u32>, with_keys: &[u8]) -> Result<Option<Route>, Error> {
+    match (chosen, named, with_keys) {
+        (None, None, _) => Ok(None),
+        (Some(from @ 1..), None, _) => Err(Error::Usage(format!(
+            "name the database of Redis that receives database {from}, as in redis://HOST:PORT/{from}"
+        ))),
+        (None, Some(_), [_, other, ..]) => Err(Error::Usage(format!(
+            "the address names one database, but the store has keys in database {other}; choose the store's database \
+             with --db, or leave the database out of the address to copy each into its own"
+        ))),
+        (from, to, _) => Ok(Some(Route { from: from.unwrap_or(0), to: to.unwrap_or(0) })),
+    }
+}
+
+/// Routes each database into its own. A database that has keys only in Redis is included, because the application may
+/// have emptied it in the store.
+async fn all_routes(redis: &mut Redis, in_store: &[u8]) -> Result<Vec<Route>, Error> {
+    let in_redis = redis.all_databases().await?;
+    let routes = (0..DATABASES).map(|from| Route { from, to: from.into() });
+    Ok(routes.filter(|route| in_store.contains(&route.from) || in_redis.contains(&route.to)).collect())
+}
+
+/// The Redis server of an export, and the store that it is compared with.
+struct Target<'a> {
+    redis: Redis,
+    session: &'a mut Router,
+    store: StoreEndpoint,
+    prefix: &'a [u8],
+    routes: Vec<Route>,
+}
+
+/// The keys of Redis that a copy does not simply update.
+#[derive(Default)]
+struct Differences {
+    /// Strings that the store lacks.
+    strings: Vec<Vec<u8>>,
+    /// Collections that the store lacks.
+    collections: Vec<Vec<u8>>,
+    /// Keys that have another type in the store, with the name of that type.
+    retyped: Vec<(Vec<u8>, &'static str)>,
+}
+
+/// The number of extra keys in a database, and the first of them.
+#[derive(Default)]
+struct Extra(usize, Option<String>);
+
+impl Extra {
+    fn add(&mut self, keys: &[Vec<u8>]) {
+        self.0 += keys.len();
+        self.1 = self.1.take().or_else(|| keys.first().map(|key| excerpt(key)));
+    }
+
+    fn describe(self, database: u32) -> Option<String> {
+        self.1.map(|key| format!("{} in database {database}, such as '{key}'", self.0))
+    }
+}
+
+impl Target<'_> {
+    /// Checks that Redis and the store have all databases, and that the flags decide about each difference. Returns a
+    /// description of the extra collections of each database.
+    async fn check(&mut self, flags: &ExportFlags) -> Result<Vec<String>, Error> {
+        let (mut found, mut found_collections) = (Vec::new(), Vec::new());
+        for route in self.routes.clone() {
+            self.redis.select(route.to).await?;
+            // A server without databases must not pass for one whose database is empty.
+            databases::count(self.session, route.from).await.map_err(|error| match error {
+                Error::Refused { place, error } if error.code == ErrorCode::InvalidRequest => Error::Usage(format!(
+                    "nothing was copied: {place} has only database 0, and can't be compared with database {} of \
+                     Redis; name one database, as in redis://HOST:PORT/0",
+                    route.to
+                )),
+                error => error,
+            })?;
+            let (mut scan, mut strings, mut collections) =
+                (KeyScan::new(route.to, self.prefix), Extra::default(), Extra::default());
+            while let Some(differences) = self.compare_page(&mut scan, route).await? {
+                if let Some((key, kind)) = differences.retyped.first().filter(|_| !flags.delete_extra) {
+                    return Err(Error::Data(format!(
+                        "nothing was copied: '{}' is a {kind} in the store, but not in database {} of Redis; remove \
+                         one of them, or let --delete-extra replace it",
+                        excerpt(key),
+                        route.to
+                    )));
+                }
+                strings.add(&differences.strings);
+                collections.add(&differences.collections);
+            }
+            found.extend(strings.describe(route.to));
+            found_collections.extend(collections.describe(route.to));
+        }
+        if found.is_empty() || flags.keep_extra || flags.delete_extra {
+            return Ok(found_collections);
+        }
+        Err(Error::Data(format!(
+            "nothing was copied: Redis has strings that the store does not have ({}); if the application deleted \
+             them, add --delete-extra; if they belong to another application, add --keep-extra, or leave them out \
+             with --prefix or a database in the address",
+            found.join("; ")
+        )))
+    }
+
+    /// Writes all pages into Redis.
+    async fn copy(&mut self, pages: &mut Pages, progress: &mut Progress) -> Result<(), Error> {
+        loop {
+            let (database, page) = match pages.next(self.session).await {
+                Ok(Some(page)) => page,
+                Ok(None) => return Ok(()),
+                Err(error) => {
+                    let cause = pages.interruption(&error).ok_or(error)?;
+                    return Err(Error::Data(format!("{cause} during the export; export again")));
+                }
+            };
+            let route = self.routes.iter().find(|route| route.from == database).expect("each database has a route");
+            match &page {
+                Page::Strings(entries) => {
+                    self.redis.select(route.to).await?;
+                    self.write(entries).await?;
+                }
+                Page::Collections(parts) => self.write_collections(route.to, parts).await?,
+                Page::LeftOut(_) => unreachable!("these pages read the elements of collections"),
+            }
+            progress.count(page.keys(), progress.done + page.keys());
+        }
+    }
+
+    async fn write_collections(&mut self, database: u32, parts: &[Part]) -> Result<(), Error> {
+        let (routed, mut written): (Vec<_>, _) = (parts.iter().map(|part| (database, part)).collect(), 0);
+        Writer::for_redis().write(&mut self.redis, &routed, &mut written).await.map_err(|error| match error {
+            Error::Data(cause) => Error::Data(format!("key '{}': {cause}", excerpt(&parts[written].key))),
+            error => error,
+        })
+    }
+
+    /// Sets keys in the current database. The expiry is sent as a duration, because `PXAT` needs Redis 6.2.
+    async fn write(&mut self, entries: &[Entry]) -> Result<(), Error> {
+        let now = UNIX_EPOCH.elapsed().map_or(0, |now| u64::try_from(now.as_millis()).unwrap_or(u64::MAX));
+        // A key that has just expired is written with 1 ms, so that its older value in Redis disappears.
+        let left = |at: u64| at.min(LATEST_EXPIRY_MS).saturating_sub(now).max(1).to_string();
+        let times: Vec<Option<String>> = entries.iter().map(|entry| entry.expires_at_ms.map(left)).collect();
+        let commands = entries.iter().zip(&times).map(|(Entry { key, value, .. }, time)| {
+            let expiry = time.iter().flat_map(|time| [&b"PX"[..], time.as_bytes()]);
+            [&b"SET"[..], key, value.as_deref().unwrap_or_default()].into_iter().chain(expiry).collect()
+        });
+        let replies = self.redis.connection.all(commands).await?;
+        for (entry, reply) in entries.iter().zip(replies) {
+            if let Reply::Error(text) = reply {
+                return Err(self.redis.connection.refused(&format!("{text} (key '{}')", excerpt(&entry.key))));
+            }
+        }
+        Ok(())
+    }
+
+    /// Deletes the keys that `choose` selects from the differences, and returns their number.
+    async fn delete(&mut self, choose: fn(Differences) -> Vec<Vec<u8>>) -> Result<usize, Error> {
+        let mut deleted = 0;
+        for route in self.routes.clone() {
+            let mut scan = KeyScan::new(route.to, self.prefix);
+            while let Some(differences) = self.compare_page(&mut scan, route).await? {
+                let replies = self.redis.connection.for_each(b"DEL", &choose(differences)).await?;
+                deleted += replies.iter().filter(|reply| **reply == Reply::Number(1)).count();
+            }
+        }
+        Ok(deleted)
+    }
+
+    /// Compares the next page of Redis' keys with the store; `None` after the last page.
+    async fn compare_page(&mut self, scan: &mut KeyScan, route: Route) -> Result<Option<Differences>, Error> {
+        let Some(keys) = scan.next_page(&mut self.redis).await? else { return Ok(None) };
+        let is_stored = databases::has_keys(self.session, route.from, &keys).await?;
+        let stored_kinds = self.store.kinds(self.session, route.from, &keys).await?;
+        let types = self.redis.connection.for_each(b"TYPE", &keys).await?;
+        let mut differences = Differences::default();
+        for (((key, is_stored), stored_kind), kind) in keys.into_iter().zip(is_stored).zip(stored_kinds).zip(types) {
+            let stored_kind = stored_kind.map_or("string", Kind::name);
+            // A key that was deleted after the scan has the type `none`.
+            match (&kind.into_bytes().unwrap_or_default()[..], is_stored) {
+                (b"string", false) => differences.strings.push(key),
+                (kind, false) if Kind::named(kind).is_some() => differences.collections.push(key),
+                (b"none", true) | (_, false) => {}
+                (kind, true) if kind == stored_kind.as_bytes() => {}
+                (_, true) => differences.retyped.push((key, stored_kind)),
+            }
+        }
+        Ok(Some(differences))
+    }
+}

@@ -1,0 +1,173 @@
+//! `Objects`: reads keys and values from JSON objects, which can be on a line each, indented, or in an array.
+//!
+//! ```text
+//! {"key":"k","value":"v"}    {"key64":"/w==","value64":"AAE="}    {"key":"k","value":"v","expiresAtMs":1767225600000}
+//! {"key":"k","value":"v","db":1}
+//! ```
+//! This module only finds the end of each object; the protocol's decoder parses it, or `collection::line` if it is a
+//! collection.
+//!
+//! Invariants: one object at a time is in memory. An array that is not closed is an error, because the file may be
+//! truncated. After each object, the state is the same as after the first one, so an import can resume there.
+
+use kvs_protocol::Expiry;
+use kvs_protocol::limits::HIGHEST_MAX_FRAME_BYTES;
+use memchr::{memchr2, memchr3};
+
+use super::queue::Entry;
+use crate::error::Error;
+use crate::escape::excerpt;
+use crate::input::{Lines, MAX_LINE_BYTES};
+use crate::transfer::collection::line::Line;
+
+/// The end of most error messages.
+const EXPECTED: &str = r#"expected an object such as {"key":"..","value":".."}"#;
+
+/// The content of one object.
+pub(super) enum Record {
+    String(Entry),
+    Collection(Line),
+}
+
+/// The objects of an input.
+#[derive(Default)]
+pub(super) struct Objects {
+    /// Whether the objects are in arrays; `None` before the first object or array.
+    has_arrays: Option<bool>,
+    is_within_array: bool,
+}
+
+impl Objects {
+    /// Returns the next entry and its line number; `None` at the end of the input.
+    pub(super) async fn next(&mut self, lines: &mut Lines) -> Result<Option<(u64, Record)>, Error> {
+        lines.set_limit(MAX_LINE_BYTES);
+        // Files that were joined with `cat` can have a byte order mark between two objects.
+        let is_between = |byte: u8| byte.is_ascii_whitespace() || matches!(byte, b',' | 0xef | 0xbb | 0xbf);
+        while let Some(byte) = lines.skip_while(is_between).await? {
+            let number = lines.begin_record().await?;
+            match (byte, *self.has_arrays.get_or_insert(byte == b'['), self.is_within_array) {
+                (b'{', false, _) | (b'{', true, true) => {
+                    let object = read_object(lines).await?;
+                    return parse_record(&object)
+                        .map(|record| Some((number, record)))
+                        .map_err(|cause| lines.error(&cause));
+                }
+                (b'[', true, false) | (b']', true, true) => self.is_within_array = byte == b'[',
+                _ => return Err(unexpected(lines).await),
+            }
+            lines.byte().await?;
+        }
+        if self.is_within_array {
+            return Err(lines.error("the file ends without the `]` of its array; check that the file is complete"));
+        }
+        Ok(None)
+    }
+}
+
+/// The error for text that does not begin an object.
+async fn unexpected(lines: &mut Lines) -> Error {
+    let mut text = Vec::new();
+    // The message needs only the beginning of the line, so a failure to read all of it does not matter.
+    lines.set_limit(1024);
+    let _ = lines.read_until(|text| memchr2(b'\r', b'\n', text), &mut text).await;
+    lines.error(&format!("found '{}'; {EXPECTED}, or --format csv", excerpt(&text)))
+}
+
+/// Reads from an opening brace to the next brace outside of strings and arrays. Only the elements of a collection are
+/// nested objects, so a missing brace does not swallow the following lines.
+async fn read_object(lines: &mut Lines) -> Result<Vec<u8>, Error> {
+    let (mut object, mut arrays) = (Vec::from_iter(lines.byte().await?), 0_usize);
+    loop {
+        let start = object.len();
+        let find = |text: &[u8]| text.iter().position(|byte| matches!(byte, b'"' | b'{' | b'}' | b'[' | b']'));
+        let end = lines.read_until(find, &mut object).await?;
+        // The decoder's errors count bytes within one line.
+        object[start..].iter_mut().filter(|byte| byte.is_ascii_whitespace()).for_each(|byte| *byte = b' ');
+        object.extend(end);
+        match end {
+            Some(b'"') if read_string(lines, &mut object).await? => {}
+            Some(b'[') => arrays += 1,
+            Some(b']') if arrays > 0 => arrays -= 1,
+            Some(b'{' | b'}') if arrays > 0 => {}
+            _ => return Ok(object),
+        }
+    }
+}
+
+/// Appends the rest of a string to `object`. Returns `false` if the line ends before the string.
+async fn read_string(lines: &mut Lines, object: &mut Vec<u8>) -> Result<bool, Error> {
+    loop {
+        let end = lines.read_until(|text| memchr3(b'"', b'\\', b'\n', text), object).await?;
+        object.extend(end.filter(|byte| *byte != b'\n'));
+        if end != Some(b'\\') {
+            return Ok(end == Some(b'"'));
+        }
+        let escaped = lines.byte().await?;
+        object.extend(escaped);
+        // The longest value can consist of escape sequences only.
+        lines.exempt(if escaped == Some(b'u') { 5 } else { 1 });
+        if object.len() > HIGHEST_MAX_FRAME_BYTES {
+            return Err(lines.error(&format!("longer than the limit of {HIGHEST_MAX_FRAME_BYTES} bytes with escapes")));
+        }
+    }
+}
+
+fn parse_record(object: &[u8]) -> Result<Record, String> {
+    parse(object).map(Record::String).or_else(|cause| match Line::decode(object) {
+        Some(line) => line.map(Record::Collection).map_err(|cause| format!("{cause}, in '{}'", excerpt(object))),
+        None => Err(cause),
+    })
+}
+
+fn parse(object: &[u8]) -> Result<Entry, String> {
+    let (entry, database) = kvs_protocol::Entry::decode_in_database(object).map_err(|cause| {
+        // `arrays[] // .` takes arrays as well as lines. `values` drops a missing field instead of converting its null.
+        let advice = if cause.starts_with("unknown field") {
+            "keep only key and value with `jq -c 'arrays[] // . | {key: (.key // .Key), value: (.value // .Value)}'`, \
+             or convert a map of keys with `jq -c 'to_entries[]'`"
+        } else if cause.starts_with("invalid type") && !cause.contains("`db`") {
+            "key and value must be strings; convert them with \
+             `jq -c 'arrays[] // . | (.key, .value | values) |= tostring'`"
+        } else {
+            EXPECTED
+        };
+        format!("{cause} of '{}'; {advice}", excerpt(object))
+    })?;
+    let expiry = entry.expires_at_ms.map_or(Expiry::Never, Expiry::At);
+    Ok(Entry { database: database.unwrap_or(0), key: entry.key, value: entry.value.unwrap_or_default(), expiry })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_entry_can_expire() {
+        let entry = parse(b"{\"key\":\"k\",\"value\":\"v\",\"expiresAtMs\":7}").unwrap();
+        assert_eq!(entry.expiry, Expiry::At(7));
+    }
+
+    #[test]
+    fn a_time_may_be_written_as_data_frames_do() {
+        for fields in [r#""value":"v""#, r#""type":"list","elements":["a"]"#] {
+            let parse = |time: &str| parse_record(format!(r#"{{"key":"k",{fields},"expiresAtMs":{time}}}"#).as_bytes());
+            assert!(parse("4102444800000.0").is_ok() && parse("4.1024448e12").is_ok(), "{fields}");
+            assert!(parse("4102444800000.5").is_err() && parse("-1.0").is_err(), "{fields}");
+        }
+    }
+
+    #[test]
+    #[ignore = "needs jq"]
+    fn the_advised_commands_convert_lines_and_arrays() {
+        for object in [r#"{"key":"k","value":"5","note":1}"#, r#"{"Key":"k","Value":"5"}"#, r#"{"key":"k","value":5}"#]
+        {
+            let message = parse(object.as_bytes()).unwrap_err();
+            let command = message.split('`').find(|part| part.starts_with("jq ")).unwrap();
+            for file in [object.to_owned(), format!("[{object}]")] {
+                let line = format!("echo '{file}' | {command}");
+                let converted = std::process::Command::new("sh").args(["-c", &line]).output().unwrap().stdout;
+                assert_eq!(String::from_utf8_lossy(&converted), "{\"key\":\"k\",\"value\":\"5\"}\n", "{line}");
+            }
+        }
+    }
+}
