@@ -26,17 +26,17 @@ jobs:
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           persist-credentials: false
       - name: Check that the tag names the version
         run: grep --fixed-strings --line-regexp "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
-      - uses: azure/setup-helm@v4
+      - uses: azure/setup-helm@v5
       - run: rustup toolchain install && sudo apt-get update && sudo apt-get install --yes buildah g++ jq
       - run: make dist
       - name: Start a store from the tarball
         run: tests/bin/tarball dist/aryavarth-kvs-*-linux-*.tar.gz
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with:
           name: dist-${{ matrix.runner }}
           path: dist
@@ -49,11 +49,11 @@ jobs:
       contents: write
       packages: write
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           persist-credentials: false
-      - uses: azure/setup-helm@v4
-      - uses: actions/download-artifact@v4
+      - uses: azure/setup-helm@v5
+      - uses: actions/download-artifact@v7
         with:
           pattern: dist-*
           path: artifacts

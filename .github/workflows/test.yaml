@@ -14,7 +14,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           persist-credentials: false
       - name: Install the toolchain of rust-toolchain.toml
@@ -25,28 +25,29 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           persist-credentials: false
-      - uses: actions/setup-go@v5
+      - uses: actions/setup-go@v6
         with:
           go-version: "1.26"
           cache: false
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
       - name: Install the toolchain of rust-toolchain.toml
         run: rustup toolchain install
       - name: Keep the tools and the compiled dependencies
-        uses: actions/cache@v4
+        uses: actions/cache@v5
         with:
           path: ~/.cache/aryavarth-kvs
           key: tools-${{ hashFiles('scripts/tools', 'tests/cluster/**', 'Cargo.lock') }}
           restore-keys: tools-
-      # The test cluster needs root.
+      # The test cluster needs this module, and root.
+      - run: sudo modprobe br_netfilter
       - run: sudo env "PATH=$PATH" "HOME=$HOME" CI=1 tests/bin/test-with-tools
       - if: always()
         run: sudo chown --recursive "$USER" ~/.cache/aryavarth-kvs .cluster/logs
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v6
         with:
           name: logs
           path: .cluster/logs

@@ -58,16 +58,13 @@ func makeNetwork(l *Layout) error {
 	return nil
 }
 
-// forward enables packet forwarding in a namespace and, if the kernel supports it, applies the firewall to bridged
-// packets.
+// forward enables packet forwarding in a namespace, and applies the firewall to bridged packets. Without that, a pod
+// gets no reply from a Service whose pod is on the same node.
 func forward(ns string) error {
-	if err := shell(inNetns(ns, "sysctl -qw net.ipv4.ip_forward=1")); err != nil {
-		return err
+	if _, err := os.Stat("/proc/sys/net/bridge/bridge-nf-call-iptables"); err != nil {
+		return fmt.Errorf("the kernel module br_netfilter is not loaded; run: modprobe br_netfilter (%w)", err)
 	}
-	if _, err := os.Stat("/proc/sys/net/bridge/bridge-nf-call-iptables"); err == nil {
-		return shell(inNetns(ns, "sysctl -qw net.bridge.bridge-nf-call-iptables=1"))
-	}
-	return nil
+	return shell(inNetns(ns, "sysctl -qw net.ipv4.ip_forward=1 net.bridge.bridge-nf-call-iptables=1"))
 }
 
 // namespaces returns the names of the cluster's network namespaces.
