@@ -70,7 +70,7 @@ pub fn dashboards() -> String {
         "# Dashboards\n\n<!-- Made by deploy/generate; change its source instead. -->\n\n\
          Watch stores and the operator in Grafana. Import the files in deploy/dashboards, or [let the \
          chart](production.md#monitoring) create a\nConfigMap for each, which Grafana's sidecar loads. The pictures show a store \
-         of three members on one machine, in a debug\nbuild, under 500 requests/s. The operator in them runs against a simulated \
+         of three members on one machine, with the shipped\nprograms, under 500 requests/s. The operator in them runs against a simulated \
          API server that\ndiscards writes, so it writes more often than in a cluster.\n",
     );
     text.push_str(TILES);
