@@ -2,8 +2,10 @@
 //!
 //! Invariants:
 //! * A ready shard gets a new spec only after the shards before it are ready with that spec. A bad spec therefore stops
-//!   at one shard. Hibernation and pausing reach all shards at once.
+//!   at one shard. Hibernation, pausing and the retention of the PVCs reach all shards at once.
 //! * All shards are restored from the very backup that shard 0 was restored from.
+
+use std::cmp::{max_by_key, min_by_key};
 
 use kube::ResourceExt;
 use serde_json::{Map, Value, json};
@@ -11,10 +13,11 @@ use serde_json::{Map, Value, json};
 use super::plan::Plan;
 use crate::crd::{
     Auth, BackupDirectory, Bootstrap, ConditionType, DesiredState, KvsStore, KvsStoreSpec, KvsStoreStatus,
-    ObjectStorage, Restored, RolloutMode, ShardOf, Tls, UpdateStrategy,
+    ObjectStorage, Restored, RolloutMode, ShardOf, Storage, Tls, UpdateStrategy,
 };
 use crate::names;
 use crate::problem::{Effect, Problem};
+use crate::quantity::Amount;
 use crate::store::observe::Observed;
 use crate::store::restore::BootstrapSource;
 use crate::store::validate::ValidStore;
@@ -108,13 +111,17 @@ impl Owner<'_> {
         let mut is_turn = is_stable;
         let step = |shard: &Found| {
             let Some(live) = &shard.store else { return Step { write: self.create(shard), is_outdated: false } };
-            let wanted = self.spec(shard.number, live.spec.bootstrap.clone());
+            let wanted = self.spec(shard.number, live.spec.bootstrap.clone(), granted_size(live));
             let (desired_state, reconcile_policy) = (wanted.desired_state, wanted.reconcile_policy);
             // The new spec may be the remedy for a shard that is not ready.
             let spec = match self.valid.is_paused() {
                 true => KvsStoreSpec { reconcile_policy, ..live.spec.clone() },
                 false if is_turn || is_manual || !shard.is_ready() => wanted.clone(),
-                false => KvsStoreSpec { desired_state, reconcile_policy, ..live.spec.clone() },
+                false => {
+                    let retention_policy = wanted.storage.retention_policy.clone();
+                    let storage = Storage { retention_policy, ..live.spec.storage.clone() };
+                    KvsStoreSpec { desired_state, reconcile_policy, storage, ..live.spec.clone() }
+                }
             };
             is_turn &= desired_state == DesiredState::Hibernated || shard.is_ready() && live.spec == wanted;
             Step { is_outdated: spec != wanted, write: self.patch(live, &spec) }
@@ -134,7 +141,9 @@ impl Owner<'_> {
             BootstrapSource::Restored(restored) => Some(same_backup(restored)?),
             _ => return None,
         };
-        let (metadata, spec) = (valid.metadata(shard.name.clone()), self.spec(shard.number, bootstrap));
+        // A new shard takes over a part of the data, so it starts with the size that shard 0 has grown to.
+        let spec = self.spec(shard.number, bootstrap, &valid.spec.storage.size);
+        let metadata = valid.metadata(shard.name.clone());
         Some(Write::Create(Box::new(KvsStore { metadata, spec, status: None })))
     }
 
@@ -152,9 +161,11 @@ impl Owner<'_> {
         Some(Write::Patch(json!({"metadata": metadata, "spec": difference(&json!(live.spec), json!(spec))})))
     }
 
-    /// The spec of a shard: that of the store, with references to the Secrets that only the store creates.
-    fn spec(&self, number: i32, bootstrap: Option<Bootstrap>) -> KvsStoreSpec {
+    /// The spec of a shard: that of the store, with references to the Secrets that only the store creates. Its volumes
+    /// have at least `least_size`, because they can't shrink.
+    fn spec(&self, number: i32, bootstrap: Option<Bootstrap>, least_size: &str) -> KvsStoreSpec {
         let Self { store, valid, plan, secret, .. } = self;
+        let size = max_by_key(least_size, store.spec.storage.size.as_str(), |size| Amount::parse(size).ok());
         let auth =
             |auth: &Auth| Auth { mode: auth.mode, token_secret_ref: valid.token_secret.clone(), generate_token: None };
         let secret_name = valid.tls.as_ref().map(|tls| tls.secret.clone());
@@ -162,6 +173,7 @@ impl Owner<'_> {
             shards: None,
             shard_of: Some(ShardOf { name: valid.name.clone(), number, secret_name: (*secret).to_owned() }),
             bootstrap,
+            storage: Storage { size: size.to_owned(), ..store.spec.storage.clone() },
             auth: store.spec.auth.as_ref().map(auth),
             tls: store.spec.tls.as_ref().map(|tls| Tls { mode: tls.mode, secret_name, issuer_ref: None }),
             desired_state: if number < plan.active { store.spec.desired_state } else { DesiredState::Hibernated },
@@ -169,6 +181,13 @@ impl Owner<'_> {
             ..store.spec.clone()
         }
     }
+}
+
+/// The size in a shard's spec, without a growth that has not happened and so can be taken back.
+fn granted_size(shard: &KvsStore) -> &str {
+    let size = shard.spec.storage.size.as_str();
+    let capacity = shard.status.as_ref().and_then(|status| status.storage.as_ref()?.capacity.as_deref());
+    min_by_key(size, capacity.unwrap_or(size), |size| Amount::parse(size).ok())
 }
 
 /// Returns a problem if the further shards can't be restored, because the backup of shard 0 is unknown.

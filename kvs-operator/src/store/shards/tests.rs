@@ -148,6 +148,33 @@ fn a_new_spec_reaches_one_ready_shard_at_a_time() {
 }
 
 #[test]
+fn a_change_to_retain_reaches_all_shards_while_another_change_waits() {
+    let mut world = World::new(json!({"shards": 3, "storage": {"retentionPolicy": {"whenDeleted": "Delete"}}}), 3);
+    world.store.spec.storage.retention_policy.when_deleted = ClaimRetention::Retain;
+    world.store.spec.image = Some("kvs:2".into());
+    assert_eq!(
+        world.writes(false),
+        [(); 2].map(|()| json!({"storage": {"retentionPolicy": {"whenDeleted": "Retain"}}}))
+    );
+}
+
+#[test]
+fn a_new_shard_starts_with_the_grown_size_and_keeps_it() {
+    let mut world = World::new(json!({"shards": 2, "storage": {"size": "1Gi", "growUpTo": "50Gi"}}), 2);
+    let (mut valid, plan, missing) = (world.valid(), &world.plan(0), [Found::of(&world.valid(), 1, None)]);
+    valid.spec.storage.size = "27Gi".into();
+    let owner = Owner { store: &world.store, valid: &valid, observed: &world.observed, plan, secret: "s" };
+    let Some(Write::Create(shard)) = owner.writes(&missing, true).remove(0).write else {
+        panic!("no shard is created")
+    };
+    assert_eq!(shard.spec.storage.size, "27Gi");
+    world.found[0].store.as_mut().unwrap().spec = shard.spec;
+    assert_eq!(world.writes(true), [Value::Null]);
+    world.store.spec.storage.size = "30Gi".into();
+    assert_eq!(world.writes(true), [json!({"storage": {"size": "30Gi"}})]);
+}
+
+#[test]
 fn all_parts_come_from_the_backup_that_shard_0_chose_and_later_shards_start_empty() {
     let mut world = World::new(json!({"shards": 2}), 1);
     world.found = (1..3).map(|number| Found::of(&world.valid(), number, None)).collect();
