@@ -45,6 +45,13 @@ pub(super) fn correct(
     let (name, is_pending) =
         (store.name_any(), matches!(source, BootstrapSource::Backup(_) | BootstrapSource::Unavailable(_)));
     let Some(bootstrap) = store.spec.bootstrap.as_ref().filter(|_| is_pending) else { return source };
+    // The pods of a new StatefulSet would count the old members, or mount the old volumes.
+    let leaving = claims.iter().find(|claim| !stays(claim, store, set)).filter(|_| own(store, set).is_none());
+    if let (Some(claim), BootstrapSource::Backup(_)) = (leaving, &source) {
+        let message =
+            format!("PVC {} of a former store is being deleted; the restore begins when it is gone", claim.name_any());
+        return BootstrapSource::Unavailable(Problem::waits("WaitingForOldVolumes", message));
+    }
     let first = claims.iter().find(|claim| claim.name_any() == names::claim(&name, 0) && stays(claim, store, set));
     let Some(first) = first else { return source };
     if let Some(restored) = read(first).filter(|restored| is_source_of(&name, bootstrap, restored)) {
@@ -66,13 +73,17 @@ pub(super) fn correct(
     BootstrapSource::Unavailable(Problem::blocks("VolumeNotEmpty", message))
 }
 
-/// Whether a PVC is not about to be deleted, by a user or with a former store.
-fn stays(claim: &PersistentVolumeClaim, store: &KvsStore, set: Option<&StatefulSet>) -> bool {
-    let is_own = |set: &&StatefulSet| {
+/// The StatefulSet, unless it belongs to a former store or is being deleted.
+fn own<'a>(store: &KvsStore, set: Option<&'a StatefulSet>) -> Option<&'a StatefulSet> {
+    set.filter(|set| {
         set.metadata.deletion_timestamp.is_none()
             && set.owner_references().iter().all(|owner| Some(&owner.uid) == store.metadata.uid.as_ref())
-    };
-    let own_set = set.filter(is_own).and_then(|set| set.metadata.uid.as_ref());
+    })
+}
+
+/// Whether a PVC is not about to be deleted, by a user or with a former store.
+fn stays(claim: &PersistentVolumeClaim, store: &KvsStore, set: Option<&StatefulSet>) -> bool {
+    let own_set = own(store, set).and_then(|set| set.metadata.uid.as_ref());
     let mut sets = claim.owner_references().iter().filter(|owner| owner.kind == "StatefulSet");
     claim.metadata.deletion_timestamp.is_none() && sets.all(|owner| Some(&owner.uid) == own_set)
 }
@@ -126,6 +137,19 @@ mod tests {
     #[test]
     fn a_store_starts_on_its_restored_volumes_without_the_backup() {
         assert_eq!(source("monday", marked()), BootstrapSource::Restored(monday()));
+    }
+
+    #[test]
+    fn a_restore_waits_until_the_old_volumes_of_all_members_are_gone() {
+        let store = store(json!({"replicas": 3, "bootstrap": {"backupRef": {"name": "monday"}}}));
+        let source =
+            |claims: &[PersistentVolumeClaim]| correct(BootstrapSource::Backup(monday()), &store, None, claims);
+        for name in ["data-orders-0", "data-orders-2"] {
+            let metadata = json!({"name": name, "deletionTimestamp": "2026-03-01T12:00:00Z", "annotations": {names::MEMBERS: "3"}});
+            let waiting = source(&[serde_json::from_value(json!({"metadata": metadata})).unwrap()]);
+            assert_eq!(waiting.problem().map(|problem| problem.reason), Some("WaitingForOldVolumes"), "{name}");
+        }
+        assert_eq!(source(&[]), BootstrapSource::Backup(monday()));
     }
 
     #[test]
