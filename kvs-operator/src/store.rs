@@ -68,9 +68,9 @@ pub struct StoreReconciler {
 
 impl Reconcile<KvsStore> for StoreReconciler {
     async fn reconcile(&self, store: &KvsStore, failures: u32) -> Result<Action, Error> {
-        let validation = validate(store, &self.settings);
+        let mut validation = validate(store, &self.settings);
         // The Secret comes first, so that no status reports it as missing.
-        let token = match &validation {
+        let token = match &mut validation {
             Ok(valid) => generated_secret::create_token(&self.cluster, valid).await,
             Err(_) => Ok(()),
         };

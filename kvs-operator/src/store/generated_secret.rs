@@ -4,10 +4,12 @@
 //! permission to change Secrets.
 
 use k8s_openapi::api::core::v1::Secret;
+use kube::api::ObjectMeta;
 use kvs_protocol::backup_record::to_hex;
 use rustls::crypto::ring::default_provider;
 
 use super::validate::ValidStore;
+use crate::crd::ClaimRetention;
 use crate::error::Error;
 use crate::names;
 use crate::pod_layout::GENERATED_TOKEN_KEY;
@@ -20,24 +22,63 @@ pub(super) async fn create(
     name: &str,
     entries: impl FnOnce(String) -> Vec<(&'static str, String)>,
 ) -> Result<(), Error> {
-    let secrets = cluster.objects::<Secret>(&store.namespace);
-    if secrets.get(name).await?.is_some() {
-        return Ok(());
+    find_or_create(cluster, store, store.metadata(name.to_owned()), entries).await.map(drop)
+}
+
+/// Returns the Secret if it exists already.
+async fn find_or_create(
+    cluster: &Cluster,
+    store: &ValidStore,
+    metadata: ObjectMeta,
+    entries: impl FnOnce(String) -> Vec<(&'static str, String)>,
+) -> Result<Option<Secret>, Error> {
+    let (secrets, name) = (cluster.objects::<Secret>(&store.namespace), metadata.name.clone().unwrap_or_default());
+    if let Some(found) = secrets.get(&name).await? {
+        return Ok(Some(found));
     }
     let mut random = [0; 32];
     default_provider().secure_random.fill(&mut random).expect("the system has random numbers");
     let entries = entries(to_hex(&random)).into_iter().map(|(key, value)| (key.to_owned(), value));
-    let secret =
-        Secret { metadata: store.metadata(name.to_owned()), string_data: Some(entries.collect()), ..Secret::default() };
-    secrets.create(name, &secret).await
+    let secret = Secret { metadata, string_data: Some(entries.collect()), ..Secret::default() };
+    secrets.create(&name, &secret).await.map(|()| None)
 }
 
-/// Creates the Secret with the clients' token, if the spec asks for it.
-pub(super) async fn create_token(cluster: &Cluster, store: &ValidStore) -> Result<(), Error> {
+/// Creates the Secret with the clients' token, if the spec asks for it. Adds a warning to the store if an existing
+/// Secret would be deleted before the data.
+pub(super) async fn create_token(cluster: &Cluster, store: &mut ValidStore) -> Result<(), Error> {
     if store.is_paused() || store.spec.auth.as_ref().is_none_or(|auth| auth.generate_token != Some(true)) {
         return Ok(());
     }
-    create(cluster, store, &names::token_secret(&store.name), |token| token_entries(store, token)).await
+    let found = find_or_create(cluster, store, token_metadata(store), |token| token_entries(store, token)).await?;
+    let warning = found.and_then(|secret| deletion_warning(store, &secret.metadata));
+    store.warnings.extend(warning);
+    Ok(())
+}
+
+fn retains_data(store: &ValidStore) -> bool {
+    store.spec.storage.retention_policy.when_deleted == ClaimRetention::Retain
+}
+
+/// Applications depend on the token as they do on the data, so its Secret is retained like the PVCs.
+fn token_metadata(store: &ValidStore) -> ObjectMeta {
+    let mut metadata = store.metadata(names::token_secret(&store.name));
+    if retains_data(store) {
+        let labels = metadata.labels.get_or_insert_default();
+        labels.remove(names::INSTANCE);
+        labels.extend(names::retained_labels(&store.name));
+        metadata.owner_references = None;
+    }
+    metadata
+}
+
+fn deletion_warning(store: &ValidStore, secret: &ObjectMeta) -> Option<String> {
+    let is_owned = secret.owner_references.iter().flatten().any(|owner| owner.uid == store.owner.uid);
+    let (name, namespace) = (names::token_secret(&store.name), &store.namespace);
+    (is_owned && retains_data(store)).then(|| {
+        format!(
+            r#"Secret {name} would be deleted with the store, although the data is retained; to keep the token, run: kubectl --namespace {namespace} patch secret {name} --type merge --patch '{{"metadata":{{"ownerReferences":null}}}}'"#
+        )
+    })
 }
 
 fn token_entries(store: &ValidStore, token: String) -> Vec<(&'static str, String)> {
@@ -66,6 +107,17 @@ mod tests {
         assert_eq!(url(json!({})), "redis://default:t0@orders.shop.svc:4000");
         let secured = json!({"service": {"port": 6379}, "tls": {"mode": "Server", "secretName": "c"}});
         assert_eq!(url(secured), "rediss://default:t0@orders.shop.svc:6379");
+    }
+
+    #[test]
+    fn the_token_is_retained_like_the_data() {
+        let with = |policy| valid(json!({"storage": {"retentionPolicy": {"whenDeleted": policy}}}));
+        let (kept, deleted) = (token_metadata(&with("Retain")), token_metadata(&with("Delete")));
+        assert_eq!((&kept.owner_references, &kept.labels), (&None, &Some(names::retained_labels("orders"))));
+        assert_eq!(deleted.owner_references, Some(vec![with("Delete").owner]));
+        assert_eq!(deletion_warning(&with("Retain"), &kept), None);
+        assert_eq!(deletion_warning(&with("Delete"), &deleted), None);
+        assert!(deletion_warning(&with("Retain"), &deleted).unwrap().contains("patch secret orders-token"));
     }
 
     #[test]

@@ -82,7 +82,8 @@ pub(super) async fn token_and_tls(namespace: Namespace) -> TestResult {
     Ok(())
 }
 
-/// An application gets a generated token before the store requires it, and keeps it afterwards.
+/// An application gets a generated token before the store requires it, and keeps it afterwards, also if the store is
+/// deleted and created again.
 pub(super) async fn generated_token(namespace: Namespace) -> TestResult {
     let store = namespace.store("orders");
     store.apply("{auth: {mode: None, generateToken: true}}").await?;
@@ -105,6 +106,11 @@ pub(super) async fn generated_token(namespace: Namespace) -> TestResult {
     let anonymous = namespace.cluster.kvs_client().args(["--addr", &forward.address.to_string()]);
     let refused = anonymous.args(["get", "order/1", "--output=json"]).fail().await?;
     assert!(refused.stderr.contains("\"code\":\"unauthenticated\""), "{}", refused.stderr);
+
+    namespace.kubectl(["delete", "kvsstore", "orders", "--cascade=foreground"]).succeed().await?;
+    store.apply("{auth: {mode: Token, generateToken: true}}").await?;
+    store.ready().await?;
+    assert_eq!((entry("token").await?, store.get("order/1").await?), (token, "kept".to_owned()));
     Ok(())
 }
 
