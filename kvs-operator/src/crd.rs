@@ -116,7 +116,8 @@ pub use values_schema::store_values_schema;
     validation = storage::class_rule(),
     validation = shards::name_rule(),
     validation = shards::shard_rule(),
-    validation = shards::removal_rule()
+    validation = shards::removal_rule(),
+    validation = bootstrap::removal_rule()
 )]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
@@ -152,7 +153,7 @@ pub use values_schema::store_values_schema;
     "has(self.shardOf) == has(oldSelf.shardOf) && (!has(self.shardOf) || self.shardOf.number == oldSelf.shardOf.number)"
 ).message("shardOf can't be added, removed or renumbered; change shards in the store that owns the shards"))]
 #[x_kube(validation = Rule::new(
-    "has(self.bootstrap) == has(oldSelf.bootstrap) && (!has(self.bootstrap) || self.bootstrap == oldSelf.bootstrap)"
+    "!has(self.bootstrap) || has(oldSelf.bootstrap) && self.bootstrap == oldSelf.bootstrap"
 ).message("bootstrap is immutable; set it when you create the store"))]
 pub struct KvsStoreSpec {
     /// Storage engine: kvs or sled. Immutable.
@@ -233,7 +234,7 @@ pub struct KvsStoreSpec {
     #[serde(default)]
     pub storage: Storage,
 
-    /// Backup to restore into a new store. Immutable.
+    /// Backup to restore into a new store. It can't be added or changed, but it can be removed after the restore.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bootstrap: Option<Bootstrap>,
 

@@ -2,6 +2,7 @@
 //! descriptions in the CRD.
 
 use kube::KubeSchema;
+use kube::core::Rule;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -73,4 +74,10 @@ pub struct BackupDirectory {
         "path must be a directory inside of the volume, without '.' and '..'"
     ))]
     pub path: String,
+}
+
+/// Without the field, a store that has not restored its backup would start empty.
+pub(super) fn removal_rule() -> Rule {
+    Rule::new("has(self.spec.bootstrap) || !has(oldSelf.spec.bootstrap) || has(oldSelf.status) && has(oldSelf.status.restored)")
+        .message("bootstrap can't be removed before the restore is complete; wait until status.restored is set")
 }

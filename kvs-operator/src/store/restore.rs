@@ -66,7 +66,8 @@ impl BootstrapSource {
                 Ok(source.or_in_progress(&backup.name, &store.uid().unwrap_or_default(), set))
             }
             Some(bootstrap) => Ok(Self::of_location(&store.name_any(), bootstrap, restored)),
-            None => Ok(Self::None),
+            // The field was removed after the restore. The record stays, so that the removal restarts no pod.
+            None => Ok(restored.cloned().map_or(Self::None, Self::Restored)),
         }
     }
 

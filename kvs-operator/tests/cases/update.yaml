@@ -64,10 +64,10 @@
   before: {bootstrap: {backupRef: {name: monday}}}
   spec: {bootstrap: {backupRef: {name: tuesday}}}
   reject: bootstrap is immutable; set it when you create the store
-- title: the bootstrap is removed
+- title: the bootstrap is removed before the restore
   before: {bootstrap: {backupRef: {name: monday}}}
   spec: {}
-  reject: bootstrap is immutable; set it when you create the store
+  reject: bootstrap can't be removed before the restore is complete
 - {title: fewer shards, before: {shards: 4}, spec: {shards: 2}, accept: true}
 - {title: the only shard is removed, before: {shards: 1}, spec: {}, accept: true}
 - {title: several shards are removed, before: {shards: 2}, spec: {}, reject: shards can't be removed while other shards may have keys}

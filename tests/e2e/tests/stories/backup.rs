@@ -93,6 +93,11 @@ pub(super) async fn backup_is_restored(namespace: Namespace) -> TestResult {
     let directory = json!({"persistentVolumeClaim": {"claimName": "backups", "path": status["path"]}});
     direct.apply(&format!("{{bootstrap: {directory}}}")).await?;
     direct.ready().await?;
+    // A manifest in Git has no bootstrap.
+    let pod = direct.pod().await?.uid();
+    direct.apply("{}").await?;
+    assert!(direct.ready().await?.data["spec"]["bootstrap"].is_null());
+    assert_eq!(direct.pod().await?.uid(), pod, "removing bootstrap must restart no pod");
     assert_eq!(direct.get("order/1").await?, "value <1>");
 
     let broken = namespace.store("broken");
