@@ -99,6 +99,10 @@ pub(super) fn spec(model: &Value, bootstrap: Value) -> Value {
             fields.remove(name);
         }
     }
+    // The backup of a store that has grown needs the grown size.
+    if let Some(size) = model.pointer("/status/storage/requested").filter(|_| !spec["storage"]["growUpTo"].is_null()) {
+        spec["storage"]["size"] = size.clone();
+    }
     spec["bootstrap"] = bootstrap;
     spec
 }
@@ -116,5 +120,11 @@ mod tests {
         let bootstrap = json!({"backupRef": {"name": "monday"}});
         let expected = json!({"engine": "kvs", "bootstrap": bootstrap, "service": {"type": "NodePort"}});
         assert_eq!(spec(&model, bootstrap), expected);
+    }
+
+    #[test]
+    fn the_copy_of_a_grown_store_starts_with_the_grown_size() {
+        let model = json!({"spec": {"storage": {"size": "1Gi", "growUpTo": "50Gi"}}, "status": {"storage": {"requested": "27Gi"}}});
+        assert_eq!(spec(&model, json!({}))["storage"], json!({"size": "27Gi", "growUpTo": "50Gi"}));
     }
 }
