@@ -213,6 +213,18 @@ fn doctor_lists_the_cause_and_the_unreadable_parts() {
 }
 
 #[test]
+fn doctor_is_not_ok_if_it_could_not_read_the_pods_or_the_pvcs() {
+    for part in ["/pods", "/persistentvolumeclaims"] {
+        let setup = Setup::new();
+        setup.cluster.state().forbidden = Some(part);
+        let outcome = setup.run("doctor orders -o json");
+        let object: Value = serde_json::from_str(outcome.text()).unwrap();
+        assert_eq!((outcome.code, &object["ok"]), (Some(8), &false.into()), "{object}");
+        assert_eq!(object["findings"][0]["cause"], "NotChecked", "{object}");
+    }
+}
+
+#[test]
 fn doctor_times_out_on_an_unresponsive_api_server() {
     let setup = Setup::new();
     setup.hibernate();

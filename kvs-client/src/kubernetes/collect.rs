@@ -28,7 +28,7 @@ use crate::connection::api_server::{Cluster, STORE, json, member_count, name_of,
 use crate::error::Error;
 
 /// The time limit for each part except the store itself, so that `doctor` completes within five seconds.
-const PART_LIMIT: Duration = Duration::from_secs(3);
+pub(super) const PART_LIMIT: Duration = Duration::from_secs(3);
 /// The maximum size of a response from a server's admin port, in bytes. This is about ten times the size of a
 /// `/metrics` response.
 const MAX_BYTES: u64 = 4 * 1024 * 1024;
@@ -82,21 +82,21 @@ pub(super) struct Server {
 }
 
 impl Collected {
-    /// Reads the store and all related objects.
-    pub(super) async fn read(cluster: &Cluster, name: &str) -> Result<Self, Error> {
-        Ok(Self::around(cluster, name, cluster.get(STORE, name).await?).await)
+    /// Reads the store and all related objects. `limit` is the time for each of those.
+    pub(super) async fn read(cluster: &Cluster, name: &str, limit: Duration) -> Result<Self, Error> {
+        Ok(Self::around(cluster, name, cluster.get(STORE, name).await?, limit).await)
     }
 
     /// Reads the objects that are related to `store`.
-    pub(super) async fn around(cluster: &Cluster, name: &str, store: Value) -> Self {
+    pub(super) async fn around(cluster: &Cluster, name: &str, store: Value, limit: Duration) -> Self {
         let client = || cluster.client.clone();
         let named = |name: &str| ListParams::default().fields(&format!("metadata.name={name}"));
         let pods_with_servers = async {
-            let pods = part(cluster.pods(&selector(&store, name))).await;
+            let pods = part(limit, cluster.pods(&selector(&store, name))).await;
             let running = pods.iter().flatten().filter(|pod| is_running(pod));
-            let servers = join_all(running.map(|pod| part(Server::query(cluster, name_of(pod)))));
+            let servers = join_all(running.map(|pod| part(limit, Server::query(cluster, name_of(pod)))));
             let (servers, secret) =
-                tokio::join!(servers, part(missing_secret(cluster, pods.as_deref().unwrap_or_default())));
+                tokio::join!(servers, part(limit, missing_secret(cluster, pods.as_deref().unwrap_or_default())));
             (pods, servers, secret)
         };
         let pod_names = (0..member_count(&store)).map(|ordinal| format!("{name}-{ordinal}"));
@@ -111,12 +111,15 @@ impl Collected {
         let crd = cluster.call(permission, crds.get(CRD_NAME));
         let ((pods, servers, missing_secret), pvcs, events, classes, crd, operators, leases) = tokio::join!(
             pods_with_servers,
-            part(try_join_all(pvcs).map_ok(|found| found.concat())),
-            part(try_join_all(events).map_ok(|found| found.concat())),
-            part(cluster.list(Api::<StorageClass>::all(client()), ListParams::default())),
-            part(crd.map_ok(|found| vec![json(found)])),
-            part(cluster.list(Api::<Deployment>::all(client()), ListParams::default().labels(DEPLOYMENT_SELECTOR))),
-            part(cluster.list(Api::<Lease>::all(client()), named(LEASE))),
+            part(limit, try_join_all(pvcs).map_ok(|found| found.concat())),
+            part(limit, try_join_all(events).map_ok(|found| found.concat())),
+            part(limit, cluster.list(Api::<StorageClass>::all(client()), ListParams::default())),
+            part(limit, crd.map_ok(|found| vec![json(found)])),
+            part(
+                limit,
+                cluster.list(Api::<Deployment>::all(client()), ListParams::default().labels(DEPLOYMENT_SELECTOR))
+            ),
+            part(limit, cluster.list(Api::<Lease>::all(client()), named(LEASE))),
         );
         let now = Timestamp::now();
         Self { now, store, pods, pvcs, events, classes, crd, operators, leases, servers, missing_secret }
@@ -133,6 +136,12 @@ impl Collected {
             ("operators", "the operator's Deployment", &self.operators),
             ("leases", "the operator's Lease", &self.leases),
         ]
+    }
+
+    /// Why the pods, the PVCs or a server could not be read. Without these parts, the health of a store is unknown.
+    pub(super) fn essential_gap(&self) -> Option<&String> {
+        let servers = self.servers.iter().filter_map(|server| server.as_ref().err());
+        self.pods.as_ref().err().into_iter().chain(self.pvcs.as_ref().err()).chain(servers).next()
     }
 
     /// The parts that could not be read, with the reasons.
@@ -162,7 +171,7 @@ async fn missing_secret(cluster: &Cluster, pods: &[Value]) -> Result<Option<Stri
 
 /// The `/status` of the server of a pod, or the reason why it could not be read.
 pub(super) async fn server_status(cluster: &Cluster, pod: &str) -> Result<Status, String> {
-    Ok(part(read_status(cluster, pod)).await?.0)
+    Ok(part(PART_LIMIT, read_status(cluster, pod)).await?.0)
 }
 
 async fn read_status(cluster: &Cluster, pod: &str) -> Result<(Status, Value), ClusterError> {
@@ -171,11 +180,11 @@ async fn read_status(cluster: &Cluster, pod: &str) -> Result<(Status, Value), Cl
     parsed.map_err(|error| ClusterError::Forward { pod: pod.to_owned(), cause: format!("/status is invalid: {error}") })
 }
 
-/// Runs `work` with the timeout `PART_LIMIT`, and converts an error to a message.
-async fn part<T>(work: impl Future<Output = Result<T, ClusterError>>) -> Result<T, String> {
-    match timeout(PART_LIMIT, work).await {
+/// Runs `work` with a time limit, and converts an error to a message.
+async fn part<T>(limit: Duration, work: impl Future<Output = Result<T, ClusterError>>) -> Result<T, String> {
+    match timeout(limit, work).await {
         Ok(result) => result.map_err(|error| error.short()),
-        Err(_elapsed) => Err(format!("no response within {} s", PART_LIMIT.as_secs())),
+        Err(_elapsed) => Err(format!("no response within {} s", limit.as_secs())),
     }
 }
 

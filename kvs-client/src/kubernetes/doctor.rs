@@ -4,8 +4,8 @@
 //! to type. The submodules detect problems that no condition can report.
 //!
 //! Invariants: [`diagnose`] and [`from_status`] do no I/O. Each finding has evidence and the next command to type.
-//! Objects that could not be read are listed, so that an empty result is not mistaken for a healthy store. Messages
-//! are printed and never parsed: decisions depend on reasons and fields.
+//! Objects that could not be read are listed. A store is healthy only if all its pods, PVCs and servers were read.
+//! Messages are printed and never parsed: decisions depend on reasons and fields.
 
 mod crd;
 mod members;
@@ -15,10 +15,12 @@ mod shards;
 mod tests;
 mod unreported;
 
+use std::time::Duration;
+
 use futures::future::join_all;
 use serde_json::{Value, json};
 
-use super::collect::Collected;
+use super::collect::{Collected, PART_LIMIT};
 use super::finding::Finding;
 use super::shards::further;
 use crate::cluster::StoreName;
@@ -30,6 +32,8 @@ use crate::output::Output;
 
 /// The exit code if a problem was found and printed.
 const FOUND: u8 = 8;
+/// The time limit for each part at the second attempt. In an incident, the API server and the pods are often slow.
+const LONG_PART_LIMIT: Duration = Duration::from_secs(20);
 /// The command of kubectl that changes the spec of a store.
 const EDIT: &str = "edit kvsstore";
 
@@ -211,17 +215,39 @@ fn not_ready(store: &Value, id: &StoreName) -> Option<Finding> {
     Some(Finding::new("NotReady", description, why, id.plugin("status")))
 }
 
-/// Reads the store and its related objects, and prints the findings.
-pub(super) async fn run(cluster: &Cluster, id: &StoreName, output: Output) -> Result<(), Error> {
+/// Reads and diagnoses the store and all its shards. Also returns why the result is incomplete, if it is.
+async fn examine(
+    cluster: &Cluster,
+    id: &StoreName,
+    limit: Duration,
+) -> Result<(Collected, Vec<Finding>, Option<String>), Error> {
     let store = cluster.get(STORE, &id.name).await?;
     let others = if wants_hibernation(&store) { Vec::new() } else { further(&store, id) };
-    let read = join_all(others.iter().map(|shard| Collected::read(cluster, &shard.name)));
-    let (mut collected, read) = tokio::join!(Collected::around(cluster, &id.name, store), read);
-    let mut findings = diagnose(&collected, id);
-    // The store's own status reports a shard that does not exist.
-    for (shard, of_shard) in others.iter().zip(read).filter_map(|(shard, read)| Some((shard, read.ok()?))) {
-        shards::add_findings(&mut findings, diagnose(&of_shard, shard), shard);
-        collected.servers.extend(of_shard.servers);
+    let read = join_all(others.iter().map(|shard| Collected::read(cluster, &shard.name, limit)));
+    let (mut collected, read) = tokio::join!(Collected::around(cluster, &id.name, store, limit), read);
+    let (mut findings, mut gap) = (diagnose(&collected, id), collected.essential_gap().cloned());
+    for (shard, of_shard) in others.iter().zip(read) {
+        match of_shard {
+            Ok(of_shard) => {
+                gap = gap.or_else(|| of_shard.essential_gap().map(|cause| format!("{shard}: {cause}")));
+                shards::add_findings(&mut findings, diagnose(&of_shard, shard), shard);
+                collected.servers.extend(of_shard.servers);
+            }
+            Err(error) => gap = gap.or_else(|| Some(format!("{shard}: {error}"))),
+        }
+    }
+    Ok((collected, findings, gap))
+}
+
+/// Reads the store and its related objects, and prints the findings.
+pub(super) async fn run(cluster: &Cluster, id: &StoreName, output: Output) -> Result<(), Error> {
+    let (mut collected, mut findings, mut gap) = examine(cluster, id, PART_LIMIT).await?;
+    if findings.is_empty() && gap.is_some() {
+        (collected, findings, gap) = examine(cluster, id, LONG_PART_LIMIT).await?;
+    }
+    if let Some(cause) = gap.filter(|_| findings.is_empty()) {
+        let description = "the status reports no problem, but not all pods, PVCs and servers could be checked";
+        findings.push(Finding::new("NotChecked", description, cause, id.kubectl("get pods,persistentvolumeclaims")));
     }
     let text = text(&collected, &findings, id);
     let unknown: Vec<Value> = collected.unknown().iter().map(|(what, why)| json!({"what": what, "why": why})).collect();
@@ -238,7 +264,8 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, output: Output) -> Re
 /// The findings as text.
 pub(super) fn text(collected: &Collected, findings: &[Finding], id: &StoreName) -> String {
     let mut lines = vec![match findings {
-        [] => format!("{id}: no problems found"),
+        [] if collected.unknown().is_empty() => format!("{id}: no problems found"),
+        [] => format!("{id}: no problems found in the store itself, but other checks were left out"),
         [first] => format!("{id}: {}", first.description),
         [first, others @ ..] => format!("{id}: {} (and {} more, below)", first.description, others.len()),
     }];

@@ -16,7 +16,7 @@ use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret};
 use kube::api::{ListParams, LogParams};
 use serde_json::{Value, json};
 
-use super::collect::Collected;
+use super::collect::{Collected, PART_LIMIT};
 use super::doctor::{self, diagnose};
 use super::logs::{self, READ_LOGS};
 use super::{shards, status};
@@ -40,7 +40,7 @@ const MISSING: &str = "missing.txt";
 pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &ReportFlags, output: Output) -> Result<(), Error> {
     let name = &id.name;
     let directory = flags.to.clone().unwrap_or_else(|| PathBuf::from(format!("{name}-report")));
-    let collected = Collected::read(cluster, name).await?;
+    let collected = Collected::read(cluster, name, PART_LIMIT).await?;
     shards::note_first_only(&collected.store, id);
     let made = fs::DirBuilder::new().mode(0o700).create(&directory);
     made.map_err(|error| cannot_write(&directory, &error))?;

@@ -36,12 +36,7 @@ pub(super) async fn one_shard(namespace: Namespace) -> TestResult {
     let nodes = store.client(["redis", "CLUSTER", "NODES"]).succeed().await?;
     assert!(nodes.contains(&format!(" orders.{}.svc:4000@", namespace.name)), "{nodes}");
     assert_eq!(store.client(["redis", "EXISTS", "order/1", "missing"]).succeed().await?.trim(), "1");
-    // The doctor leaves out a server that responds late, as on a busy machine.
-    let report = until("the doctor has asked the server", READY_LIMIT, async || {
-        let report = json_of(&plugin(&store, "doctor", &["orders", "--output=json"]).succeed().await?)?;
-        if report["notLookedAt"][0].is_null() { Ok(report) } else { Err(NotYet(report.to_string())) }
-    })
-    .await?;
+    let report = json_of(&plugin(&store, "doctor", &["orders", "--output=json"]).succeed().await?)?;
     assert_eq!(report["crossSlotRequests"], json!({"exists": 1}), "{report}");
     Ok(())
 }
