@@ -58,6 +58,15 @@ impl Cluster {
         let nodes = listed.map(|shard| node(shard.number, &shard.address, &shard.slots)).collect();
         Ok(Self { nodes, epoch: map.epoch, failed: map.without_owner.len() })
     }
+
+    /// The nodes, for a client that routes its requests by them. After an error, a client asks another shard, but it
+    /// would accept a map without slots.
+    fn routes(self) -> Result<Vec<Node>> {
+        if self.nodes.iter().all(|node| node.slots.is_empty()) {
+            return Err(Failure::new("CLUSTERDOWN this shard has no map of the slots; ask another shard"));
+        }
+        Ok(self.nodes)
+    }
 }
 
 /// `CLUSTER INFO`. The state is `ok` while any slot is served, because some clients would otherwise avoid all shards.
@@ -115,13 +124,13 @@ fn shards(host: &dyn Host, _: Args) -> Result<Value> {
         let bounds = slots.ranges().into_iter().flat_map(|range| [*range.start(), *range.end()]).map(Value::count);
         Value::fields([("slots", Value::Array(bounds.collect())), ("nodes", Value::Array(vec![node]))])
     };
-    Ok(Value::Array(Cluster::of(host)?.nodes.into_iter().map(shard).collect()))
+    Ok(Value::Array(Cluster::of(host)?.routes()?.into_iter().map(shard).collect()))
 }
 
 /// `CLUSTER SLOTS`.
 fn slots(host: &dyn Host, _: Args) -> Result<Value> {
     let mut ranges = Vec::new();
-    for Node { id, host, port, slots, .. } in Cluster::of(host)?.nodes {
+    for Node { id, host, port, slots, .. } in Cluster::of(host)?.routes()? {
         let node = Value::Array(vec![Value::bytes(host), Value::count(port), Value::bytes(id), Value::Map(Vec::new())]);
         ranges.extend(slots.ranges().into_iter().map(|range| (range.into_inner(), node.clone())));
     }

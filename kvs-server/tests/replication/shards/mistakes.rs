@@ -28,7 +28,10 @@ fn an_empty_shard_0_reports_no_slots_until_it_serves() {
     store.start_first(1);
     let mut client = store.connect(0);
     assert!(is_error(&client.run("SET b 1"), "CLUSTERDOWN "));
-    assert_eq!((store.status(0).slots, client.run("CLUSTER SLOTS")), (Slots::default(), Reply::Array(Vec::new())));
+    assert_eq!(store.status(0).slots, Slots::default());
+    for command in ["CLUSTER SLOTS", "CLUSTER SHARDS"] {
+        assert!(is_error(&client.run(command), "CLUSTERDOWN "), "{command}");
+    }
 
     store.want(1);
     poll("one shard serves alone", || (store.status(0).slots == Slots::all()).then_some(()));
