@@ -53,7 +53,7 @@ update: {}
 monitoring: {}
 # Log of the server: {level: info, format: auto}.
 logging: {}
-# These fields have no default here: maxValueBytes, maxChangeBytes, maxScriptMs, shards,
+# These fields have no default here: maxValueBytes, maxChangeBytes, maxScriptMs, allowFlush, shards,
 # userIds (Fixed|Platform), readyWhenHibernated,
 # image, imagePullPolicy, imagePullSecrets, desiredState (Running|Hibernated),
 # reconcilePolicy (Managed|Paused), and bootstrap ({backupRef: {name: monday}} or {persistentVolumeClaim: {claimName: backups,

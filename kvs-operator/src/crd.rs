@@ -187,6 +187,11 @@ pub struct KvsStoreSpec {
     #[schemars(range(min = 100, max = 60_000))]
     pub max_script_ms: Option<i32>,
 
+    /// If false, the servers refuse FLUSHALL, FLUSHDB and clear for all clients. Servers of version 0.4.0 and older
+    /// ignore it. A change restarts the server.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub allow_flush: Option<bool>,
+
     /// Number of shards, 1 to 32, for clients of Redis Cluster. Each shard has `replicas` members and a part of the
     /// keys. Setting the field restarts the servers once; changing the number moves keys while the store serves.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -185,10 +185,14 @@ fn members_avoid_each_other_in_addition_to_the_users_affinity() {
 
 #[test]
 fn the_limits_of_a_request_reach_the_server_as_variables() {
-    let set = stateful_set(&valid(&store_with("{maxChangeBytes: 32Mi, maxScriptMs: 9000}")), &Observed::default());
+    let set = stateful_set(
+        &valid(&store_with("{maxChangeBytes: 32Mi, maxScriptMs: 9000, allowFlush: false}")),
+        &Observed::default(),
+    );
     let variables = serde_json::json!([
         {"name": "KVS_MAX_CHANGE_BYTES", "value": "33554432"},
         {"name": "KVS_MAX_SCRIPT_MS", "value": "9000"},
+        {"name": "KVS_ALLOW_FLUSH", "value": "false"},
     ]);
     assert_eq!(serde_json::json!(set.spec.unwrap().template)["spec"]["containers"][0]["env"], variables);
 }

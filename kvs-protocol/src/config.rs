@@ -78,6 +78,9 @@ pub struct ServerConfig {
     /// if [`store`](Self::store) is set.
     #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
     pub allow_unauthenticated: Option<bool>,
+    /// Whether clients may flush, with `FLUSHALL`, `FLUSHDB` or `clear`; default true.
+    #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
+    pub allow_flush: Option<bool>,
     /// File of tokens and their roles. If it is set, clients must authenticate.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub auth_tokens: Option<PathBuf>,

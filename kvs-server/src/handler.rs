@@ -86,7 +86,7 @@ impl Handler {
         let options = PoolOptions { queue_jobs: SLOW_QUEUE_JOBS, ..PoolOptions::new(SLOW_THREADS) };
         let slow = SharedQueuePool::with_options(options)?;
         Ok(Self {
-            all_keys: AllKeys::new(Arc::clone(&store), Arc::clone(&channels), server_info.shards.clone()),
+            all_keys: AllKeys::new(Arc::clone(&store), Arc::clone(&channels), &server_info),
             waiting: Waiting::new(store.feed(), channels),
             key_types: KeyTypes::default(),
             rounds: RoundQueue::default(),

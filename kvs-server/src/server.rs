@@ -265,6 +265,7 @@ impl Server {
             store_id: Box::new(opened.store_id()),
             replication: Box::new(opened.replication_status()),
             shards,
+            allows_flush: settings.allow_flush != Some(false),
         };
         let (scripts, channels) = (Arc::clone(&opened.scripts), Arc::clone(&opened.channels));
         let handler = Handler::new(Arc::clone(store), info, scripts, channels, settings.replication.is_some())?;

@@ -81,6 +81,8 @@ pub struct Settings {
     pub termination_log: Option<PathBuf>,
     /// Whether clients without authentication are allowed on addresses other than loopback.
     pub allow_unauthenticated: bool,
+    /// Whether clients may flush; `None` is true.
+    pub allow_flush: Option<bool>,
     /// The file of tokens, if authentication is enabled.
     pub auth_tokens: Option<PathBuf>,
     /// TLS for clients, if enabled.
@@ -129,6 +131,7 @@ impl Settings {
             // unauthenticated clients are allowed by default. The operator cannot set `allowUnauthenticated`
             // explicitly, because older servers reject unknown settings.
             allow_unauthenticated: config.allow_unauthenticated.unwrap_or(config.store.is_some()),
+            allow_flush: config.allow_flush,
             store: config.store,
             termination_log: config.termination_log,
             auth_tokens: config.auth_tokens,
@@ -209,6 +212,7 @@ impl Settings {
             store: self.store.clone(),
             termination_log: self.termination_log.as_ref().map(name),
             allow_unauthenticated: Some(self.allow_unauthenticated),
+            allow_flush: Some(self.allow_flush != Some(false)),
             auth_tokens: self.auth_tokens.as_ref().map(name),
             tls: self.tls.as_ref().map(|TlsSettings { cert, key, clients }| TlsConfig {
                 cert: Some(name(cert)),

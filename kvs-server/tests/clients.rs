@@ -89,6 +89,25 @@ fn a_flush_is_logged_with_its_client() {
 }
 
 #[test]
+fn a_store_that_forbids_flushes_keeps_its_keys() {
+    let here = tempdir().unwrap();
+    let server = Process::start(here.path(), &["--allow-flush", "false"]);
+    let mut client = Client::connect(server.addr);
+    assert_eq!(client.run("SET a 1"), ok());
+    for flush in ["FLUSHALL", "FLUSHALL ASYNC", "FLUSHDB"] {
+        let reply = client.run(flush);
+        assert!(
+            matches!(&reply, Reply::Error(text) if text.starts_with("NOPERM") && text.contains("allowFlush")),
+            "{reply:?}"
+        );
+    }
+    for indirect in [&["MULTI"][..], &["FLUSHALL"], &["EXEC"], &["EVAL", "redis.call('FLUSHDB')", "0"]] {
+        client.ask(indirect);
+    }
+    assert_eq!([client.run("GET a"), client.run("DEL a")], [bulk("1"), Reply::Number(1)]);
+}
+
+#[test]
 fn memory_usage_estimates_a_collection_within_a_factor_of_two() {
     let here = tempdir().unwrap();
     let server = Process::start(here.path(), &[]);

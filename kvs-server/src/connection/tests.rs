@@ -181,6 +181,7 @@ fn server_of(engine: impl KvsEngine, limits: Limits, credentials: Option<Credent
         store_id: Box::new(|| None),
         replication: Box::new(|| None),
         shards: None,
+        allows_flush: true,
     };
     let access = Access::new(credentials, Arc::clone(&metrics), tokio::runtime::Handle::current());
     let handler = Handler::new(Arc::new(engine), server_info, Arc::default(), Arc::default(), false).unwrap();

@@ -13,6 +13,7 @@ use kvs_protocol::{Entry, ErrorCode, Page, WireError};
 
 use super::clear_lock::ClearLock;
 use super::cursors::Cursors;
+use super::server_info::ServerInfo;
 use crate::limits::NUMBERED_PAGE_BYTES;
 use crate::responses::peer::Peer;
 
@@ -25,6 +26,7 @@ pub(super) struct AllKeys {
     shards: Option<Arc<Shards>>,
     cursors: Cursors,
     clear_lock: ClearLock,
+    allows_flush: bool,
 }
 
 fn for_client<T>(result: kvs_engine::Result<T>) -> Result<T> {
@@ -32,8 +34,9 @@ fn for_client<T>(result: kvs_engine::Result<T>) -> Result<T> {
 }
 
 impl AllKeys {
-    pub(super) fn new(store: Arc<dyn Store>, channels: Arc<Channels>, shards: Option<Arc<Shards>>) -> Self {
-        Self { store, channels, shards, cursors: Cursors::default(), clear_lock: ClearLock::default() }
+    pub(super) fn new(store: Arc<dyn Store>, channels: Arc<Channels>, server: &ServerInfo) -> Self {
+        let (shards, allows_flush) = (server.shards.clone(), server.allows_flush);
+        Self { store, channels, shards, cursors: Cursors::default(), clear_lock: ClearLock::default(), allows_flush }
     }
 
     /// One page of a scan, for a JSON client.
@@ -139,6 +142,10 @@ impl AllKeys {
     /// Takes the `ClearLock`, and logs the flush before it can be interrupted. The caller releases the lock before the
     /// response is sent, so that the client may then send the next `clear`.
     fn begin_flush(&self, database: Option<u8>, has_prefix: bool, peer: &Peer) -> Result<impl Sized> {
+        if !self.allows_flush {
+            let message = "this store forbids flushes with allowFlush: false; remove single keys";
+            return Err(WireError::new(ErrorCode::Forbidden, message));
+        }
         if self.shards.as_ref().is_some_and(|shards| shards.is_moving()) {
             return Err(WireError::new(
                 ErrorCode::Busy,

@@ -32,6 +32,8 @@ pub(crate) struct ServerInfo {
     pub(crate) replication: Box<dyn Fn() -> Option<Replication> + Send + Sync>,
     /// `None` unless the server serves cluster clients.
     pub(crate) shards: Option<Arc<Shards>>,
+    /// The setting `allowFlush`.
+    pub(crate) allows_flush: bool,
 }
 
 impl ServerInfo {

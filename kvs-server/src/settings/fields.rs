@@ -93,6 +93,7 @@ pub const FIELDS: &[Field] = &[
         "false, or true if `store` is set",
         "allow clients without authentication on addresses other than loopback",
     ),
+    fixed("allowFlush", "BOOL", "true", "false refuses FLUSHALL, FLUSHDB and clear for all clients"),
     fixed(
         "authTokens",
         "FILE",

@@ -65,6 +65,7 @@ impl Bench {
             store_id: Box::new(|| None),
             replication: Box::new(|| None),
             shards: None,
+            allows_flush: true,
         };
         let handler = Handler::new(Arc::new(engine.clone()), server_info, Arc::default(), Arc::default(), false)
             .expect("the system can start threads");

@@ -147,9 +147,10 @@ fn request_limits(store: &ValidStore) -> impl Iterator<Item = EnvVar> {
     let change_bytes =
         store.spec.max_change_bytes.as_ref().and_then(|bytes| Amount::parse(&bytes.0).ok()).map(Amount::ceiling);
     let script_ms = store.spec.max_script_ms.and_then(|time| u64::try_from(time).ok());
-    [("KVS_MAX_CHANGE_BYTES", change_bytes), ("KVS_MAX_SCRIPT_MS", script_ms)].into_iter().filter_map(
-        |(name, value)| Some(EnvVar { name: name.to_owned(), value: Some(value?.to_string()), value_from: None }),
-    )
+    let numbers = [("KVS_MAX_CHANGE_BYTES", change_bytes), ("KVS_MAX_SCRIPT_MS", script_ms)];
+    let numbers = numbers.into_iter().filter_map(|(name, value)| Some((name, value?.to_string())));
+    let flush = store.spec.allow_flush.map(|is_allowed| ("KVS_ALLOW_FLUSH", is_allowed.to_string()));
+    numbers.chain(flush).map(|(name, value)| EnvVar { name: name.to_owned(), value: Some(value), value_from: None })
 }
 
 /// The environment variable with which the members look each other up by short names, if their addresses are too long.
