@@ -7,6 +7,7 @@
 
 mod health;
 pub mod job;
+mod loss;
 pub mod observe;
 pub mod plan;
 mod pods;

@@ -488,6 +488,31 @@ fn backups_of_a_lost_store_are_neither_counted_nor_removed() {
 }
 
 #[test]
+fn the_last_backup_before_a_flush_is_kept_even_if_the_store_fills_again() {
+    let with_keys = |(day, keys)| {
+        let mut backup = of_day(day, "Complete");
+        backup.status.as_mut().unwrap().keys = Some(keys);
+        backup
+    };
+    let mut schedule = nightly("keep: {last: 2}");
+    let plan = |schedule: &KvsBackupSchedule, days: &[(u8, i64)]| {
+        schedule::plan(schedule, &days.iter().copied().map(with_keys).collect::<Vec<_>>(), &[], now())
+    };
+    let steady = plan(&schedule, &[(26, 5000), (27, 3000)]);
+    assert_eq!(steady.create.unwrap().spec.replaces, ["nightly-202611260200-00000026"]);
+
+    let flushed = plan(&schedule, &[(26, 5000), (27, 12)]);
+    assert_eq!(flushed.create.unwrap().spec.replaces, [""; 0]);
+    assert!(flushed.events.iter().any(|event| event.reason == "KeysLost"));
+    schedule.status = Some(flushed.status);
+
+    let refilled = plan(&schedule, &[(26, 5000), (28, 4000), (29, 6000)]);
+    assert_eq!(refilled.create.unwrap().spec.replaces, ["nightly-202611280200-00000028"]);
+    assert_eq!(refilled.status.kept_before_loss.unwrap(), ["nightly-202611260200"]);
+    assert_eq!(plan(&schedule, &[(28, 4000), (29, 6000)]).status.kept_before_loss, None, "a user has deleted it");
+}
+
+#[test]
 fn a_backup_without_a_store_id_counts_until_its_job_finds_another_store() {
     let schedule = nightly("keep: {last: 2}");
     let mut backups = vec![of_day(27, "Complete"), of_day(28, "Complete"), of_store(of_day(30, "Complete"), "new")];

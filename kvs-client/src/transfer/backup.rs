@@ -75,7 +75,11 @@ async fn make(session: &mut Session, flags: &BackupFlags) -> Result<CompletedBac
             location.parent()
         )));
     } else {
-        CompletedBackup::new(download(session, location).await?, location)?
+        let mut backup = CompletedBackup::new(download(session, location).await?, location)?;
+        // Count afterwards, so that a backup during a flush is not taken for one from before it. The backup is sound
+        // without the number.
+        backup.keys = shards::count_keys(session).await.ok().flatten();
+        backup
     };
     for name in &flags.remove {
         if job::is_set(job::SAME_STORE) && existing::is_of_another_store(location, name, backup.store_id.as_deref())? {

@@ -2,11 +2,12 @@
 //!
 //! Invariant: the parser also accepts the report of an older client, which has fewer fields.
 
+use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::jiff::Timestamp;
 use kvs_protocol::backup_record::BackupReport;
 use serde::Deserialize;
 
-use super::job;
+use super::{job, pods};
 use crate::crd::KvsBackup;
 
 /// The client's report of a complete backup.
@@ -35,4 +36,10 @@ impl Report {
             None => job::path(backup),
         }
     }
+}
+
+/// The number of keys in the report of one of a Job's pods.
+pub(super) fn keys(all: &[Pod]) -> Option<i64> {
+    let mut messages = all.iter().filter_map(|pod| pods::termination(pod)?.message.as_ref());
+    messages.find_map(|message| serde_json::from_str::<serde_json::Value>(message).ok()?["keys"].as_i64())
 }

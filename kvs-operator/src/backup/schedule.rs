@@ -7,8 +7,8 @@
 //! * The name of a backup is derived from its scheduled time, so a retry does not create a second backup.
 //! * An old backup is deleted when the backup that replaces it is complete. A failed backup is deleted when a newer
 //!   one is complete.
-//! * A new backup never replaces a backup that a pending restore needs, or a backup with an earlier storeId (a "former
-//!   store", see `schedule_rules/former.rs`).
+//! * A new backup never replaces a backup that a pending restore needs, a backup with an earlier storeId (a "former
+//!   store", see `schedule_rules/former.rs`), or the last backup before a flush (`loss.rs`).
 
 use std::sync::Arc;
 
@@ -17,6 +17,7 @@ use kube::ResourceExt;
 use kube::api::ObjectMeta;
 
 use super::health::{self, HEALTHY};
+use super::loss::{self, KEYS_LOST};
 use super::plan::store_kind_problem;
 use super::status::seconds;
 use crate::crd::{
@@ -76,6 +77,9 @@ pub(super) fn plan_with(
     newest_first(&mut backups);
     let complete: Vec<&KvsBackup> = backups.iter().copied().filter(|backup| backup.has("Complete")).collect();
     let former = former::of_former_store(&complete);
+    let is_present = |backup: &&KvsBackup| !former.iter().any(|kept| std::ptr::eq(*kept, *backup));
+    let present: Vec<&KvsBackup> = complete.iter().copied().filter(is_present).collect();
+    let before_loss = loss::before_loss(&present, previous.kept_before_loss.as_deref().unwrap_or_default());
     let active = backups.iter().find(|backup| is_active(backup));
     let last = backups.iter().filter_map(|backup| scheduled_at(backup)).max();
     let mut last_schedule_time = last.max(previous.last_schedule_time.as_deref().and_then(|time| time.parse().ok()));
@@ -87,12 +91,10 @@ pub(super) fn plan_with(
     if let (Ok((cron, zone)), None, false) = (&parsed, active, spec.suspend)
         && let Some(due) = cron.latest(last_schedule_time.unwrap_or(created), now, zone)
     {
-        // Two kinds of backups are exempt from `keep.last`: backups that a pending restore needs, and backups of a
-        // former store.
         let is_replaceable = |backup: &&KvsBackup| {
-            !stores.iter().any(|store| store.awaits(backup)) && !former.iter().any(|kept| std::ptr::eq(*kept, *backup))
+            !stores.iter().any(|store| store.awaits(backup)) && !before_loss.contains(&backup.name_any())
         };
-        let free: Vec<&KvsBackup> = complete.iter().copied().filter(is_replaceable).collect();
+        let free: Vec<&KvsBackup> = present.iter().copied().filter(is_replaceable).collect();
         let backup = backup(schedule, store, &free, due);
         let note = format!("created KvsBackup {} for {}", backup.name_any(), seconds(due));
         events.push(Event::normal("BackupCreated", note));
@@ -115,6 +117,7 @@ pub(super) fn plan_with(
     conditions.set("Scheduled", scheduled);
     conditions.set(STORE_REPLACED, store_replaced(&former));
     conditions.set(HEALTHY, healthy);
+    conditions.set(KEYS_LOST, loss::condition(&before_loss));
     events.append(&mut conditions.events);
     let newest = complete.iter().filter_map(|backup| backup.status.as_ref()?.completed_at.clone()).max();
     let status = KvsBackupScheduleStatus {
@@ -123,6 +126,7 @@ pub(super) fn plan_with(
         last_schedule_time: last_schedule_time.map(seconds),
         last_successful_time: newest.max(previous.last_successful_time),
         active: create.as_ref().map(|backup| backup.name_any()).or(active.map(|backup| backup.name_any())),
+        kept_before_loss: Some(before_loss).filter(|names| !names.is_empty()),
     };
     let next = parsed.ok().filter(|_| !spec.suspend).and_then(|(cron, zone)| cron.next(now, &zone));
     Plan { create, delete, status, events, next }

@@ -82,6 +82,7 @@ pub(super) fn report_with(
         State::Complete(report) => {
             status.path = Some(report.path(backup));
             status.size_bytes = i64::try_from(report.backup.bytes).ok();
+            status.keys = super::report::keys(&evidence.pods);
             status.sequence = i64::try_from(report.backup.last_sequence).ok();
             status.sha256 = Some(report.backup.sha256.clone());
             status.store_id.clone_from(&report.store_id);

@@ -37,6 +37,8 @@ use super::status::conditions_schema;
         priority = "1"
     ),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
+    printcolumn(name = "Started", type_ = "string", json_path = ".status.startedAt"),
+    printcolumn(name = "Keys", type_ = "integer", json_path = ".status.keys"),
     validation = Rule::new("size(self.metadata.name) <= 48").message(
         "metadata.name must be at most 48 characters, because the names of its Job and pods are made from it"
     ),
@@ -158,6 +160,10 @@ pub struct KvsBackupStatus {
     /// Total size of the backup in bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub size_bytes: Option<i64>,
+
+    /// Number of keys in the store when the backup ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keys: Option<i64>,
 
     /// The backup contains every write up to this sequence number of the store's log.
     #[serde(default, skip_serializing_if = "Option::is_none")]

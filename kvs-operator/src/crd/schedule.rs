@@ -104,7 +104,7 @@ pub struct KvsBackupScheduleStatus {
 
     /// Scheduled: the schedule is valid and not suspended. StoreReplaced: the schedule keeps backups of an earlier
     /// store with the same name and another storeId. Healthy: nothing keeps the schedule from making backups, and
-    /// its last backup did not fail.
+    /// its last backup did not fail. KeysLost: the schedule keeps the backups in keptBeforeLoss.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "conditions_schema")]
     pub conditions: Vec<Condition>,
@@ -122,6 +122,12 @@ pub struct KvsBackupScheduleStatus {
     /// Name of the KvsBackup in progress.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub active: Option<String>,
+
+    /// KvsBackups after which the store lost more than half of its keys, as in a flush. They are kept, and do not count
+    /// for keep.last.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 3), extend("x-kubernetes-list-type" = "atomic"))]
+    pub kept_before_loss: Option<Vec<String>>,
 }
 
 /// The default of `timeZone`.

@@ -31,6 +31,9 @@ pub(super) struct CompletedBackup {
     /// The shards that have a part in the backup.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) shards: Vec<u32>,
+    /// The number of keys in the store when the backup ended; `None` for a backup that existed before this run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) keys: Option<u64>,
     /// The time at which the backup was made, if it existed before this run.
     #[serde(skip_serializing_if = "Option::is_none")]
     made_at: Option<String>,
@@ -44,7 +47,14 @@ pub(super) struct CompletedBackup {
 impl CompletedBackup {
     pub(super) fn new(report: BackupReport, location: &Location) -> Result<Self, Error> {
         let shards = parts_of(location)?.map(|list| list.shards()).unwrap_or_default();
-        Ok(Self { store_id: job::origin(location)?.store_id, report, shards, made_at: None, kept: Vec::new() })
+        Ok(Self {
+            store_id: job::origin(location)?.store_id,
+            report,
+            shards,
+            keys: None,
+            made_at: None,
+            kept: Vec::new(),
+        })
     }
 
     /// Verifies and reports a backup that exists already.

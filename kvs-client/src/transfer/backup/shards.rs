@@ -42,6 +42,21 @@ pub(super) async fn download(session: &mut Session, location: &Location) -> Resu
     Err(Error::NotReady { place: session.target_name(), causes })
 }
 
+/// The number of keys in all shards; `None` if a server does not count them.
+pub(super) async fn count_keys(session: &mut Session) -> Result<Option<u64>, Error> {
+    let count = async |session: &mut Session| {
+        Ok::<_, Error>(session.info(Some("store")).await?.get("store", "keys").and_then(|keys| keys.as_u64()))
+    };
+    if status(session).await?.is_none() {
+        return count(session).await;
+    }
+    let mut counts = Vec::new();
+    for mut owner in wait_for_owners(session).await? {
+        counts.push(count(&mut owner.session).await?);
+    }
+    Ok(counts.into_iter().sum())
+}
+
 /// Asks the shards until they own each slot once. They don't for a moment during each handover.
 async fn wait_for_owners(session: &mut Session) -> Result<Vec<Owner>, Error> {
     let mut retry = Retry::new(session.timeout);

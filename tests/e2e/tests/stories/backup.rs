@@ -59,6 +59,7 @@ pub(super) async fn backup_is_restored(namespace: Namespace) -> TestResult {
     assert!(status["sizeBytes"].as_i64().is_some_and(|bytes| bytes > 0), "{status}");
     assert!(status["sequence"].as_i64().is_some_and(|sequence| sequence >= i64::from(KEYS)), "{status}");
     assert!(status["sha256"].as_str().is_some_and(|checksum| checksum.len() == 64), "{status}");
+    assert_eq!(status["keys"], KEYS, "{status}");
     orders.set("order/1", "changed since").await?;
 
     let copy = namespace.store("copy");
