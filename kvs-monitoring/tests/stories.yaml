@@ -547,6 +547,14 @@ KvsLimitRefusesRequests:
 - at: 20m
   series:
     'kvs_limit_refusals_total{S}': 0x17 50x40
+KvsFlushed:
+- at: 10m
+  fires: {instance: '10.0.0.1:9090', kvsstore: orders, namespace: shop, pod: orders-0}
+  series:
+    'kvs_requests_total{S,op="clear",outcome="ok"}': 0x5 1x60
+- at: 10m
+  series:
+    'kvs_requests_total{S,op="clear",outcome="refused"}': 0+1x60
 KvsAuthFailures:
 - at: 20m
   fires: {instance: '10.0.0.1:9090', kvsstore: orders, namespace: shop, pod: orders-0}

@@ -597,6 +597,16 @@ pub const ALERTS: &[Alert] = &[
         with: &[],
     },
     Alert {
+        name: "KvsFlushed",
+        severity: Ticket,
+        by: Server,
+        expression: "sum by (%server) (increase(kvs_requests_total{op=\"clear\",outcome=\"ok\"}[@15m])) > 0",
+        wait: "0m",
+        summary: "A client has flushed keys.",
+        description: "A client of {target} has removed keys with FLUSHALL, FLUSHDB or clear. The server's log names the client.",
+        with: &[],
+    },
+    Alert {
         name: "KvsAuthFailures",
         severity: Ticket,
         by: Server,

@@ -72,6 +72,13 @@ pub const CLIENTS: &[Fault] = &[
         begin: |server| Box::new(Insisting::start(server.addr, "SETRANGE k 2000 v\r\n", 1, Duration::from_millis(200))),
     },
     Fault {
+        name: "flush",
+        alerts: &["KvsFlushed"],
+        end: heal,
+        server: |scene| plain(scene, "flush", &[]),
+        begin: |server| Box::new(Insisting::start(server.addr, "FLUSHALL\r\n", 1, Duration::from_millis(200))),
+    },
+    Fault {
         name: "without-a-right",
         alerts: &["KvsRequestsForbidden"],
         end: heal,
