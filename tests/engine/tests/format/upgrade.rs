@@ -25,6 +25,7 @@ const FORMATS: &[(&str, u32)] = &[
     ("release-a4c32e31", 6),
     ("format-7", 7),
     ("format-8", 8),
+    ("release-0f4df981", 8),
 ];
 
 pub(crate) fn directory_of(format: &str) -> PathBuf {
