@@ -73,8 +73,8 @@ fn commands_of_redis_are_completed_and_hinted_and_no_token_is_saved() {
         ("HSET h ", "field value [field value ...]"),
         ("client getn\t", "name"),
         ("SET k v keep\t", "ttl"),
-        ("AUTH canary", "canary"),
-        ("HELLO 2 AUTH default canary", "default"),
+        ("AUTH canary", "[user] token"),
+        ("HELLO 2 AUTH default canary", "HELLO"),
     ]) {
         terminal.wait_for(BEGIN_EDITING, number);
         terminal.press(keys);

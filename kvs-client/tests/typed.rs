@@ -31,6 +31,8 @@ fn the_prompt_keeps_its_own_commands_in_lower_case() {
     let run = |lines: &str| with_input(&server, &["repl"], lines.as_bytes());
     run("set 0k v --ttl 60s\nexists 0k\nget nobody").assert_prints("true\nKey not found\n");
     run("scan 0").assert_notes("0k\n", "type SCAN");
+    run("rm 0k").assert_prints("");
+    server.run(["SCAN", "0"]).assert_notes("", "redis SCAN 0");
     let refused = run("set k v ex 60");
     assert!(refused.code == Some(2) && refused.errors.contains("type SET"), "{refused:?}");
 }

@@ -140,6 +140,9 @@ async fn scan(session: &mut Router, flags: ScanFlags, output: Output) -> Result<
         }
         output::write(&[&text])?;
     }
+    if prefix == b"0" && left == flags.limit.unwrap_or(u64::MAX) {
+        print_info("no key begins with 0; `scan` takes a prefix, and `redis SCAN 0` takes a cursor");
+    }
     if let Some(first) = escaped.map(|text| escape::excerpt(text.as_bytes())) {
         print_info(&format!(
             "backslashes and unprintable bytes are shown escaped, as in {first}; `-o json` prints exact keys and values"

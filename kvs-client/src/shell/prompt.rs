@@ -178,8 +178,9 @@ impl Prompt {
                     PromptLine::parse(line::for_redis(words, position))
                 } else {
                     let is_cursor = typed == "scan" && words.get(position + 1).is_some_and(|(word, _)| word == "0");
+                    let blocks = typed == "watch" && self.is_drawn;
                     let parsed = PromptLine::parse(words);
-                    if line::is_shared(&typed) && (parsed.is_err() || is_cursor) {
+                    if line::is_shared(&typed) && (parsed.is_err() || is_cursor || blocks) {
                         let redis = typed.to_uppercase();
                         print_info(&format!("`{typed}` is the prompt's own command; for that of Redis, type {redis}"));
                     }
@@ -218,6 +219,7 @@ impl Prompt {
             Err(error @ Error::Output(_)) => return Err(error),
             // After a semicolon, the server names the alternative to a command that it lacks.
             Err(Error::Data(text)) if text.contains("ERR unknown command") && !text.contains("; ") => {
+                let unknown = unknown.map(|error| Error::Usage(format!("{error}; Redis has no such command either")));
                 self.fail(&unknown.unwrap_or(Error::Data(text)), output);
             }
             Err(error) => self.fail(&error, output),
