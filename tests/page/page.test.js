@@ -98,8 +98,8 @@ test("three members show a failover, and then the loss of their majority", async
   await shows("Members", new RegExp(`${servers.peer(watched)} \\(this one\\)\\w+\\d+ entr`));
   await servers.kill(leader);
   await says("Ready, without 1 member");
-  await shows("Members", `${servers.peer(leader)}unreachable`);
-  await shows("Members", /no member may fail.*(\d|one\))leader/);
+  await shows("Members", `${servers.peer(leader)}unreachableunknown`);
+  await shows("Members", /the next failure stops it.*(\d|one\))leader/);
   await check("member-killed");
   await servers.kill(other);
   await says("Not ready: no leader");
@@ -110,12 +110,15 @@ test("three members show a failover, and then the loss of their majority", async
 test("shards show their slots, a move, and a shard that is lost", async (context) => {
   const servers = serversOf(context);
   const groups = [0, 1].map((number) => `${servers.addr(number)}=${servers.peer(number)}`).join();
+  servers.startMember(0, [0], "--shards-count", "1");
+  await servers.until(0, (status) => status.shards?.slots && !status.replication.notReady);
+  servers.run(0, `EVAL "for n = 1, 2000 do redis.call('SET', n, n) end" 0\n`);
+  await servers.kill(0);
   servers.startMember(0, [0], "--shards-count", "2", "--shards-groups", groups);
   await servers.until(0);
   const { page, says, shows, check } = await open(context, servers.url(0));
   await shows("Shards", "changing to 2 shards");
   // A move of few keys can end between two updates of the page, so the page gets a status that was taken during it.
-  servers.run(0, `EVAL "for n = 1, 2000 do redis.call('SET', n, n) end" 0\n`);
   servers.startMember(1, [1], "--shards-number", "1");
   const json = await servers.until(0, (status) => status.shards.map?.moving);
   await page.route("**/status", (route) => route.fulfill({ json }));

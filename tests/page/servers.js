@@ -64,7 +64,11 @@ class Servers {
 
   /** Runs lines at the prompt, and returns the output. */
   run(number, input) {
-    return execFileSync(path.join(PROGRAMS, "kvs-client"), ["--addr", this.addr(number), "repl"], { input, env: {} });
+    return execFileSync(path.join(PROGRAMS, "kvs-client"), ["--addr", this.addr(number), "repl"], {
+      input,
+      env: {},
+      stdio: "pipe",
+    });
   }
 
   signal(number, signal) {

@@ -17,7 +17,8 @@ export function members({ replication: group }) {
   if (!group) return undefined;
   /** @param {string} address */
   const responds = (address) => group.unreachable.every((member) => member.address !== address);
-  const rows = group.members.map(({ address, votes, missingEntries }) => {
+  const sorted = [...group.members].sort((one, other) => one.address.localeCompare(other.address));
+  const rows = sorted.map(({ address, votes, missingEntries }) => {
     const [isOwn, leads] = [address === group.address, address === group.leader];
     const lag = missingEntries ?? (leads ? 0 : isOwn ? group.lag : undefined);
     return [
@@ -26,7 +27,12 @@ export function members({ replication: group }) {
       responds(address)
         ? dot(votes ? "good" : "warn", leads ? "leader" : votes ? "follower" : "learner")
         : dot("bad", "unreachable"),
-      lag === undefined ? muted("see the leader") : counted(lag, "entry", "entries"),
+      // A new leader has no measure of a member that it has never reached.
+      !responds(address)
+        ? muted("unknown")
+        : lag === undefined
+          ? muted("see the leader")
+          : counted(lag, "entry", "entries"),
     ];
   });
   // Only the leader knows which members have caught up. Another member counts those that it reaches.
@@ -36,7 +42,7 @@ export function members({ replication: group }) {
   const summary =
     spare < 0
       ? dot("bad", "no majority")
-      : dot(spare ? "good" : "warn", spare ? `${counted(spare, "member")} may fail` : "no member may fail");
+      : dot(spare ? "good" : "warn", spare ? `${counted(spare, "member")} may fail` : "the next failure stops it");
   return card("Members", [summary], table(["member", "role", "lag"], rows));
 }
 
@@ -52,7 +58,12 @@ const overlap = (one, other) => ranges(one).some(([a, b]) => ranges(other).some(
 /** @param {Status} status */
 export function shards({ shards: own, addr }) {
   if (!own) return undefined;
-  const { shards: all = [{ ...own, address: addr }], moving, withoutOwner = "", count: wanted } = own.map ?? { count: own.count };
+  const {
+    shards: all = [{ ...own, address: addr }],
+    moving,
+    withoutOwner = "",
+    count: wanted,
+  } = own.map ?? { count: own.count };
   const rows = all.map(({ number, address, slots }) => [
     element("span", "", `${number}`, number === own.number && muted(" (this one)")),
     element("span", "address", address),
@@ -67,7 +78,7 @@ export function shards({ shards: own, addr }) {
     `Moving ${counted(size(moving.slots), "slot")} from shard ${moving.source} to shard ${moving.target}${copied}`;
   const summary = isSettled
     ? dot("good", "no move")
-    : dot("warn", own.map || own.slots ? `changing to ${counted(wanted, "shard")}` : "waiting for shard 0");
+    : dot("warn", own.map || own.slots ? `changing to ${counted(wanted, "shard")}` : "waiting for the other shards");
   return card("Shards", [summary], table(["shard", "address", "slots"], rows), move && element("p", "", move));
 }
 
@@ -96,7 +107,7 @@ export function volume({ volume, diskBytes, liveBytes, deadBytes, readOnly }) {
     bar([[readOnly ? "bad" : used >= VOLUME_WARNING ? "warn" : "first", used]]),
     facts([
       ["free", bytes(availableBytes)],
-      ["files of the store", bytes(diskBytes)],
+      ["files and reserves", bytes(diskBytes)],
       ["live data", bytes(liveBytes)],
       ["reclaimable", bytes(deadBytes)],
     ]),

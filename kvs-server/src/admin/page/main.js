@@ -39,7 +39,8 @@ function announce(verdict) {
 function showState(status, metrics) {
   const { store, version, engine, pool, uptimeSeconds } = status;
   const parts = [store, `version ${version}`, `engine ${engine}`, `pool ${pool}`, `up for ${age(uptimeSeconds)}`];
-  show("server", [element("span", "", parts.filter(Boolean).join(" · "))]);
+  const unbroken = parts.flatMap((part) => (part ? [part.replaceAll(" ", "\u00a0")] : []));
+  show("server", [element("span", "", unbroken.join(" · "))]);
   announce(judge(status));
   history.add(metrics);
   show("group", [cards.members(status), cards.shards(status)]);
