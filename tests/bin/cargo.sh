@@ -71,6 +71,7 @@ save_dependencies() {
   mv "$dependencies.new" "$dependencies"
 }
 
+# shellcheck disable=SC2120 # some scripts pass no flags
 compile_tests() { # flags of cargo
   local archive
   for archive in "$(dirname "$dependencies")"/*.tar; do

@@ -6,7 +6,7 @@ use kvs_protocol::shards::Slots;
 use super::start;
 use super::store::Store;
 use crate::replication::group::poll;
-use kvs_testing::resp::{Reply, bulk, is_error, ok};
+use kvs_testing::resp::{bulk, is_error, ok};
 
 /// A store whose settings name the further shards of `other`.
 fn borrowing_from(other: &Store, count: u32) -> Store {
