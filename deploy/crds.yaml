@@ -57,6 +57,11 @@ spec:
           spec:
             description: Desired state of the KvsStore. All fields are optional.
             properties:
+              allowFlush:
+                description: |-
+                  If false, the servers refuse FLUSHALL, FLUSHDB and clear for all clients. Servers of version 0.4.0 and older
+                  ignore it. A change restarts the server.
+                type: boolean
               auth:
                 anyOf:
                 - required:
@@ -106,7 +111,7 @@ spec:
                 - message: auth must have either tokenSecretRef or generateToken
                   rule: '!has(self.tokenSecretRef) || !has(self.generateToken) || !self.generateToken'
               bootstrap:
-                description: Backup to restore into a new store. Immutable.
+                description: Backup to restore into a new store. It can't be added or changed, but it can be removed after the restore.
                 properties:
                   backupRef:
                     description: A KvsBackup in the same namespace. The store starts when the backup is complete and restored.
@@ -1159,7 +1164,7 @@ spec:
             - message: shardOf can't be added, removed or renumbered; change shards in the store that owns the shards
               rule: has(self.shardOf) == has(oldSelf.shardOf) && (!has(self.shardOf) || self.shardOf.number == oldSelf.shardOf.number)
             - message: bootstrap is immutable; set it when you create the store
-              rule: has(self.bootstrap) == has(oldSelf.bootstrap) && (!has(self.bootstrap) || self.bootstrap == oldSelf.bootstrap)
+              rule: '!has(self.bootstrap) || has(oldSelf.bootstrap) && self.bootstrap == oldSelf.bootstrap'
           status:
             default:
               observedGeneration: 0
@@ -1488,6 +1493,8 @@ spec:
           rule: '!has(self.spec.shardOf) || !has(self.spec.shards) && self.metadata.name.startsWith(self.spec.shardOf.name)'
         - message: shards can't be removed while other shards may have keys; set it to 1, and wait until status.shards.active is 1
           rule: has(self.spec.shards) || !has(oldSelf.spec.shards) || oldSelf.spec.shards == 1 && (!has(oldSelf.status) || !has(oldSelf.status.shards) || oldSelf.status.shards.active <= 1)
+        - message: bootstrap can't be removed before the restore is complete; wait until status.restored is set
+          rule: has(self.spec.bootstrap) || !has(oldSelf.spec.bootstrap) || has(oldSelf.status) && has(oldSelf.status.restored)
     selectableFields:
     - jsonPath: .spec.engine
     served: true
@@ -1538,6 +1545,12 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
+    - jsonPath: .status.startedAt
+      name: Started
+      type: string
+    - jsonPath: .status.keys
+      name: Keys
+      type: integer
     name: v1alpha1
     schema:
       openAPIV3Schema:
@@ -1738,6 +1751,10 @@ spec:
                 maxItems: 32
                 type: array
                 x-kubernetes-list-type: atomic
+              keys:
+                description: Number of keys in the store when the backup ended.
+                format: int64
+                type: integer
               path:
                 description: Directory of the backup on the volume or in the bucket.
                 type: string
@@ -1997,7 +2014,7 @@ spec:
                 description: |-
                   Scheduled: the schedule is valid and not suspended. StoreReplaced: the schedule keeps backups of an earlier
                   store with the same name and another storeId. Healthy: nothing keeps the schedule from making backups, and
-                  its last backup did not fail.
+                  its last backup did not fail. KeysLost: the schedule keeps the backups in keptBeforeLoss.
                 items:
                   properties:
                     lastTransitionTime:
@@ -2037,6 +2054,15 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              keptBeforeLoss:
+                description: |-
+                  KvsBackups after which the store lost more than half of its keys, as in a flush. They are kept, and do not count
+                  for keep.last.
+                items:
+                  type: string
+                maxItems: 3
+                type: array
+                x-kubernetes-list-type: atomic
               lastScheduleTime:
                 description: Last scheduled time for which a backup was created.
                 format: date-time

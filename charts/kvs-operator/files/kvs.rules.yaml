@@ -373,6 +373,14 @@ groups:
       description: '{{ if $labels.pod }}{{ $labels.namespace }}/{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} has refused requests above a limit for 10 minutes. A queue whose script is refused may be stuck.'
       runbook_url: docs/runbooks.md#kvslimitrefusesrequests
       summary: Requests keep exceeding a limit.
+  - alert: KvsFlushed
+    expr: sum by (cluster, namespace, kvsstore, pod, instance) (increase(kvs_requests_total{op="clear",outcome="ok"}[15m])) > 0
+    labels:
+      severity: warning
+    annotations:
+      description: A client of {{ if $labels.pod }}{{ $labels.namespace }}/{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} has removed keys with FLUSHALL, FLUSHDB or clear. The server's log names the client.
+      runbook_url: docs/runbooks.md#kvsflushed
+      summary: A client has flushed keys.
   - alert: KvsAuthFailures
     expr: sum by (cluster, namespace, kvsstore, pod, instance) (rate(kvs_auth_failures_total[5m])) > 0.2
     for: 10m
