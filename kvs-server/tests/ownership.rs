@@ -135,7 +135,9 @@ fn read_permission_is_enough_for_commands_that_read() {
     // Root can write regardless of permissions, so root runs the commands as `VISITOR`. Copy the program, because that
     // user may have no access to the build directory.
     let program = here.path().join("kvs-server");
-    fs::copy(env!("CARGO_BIN_EXE_kvs-server"), &program).unwrap();
+    // Another process writes the copy. If this one did, the child of a parallel test could inherit the open file, and
+    // the kernel would refuse to run it.
+    assert!(Command::new("cp").arg(env!("CARGO_BIN_EXE_kvs-server")).arg(&program).status().unwrap().success());
     fs::set_permissions(here.path(), fs::Permissions::from_mode(0o777)).unwrap();
     let visit = |arguments: &[&str]| {
         let mut command = Command::new(&program);
