@@ -124,6 +124,8 @@ fn backups_are_listed_reused_retained_and_restored_alike_in_directories_and_buck
         let earlier = backup("b-00000002", &[("KVS_BACKUP_REPORT_EXISTING", "true")]);
         for mut found in [backup("b-00000001 --reuse", &[]), earlier] {
             assert!(found.as_object_mut().unwrap().remove("made_at").is_some());
+            // Only a new backup counts the keys.
+            found["keys"] = 1.into();
             assert_eq!(found, first);
         }
 

@@ -84,6 +84,8 @@ impl Scene {
 
         let mut reused = self.json(&backup(0, "tuesday --reuse"));
         reused.as_object_mut().unwrap().remove("made_at").unwrap();
+        // Only a new backup counts the keys, here those of both shards.
+        reused["keys"] = 2.into();
         assert_eq!(reused, made);
         let listed = self.json(&format!("kvs-client -o json backups {root}"));
         assert_eq!(

@@ -505,9 +505,10 @@ fn the_last_backup_before_a_flush_is_kept_even_if_the_store_fills_again() {
     assert_eq!(flushed.create.unwrap().spec.replaces, [""; 0]);
     assert!(flushed.events.iter().any(|event| event.reason == "KeysLost"));
     schedule.status = Some(flushed.status);
+    schedule.status.as_mut().unwrap().last_schedule_time = None;
 
-    let refilled = plan(&schedule, &[(26, 5000), (28, 4000), (29, 6000)]);
-    assert_eq!(refilled.create.unwrap().spec.replaces, ["nightly-202611280200-00000028"]);
+    let refilled = plan(&schedule, &[(26, 5000), (27, 4000), (28, 6000)]);
+    assert_eq!(refilled.create.unwrap().spec.replaces, ["nightly-202611270200-00000027"]);
     assert_eq!(refilled.status.kept_before_loss.unwrap(), ["nightly-202611260200"]);
     assert_eq!(plan(&schedule, &[(28, 4000), (29, 6000)]).status.kept_before_loss, None, "a user has deleted it");
 }
