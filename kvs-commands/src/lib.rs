@@ -30,6 +30,7 @@ pub mod json;
 mod label;
 pub mod limits;
 mod lua;
+mod maintenance;
 mod named_keys;
 mod purpose;
 mod replies;

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use kvs_protocol::ErrorCode;
-use kvs_protocol::shards::{CLUSTER_DOWN, CROSS_SLOT, MOVED, SLOTS, Slots, Status, slot_of};
+use kvs_protocol::shards::{CLUSTER_DOWN, CROSS_SLOT, MoveStep, Moved, SLOTS, Slots, Status, slot_of};
 
 use crate::value::{Failure, Result};
 
@@ -102,11 +102,11 @@ impl Shards {
     /// slots may be on their way.
     pub(crate) fn check_owner(&self, name: &[u8]) -> Result<()> {
         let (status, slot) = (self.current(), slot_of(name));
-        if status.slots.contains(slot) || status.step.as_deref() == Some("importing") {
+        if status.slots.contains(slot) || status.step == Some(MoveStep::Importing) {
             return Ok(());
         }
         let text = match status.map.as_ref().and_then(|map| map.owner(slot)).filter(|it| it.number != status.number) {
-            Some(owner) => format!("{MOVED}{slot} {}", owner.address.replace(['[', ']'], "")),
+            Some(owner) => Moved::to(slot, owner).to_string(),
             None => format!("{CLUSTER_DOWN}Hash slot not served"),
         };
         Err(Failure { code: ErrorCode::WrongValue, text })
@@ -115,7 +115,7 @@ impl Shards {
     /// Redirects a command of a transaction when it is queued. Some clients would repeat only a redirected `EXEC`.
     pub(crate) fn check_queued(&self, key: Option<&[u8]>) -> Result<()> {
         match key.map(|key| self.check_owner(key)) {
-            Some(Err(failure)) if failure.text.starts_with(MOVED) => Err(failure),
+            Some(Err(failure)) if Moved::parse(&failure.text).is_some() => Err(failure),
             _ => Ok(()),
         }
     }

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use kvs_engine::Error;
-use kvs_protocol::shards::{CLUSTER_DOWN, CROSS_SLOT, MOVED};
+use kvs_protocol::shards::{CLUSTER_DOWN, CROSS_SLOT, Moved};
 use kvs_protocol::{ErrorCode, WireError};
 use serde::{Deserialize, Serialize};
 
@@ -189,7 +189,8 @@ impl From<WireError> for Failure {
                 "NOPERM the role `read` does not permit this command; use a token with the role `write`".to_owned()
             }
             ErrorCode::WrongValue if message.starts_with("WRONGTYPE ") => message,
-            _ if [MOVED, CLUSTER_DOWN, CROSS_SLOT].iter().any(|word| message.starts_with(word)) => message,
+            _ if Moved::parse(&message).is_some() => message,
+            _ if [CLUSTER_DOWN, CROSS_SLOT].iter().any(|word| message.starts_with(word)) => message,
             ErrorCode::Busy => format!("BUSY {message}"),
             ErrorCode::NoSpace | ErrorCode::Poisoned => format!("MISCONF {message}"),
             // Redis clients retry after this error.

@@ -11,6 +11,7 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, ReadHalf, WriteHalf};
 use crate::error_code::ErrorCode;
 use crate::frame::{FrameBuffer, FrameTooLarge};
 use crate::limits::HIGHEST_MAX_FRAME_BYTES;
+use crate::request::maintenance::Maintenance;
 use crate::request::{Change, Request, Token, Verb};
 use crate::response::{Answer, Response, WireError};
 use crate::watch::{Watch, WatchLine};
@@ -104,6 +105,17 @@ impl<W: AsyncWrite + Unpin> RequestSender<W> {
     /// Returns the I/O error of the connection.
     pub async fn send_watch(&mut self, watch: &Watch) -> io::Result<()> {
         watch.encode(self.buffer.get_mut());
+        self.name_shard();
+        self.flush().await
+    }
+
+    /// Sends a request about a whole group at once.
+    ///
+    /// # Errors
+    /// Returns the I/O error of the connection.
+    #[doc(hidden)]
+    pub async fn send_maintenance(&mut self, request: &Maintenance) -> io::Result<()> {
+        self.buffer.get_mut().extend(request.to_json().into_iter().chain(*b"\n"));
         self.name_shard();
         self.flush().await
     }

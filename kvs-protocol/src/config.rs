@@ -142,6 +142,9 @@ pub struct ReplicationConfig {
     /// The domain in which the members are looked up, in place of the domain in their addresses.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub domain: Option<String>,
+    /// Whether `kvs-client archive` should run for the store. If true, a member expects it from its own start on.
+    #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
+    pub archived: Option<bool>,
 }
 
 /// The shards of a store. Each is a group of members that owns a part of the slots.

@@ -19,6 +19,8 @@
 //! PROTOCOL.md at the top of the repository has examples of the whole protocol. Tests run these examples against the
 //! server.
 
+#[doc(hidden)]
+pub mod archive;
 pub mod backup_record;
 pub mod certificate;
 mod client;
@@ -52,6 +54,8 @@ pub use connect::{ClientTls, ConnectOptions, Stream, TlsError};
 pub use error_code::ErrorCode;
 pub use frame::{FrameBuffer, FrameTooLarge, INITIAL_BUFFER_BYTES};
 pub use id::RequestId;
+#[doc(hidden)]
+pub use request::maintenance;
 pub use request::{
     Action, BatchInput, Change, Condition, Expected, Expiry, ExpiryCondition, Request, Token, Update, Verb, VerbName,
 };

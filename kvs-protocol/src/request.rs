@@ -13,6 +13,7 @@ mod decode;
 mod encode;
 mod entry;
 mod fast_path;
+pub mod maintenance;
 mod name;
 mod options;
 mod token;

@@ -4,6 +4,7 @@
 //! Invariant: a map is only a hint. A shard serves a key only while its own log says that it owns the key's slot.
 
 mod map;
+mod moved;
 mod slot;
 mod slots;
 
@@ -12,14 +13,13 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 pub use map::{Map, Move, Shard};
+pub use moved::Moved;
 pub use slot::{SLOTS, slot_of};
 pub use slots::Slots;
 
 /// The highest number of shards of a store.
 pub const MAX_SHARDS: u32 = 32;
 
-/// The start of the error for a key of another shard. The slot and the `HOST:PORT` of its owner follow.
-pub const MOVED: &str = "MOVED ";
 /// The start of the error for a key whose slot has no owner that serves it.
 pub const CLUSTER_DOWN: &str = "CLUSTERDOWN ";
 /// The start of the error for a request whose keys are in several slots.
@@ -38,9 +38,9 @@ pub struct Status {
     pub count: u32,
     /// The slots that this shard serves.
     pub slots: Slots,
-    /// The part of this shard in a move: `copying`, `released`, `importing` or `purging`.
+    /// The part of this shard in a move.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub step: Option<String>,
+    pub step: Option<MoveStep>,
     /// On the leader of a shard that gives slots away: the records that it has copied in this move.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub copied_records: Option<u64>,
@@ -53,6 +53,21 @@ pub struct Status {
     pub problem: Option<String>,
     /// The number of requests whose keys were in several slots, by the name of their command.
     pub cross_slot_requests: BTreeMap<String, u64>,
+}
+
+/// How far the part of a shard in a move has come.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum MoveStep {
+    /// The source copies its keys.
+    Copying,
+    /// The source has stopped serving the slots.
+    Released,
+    /// The target stores the keys.
+    Importing,
+    /// The shard removes what the move has left.
+    #[serde(other)]
+    Purging,
 }
 
 /// The host and the port of `HOST:PORT`. Cluster clients get an IPv6 address without its brackets.

@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use crate::shards;
+use crate::{archive, shards};
 
 /// The state of one server.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -111,6 +111,9 @@ pub struct Replication {
     pub elections: u64,
     /// The number of batches that failed because of the replication.
     pub failed_proposals: u64,
+    /// The last report of the archiver; `None` for a store without an archive.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub archive: Option<archive::Progress>,
 }
 
 impl Replication {

@@ -24,6 +24,10 @@ pub const TERMINATION_MESSAGE_LIMIT_BYTES: usize = 4096;
 /// Substrings of operating system error messages that indicate a full volume.
 const NO_SPACE: [&str; 3] = ["no space left", "os error 28", "disk quota exceeded"];
 
+/// Precedes the size in the message of a restore that found too little space.
+#[doc(hidden)]
+pub const NEEDED_VOLUME: &str = "the restore needs a volume of about ";
+
 /// The machine-readable reason why a server exited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, Display, IntoStaticStr, VariantArray)]
 #[serde(rename_all = "camelCase")]
@@ -81,6 +85,14 @@ impl TerminationMessage {
             Some(Self { cause, text: text.to_owned() })
         });
         Some(known.unwrap_or_else(|| Self { cause: TerminationCause::Failure, text: line.to_owned() }))
+    }
+
+    /// The size of the volume that a failed restore asks for, in bytes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn needed_bytes(&self) -> Option<u64> {
+        let mebibytes: u64 = self.text.split_once(NEEDED_VOLUME)?.1.split_once("Mi")?.0.parse().ok()?;
+        mebibytes.checked_mul(1 << 20)
     }
 
     /// Whether the text reports a full volume, regardless of the cause.

@@ -15,7 +15,7 @@ use super::step::Step;
 use crate::command::Command;
 use crate::lua::{Script, Scripts};
 use crate::scope::Scope;
-use crate::table::{self, keys::FLUSH_KEYS, listing::atomic_form};
+use crate::table::{self, keys::FLUSH_KEYS, listing::atomic_form, messages::NOTE};
 
 /// Precedes the words of KEYS and SCAN. An older leader would fail only these commands, and run the rest of their
 /// transaction. It refuses a whole batch that has an unknown command.
@@ -109,8 +109,10 @@ pub(super) fn decode(json: &RawValue, cache: &Scripts) -> Result<Decoded, String
                 }
                 [ATOMIC, words @ ..] | words => words,
             };
-            let is_flush = *words.first().filter(|_| db < DATABASES)? == FLUSH_KEYS.name.as_bytes();
-            let row = if is_flush && words.len() > 1 { FLUSH_KEYS } else { table::find(words).ok()? };
+            let name = *words.first().filter(|_| db < DATABASES)?;
+            let hidden =
+                [FLUSH_KEYS, NOTE].into_iter().find(|row| row.name.as_bytes() == name && row.accepts(words.len()));
+            let row = hidden.or_else(|| table::find(words).ok())?;
             Some(Step::Command(Command::new(atomic_form(row).unwrap_or(row), db, words)))
         }
     };

@@ -33,6 +33,9 @@ pub(super) const ROWS: &[Row] = &[
     ], "Describes the subscriptions on all members."),
 ];
 
+/// Publishes a note of the server on a reserved channel. Clients can't send it.
+pub(crate) const NOTE: &Row = &row("note channel message", 3, PUBLISH, NO_KEY, note, "Writes a note into the log.");
+
 /// `PING` of a subscriber in RESP2. Its reply has the shape of a message.
 const SUBSCRIBER_PING: &Row = &Row::new("ping", -1, OPEN, Run::Pure(ping), "Returns pong and the given message.");
 
@@ -91,6 +94,11 @@ fn publish(draft: &mut Draft, mut args: Args) -> Result<Value> {
     let receivers = draft.channels.map_or(0, |channels| channels.receivers(&channel));
     draft.publish(channel, args.word().to_vec())?;
     Ok(Value::count(receivers))
+}
+
+fn note(draft: &mut Draft, mut args: Args) -> Result<Value> {
+    let channel = args.word().to_vec();
+    draft.publish(channel, args.word().to_vec()).map(|()| OK)
 }
 
 /// `SUBSCRIBE channel [channel ...]`, `PSUBSCRIBE` and `SSUBSCRIBE`.

@@ -1,0 +1,126 @@
+//! Defines what a server and the archiver exchange: the request `log`, the description of the entries that it returns,
+//! and the progress of the archive. Times are milliseconds since 1970, by the clock of the group's leader.
+//!
+//! Invariant: the time of an entry is the highest time of all entries up to it, so it never decreases.
+
+use serde::{Deserialize, Serialize};
+
+use crate::shards::Slots;
+
+/// The file of a response to `log` that has the entries, one on each line.
+pub const ENTRIES_FILE: &str = "entries";
+/// The file of a response to `log` that has the [`Page`].
+pub const PAGE_FILE: &str = "page";
+
+/// Asks a member for the entries of its Raft log.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default, deny_unknown_fields)]
+pub struct LogRequest {
+    /// The last entry that the client has; `None` asks for no entries.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub after: Option<EntryName>,
+    /// What the archive has. All members then report it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub progress: Option<Progress>,
+}
+
+/// Names an entry of a log.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct EntryName {
+    /// The number of the group. A restore or `recover` founds a new group.
+    pub group: u64,
+    /// The index in the log of that group.
+    pub index: u64,
+}
+
+/// The state of a member after all earlier writes, and the entries that it has sent.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Page {
+    /// The last applied entry.
+    pub head: EntryName,
+    /// The time of `head`.
+    pub head_at: u64,
+    /// The slots of the shard at `head`.
+    pub slots: Slots,
+    /// The number of members.
+    pub members: usize,
+    /// Whether this member lacks the entry that follows `after`.
+    pub is_purged: bool,
+    /// The number of entries that were sent. They follow `after` without a hole.
+    pub entries: u64,
+    /// The highest time in these entries.
+    pub at: u64,
+    /// Whether any of them changes a key.
+    pub has_changes: bool,
+    /// The flushes and the changes of slots among them.
+    pub marks: Vec<Mark>,
+}
+
+/// An entry that matters for the choice of a restore point.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Mark {
+    /// The index of the entry.
+    pub index: u64,
+    /// Its time.
+    pub at: u64,
+    /// What happened.
+    #[serde(flatten)]
+    pub event: Event,
+}
+
+/// What a [`Mark`] stands for.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Event {
+    /// A flush removes its first key after the entry.
+    Flush(Flush),
+    /// The shard owns these slots from the entry on.
+    Slots(Slots),
+    /// A backup has no write after the entry.
+    Base(Base),
+}
+
+/// `FLUSHALL`, `FLUSHDB`, or `clear` without a prefix.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Flush {
+    /// `None` for all databases.
+    pub database: Option<u8>,
+    /// The number of keys before the flush.
+    pub keys: u64,
+}
+
+/// A backup of one shard, from which the log is replayed.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Base {
+    /// The backup has all entries up to this index.
+    pub from: u64,
+    /// The time of that entry.
+    pub from_at: u64,
+    /// The slots of the shard at the entry of the mark.
+    pub slots: Slots,
+    /// The size of the backup.
+    pub bytes: u64,
+    /// The `namespace/name` of the whole store.
+    pub store: Option<String>,
+    /// The id of the shard's data.
+    pub store_id: Option<String>,
+}
+
+/// How far the archive of a store reaches.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Progress {
+    /// The last archived entry of this shard.
+    pub index: u64,
+    /// The earliest and the latest time to which the store can be restored; `None` before the first base.
+    pub range_ms: Option<(u64, u64)>,
+    /// The number of places where entries of the running groups are missing.
+    pub gaps: u32,
+    /// The times before and after the last gap.
+    pub last_gap_ms: Option<(u64, u64)>,
+    /// The last error of the archiver, until it succeeds again.
+    pub problem: Option<String>,
+}
