@@ -15,6 +15,7 @@
 //! | part | contents |
 //! |---|---|
 //! | `replicated.rs`, `member.rs`, `run.rs` | the engine interface; opening a member; starting its tasks |
+//! | `archive` | reads the log for the archiver, and replays it |
 //! | `peer_server.rs` | serves the connections of the other members |
 //! | `shards` | moves slots between the groups of a store, and relays their messages |
 //! | `group` | founding, membership, elections, rebuilding a member, status |
@@ -75,6 +76,7 @@
 //! `simulation` runs real members on one thread, with a virtual clock and a faulty network. A seed determines the order
 //! of all events. For that, members reach the network, timers and random numbers only through `base`.
 
+mod archive;
 mod base;
 #[cfg(test)]
 mod compatibility;
@@ -95,7 +97,11 @@ mod simulation;
 mod storage;
 
 #[doc(hidden)]
+pub use archive::replay::{Replay, Replayed};
+#[doc(hidden)]
 pub use group::health::Health;
+#[doc(hidden)]
+pub use group::recover::found_at_next_start;
 pub use group::recover::leave_at_next_start;
 pub use group::status::{MemberStatus, Role, Status};
 pub use member::Group;

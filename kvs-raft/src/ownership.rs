@@ -202,7 +202,7 @@ impl Ownership {
             number: self.number,
             count: wanted.map(|it| it.count).or(record.map(|record| record.map.count)).unwrap_or(self.number + 1),
             slots,
-            step: record.and_then(|record| record.step.as_ref()).map(|step| step.name().to_owned()),
+            step: record.and_then(|record| record.step.as_ref()).map(record::Step::outline),
             copied_records: notes.copied_records,
             problem: problem.or_else(|| closure.map(|it| it.split_once(' ').map_or(it, |(_, text)| text).to_owned())),
             map,

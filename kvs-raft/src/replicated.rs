@@ -15,9 +15,11 @@ use kvs_engine::{
     Completion, DiskRead, Draft, Error, KeyIterator, Kind, KvStore, KvsEngine, Operation, Options, Outcome, Page,
     Program, Result, Scan, Stats, Work,
 };
+use kvs_protocol::archive::{self, EntryName};
 use kvs_protocol::shards;
 use tokio::sync::watch;
 
+use crate::archive::page;
 use crate::base::keys::{POSITION_KEY, RESERVED_PREFIX, check_operation};
 use crate::base::lock::Lock as _;
 use crate::base::platform::Listener;
@@ -161,6 +163,28 @@ impl ReplicatedStore {
     #[doc(hidden)]
     pub fn want_shards(&self, wanted: Option<Wanted>) {
         self.shared.frontend.store.want_shards(wanted);
+    }
+
+    /// Declares that the store has an archive, so that the member keeps its log and reports an empty archive until the
+    /// archiver has reported.
+    #[doc(hidden)]
+    pub fn expect_archive(&self) {
+        self.shared.frontend.store.notes.expect_archive();
+    }
+
+    /// Waits for all earlier writes, and passes the next entries after `after` to `send`, one on each line.
+    ///
+    /// # Errors
+    /// [`Error::NoLeader`], the errors of the log, and those of `send`.
+    #[doc(hidden)]
+    pub fn read_log(
+        &self,
+        after: Option<&EntryName>,
+        send: &mut dyn FnMut(&[u8]) -> io::Result<()>,
+    ) -> Result<archive::Page> {
+        self.catch_up()?;
+        let members = self.shared.node.own.members.len();
+        page::read(&self.shared.frontend, after, send).map(|page| archive::Page { members, ..page })
     }
 
     /// The content of the founding member's `identity.json`, which arrives with a snapshot. `None` if this member has

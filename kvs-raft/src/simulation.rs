@@ -4,6 +4,7 @@
 //! Invariant: the same seed always produces the same history. `KVS_SEED=7 cargo test --lib simulation`
 //! repeats a failure, and `KVS_TORTURE=full` runs many more seeds.
 
+mod archive;
 pub(crate) mod bank;
 mod chance;
 mod collections;

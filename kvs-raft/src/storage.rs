@@ -7,6 +7,7 @@ pub(crate) mod events;
 pub(crate) mod leadership;
 pub(crate) mod local_state;
 pub(crate) mod log;
+pub(crate) mod notes;
 pub(crate) mod proposal;
 pub(crate) mod receipts;
 pub(crate) mod snapshot;

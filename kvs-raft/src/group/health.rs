@@ -91,6 +91,7 @@ pub(crate) fn report(node: &Node) -> Replication {
         peers,
         elections,
         failed_proposals,
+        archive: node.frontend.store.notes.archive().as_deref().cloned(),
     }
 }
 

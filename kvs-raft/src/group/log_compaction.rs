@@ -13,7 +13,7 @@ use crate::node::Node;
 
 /// Number of bytes that are appended between two compactions. The entries take at most twice this size.
 const LOG_BYTES: u64 = 120 * 1024 * 1024;
-/// Replaces `LOG_BYTES` as the number of bytes between two compactions while a member receives a snapshot.
+/// Replaces `LOG_BYTES` as the number of bytes between two compactions while a member or the archive lacks entries.
 const MAX_LOG_BYTES: u64 = 16 * LOG_BYTES;
 /// How often the size of the log is checked. The log can grow by several MiB in this time.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -25,8 +25,9 @@ pub(crate) async fn compact_log(node: Arc<Node>) {
         sleep(CHECK_INTERVAL).await;
         let appended = initial_bytes + node.frontend.log.stats().appended_bytes;
         // Keep more entries while a member receives a snapshot, because that member needs all entries after the
-        // snapshot. Cap the limit at `free space / 4` bytes, so that the store has space to grow.
-        let limit = if is_sending_snapshot(&node) { MAX_LOG_BYTES } else { LOG_BYTES };
+        // snapshot, and while the archive lags. Cap the limit at `free space / 4` bytes, so that the store has space to
+        // grow.
+        let limit = if is_sending_snapshot(&node) || is_archive_behind(&node) { MAX_LOG_BYTES } else { LOG_BYTES };
         let limit = limit.min(node.local().free_bytes() / 4).max(1);
         if appended - appended_at_last_compaction < limit {
             continue;
@@ -63,4 +64,10 @@ fn is_sending_snapshot(node: &Node) -> bool {
     let metrics = metrics.borrow_watched();
     let lacks_entries = |member| metrics.replication.as_ref()?.get(member).map(|last| *last < metrics.purged);
     contacts.values().any(|contact| lacks_entries(&contact.hello.node) == Some(true))
+}
+
+/// Whether the next compaction would purge entries that the archive lacks.
+fn is_archive_behind(node: &Node) -> bool {
+    let next_purged = node.raft.metrics().borrow_watched().snapshot;
+    node.frontend.store.notes.archive().zip(next_purged).is_some_and(|(archive, last)| archive.index < last.index())
 }

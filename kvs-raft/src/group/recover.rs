@@ -15,6 +15,7 @@ use kvs_engine::log::FramedLog;
 use kvs_engine::{Error, Result};
 use openraft::RaftLogReader as _;
 
+use crate::base::group_id::GroupId;
 use crate::base::platform;
 use crate::storage::local_state::{DIRECTORY, LocalState, Metadata};
 use crate::storage::log::RaftLog;
@@ -39,6 +40,19 @@ pub fn leave_at_next_start(data: &Path) -> io::Result<()> {
     }
     kvs_engine::storage::write_file(&directory.join(LEAVE_MARKER), b"")?.sync_all()?;
     File::open(directory)?.sync_all()
+}
+
+/// Makes a restored directory that of a member which founds a new group at its next start, even if it has no keys.
+///
+/// # Errors
+/// I/O errors.
+pub fn found_at_next_start(data: &Path) -> io::Result<()> {
+    let directory = data.join(DIRECTORY);
+    if !directory.exists() {
+        kvs_engine::storage::create_directory(&directory, data)?;
+    }
+    LocalState::new(directory, None).leave_group(None, Some(GroupId::new(None)))?;
+    File::open(data)?.sync_all()
 }
 
 /// The store of a member whose `member.json` is damaged.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use kvs_engine::database::{is_internal, split};
 use kvs_engine::{Admission, Error, Kind, Operation, Result, Work};
-use kvs_protocol::shards::{MOVED, slot_of};
+use kvs_protocol::shards::{Moved, slot_of};
 
 use super::record::{Applied, Record, Step};
 use crate::base::intern::intern;
@@ -94,7 +94,6 @@ fn refusal(record: &Record, slot: u16) -> Error {
         return ARRIVING;
     }
     let owner = record.map.owner(slot).filter(|owner| owner.number != record.number);
-    // Cluster clients expect an IPv6 address without its brackets.
-    let moved = owner.map(|owner| intern(format!("{MOVED}{slot} {}", owner.address.replace(['[', ']'], ""))));
+    let moved = owner.map(|owner| intern(Moved::to(slot, owner).to_string()));
     Error::WrongValue { reason: moved.unwrap_or(NO_OWNER) }
 }

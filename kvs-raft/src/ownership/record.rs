@@ -2,7 +2,7 @@
 
 use kvs_engine::moving::SHARD_KEY;
 use kvs_engine::{Change, Error, Held, KvStore, Result};
-use kvs_protocol::shards::{Map, Move, Slots};
+use kvs_protocol::shards::{Map, Move, MoveStep, Slots};
 use serde::{Deserialize, Serialize};
 
 use crate::base::group_id::GroupId;
@@ -64,7 +64,15 @@ impl Record {
         Self { store, number, group, slots, accepted: 0, step: None, aborts: None, map }
     }
 
-    pub(super) fn read(store: &KvStore) -> Result<Option<Self>> {
+    /// The record of a shard that has lost its data, and serves its slots again. Slots that were on their way to it
+    /// return to their source, which still has the keys.
+    pub(crate) fn without_keys(store: u64, number: u32, group: GroupId, map: Map) -> Self {
+        let granted = map.shard(number).map(|shard| shard.slots.clone()).unwrap_or_default();
+        let arriving = map.moving.as_ref().filter(|plan| plan.target == number).map(|plan| plan.slots.clone());
+        Self::new(store, number, group, granted.without(&arriving.unwrap_or_default()), map)
+    }
+
+    pub(crate) fn read(store: &KvStore) -> Result<Option<Self>> {
         let record = store.read(SHARD_KEY, true)?.map(|held| serde_json::from_slice(&held.value));
         record.transpose().map_err(|error| Error::io("reading the record of the shard", std::io::Error::from(error)))
     }
@@ -114,12 +122,12 @@ impl Record {
 
 impl Step {
     /// See [`Status::step`](kvs_protocol::shards::Status::step).
-    pub(super) fn name(&self) -> &'static str {
+    pub(super) fn outline(&self) -> MoveStep {
         match self {
-            Self::Copying { .. } => "copying",
-            Self::Released { .. } => "released",
-            Self::Importing { .. } => "importing",
-            Self::Unmarking { .. } | Self::Purging => "purging",
+            Self::Copying { .. } => MoveStep::Copying,
+            Self::Released { .. } => MoveStep::Released,
+            Self::Importing { .. } => MoveStep::Importing,
+            Self::Unmarking { .. } | Self::Purging => MoveStep::Purging,
         }
     }
 

@@ -68,4 +68,7 @@ pub(crate) struct Report {
     pub(crate) is_confirmed: bool,
     /// Why a group without a record can't become a shard.
     pub(crate) obstacle: Option<String>,
+    /// Whether a group without a record takes the slots that the map gives it, because a user has given up their keys.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_forfeited: bool,
 }

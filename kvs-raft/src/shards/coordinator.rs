@@ -11,7 +11,7 @@ use openraft::Instant as _;
 
 use super::leader::Leader;
 use super::poller::Poller;
-use super::review::{Review, Seen, review};
+use super::review::{Review, Seen, or_forfeit, review};
 use crate::base::platform::random;
 use crate::base::tasks::{Instant, sleep};
 use crate::ownership::Wanted;
@@ -50,13 +50,17 @@ pub(super) async fn run(leader: Leader) {
 }
 
 impl Coordinator {
-    /// Gives shard 0 its record, with all slots, once it is known that no other shard has one. Returns `false`.
+    /// Gives shard 0 its record, with all slots, once it is known that no other shard has one. After a forfeit, the
+    /// record has the slots that shard 0 had. Returns `false`.
     async fn found(&mut self, Wanted { count, shards }: &Wanted) -> bool {
         let seen = self.poll(shards, |_| true).await;
         let needed = || seen.iter().zip(0..*count);
         let used = seen.iter().filter_map(Seen::record).max_by_key(|record| record.slots.len());
         let lost = used.map(|Record { number, .. }| {
-            format!("shard 0 has no record, but shard {number} has one; check shards.groups, or restore shard 0")
+            format!(
+                "shard 0 has no record, but shard {number} has one; check shards.groups, or restore shard 0, {}",
+                or_forfeit(0)
+            )
         });
         let problem = lost.or_else(|| needed().find_map(|(seen, number)| seen.problem(number, false)));
         let is_complete = needed().all(|(seen, _)| matches!(seen, Seen::Report(_)));
@@ -66,12 +70,21 @@ impl Coordinator {
             log_problem(notes.problem.as_ref(), problem.as_ref());
             notes.problem = problem;
         });
-        if let Some(group) = self.leader.node.frontend.store.group().filter(|_| may_found) {
-            let mut map = Map { count: *count, shards: shards.clone(), epoch: 1, ..Map::default() };
-            map.assign(&Slots::all(), 0);
-            let first = Record::new(random(), 0, group, Slots::all(), map);
-            let _ = self.leader.replace(None, |record, _| Ok(record.unwrap_or(first))).await;
-        }
+        let Some(group) = self.leader.node.frontend.store.group() else { return false };
+        let newest = seen.iter().filter_map(Seen::record).max_by_key(|record| record.map.epoch);
+        let first = match newest {
+            None if may_found => {
+                let mut map = Map { count: *count, shards: shards.clone(), epoch: 1, ..Map::default() };
+                map.assign(&Slots::all(), 0);
+                Record::new(random(), 0, group, Slots::all(), map)
+            }
+            // A shard that has not answered may own more than the map says.
+            Some(newest) if self.leader.is_forfeited() && seen.iter().all(|it| matches!(it, Seen::Report(_))) => {
+                Record::without_keys(newest.store, 0, group, review(newest, *count, shards.clone(), &seen).map)
+            }
+            _ => return false,
+        };
+        let _ = self.leader.replace(None, |record, _| Ok(record.unwrap_or(first))).await;
         false
     }
 
@@ -97,7 +110,9 @@ impl Coordinator {
             let is_outdated = match seen {
                 Seen::Report(Report { record: Some(record), is_confirmed: true, .. }) => record.map != map,
                 Seen::Report(Report { record: Some(_), .. }) => confirms,
-                Seen::Report(Report { obstacle, .. }) => obstacle.is_none() && shard.slots.is_empty(),
+                Seen::Report(Report { obstacle, is_forfeited, .. }) => {
+                    obstacle.is_none() && (shard.slots.is_empty() || *is_forfeited)
+                }
                 Seen::Silent | Seen::Unreachable(_) => false,
             };
             if is_outdated {

@@ -74,6 +74,11 @@ impl Leader {
         &self.node.frontend.store.ownership
     }
 
+    /// Whether a user has given up the keys that this shard has lost.
+    pub(super) fn is_forfeited(&self) -> bool {
+        self.node.frontend.store.notes.is_forfeited()
+    }
+
     /// The record, if this group may act on it.
     pub(super) fn record(&self) -> Option<Record> {
         let applied = self.ownership().applied().filter(|applied| applied.is_confirmed)?;

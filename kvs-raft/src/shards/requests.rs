@@ -61,8 +61,14 @@ fn rejected<T>(cause: &str) -> Result<T> {
 
 async fn report(leader: &Leader) -> Result<Report> {
     let report = match leader.ownership().applied() {
-        Some(it) => Report { record: Some(Box::new(it.record.clone())), is_confirmed: it.is_confirmed, obstacle: None },
-        None => Report { obstacle: obstacle(leader).map(str::to_owned), ..Report::default() },
+        Some(it) => {
+            Report { record: Some(Box::new(it.record.clone())), is_confirmed: it.is_confirmed, ..Report::default() }
+        }
+        None => Report {
+            obstacle: obstacle(leader).map(str::to_owned),
+            is_forfeited: leader.is_forfeited(),
+            ..Report::default()
+        },
     };
     leader.confirm().await.map(|()| report)
 }
@@ -84,6 +90,7 @@ async fn adopt(leader: &Leader, store: u64, map: Map, confirms: bool) -> Result<
     let (number, group) = (leader.ownership().number, leader.node.frontend.store.group());
     let group = group.ok_or_else(Failure::not_leader)?;
     let decide = |record: Option<Record>, _: &mut _| match record {
+        None if leader.is_forfeited() => Ok(Record::without_keys(store, number, group, map)),
         None if number == 0 || map.shard(number).is_some_and(|own| !own.slots.is_empty()) => {
             rejected("it has lost its slots")
         }

@@ -38,12 +38,17 @@ impl Seen {
         match self {
             Self::Unreachable(cause) => Some(format!("shard {number} does not respond: {cause}")),
             Self::Report(Report { record: None, .. }) if has_slots => {
-                Some(format!("shard {number} has lost its data; restore its part of a backup"))
+                Some(format!("shard {number} has lost its data; restore its part of a backup, {}", or_forfeit(number)))
             }
             Self::Report(report) => report.obstacle.as_ref().map(|it| format!("shard {number} can't begin: {it}")),
             Self::Silent => None,
         }
     }
+}
+
+/// The advice for a lost shard without a backup.
+pub(super) fn or_forfeit(number: u32) -> String {
+    format!("or give up its keys with `kvs-client forfeit --shard {number}`")
 }
 
 /// `shards` has the addresses, and `seen` the reports of these shards, from shard 0 on. `own` is the record of shard 0.

@@ -46,6 +46,8 @@ pub(crate) enum Script {
     Dequeue(String),
     /// Moves a key to another name.
     Rename(String, String),
+    /// Does this step of the archive's model, if it is the next one.
+    Step(u64),
 }
 
 impl Script {
@@ -105,7 +107,7 @@ impl Program for Script {
             Self::Enqueue(key, _) | Self::Dequeue(key) => vec![key.as_str()],
             Self::Rename(from, to) => vec![from.as_str(), to.as_str()],
             Self::Publish(_) => Vec::new(),
-            Self::Slow(_) | Self::Panic => return None,
+            Self::Slow(_) | Self::Panic | Self::Step(_) => return None,
         };
         Some(keys.into_iter().map(|key| key.as_bytes().into()).collect())
     }
@@ -135,6 +137,7 @@ impl Program for Script {
             Self::Enqueue(key, number) => enqueue(draft, key, *number),
             Self::Dequeue(key) => dequeue(draft, key),
             Self::Rename(from, to) => rename(draft, from.as_bytes(), to.as_bytes()).map(|()| 0),
+            Self::Step(number) => super::archive::model::step(draft, *number).map(|()| 0),
         };
         result.map(Outcome::Number)
     }

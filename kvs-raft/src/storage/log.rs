@@ -231,8 +231,13 @@ impl RaftLogStorage<Types> for RaftLog {
             self.local.remember_vote(vote);
             return Ok(());
         }
-        let (local, vote) = (Arc::clone(&self.local), *vote);
-        platform::blocking(move || local.change(|metadata| metadata.set_vote(&vote))).await
+        let (log, local, vote) = (self.log.clone(), Arc::clone(&self.local), *vote);
+        platform::blocking(move || {
+            // openraft requires that earlier entries reach the disk before a later vote.
+            log.flush().map_err(io::Error::other)?;
+            local.change(|metadata| metadata.set_vote(&vote))
+        })
+        .await
     }
 
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<Types>) -> io::Result<()>

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use futures::{Stream, StreamExt as _};
 use kvs_engine::feed::Event;
-use kvs_engine::{Error, KvsEngine as _, Limits, Operation, Outcome, Step};
+use kvs_engine::{Effects, Error, KvStore, KvsEngine as _, Limits, Operation, Outcome, Step};
 use openraft::alias::{SnapshotMetaOf, SnapshotOf};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder as _};
@@ -25,10 +25,11 @@ use crate::storage::element::Element;
 use crate::storage::entry::Members;
 use crate::storage::events::Announced;
 use crate::storage::leadership::Leadership;
+use crate::storage::proposal::Batch;
 use crate::storage::snapshot::{Builder, Snapshot};
 use crate::storage::stalls::Attempts;
 use crate::storage::store::CurrentStore;
-use crate::storage::types::{Entry, LogId, Membership, Results, StoredMembership, Types, proposed_bytes};
+use crate::storage::types::{Entry, LogId, Membership, Results, StoredMembership, Types, entry_id, proposed_bytes};
 
 /// A larger entry is applied on another thread, so that it does not delay heartbeats.
 const MAX_QUICK_BYTES: usize = 512 * 1024;
@@ -40,7 +41,7 @@ pub(crate) struct Position {
     pub(crate) index: u64,
     /// The highest timestamp of all applied entries, in milliseconds since 1970. Expiry uses this time, so it must
     /// never decrease.
-    at: u64,
+    pub(crate) at: u64,
     /// The highest level that an applied entry has needed; `None` if all members could apply all entries.
     #[serde(skip_serializing_if = "Option::is_none")]
     level: Option<u32>,
@@ -84,27 +85,65 @@ fn set(key: &[u8], value: &impl Serialize) -> Step {
     Step::Operation(Operation::Set { key: key.to_vec(), value })
 }
 
-/// Writes the changes of an entry to the store, together with the new position. `position` has the id of the entry,
-/// and otherwise describes the entries before it. The inner error is a refusal that passes, such as a full disk.
-fn write(store: &CurrentStore, entry: &Entry, mut position: Position) -> io::Result<Result<Written, Error>> {
-    let (Position { term, index, .. }, mut limits, mut announced) = (position, Limits::default(), Announced::default());
-    let mut is_raw = false;
-    let mut steps = match &entry.payload {
-        EntryPayload::Normal(proposal) => {
-            let mut batch = proposal.batch()?;
-            (position.at, position.level) = (position.at.max(batch.at), position.level.max(batch.level()));
-            (limits.value_bytes, is_raw) = (batch.max_value_bytes, batch.raw);
-            store.receipts.collect(&mut batch.messages);
-            announced = Announced::of(&mut batch, position.at);
-            batch.operations.into_iter().map(Element::into_step).collect()
-        }
-        EntryPayload::Membership(members) => {
-            vec![set(MEMBERS_KEY, &StoredMembers { term, index, members: members.into() })]
-        }
-        EntryPayload::Blank => Vec::new(),
-    };
-    steps.push(set(POSITION_KEY, &position));
-    let (results, effects) = match store.get().apply_steps(steps, if is_raw { 0 } else { position.at }, limits) {
+impl Position {
+    /// The position of a store; `None` before its first entry.
+    pub(crate) fn of(store: &KvStore) -> kvs_engine::Result<Option<Self>> {
+        let position = store.get(POSITION_KEY)?.map(|text| serde_json::from_slice(&text)).transpose();
+        position.map_err(|error| Error::io("reading the position in the Raft log", io::Error::from(error)))
+    }
+}
+
+/// What an entry writes to the store.
+pub(crate) struct Write {
+    /// The position after the entry.
+    pub(crate) position: Position,
+    steps: Vec<Step>,
+    limits: Limits,
+    is_raw: bool,
+}
+
+impl Write {
+    /// Decodes the entry that follows `before`. `inspect` gets its batch, and the time at which it is applied.
+    pub(crate) fn of(
+        entry: &Entry,
+        before: Position,
+        inspect: impl FnOnce(&mut Batch<Element>, u64),
+    ) -> io::Result<Self> {
+        let (term, index) = entry_id(entry.log_id);
+        let (mut position, mut limits, mut is_raw) = (Position { term, index, ..before }, Limits::default(), false);
+        let mut steps = match &entry.payload {
+            EntryPayload::Normal(proposal) => {
+                let mut batch = proposal.batch()?;
+                (position.at, position.level) = (position.at.max(batch.at), position.level.max(batch.level()));
+                (limits.value_bytes, is_raw) = (batch.max_value_bytes, batch.raw);
+                inspect(&mut batch, position.at);
+                batch.operations.into_iter().map(Element::into_step).collect()
+            }
+            EntryPayload::Membership(members) => {
+                vec![set(MEMBERS_KEY, &StoredMembers { term, index, members: members.into() })]
+            }
+            EntryPayload::Blank => Vec::new(),
+        };
+        steps.push(set(POSITION_KEY, &position));
+        Ok(Self { position, steps, limits, is_raw })
+    }
+
+    /// Writes the changes together with the new position.
+    pub(crate) fn apply(self, store: &KvStore) -> kvs_engine::Result<(Vec<kvs_engine::Result<Outcome>>, Effects)> {
+        store.apply_steps(self.steps, if self.is_raw { 0 } else { self.position.at }, self.limits)
+    }
+}
+
+/// Applies the entry that follows `before`. The inner error is a refusal that passes, such as a full disk.
+fn write(store: &CurrentStore, entry: &Entry, before: Position) -> io::Result<Result<Written, Error>> {
+    let mut announced = Announced::default();
+    let write = Write::of(entry, before, |batch, now| {
+        store.receipts.collect(&mut batch.messages);
+        store.notes.collect(&mut batch.messages);
+        announced = Announced::of(batch, now);
+    })?;
+    let (position, is_raw) = (write.position, write.is_raw);
+    let (results, effects) = match write.apply(&store.get()) {
         Err(refusal @ (Error::NoSpace | Error::TooManyFiles)) => return Ok(Err(refusal)),
         applied => store.local.fail_on_corruption(applied).map_err(io::Error::other)?,
     };
@@ -178,7 +217,7 @@ impl State {
             self.leadership.record_applied(term, index);
             return Ok(Results::default());
         }
-        let position = Position { term, index, ..self.position.unwrap_or_default() };
+        let position = self.position.unwrap_or_default();
         let mut attempts = Attempts::default();
         let Written { position, mut results, events, is_raw } = loop {
             let written = if proposed_bytes(entry) > MAX_QUICK_BYTES {

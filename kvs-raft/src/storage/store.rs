@@ -19,6 +19,7 @@ use crate::base::platform::{self, random};
 use crate::ownership::fence::Fence;
 use crate::ownership::{Ownership, Wanted};
 use crate::storage::local_state::LocalState;
+use crate::storage::notes::Notes;
 use crate::storage::receipts::Receipts;
 
 /// The prefix of the directory names of received stores.
@@ -60,6 +61,7 @@ pub(crate) struct CurrentStore {
     /// The events of the applied entries. It outlasts a store that is replaced.
     pub(crate) feed: Arc<Feed>,
     pub(crate) receipts: Arc<Receipts>,
+    pub(crate) notes: Notes,
     pub(crate) ownership: Arc<Ownership>,
 }
 
@@ -101,6 +103,7 @@ impl CurrentStore {
             local,
             feed,
             receipts: Arc::default(),
+            notes: Notes::default(),
             ownership,
         })
     }

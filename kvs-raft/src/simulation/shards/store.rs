@@ -8,7 +8,7 @@ use futures::future::join_all;
 use kvs_engine::database::is_internal;
 use kvs_engine::moving::is_mark;
 use kvs_engine::{Error, KvStore, KvsEngine as _, Outcome, Result, Scan, Work};
-use kvs_protocol::shards::{CLUSTER_DOWN, MOVED, Shard, Status};
+use kvs_protocol::shards::{CLUSTER_DOWN, Moved, Shard, Status};
 use openraft::Instant as _;
 use tempfile::TempDir;
 
@@ -109,7 +109,7 @@ impl Store {
         let (mut shard, began, mut result) = (self.any_shard_with_a_map(), Instant::now(), Some(Err(Error::NoLeader)));
         for _ in 0..MAX_REDIRECTIONS {
             match self.shards[shard].submit(random_below(MEMBERS), work()).await {
-                Some(Err(Error::WrongValue { reason })) if reason.starts_with(MOVED) => {
+                Some(Err(Error::WrongValue { reason })) if Moved::parse(&reason).is_some() => {
                     shard = reason.rsplit(['-', ':']).nth(1).unwrap().parse().unwrap();
                     continue;
                 }

@@ -1,0 +1,105 @@
+//! Defines `Replay`, which applies archived entries to a restored backup.
+//!
+//! Invariant: the store has the time of the last applied entry, and removes no key by itself. By the machine's clock, it
+//! would remove keys whose expiry a later entry extends.
+
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use kvs_engine::limits::{HIGHEST_MAX_VALUE_BYTES, MAX_PAGE_KEYS};
+use kvs_engine::{Clock, Error, KvStore, KvsEngine as _, Limits, Options, Result, Scan, SyncPolicy};
+use kvs_protocol::archive::EntryName;
+
+use super::group_number;
+use crate::base::keys::RESERVED_PREFIX;
+use crate::storage::entry;
+use crate::storage::state::{Position, Write};
+
+/// A restored backup of a member, while entries are applied to it.
+pub struct Replay {
+    pub(crate) store: KvStore,
+    clock: Clock,
+    group: u64,
+    position: Position,
+}
+
+/// The result of a [`Replay`].
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Replayed {
+    /// The number of keys at the time of the last entry.
+    pub keys: u64,
+    /// How many of them have expired since.
+    pub expired_keys: u64,
+}
+
+impl Replay {
+    /// Opens the store in a directory.
+    ///
+    /// # Errors
+    /// As [`KvStore::open_with`], and an I/O error if the store is not of a member.
+    pub fn open(directory: &Path) -> Result<Self> {
+        let clock = Clock::new(|| 0);
+        let options = Options {
+            limits: Limits { value_bytes: HIGHEST_MAX_VALUE_BYTES, ..Limits::default() },
+            sync: SyncPolicy::Os,
+            clock: clock.clone(),
+            remove_expired: Some(Arc::new(|_, completion| completion.complete(Err(Error::Closed)))),
+            ..Options::default()
+        };
+        let store = KvStore::open_with(directory, options)?;
+        let (group, position) = (group_number(&store)?, Position::of(&store)?.unwrap_or_default());
+        Ok(Self { store, clock, group, position })
+    }
+
+    /// The last entry that the store contains.
+    #[must_use]
+    pub const fn last(&self) -> EntryName {
+        EntryName { group: self.group, index: self.position.index }
+    }
+
+    /// Applies the entry that follows [`last`](Self::last), unless its time is after `until`. Returns whether it did.
+    ///
+    /// # Errors
+    /// The errors of the store, and an I/O error if the line is not an entry.
+    pub fn apply(&mut self, line: &[u8], until: u64) -> Result<bool> {
+        let index = self.position.index + 1;
+        let write = entry::decode(index, line).and_then(|entry| Write::of(&entry, self.position, |_, _| ()));
+        let write =
+            write.map_err(|error: io::Error| Error::io(format!("decoding entry {index} of the archive"), error))?;
+        let position = write.position;
+        if position.at > until {
+            return Ok(false);
+        }
+        write.apply(&self.store)?;
+        self.clock.advance_to(position.at);
+        self.position = position;
+        Ok(true)
+    }
+
+    /// Starts to write the applied entries to the files of the store.
+    pub fn write_out(&self) {
+        self.store.kick();
+    }
+
+    /// Counts the keys, and closes the store durably. `now` is the current time.
+    ///
+    /// # Errors
+    /// The errors of the store.
+    pub fn finish(self, now: u64) -> Result<Replayed> {
+        self.store.flush()?;
+        let mut scan = Scan { max_keys: MAX_PAGE_KEYS, values: false, ..Scan::default() };
+        let mut totals = Replayed::default();
+        loop {
+            let (page, _) = self.store.scan_stored(&scan, false)?;
+            let of_clients = page.entries.iter().filter(|entry| !entry.key.starts_with(RESERVED_PREFIX));
+            let ends = of_clients.map(|entry| entry.expires_at.unwrap_or(u64::MAX));
+            for end in ends.filter(|end| *end > self.position.at) {
+                totals.keys += 1;
+                totals.expired_keys += u64::from(end <= now);
+            }
+            let Some(next) = page.next else { return self.store.close().map(|()| totals) };
+            scan.after = Some(next);
+        }
+    }
+}
