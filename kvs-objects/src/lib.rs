@@ -1,4 +1,4 @@
-//! Reads and lists backups in directories and in object storage, and uploads objects. This crate is a part of
+//! Reads and lists backups and archives in directories and in object storage, and uploads objects. This crate is a part of
 //! `kvs-client` and `kvs-server`, and has no stable interface.
 //!
 //! A [`Location`] is a path or a URL. Code that uses only its methods works for both, as [`backups`] does. All calls
@@ -10,6 +10,7 @@
 #![doc(hidden)]
 #![forbid(unsafe_code)]
 
+pub mod archive;
 pub mod backups;
 mod bucket;
 #[cfg(feature = "object-storage")]

@@ -83,17 +83,7 @@ pub fn newest(backups: &[Candidate<'_>], wanted: Wanted<'_>) -> Result<usize, St
     // A store keeps its name, so a backup without one is of another store if it follows one that has a name.
     let names = backups.iter().map(|backup| backup.origin.store.as_deref()).skip_while(Option::is_none);
     let owners: BTreeSet<&str> = names.map(|name| name.unwrap_or(UNNAMED)).collect();
-    let name = |store: &str| store.rsplit('/').next().map(str::to_owned);
-    let is_unambiguous =
-        |own: Option<&str>| owners.len() <= 1 && !owners.iter().any(|other| name(other) == own.and_then(name));
-    let owner = match wanted {
-        Wanted::Named(store) | Wanted::Own(Some(store)) if owners.contains(store) => Some(store),
-        Wanted::Own(own) if is_unambiguous(own) => None,
-        Wanted::Named(store) | Wanted::Own(Some(store)) => {
-            return Err(format!("no backup is of the store {store}; {}", choose_among(&owners)));
-        }
-        Wanted::Own(None) => return Err(choose_among(&owners)),
-    };
+    let owner = choose_owner(&owners, wanted)?;
     let is_own = |backup: &Candidate<'_>| owner.is_none() || backup.origin.store.as_deref() == owner;
     let index = backups.iter().rposition(is_own).ok_or("there is no backup")?;
     let newest = &backups[index];
@@ -112,6 +102,27 @@ pub fn newest(backups: &[Candidate<'_>], wanted: Wanted<'_>) -> Result<usize, St
         )),
         _ => Ok(index),
     }
+}
+
+/// The wanted store among the `owners` of some backups; `None` if all backups fit.
+pub(crate) fn choose_owner<'a>(owners: &BTreeSet<&str>, wanted: Wanted<'a>) -> Result<Option<&'a str>, String> {
+    let name = |store: &str| store.rsplit('/').next().map(str::to_owned);
+    let is_unambiguous =
+        |own: Option<&str>| owners.len() <= 1 && !owners.iter().any(|other| name(other) == own.and_then(name));
+    match wanted {
+        Wanted::Named(store) | Wanted::Own(Some(store)) if owners.contains(store) => Ok(Some(store)),
+        Wanted::Own(own) if is_unambiguous(own) => Ok(None),
+        Wanted::Named(store) | Wanted::Own(Some(store)) => {
+            Err(format!("no backup is of the store {store}; {}", choose_among(owners)))
+        }
+        Wanted::Own(None) => Err(choose_among(owners)),
+    }
+}
+
+/// The name of a whole store, given that of one of its shards. The operator calls shard N of a store NAME-sN.
+#[must_use]
+pub fn whole_store(store: &str, shard: u32) -> &str {
+    store.strip_suffix(&format!("-s{shard}")).filter(|_| shard > 0).unwrap_or(store)
 }
 
 fn choose_among(owners: &BTreeSet<&str>) -> String {

@@ -1,0 +1,146 @@
+//! Names and lists the objects of an archive. Names that don't fit are ignored.
+
+use std::io::{self, ErrorKind};
+use std::thread;
+
+use kvs_protocol::archive::{Event, Mark};
+use kvs_protocol::backup_record::CHECKSUMS_SUFFIX;
+
+use super::time;
+use crate::bucket::Entry;
+use crate::location::Location;
+
+/// The directory of the archive in a target.
+const ROOT: &str = "archive";
+/// The number of requests that run at the same time.
+pub(super) const PARALLEL: usize = 16;
+/// The maximum size of a mark, in bytes. Its slots may be thousands of ranges.
+const MAX_MARK_BYTES: u64 = 1024 * 1024;
+
+/// Names the log of one group.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct TimelineId {
+    /// The number of the shard; 0 in a store without shards.
+    pub shard: u32,
+    /// The number of the group.
+    pub group: u64,
+}
+
+/// Names an object of the log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ObjectName {
+    /// The index of its first entry.
+    pub first: u64,
+    /// The index of its last entry.
+    pub last: u64,
+    /// The time of its last entry.
+    pub at: u64,
+}
+
+/// The directory of a timeline.
+#[derive(Clone)]
+pub struct Directory {
+    /// The timeline.
+    pub id: TimelineId,
+    /// The directory.
+    pub location: Location,
+}
+
+impl Directory {
+    /// The directory of a timeline in a target.
+    #[must_use]
+    pub fn new(target: &Location, id: TimelineId) -> Self {
+        Self { id, location: target.join(ROOT).join(&format!("shard-{}-{}", id.shard, id.group)) }
+    }
+
+    /// The directories of all timelines in a target.
+    pub(super) fn all(target: &Location) -> io::Result<Vec<Self>> {
+        let id_of = |entry: Entry| {
+            let (shard, group) = entry.name.strip_prefix("shard-")?.split_once('-')?;
+            Some(TimelineId { shard: shard.parse().ok()?, group: group.parse().ok()? })
+        };
+        Ok(list(&target.join(ROOT))?.into_iter().filter_map(id_of).map(|id| Self::new(target, id)).collect())
+    }
+
+    /// The backup that has all entries up to `from`.
+    #[must_use]
+    pub fn base(&self, from: u64) -> Location {
+        self.location.join("bases").join(&format!("{from:012}"))
+    }
+
+    /// The `from` of each base, and whether it is complete. A base can appear several times.
+    pub fn bases(&self) -> io::Result<Vec<(u64, bool)>> {
+        let base_of =
+            |Entry { name, .. }| Some((name.split('.').next()?.parse().ok()?, name.ends_with(CHECKSUMS_SUFFIX)));
+        Ok(list(&self.location.join("bases"))?.into_iter().filter_map(base_of).collect())
+    }
+
+    /// The object of a mark.
+    #[must_use]
+    pub fn mark(&self, Mark { index, event, .. }: &Mark) -> Location {
+        let kind = match event {
+            Event::Flush(_) => "flush",
+            Event::Slots(_) => "slots",
+            Event::Base(_) => "base",
+        };
+        self.location.join("marks").join(&format!("{index:012}.{kind}"))
+    }
+
+    /// Reads all marks. A damaged one counts as missing.
+    pub(super) fn marks(&self) -> io::Result<Vec<Mark>> {
+        let directory = self.location.join("marks");
+        let read = |entry: &Entry| match directory.join(&entry.name).read(MAX_MARK_BYTES) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            text => Ok(serde_json::from_slice::<Mark>(&text?).ok().filter(|mark| self.mark(mark).name() == entry.name)),
+        };
+        let entries = list(&directory)?;
+        let marks = entries.chunks(PARALLEL).map(|some| at_once(some, read)).collect::<io::Result<Vec<_>>>()?;
+        Ok(marks.into_iter().flatten().flatten().collect())
+    }
+
+    /// An object of the log. The hours keep each listing short.
+    #[must_use]
+    pub fn object(&self, ObjectName { first, last, at }: ObjectName) -> Location {
+        self.location.join("log").join(&time::hour(at)).join(&format!("{first:012}-{last:012}-{at}.gz"))
+    }
+
+    /// The directories of the log, from the hour of `since` on, oldest first.
+    pub fn hours(&self, since: u64) -> io::Result<Vec<Location>> {
+        let (log, first) = (self.location.join("log"), time::hour(since));
+        let directories = list(&log)?.into_iter().filter(|entry| entry.file.is_none() && entry.name >= first);
+        let mut names: Vec<String> = directories.map(|entry| entry.name).collect();
+        names.sort_unstable();
+        Ok(names.iter().map(|name| log.join(name)).collect())
+    }
+
+    /// The objects of an hour in the order of their entries, each with its size.
+    pub fn objects(hour: &Location) -> io::Result<Vec<(ObjectName, u64)>> {
+        let object_of = |Entry { name, file }| {
+            let mut numbers = name.strip_suffix(".gz")?.split('-').map(|number| number.parse().ok());
+            let name = ObjectName { first: numbers.next()??, last: numbers.next()??, at: numbers.next()?? };
+            (name.first <= name.last).then_some((name, file?.bytes))
+        };
+        let mut objects: Vec<_> = list(hour)?.into_iter().filter_map(object_of).collect();
+        objects.sort_unstable();
+        Ok(objects)
+    }
+}
+
+/// Lists a directory that may be missing.
+fn list(directory: &Location) -> io::Result<Vec<Entry>> {
+    directory.list().or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(Vec::new()) } else { Err(error) })
+}
+
+/// Calls `read` for each item on a thread of its own, because each request to a bucket waits for the network.
+pub(super) fn at_once<I: Sync, T: Send>(items: &[I], read: impl Fn(&I) -> io::Result<T> + Sync) -> io::Result<Vec<T>> {
+    thread::scope(|scope| {
+        let spawn = |item| {
+            thread::Builder::new().spawn_scoped(scope, {
+                let read = &read;
+                move || read(item)
+            })
+        };
+        let threads = items.iter().map(spawn).collect::<io::Result<Vec<_>>>()?;
+        threads.into_iter().map(|thread| thread.join().expect("a read does not panic")).collect()
+    })
+}

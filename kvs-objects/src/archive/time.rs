@@ -1,0 +1,170 @@
+//! Reads times as people type them, and prints them with their zone. Times are milliseconds since 1970.
+
+use std::fmt;
+use std::str::FromStr;
+
+use jiff::civil::{Date, Time};
+use jiff::fmt::temporal::DateTimeParser;
+use jiff::tz::TimeZone;
+use jiff::{Span, SpanRelativeTo, Timestamp};
+
+const BEFORE_FLUSH: &str = "before-flush";
+const EXAMPLES: &str = "expected a time such as 14:02, '2026-03-01 14:02:30 UTC', 2026-03-01T14:02:30+05:30, \
+                        'yesterday 14:02' or '10m ago', or latest, or before-flush";
+
+/// The point to which a user wants to restore a store. Its text names the same point in every zone.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Until {
+    /// All writes up to this time.
+    Time(u64),
+    /// All writes in the archive.
+    Latest,
+    /// All writes before the last flush, or before the last flush up to this time.
+    BeforeFlush(Option<u64>),
+}
+
+/// The time zone of a user.
+#[derive(Debug, Clone)]
+pub struct Zone(TimeZone);
+
+impl Zone {
+    /// The zone of the environment variable `TZ`, or else of this machine, or else UTC.
+    #[must_use]
+    pub fn local() -> Self {
+        let of_file = |path: &str| TimeZone::tzif("local", &std::fs::read(path).ok()?).ok();
+        let of_variable = std::env::var("TZ").ok().and_then(|name| {
+            let name = name.trim_start_matches(':');
+            TimeZone::get(name).or_else(|_| TimeZone::posix(name)).ok().or_else(|| of_file(name))
+        });
+        Self(of_variable.or_else(|| of_file("/etc/localtime")).unwrap_or(TimeZone::UTC))
+    }
+
+    /// The zone with a name such as `Asia/Kolkata`, or with an offset such as `+05:30`.
+    #[must_use]
+    pub fn named(name: &str) -> Option<Self> {
+        let name = if name.eq_ignore_ascii_case("z") { "UTC" } else { name };
+        DateTimeParser::new().parse_time_zone(name).ok().map(Self)
+    }
+
+    /// A time for people, such as `2026-03-01 14:02:30 IST (+05:30)`.
+    #[must_use]
+    pub fn plain(&self, at: u64) -> String {
+        let time = timestamp(at).to_zoned(self.0.clone());
+        let has_name = time.strftime("%Z").to_string().starts_with(char::is_alphabetic);
+        time.strftime(match time.offset().is_zero() {
+            true => "%F %T UTC",
+            false if has_name => "%F %T %Z (%:z)",
+            false => "%F %T %:z",
+        })
+        .to_string()
+    }
+
+    /// A time that `--until` takes, to the millisecond.
+    #[must_use]
+    pub fn exact(&self, at: u64) -> String {
+        let time = timestamp(at).to_zoned(self.0.clone());
+        time.strftime(if time.offset().is_zero() { "%FT%T%.fZ" } else { "%FT%T%.f%:z" }).to_string()
+    }
+
+    /// The offset at a time, as [`named`](Self::named) takes it.
+    #[must_use]
+    pub fn offset(&self, at: u64) -> String {
+        timestamp(at).to_zoned(self.0.clone()).strftime("%:z").to_string()
+    }
+}
+
+impl Until {
+    /// Reads what a user in `zone` has typed at the time `now`. A time of day without a date is the last one that has
+    /// passed.
+    pub fn parse(text: &str, zone: &Zone, now: u64) -> Result<Self, String> {
+        let time = |text: &str| {
+            let at = u64::try_from(parse_time(text.trim(), &zone.0, timestamp(now))?.as_millisecond());
+            at.map_err(|_| EXAMPLES.to_owned())
+        };
+        match text.trim().split_once('@') {
+            Some((BEFORE_FLUSH, by)) => Ok(Self::BeforeFlush(Some(time(by)?))),
+            _ if text.trim().eq_ignore_ascii_case(BEFORE_FLUSH) => Ok(Self::BeforeFlush(None)),
+            _ if text.trim().eq_ignore_ascii_case("latest") => Ok(Self::Latest),
+            _ => time(text).map(Self::Time),
+        }
+    }
+}
+
+impl FromStr for Until {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        Self::parse(text, &Zone::local(), now())
+    }
+}
+
+impl fmt::Display for Until {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match *self {
+            Self::Time(at) => timestamp(at).fmt(formatter),
+            Self::Latest => formatter.write_str("latest"),
+            Self::BeforeFlush(None) => formatter.write_str(BEFORE_FLUSH),
+            Self::BeforeFlush(Some(by)) => write!(formatter, "{BEFORE_FLUSH}@{}", timestamp(by)),
+        }
+    }
+}
+
+/// The time of this machine.
+#[must_use]
+pub fn now() -> u64 {
+    u64::try_from(Timestamp::now().as_millisecond()).unwrap_or(0)
+}
+
+/// The hour of a time in UTC, such as `2026-03-01T14`.
+pub(super) fn hour(at: u64) -> String {
+    timestamp(at).strftime("%FT%H").to_string()
+}
+
+fn timestamp(at: u64) -> Timestamp {
+    i64::try_from(at).ok().and_then(|at| Timestamp::from_millisecond(at).ok()).unwrap_or(Timestamp::MAX)
+}
+
+fn parse_time(text: &str, zone: &TimeZone, now: Timestamp) -> Result<Timestamp, String> {
+    if let Ok(time) = text.parse() {
+        return Ok(time);
+    }
+    if let Some(span) = text.parse::<Span>().ok().filter(|span| span.is_negative()) {
+        let earlier = span.to_duration(SpanRelativeTo::days_are_24_hours()).and_then(|span| now.checked_add(span));
+        return earlier.map_err(|_| EXAMPLES.to_owned());
+    }
+    // `plain` prints the offset in parentheses, after the abbreviation of the zone.
+    let (text, zone) = match text.strip_suffix(')').and_then(|text| text.rsplit_once(" (")) {
+        Some((rest, offset)) => {
+            (rest.rsplit_once(' ').map_or(rest, |(rest, _)| rest), Zone::named(offset).ok_or(EXAMPLES)?.0)
+        }
+        None => split_zone(text).unwrap_or_else(|| (text, zone.clone())),
+    };
+    let (text, today) = (text.to_ascii_lowercase(), now.to_zoned(zone.clone()).date());
+    let yesterday = today.yesterday().unwrap_or(today);
+    let (date, clock) = match text.split_at_checked("2026-03-01".len()).map(|(date, rest)| (date.parse::<Date>(), rest))
+    {
+        Some((Ok(date), rest)) => (Some(date), rest.trim_start_matches(['t', ' '])),
+        _ if let Some(rest) = text.strip_prefix("yesterday") => (Some(yesterday), rest),
+        _ if let Some(rest) = text.strip_prefix("today") => (Some(today), rest),
+        _ => (None, text.as_str()),
+    };
+    let clock = clock.replace(' ', "");
+    let formats = ["%H:%M", "%H:%M:%S%.f", "%I:%M%p", "%I:%M:%S%p", "%I%p"];
+    let clock = formats.iter().find_map(|format| Time::strptime(format, &clock).ok()).ok_or(EXAMPLES)?;
+    let on = |date: Date| {
+        zone.to_ambiguous_timestamp(date.to_datetime(clock)).unambiguous().map_err(|_| {
+            format!("daylight saving time skips or repeats {date} {clock}; add the offset, such as +01:00")
+        })
+    };
+    match date {
+        Some(date) => on(date),
+        None => on(today).and_then(|time| if time > now { on(yesterday) } else { Ok(time) }),
+    }
+}
+
+/// Splits a zone off the end of a time, as in `14:02 UTC`, `14:02Z` or `14:02+05:30`.
+fn split_zone(text: &str) -> Option<(&str, TimeZone)> {
+    let clock = text.find(':')?;
+    let starts = text.match_indices([' ', '+', '-', 'Z', 'z']).map(|(start, _)| start).filter(|start| *start > clock);
+    starts.map(|start| text.split_at(start)).find_map(|(rest, name)| Some((rest, Zone::named(name.trim())?.0)))
+}
