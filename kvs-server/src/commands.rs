@@ -52,13 +52,13 @@ pub enum Command {
         after_help = "Examples:\n  kvs-server backup --data-dir kvs --to /backups/monday\n  kvs-server backup --to snapshot --link"
     )]
     Backup(backup::Backup),
-    /// Create a store from a backup, after checking every byte of the backup
+    /// Create a store from a backup or an archive, after checking every byte
     ///
-    /// The data directory must be empty or missing, and appears under its name only when it is complete. If the data
+    /// Without --replace, the data directory must be empty or missing, and appears under its name only when it is complete. If the data
     /// directory was already restored from this backup, the command changes nothing, so it can be repeated safely. Exit
     /// code 65: the backup is damaged.
     #[command(
-        after_help = "Examples:\n  kvs-server restore --from /backups/monday --data-dir kvs\n  kvs-server restore --from s3://backups/orders --newest --data-dir copy --store default/copy"
+        after_help = "Examples:\n  kvs-server restore --from /backups/monday --data-dir kvs\n  kvs-server restore --from s3://backups/orders --until 14:02 --data-dir kvs --replace"
     )]
     Restore(restore::Restore),
     /// Recover a replicated store from one member after most members have lost their data

@@ -4,11 +4,14 @@
 //! Invariant: the server refuses to start if it would create an empty store next to the data of another engine.
 
 mod checksums;
+mod choice;
 mod download;
 pub(crate) mod identity;
+pub(crate) mod in_place;
 pub(crate) mod last_failure;
 pub(crate) mod parts;
 pub(crate) mod replaced;
+pub(crate) mod replay;
 pub(crate) mod restored;
 mod small_file;
 pub(crate) mod volume;
@@ -24,9 +27,7 @@ use crate::error::ServerError;
 use crate::settings::Settings;
 
 use identity::Identity;
-
-/// The file that only a member of a replicated store has.
-const MEMBER_FILE: &str = "raft/member.json";
+use in_place::MEMBER_FILE;
 
 /// A data directory and the engine that opens it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -57,6 +58,7 @@ impl DataDir {
             )));
         }
         replaced::refuse_interrupted(&directory.path)?;
+        in_place::refuse_interrupted(&directory.path)?;
         if let Some(identity) = Identity::read(&directory.path)? {
             identity.check_store(&directory.path, settings.store.as_deref())?;
         }

@@ -11,6 +11,7 @@ mod backup_stream;
 mod clear_lock;
 mod cursors;
 mod disk_queue;
+pub(crate) mod group_log;
 mod host;
 pub(crate) mod key_types;
 mod own_reply;
@@ -42,6 +43,7 @@ use crate::waiting::Waiting;
 use crate::waiting::watcher::Watcher;
 use all_keys::AllKeys;
 use disk_queue::DiskQueue;
+use group_log::GroupLog;
 use host::ConnectionHost;
 use key_types::KeyTypes;
 use own_reply::with_reply;
@@ -61,6 +63,8 @@ pub(crate) struct Handler {
     key_types: KeyTypes,
     /// Limits the number of backups that are streamed at the same time.
     backups: Arc<Semaphore>,
+    /// `None` without replication.
+    group_log: Option<GroupLog>,
     slow_log: SlowLog,
     /// The threads for slow requests; see `is_slow`.
     slow: SharedQueuePool,
@@ -85,8 +89,10 @@ impl Handler {
     ) -> Result<Self, PoolError> {
         let options = PoolOptions { queue_jobs: SLOW_QUEUE_JOBS, ..PoolOptions::new(SLOW_THREADS) };
         let slow = SharedQueuePool::with_options(options)?;
+        let group_log = server_info.read_log.clone().map(|read| GroupLog::new(&store, read));
         Ok(Self {
-            all_keys: AllKeys::new(Arc::clone(&store), Arc::clone(&channels), &server_info),
+            all_keys: AllKeys::new(Arc::clone(&store), Arc::clone(&channels), &server_info, group_log.clone()),
+            group_log,
             waiting: Waiting::new(store.feed(), channels),
             key_types: KeyTypes::default(),
             rounds: RoundQueue::default(),
@@ -269,6 +275,9 @@ impl Handler {
             Request::Verb(verb, _) if joins => self.submit(verb, true, number, responses),
             Request::Verb(verb, database) => self.run_verb(verb, database, number, session, responses),
             Request::Watch(watch) => self.begin_watch(*watch, number, responses),
+            request if let Some(request) = request.maintenance() => {
+                Some(GroupLog::serve(self.group_log.as_ref(), request, self.server_info.shards.as_deref()))
+            }
             request => self.run_command(request, joins, number, session, responses),
         };
         match reply {

@@ -1,13 +1,15 @@
 //! Runs the periodic work of a server: the sweep of the trash, and the care for the clients of a member that has lost its
-//! group.
+//! group. Also deletes the data that a restore has replaced.
 
 mod sweep;
 
+use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use kvs_engine::dynamic::Store;
 
+use crate::data_dir::in_place;
 use crate::shared::Shared;
 
 /// The interval of the checks of the group.
@@ -16,8 +18,25 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const CHECKS_PER_DISMISSAL: u32 = 5;
 
 /// Runs until the task is aborted.
-pub(crate) async fn run(shared: Arc<Shared>, store: Weak<dyn Store>) {
-    tokio::join!(sweep::run(&shared, store), watch_group(&shared));
+pub(crate) async fn run(shared: Arc<Shared>, store: Weak<dyn Store>, data_dir: PathBuf) {
+    tokio::join!(sweep::run(&shared, store), watch_group(&shared), delete_replaced(&shared, data_dir));
+}
+
+/// Waits until this server serves, and then deletes what `restore --replace` has left beside the data directory.
+async fn delete_replaced(shared: &Shared, data_dir: PathBuf) {
+    let (server, leftovers) = (shared.handler.server_info(), in_place::leftovers(&data_dir));
+    // A restored shard has no map until shard 0 has reached all shards.
+    let waits_for_shards = || server.shards.as_ref().is_some_and(|it| it.is_split() && it.status().map.is_none());
+    for directory in leftovers {
+        while server.has_lost_group() || waits_for_shards() {
+            tokio::time::sleep(INTERVAL).await;
+        }
+        let delete = move || match std::fs::remove_dir_all(&directory) {
+            Ok(()) => tracing::info!("deleted {}, which a restore has left", directory.display()),
+            Err(error) => tracing::warn!(%error, "cannot delete {}, which a restore has left", directory.display()),
+        };
+        let _ = tokio::task::spawn_blocking(delete).await;
+    }
 }
 
 /// Ends the waits that no change would ever reach. Also closes the connections of Redis clients, whose libraries would

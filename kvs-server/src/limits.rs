@@ -63,6 +63,8 @@ pub const STREAM_OUTPUT_BYTES: usize = 128 * 1024;
 pub const STREAM_PARTS: usize = 4;
 /// Maximum number of concurrent backups. Each one needs a thread, and reads the whole store.
 pub const MAX_BACKUPS: usize = 1;
+/// Maximum number of concurrent requests for the Raft log. Each one needs a thread.
+pub(crate) const MAX_LOG_READERS: usize = 4;
 /// A second `clear` waits for a running `clear` if it arrives within this time after the running one began. Parallel
 /// tests often clear at the same moment. A later `clear` is refused at once. If it waited, its client could time out
 /// and set new keys, which the delayed `clear` would then remove.

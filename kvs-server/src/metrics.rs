@@ -70,7 +70,7 @@ pub fn registered_metrics() -> BTreeSet<&'static str> {
     let labels = Labels { engine: EngineName::Kvs, pool: PoolStrategy::Inline, sync: SyncMode::Always };
     // Only the leader of a replicated store exports every metric.
     let follower = json!({"address": "follower", "missingEntries": 0, "roundTripSeconds": 0, "clockOffsetSeconds": 0});
-    let leader = json!({"spareMembers": 1, "members": [follower], "peers": [follower]});
+    let leader = json!({"spareMembers": 1, "members": [follower], "peers": [follower], "archive": {}});
     let figures = Figures {
         replication: serde_json::from_value(leader).ok(),
         shards: Some(kvs_protocol::shards::Status::default()),

@@ -24,6 +24,7 @@ use crate::data_dir::DataDir;
 use crate::data_dir::identity::Identity;
 use crate::data_dir::last_failure::LastFailure;
 use crate::error::ServerError;
+use crate::handler::group_log::ReadLog;
 use crate::settings::{ReplicationSettings, Settings};
 use crate::shards;
 use crate::stop::{Stop, Urgency};
@@ -37,6 +38,7 @@ pub(crate) struct Opened {
     /// The Unix time, in seconds, at which an earlier server process exited after a storage failure; 0 if none did.
     pub(crate) last_failure_s: u64,
     pub(crate) replication: Option<ReplicationSource>,
+    pub(crate) read_log: Option<ReadLog>,
     pub(crate) shard: Option<Arc<shards::Member>>,
     /// The scripts of this server's clients, and those that other members have sent.
     pub(crate) scripts: Arc<Scripts>,
@@ -80,9 +82,9 @@ pub(crate) fn open(
         (EngineName::Sled, _) => (open_sled(path, options)?, None),
         (EngineName::Kvs, Some(group)) => {
             let shards = settings.shards.as_ref();
-            let (store, source, shard) =
+            let (store, source, read_log, shard) =
                 open_member(path, options, group, shards, Arc::clone(&scripts), Arc::clone(&channels))?;
-            (store, Some((source, Arc::new(shard))))
+            (store, Some(((source, read_log), Arc::new(shard))))
         }
         (EngineName::Kvs, None) => {
             let store = KvStore::open_with(path, options)?;
@@ -92,6 +94,7 @@ pub(crate) fn open(
         }
     };
     let (replication, shard) = replication.unzip();
+    let (replication, read_log) = replication.unzip();
     let took = began.elapsed();
     let last_failure_s = LastFailure::read(path).map_or(0, |failure| {
         tracing::warn!(at_s = failure.at_s, error = failure.cause, "the engine of an earlier server failed");
@@ -99,7 +102,7 @@ pub(crate) fn open(
     });
     // Writing the identity is safe here, because the open engine holds the lock on the directory.
     let identity = Some(Identity::establish(path, data_dir.engine, settings.store.as_deref())?);
-    Ok((store, Opened { identity, took, last_failure_s, replication, shard, scripts, channels }))
+    Ok((store, Opened { identity, took, last_failure_s, replication, read_log, shard, scripts, channels }))
 }
 
 /// Opens a store with the sled engine.
@@ -114,7 +117,7 @@ pub(crate) fn open_sled(_path: &Path, _options: Options) -> Result<Arc<dyn Store
 }
 
 /// An open member of a replicated store.
-type Member = (Arc<dyn Store>, ReplicationSource, shards::Member);
+type Member = (Arc<dyn Store>, ReplicationSource, ReadLog, shards::Member);
 
 #[cfg(feature = "replication")]
 fn open_member(
@@ -136,7 +139,11 @@ fn open_member(
         });
     let shard = shards::for_replication(shards, &group.secrets)?;
     let member = kvs_raft::ReplicatedStore::open_shard(path, options, group, round_trip, domain, read_batch, shard)?;
-    let (store, reloaded) = (Arc::new(member.clone()), member.clone());
+    if settings.archived == Some(true) {
+        member.expect_archive();
+    }
+    let (store, reloaded, read) = (Arc::new(member.clone()), member.clone(), member.clone());
+    let read_log: ReadLog = Arc::new(move |after, send| read.read_log(after, send));
     let reload = Box::new(move |config: &ShardsConfig| reloaded.want_shards(shards::wanted(Some(config))));
     let shard = shards::Member { status: member.shard_status(), reload };
     let source = move || {
@@ -144,7 +151,7 @@ fn open_member(
         let received_store_id = identity.map(|identity| identity.store_id);
         Replication { status: member.report(), received_store_id }
     };
-    Ok((store, Arc::new(source), shard))
+    Ok((store, Arc::new(source), read_log, shard))
 }
 
 #[cfg(not(feature = "replication"))]

@@ -210,7 +210,8 @@ impl Server {
             reloader.shard.get_or_init(|| shard);
         }
         let reloading = runtime.spawn(reloader.run(Arc::clone(&shared)));
-        let housekeeping = runtime.spawn(housekeeping::run(Arc::clone(&shared), Arc::downgrade(&store)));
+        let housekeeping =
+            runtime.spawn(housekeeping::run(Arc::clone(&shared), Arc::downgrade(&store), state.data_dir.path.clone()));
         let failure = runtime.block_on(async {
             let failure = tokio::select! {
                 () = stop.requested(Urgency::Drain) => None,
@@ -264,6 +265,7 @@ impl Server {
             threads: settings.threads,
             store_id: Box::new(opened.store_id()),
             replication: Box::new(opened.replication_status()),
+            read_log: opened.read_log.clone(),
             shards,
             allows_flush: settings.allow_flush != Some(false),
         };

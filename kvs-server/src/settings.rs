@@ -221,7 +221,7 @@ impl Settings {
                 client_certificates: clients.as_ref().map(|(_, mode)| *mode),
             }),
             replication: self.replication.as_ref().map(
-                |ReplicationSettings { members, own, secret_file, is_founded, round_trip_ms, domain }| {
+                |ReplicationSettings { members, own, secret_file, is_founded, round_trip_ms, domain, archived }| {
                     ReplicationConfig {
                         members: Some(MemberList(members.clone())),
                         own: Some(own.clone()),
@@ -229,6 +229,7 @@ impl Settings {
                         founded: Some(*is_founded),
                         round_trip_ms: Some(round_trip_ms.unwrap_or(DEFAULT_ROUND_TRIP_MS)),
                         domain: domain.clone(),
+                        archived: Some(*archived == Some(true)),
                     }
                 },
             ),

@@ -44,7 +44,7 @@ pub(crate) async fn follow(shared: Arc<Shared>, mut statuses: watch::Receiver<St
     let mut before = None;
     loop {
         let status = statuses.borrow_and_update().clone();
-        let now = Some((status.slots.clone(), status.step.clone()));
+        let now = Some((status.slots.clone(), status.step));
         shards.update(status);
         if std::mem::replace(&mut before, now) != before {
             shared.handler.waiting().waiters.wake_all();

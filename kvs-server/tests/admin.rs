@@ -144,7 +144,8 @@ fn metrics_match_the_catalogue_and_are_well_formed() {
     assert_eq!(code, 200);
     let families = families(&text);
     // Only servers that replicate their data, or have shards, have these metrics.
-    let is_of_groups = |name: &str| name.starts_with("kvs_replication_") || name.starts_with("kvs_shard_");
+    let is_of_groups =
+        |name: &str| ["kvs_replication_", "kvs_shard_", "kvs_archive_"].iter().any(|it| name.starts_with(it));
     assert!(!families.keys().any(|name| is_of_groups(name)));
     for metric in catalogue::ALL.iter().filter(|metric| !is_of_groups(metric.name)) {
         let (kind, samples) = families.get(metric.name).unwrap_or_else(|| panic!("{} is missing", metric.name));

@@ -1,12 +1,14 @@
-//! Implements `kvs-server restore`, which creates a data directory from a backup and prints the result. The module
+//! Implements `kvs-server restore`, which creates a data directory from a backup or an archive, and prints the result. The module
 //! `data_dir::restored` copies and checks the files.
 
 use std::io::Write;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 use kvs_engine::backup::Restored;
 use kvs_objects::Location;
+use kvs_objects::archive::time::Zone;
+use kvs_objects::archive::{Point, Until};
 use kvs_protocol::backup_record::is_sha256;
 use kvs_protocol::shards::MAX_SHARDS;
 use serde::Serialize;
@@ -14,11 +16,14 @@ use serde_json::json;
 
 use super::data_dir::{DataDirArguments, require_kvs};
 use super::result::{Verdict, succeed, to_json};
-use crate::data_dir::restored::{MARKER_NAME, Outcome, RestoreRequest};
+use crate::data_dir::in_place::{self, InPlace};
+use crate::data_dir::replay::Replayed;
+use crate::data_dir::restored::{MARKER_NAME, Outcome, RestoreRequest, point_of};
 use crate::error::ServerError;
 
 /// See [`Command::Restore`](super::Command::Restore).
 #[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("choice").args(["newest", "until"]))]
 pub struct Restore {
     #[command(flatten)]
     data_dir: DataDirArguments,
@@ -32,8 +37,22 @@ pub struct Restore {
     #[arg(long, conflicts_with = "sha256")]
     newest: bool,
 
-    /// With --newest, the store whose backup to restore [default: that of --store, or the only one in DIR]
-    #[arg(long, value_name = "NAMESPACE/NAME", requires = "newest")]
+    /// Restore the store as it was at this time, from the archive in DIR: such as 14:02, '2026-03-01 14:02:30 UTC' or
+    /// '10m ago'; or latest; or before-flush
+    #[arg(long, value_name = "TIME", conflicts_with = "sha256")]
+    until: Option<Until>,
+
+    /// Replace the data in the data directory, whose server must be stopped. The present data is kept beside it until
+    /// a server serves the restored data
+    #[arg(long)]
+    replace: bool,
+
+    /// Do only one step of --replace. `kubectl kvs restore` does each step on all shards before the next one
+    #[arg(long, hide = true, requires = "replace")]
+    only: Option<Step>,
+
+    /// With --newest or --until, the store whose backup to restore [default: that of --store, or the only one in DIR]
+    #[arg(long, value_name = "NAMESPACE/NAME", requires = "choice")]
     from_store: Option<String>,
 
     /// Restore the part of this shard. If the backup has no such part, the shard starts empty. A backup without shards
@@ -55,8 +74,8 @@ pub struct Restore {
     #[arg(long, value_name = "NAMESPACE/NAME")]
     store: Option<String>,
 
-    /// Write one line into this file: the cause if the restore fails, or else the name of the backup that --newest chose,
-    /// and the shards that have a part in it
+    /// Write one line into this file: the cause if the restore fails, or else the name of the backup that --newest chose
+    /// or the time that --until has led to, and the shards that have a part in it
     #[arg(long, value_name = "FILE")]
     pub(super) termination_log: Option<PathBuf>,
 
@@ -65,11 +84,24 @@ pub struct Restore {
     json: bool,
 }
 
+/// A step of `--replace`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Step {
+    /// Restore beside the data.
+    Prepare,
+    /// Put the restored data in its place.
+    Swap,
+    /// On the other members of the group: set the data aside.
+    Empty,
+}
+
 /// The result of `--json`.
 #[derive(Serialize)]
 struct Report {
     #[serde(flatten)]
     totals: Option<Restored>,
+    #[serde(flatten)]
+    replayed: Option<Replayed>,
     /// Whether the backup has no part for the shard.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     empty: bool,
@@ -83,6 +115,9 @@ struct Choice {
     /// The name of the backup that `--newest` chose.
     #[serde(skip_serializing_if = "Option::is_none")]
     backup: Option<String>,
+    /// The point that `--until` has led to, in a form that names it for good.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    until: Option<String>,
     /// The shards that have a part in the backup.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     shards: Vec<u32>,
@@ -91,6 +126,9 @@ struct Choice {
 impl Restore {
     pub(crate) fn run(self, out: &mut dyn Write) -> Result<Verdict, ServerError> {
         let located = self.data_dir.locate()?;
+        if self.replace {
+            return succeed(out, &self.replace(&require_kvs(located, "restore")?)?);
+        }
         // A shard is a group from its first start, so a repeated restore finds a member. It then changes nothing.
         let data_dir = if self.shard.is_some() && located.is_member() && located.path.join(MARKER_NAME).exists() {
             located.path
@@ -99,34 +137,80 @@ impl Restore {
                 "nothing was restored; stop all members and empty their data directories, restore into one of them, and \
                  start all members",
             )?;
-            require_kvs(self.data_dir.choose_or_new()?, "restore")?
+            require_kvs(self.data_dir.clone().choose_or_new()?, "restore")?
         };
+        succeed(out, &self.restore(&data_dir, &data_dir)?)
+    }
+
+    /// Restores beside the data directory, and then swaps the two. Returns the line to print.
+    fn replace(&self, data_dir: &Path) -> Result<String, ServerError> {
+        let in_place = InPlace::lock(data_dir)?;
+        match self.only {
+            Some(Step::Swap) => return in_place.swap().map(|()| "the restored data is in place".to_owned()),
+            Some(Step::Empty) => return in_place.set_aside().map(|()| "the data was set aside".to_owned()),
+            Some(Step::Prepare) | None => {}
+        }
+        let beside = in_place.prepare()?;
+        let line = self.restore(&beside, data_dir).inspect_err(|_| drop(std::fs::remove_dir_all(&beside)))?;
+        if self.only.is_some() {
+            return Ok(line);
+        }
+        in_place.swap()?;
+        Ok(match in_place::leftovers(data_dir).first().filter(|_| !self.json) {
+            Some(kept) => format!(
+                "{line}\nthe former data is in {}, which the server deletes when it serves; rename it to keep it",
+                kept.display()
+            ),
+            None => line,
+        })
+    }
+
+    /// Fills the directory `to`, which will be the data directory `data_dir`. Returns the line to print.
+    fn restore(&self, to: &Path, data_dir: &Path) -> Result<String, ServerError> {
         let (sha256, store, name) = (self.sha256.as_deref(), self.store.as_deref(), data_dir.display());
         let from = Location::parse(&self.from).map_err(|error| ServerError::Configuration(error.to_string()))?;
-        let (newest, from_store, shard) = (self.newest, self.from_store.as_deref(), self.shard);
-        let request = RestoreRequest { from: &from, newest, from_store, to: &data_dir, sha256, store, shard };
-        let Some(Outcome { backup, shards, totals }) = request.run()? else {
+        let (newest, until, from_store, shard) = (self.newest, self.until, self.from_store.as_deref(), self.shard);
+        let request = RestoreRequest { from: &from, newest, until, from_store, to, sha256, store, shard };
+        let Some(Outcome { backup, shards, totals, point, replayed }) = request.run()? else {
+            if let Some((until, shards)) = point_of(to) {
+                self.write_choice(&Choice { backup: None, until: Some(until), shards });
+            }
             let text = format!(
                 "nothing was done: {name} was already restored from {} backup, and keeps all later writes; to get the data of the backup, restore it into another directory",
                 if newest { "a" } else { "this" }
             );
-            return succeed(out, &if self.json { json!({"restoredBefore": true}).to_string() } else { text });
+            return Ok(if self.json { json!({"restoredBefore": true}).to_string() } else { text });
         };
-        let choice = Choice { backup: newest.then(|| backup.name()), shards };
-        if let Some(file) = self.termination_log.filter(|_| newest || !choice.shards.is_empty()) {
-            // The data is restored, so a failure to name the backup must not fail the pod.
-            let _ = std::fs::write(file, format!("{}\n", to_json(&choice)));
-        }
-        let line = match totals {
-            _ if self.json => to_json(&Report { empty: totals.is_none(), totals, choice }),
-            Some(Restored { last_sequence, files, bytes, records }) => format!(
+        let until = point.as_ref().map(|point| point.until.to_string());
+        let choice = Choice { backup: newest.then(|| backup.name()), until, shards };
+        self.write_choice(&choice);
+        Ok(match (totals.clone(), point.zip(replayed)) {
+            _ if self.json => to_json(&Report { empty: totals.is_none(), totals, replayed, choice }),
+            (_, Some((point, replayed))) => format!("restored into {name}: {}", describe(&point, replayed)),
+            (Some(Restored { last_sequence, files, bytes, records }), None) => format!(
                 "restored into {name}: {records} records up to sequence {last_sequence}, {files} files of {bytes} bytes, all verified{}",
                 choice.backup.map(|backup| format!("; the backup is {backup}")).unwrap_or_default()
             ),
-            None => format!("{backup} has no part for this shard, so the shard starts empty in {name}"),
-        };
-        succeed(out, &line)
+            (None, None) => format!("{backup} has no part for this shard, so the shard starts empty in {name}"),
+        })
     }
+
+    /// Writes the termination message, if the restore has chosen something.
+    fn write_choice(&self, choice: &Choice) {
+        let has_chosen = choice.backup.is_some() || choice.until.is_some() || !choice.shards.is_empty();
+        if let Some(file) = self.termination_log.as_ref().filter(|_| has_chosen) {
+            // The data is restored, so a failure to name the backup must not fail the pod.
+            let _ = std::fs::write(file, format!("{}\n", to_json(choice)));
+        }
+    }
+}
+
+fn describe(point: &Point, Replayed { entries, keys, expired_keys }: Replayed) -> String {
+    let flush = if point.flush.is_some() { ", before the flush" } else { "" };
+    let expired =
+        if expired_keys > 0 { format!("; {expired_keys} of the keys have expired since") } else { String::new() };
+    let time = Zone::local().plain(point.at);
+    format!("{keys} keys as of {time}{flush}, from a base and {entries} entries, all verified{expired}")
 }
 
 fn sha256(text: &str) -> Result<String, &'static str> {

@@ -6,6 +6,7 @@
 use kvs_commands::json::{Shape, store_keys_in};
 use kvs_commands::{Accepted, Format, Request, Session, VALUE_LIMIT_ADVICE};
 use kvs_engine::PlainSet;
+use kvs_protocol::maintenance::Maintenance;
 use kvs_protocol::resp::{ProtocolError, Splitter};
 use kvs_protocol::watch::Watch;
 use kvs_protocol::{ErrorCode, FrameBuffer, Response, Verb, WireError};
@@ -65,13 +66,19 @@ impl Received {
         }
     }
 
-    /// Decodes a line that is not one of the verbs: it is a watch, or gets `refusal`.
+    /// Decodes a line that is not one of the verbs: it is a watch or a request about the group, or gets `refusal`.
     fn of_other_line(line: &[u8], refusal: Response) -> Self {
         let is_unknown = refusal.body.as_ref().is_err_and(|error| error.code == ErrorCode::UnknownVerb);
         let refusal = match is_unknown.then(|| Watch::decode_in_shard(line)).flatten().unwrap_or(Err(refusal)) {
             Ok((watch, shard)) => {
                 let format = ResponseFormat::Json(watch.id.clone(), Shape::Whole);
                 return Self::Json(Request::Watch(Box::new(watch)), shard, format);
+            }
+            Err(refusal) => refusal,
+        };
+        let refusal = match is_unknown.then(|| Maintenance::decode(line)).flatten().unwrap_or(Err(refusal)) {
+            Ok((request, shard, id)) => {
+                return Self::Json(Request::of_maintenance(&request), shard, ResponseFormat::Json(id, Shape::Whole));
             }
             Err(refusal) => refusal,
         };

@@ -180,6 +180,7 @@ fn server_of(engine: impl KvsEngine, limits: Limits, credentials: Option<Credent
         threads: 1,
         store_id: Box::new(|| None),
         replication: Box::new(|| None),
+        read_log: None,
         shards: None,
         allows_flush: true,
     };

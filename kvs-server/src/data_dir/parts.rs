@@ -44,6 +44,14 @@ impl Source {
         Ok(Self { location, list, checksums })
     }
 
+    /// The error for a restore of several shards into one directory.
+    pub(super) fn needs_shard(backup: &Location, shards: &[u32]) -> ServerError {
+        ServerError::Configuration(format!(
+            "{backup} is a backup of the shards {shards:?}; restore each of them into its own data directory with \
+             --shard NUMBER, or on Kubernetes into a store with spec.shards"
+        ))
+    }
+
     /// The directory of a part; fails if the part is missing.
     pub(crate) fn require_part(&self, shard: u32) -> Result<Location, ServerError> {
         let part = self.location.join(&part_name(shard));
@@ -64,13 +72,7 @@ impl Source {
             }
             return Ok(Some((self.location.clone(), self.checksums.clone())));
         };
-        let Some(shard) = shard else {
-            return Err(ServerError::Configuration(format!(
-                "{} is a backup of the shards {shards:?}; restore each of them into its own data directory with \
-                 --shard NUMBER, or on Kubernetes into a store with spec.shards",
-                self.location
-            )));
-        };
+        let shard = shard.ok_or_else(|| Self::needs_shard(&self.location, &shards))?;
         if !shards.contains(&shard) {
             return Ok(None);
         }

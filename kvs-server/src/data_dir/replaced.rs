@@ -142,12 +142,12 @@ pub(crate) fn finish_interrupted(directory: &Path) -> Result<(), ServerError> {
 }
 
 /// Renames a directory durably.
-fn rename(from: &Path, to: &Path) -> io::Result<()> {
+pub(super) fn rename(from: &Path, to: &Path) -> io::Result<()> {
     fs::rename(from, to).and_then(|()| sync_parent(to))
 }
 
 /// Whether a directory is a mount point.
-fn is_mounted(directory: &Path) -> bool {
+pub(super) fn is_mounted(directory: &Path) -> bool {
     let device = |path: &Path| fs::metadata(path).map(|found| found.dev()).ok();
     device(directory) != device(&directory.join(".."))
 }

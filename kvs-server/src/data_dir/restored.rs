@@ -1,4 +1,4 @@
-//! Creates a data directory from a backup. The restore can be interrupted at any time and repeated.
+//! Creates a data directory from a backup, or from an archive. The restore can be interrupted at any time and repeated.
 //!
 //! Invariants:
 //! * the restore fills a scratch directory, and renames it to the data directory (`DATA`) after checking every byte;
@@ -32,14 +32,17 @@ use std::path::Path;
 use kvs_engine::backup::Restored;
 use kvs_engine::storage::{RealStorage, Storage as _, create_directory};
 use kvs_objects::Location;
-use kvs_objects::backups::{self, LIST_NAME};
-use kvs_objects::origin::{self, Candidate, Origin, Wanted};
-use kvs_protocol::backup_record::{Checksums, to_hex};
+use kvs_objects::archive::{Point, Until};
+use kvs_objects::backups::LIST_NAME;
+use kvs_objects::origin::{Wanted, whole_store};
+use kvs_protocol::backup_record::to_hex;
 use kvs_protocol::names::EngineName;
+use kvs_protocol::termination::{NEEDED_VOLUME, TerminationMessage};
 use serde::{Deserialize, Serialize};
 
+use super::choice::{self, Choice};
 use super::identity::{IDENTITY_NAME, Identity};
-use super::parts::Source;
+use super::replay::Replayed;
 use super::small_file::{self, failed, if_exists, sync_directory, sync_parent, with_suffix};
 use super::{checksums, download};
 use crate::digest::digest;
@@ -69,6 +72,9 @@ struct Note {
     /// Otherwise it is the SHA-256 of the backup's URL, or of the file list in the backup's directory. The
     /// number of a shard other than 0 follows after a slash.
     backup: String,
+    /// For an archive: the point that `--until` has led to, and the shards that have a part in it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    point: Option<(String, Vec<u32>)>,
 }
 
 /// The source and target of a restore.
@@ -77,7 +83,9 @@ pub(crate) struct RestoreRequest<'a> {
     pub(crate) from: &'a Location,
     /// Whether to restore the newest backup in `from`. Any earlier restore then counts as a restore of that backup.
     pub(crate) newest: bool,
-    /// With `newest`, the store whose backup is wanted. By default it is `store`.
+    /// The point to restore from the archive in `from`.
+    pub(crate) until: Option<Until>,
+    /// With `newest` or `until`, the store whose backup is wanted. By default it is `store`.
     pub(crate) from_store: Option<&'a str>,
     /// The data directory.
     pub(crate) to: &'a Path,
@@ -96,6 +104,9 @@ pub(crate) struct Outcome {
     pub(crate) shards: Vec<u32>,
     /// `None` if the backup has no part for the shard, so the shard starts empty.
     pub(crate) totals: Option<Restored>,
+    /// `None` for a backup.
+    pub(crate) point: Option<Point>,
+    pub(crate) replayed: Option<Replayed>,
 }
 
 impl RestoreRequest<'_> {
@@ -107,6 +118,8 @@ impl RestoreRequest<'_> {
     pub(crate) fn run(&self) -> Result<Option<Outcome>, ServerError> {
         let id = match (self.sha256, self.from) {
             _ if self.newest => None,
+            // A restarted container must not restore another `latest`, so the id has the point as it was asked for.
+            _ if let Some(until) = self.until => Some(self.of_shard(format!("{} {until}", self.from))),
             // The user may have deleted the backup after an earlier run restored it.
             (None, Location::Local(path)) if !path.exists() && self.has_restored()? => return Ok(None),
             _ => Some(self.id_of(self.from)?),
@@ -132,10 +145,12 @@ impl RestoreRequest<'_> {
             return Ok(None);
         }
         self.check_target()?;
-        let backup = if self.newest { self.find_newest()? } else { self.from.clone() };
+        let backup = if self.newest { choice::newest(self.from, self.wanted())? } else { self.from.clone() };
         let id = id.map_or_else(|| self.id_of(&backup), Ok)?;
-        let source = Source::open(backup, self.sha256)?;
-        let part = source.part(self.shard)?;
+        let choice = match self.until {
+            Some(until) => Choice::of_archive(&backup, until, self.wanted(), self.shard)?,
+            None => Choice::of_backup(backup, self.sha256, self.shard)?,
+        };
         // The lock prevents a server from creating an empty store in the data directory during the restore.
         let _lock = if target_exists { Some(lock_directory(self.to)?) } else { None };
         clear(&scratch)?;
@@ -146,9 +161,11 @@ impl RestoreRequest<'_> {
             // The restored files get the owner of the data directory, even if the command runs as root.
             create_directory(&scratch, self.to).map_err(failed("cannot create", &scratch))?;
         }
-        let totals = self.fill(part, &scratch, id).inspect_err(|_| {
+        let (totals, replayed) = self.fill(&choice, &scratch, id).map_err(|error| {
+            let error = with_needed_volume(error, &choice, &scratch);
             // Best effort: no server opens the scratch directory, and the next run replaces it.
             let _ = clear(&scratch);
+            error
         })?;
         if target_exists {
             self.move_out(&scratch)?;
@@ -157,44 +174,25 @@ impl RestoreRequest<'_> {
                 .and_then(|()| sync_parent(self.to))
                 .map_err(failed("cannot create", self.to))?;
         }
-        let shards = source.list.map(|list| list.shards()).unwrap_or_default();
-        Ok(Some(Outcome { backup: source.location, shards, totals }))
+        let Choice { location: backup, shards, point, .. } = choice;
+        Ok(Some(Outcome { backup, shards, totals, point, replayed }))
     }
 
-    /// The newest complete backup of the wanted store. Subdirectories are not searched, because they belong to other
-    /// stores.
-    fn find_newest(&self) -> Result<Location, ServerError> {
-        let (directory, shown) = (self.from, self.from.shown());
-        let mut found = backups::find(directory, 0).map_err(failed("cannot list", &shown))?;
-        if found.is_empty() {
-            let advice = "name the directory that directly contains the backups; `kvs-client backups` lists them";
-            return Err(ServerError::Configuration(format!("{directory} holds no complete backup; {advice}")));
-        }
-        let origins = found.iter().map(|backup| Origin::of(&backup.location)).collect::<io::Result<Vec<_>>>();
-        let origins = origins.map_err(failed("cannot read", &shown))?;
-        let named: Vec<_> = found
-            .iter()
-            .zip(&origins)
-            .map(|(backup, origin)| Candidate { path: &backup.path, bytes: backup.bytes, origin })
-            .collect();
-        // A backup names the store of shard 0. The operator calls shard N of that store NAME-sN.
-        let whole = self.store.zip(self.shard).and_then(|(store, shard)| store.strip_suffix(&format!("-s{shard}")));
-        let own = whole.filter(|_| self.shard > Some(0)).or(self.store);
-        let chosen = origin::newest(&named, self.from_store.map_or(Wanted::Own(own), Wanted::Named));
-        let chosen = chosen
-            .map_err(|cause| ServerError::Configuration(format!("cannot choose a backup in {directory}: {cause}")))?;
-        Ok(found.swap_remove(chosen).location)
+    /// The store whose data is wanted, if there is a choice. A backup names the store of shard 0.
+    fn wanted(&self) -> Wanted<'_> {
+        let own = self.store.map(|store| whole_store(store, self.shard.unwrap_or(0)));
+        self.from_store.map_or(Wanted::Own(own), Wanted::Named)
     }
 
     /// Writes the restored files and `restored.json` into the scratch directory.
     fn fill(
         &self,
-        part: Option<(Location, Checksums)>,
+        choice: &Choice,
         scratch: &Path,
         id: String,
-    ) -> Result<Option<Restored>, ServerError> {
+    ) -> Result<(Option<Restored>, Option<Replayed>), ServerError> {
         let failed = failed("cannot write into", scratch);
-        let restored = match &part {
+        let restored = match &choice.part {
             Some((backup @ Location::Local(path), checksums)) => {
                 checksums::verify(backup, checksums, |name| backup.join(name))?;
                 Some(kvs_engine::backup::restore(path, scratch)?)
@@ -202,14 +200,16 @@ impl RestoreRequest<'_> {
             Some((backup, checksums)) => Some(download::restore(backup, checksums, scratch)?),
             None => RealStorage::create(scratch).map(|_| None).map_err(&failed)?,
         };
+        let replayed = choice.log.as_ref().map(|log| log.replay(scratch)).transpose()?;
         if let Some(store) = self.store.filter(|_| restored.is_some()) {
             // The data goes to a different store, which needs its own ids.
             if_exists(fs::remove_file(scratch.join(IDENTITY_NAME))).map_err(&failed)?;
             Identity::establish(scratch, EngineName::Kvs, Some(store))?;
         }
         // Write `restored.json` last, because it marks the directory as complete. All other files are already durable.
-        small_file::write_json(scratch, MARKER_NAME, &Note { version: VERSION, backup: id }).map_err(failed)?;
-        Ok(restored)
+        let point = choice.point.as_ref().map(|point| (point.until.to_string(), point.shards()));
+        small_file::write_json(scratch, MARKER_NAME, &Note { version: VERSION, backup: id, point }).map_err(failed)?;
+        Ok((restored, replayed))
     }
 
     /// Whether an earlier restore created the data directory for this store.
@@ -222,8 +222,11 @@ impl RestoreRequest<'_> {
 
     /// Identifies the wanted part of a backup.
     fn id_of(&self, backup: &Location) -> Result<String, ServerError> {
-        let shard = self.shard.filter(|shard| *shard > 0).map(|shard| format!("/{shard}"));
-        Ok(self.id_of_whole(backup)? + &shard.unwrap_or_default())
+        Ok(self.of_shard(self.id_of_whole(backup)?))
+    }
+
+    fn of_shard(&self, id: String) -> String {
+        id + &self.shard.filter(|shard| *shard > 0).map(|shard| format!("/{shard}")).unwrap_or_default()
     }
 
     /// Identifies a backup. A backup in a bucket is identified without a request, so that a restored store can restart
@@ -276,12 +279,28 @@ impl RestoreRequest<'_> {
     }
 }
 
+/// The point of the archive that a directory was restored to, and the shards that have a part in it.
+pub(crate) fn point_of(directory: &Path) -> Option<(String, Vec<u32>)> {
+    note(directory).ok()??.point
+}
+
+/// Adds the size that the operator grows a volume to, if the error is a full volume. Each attempt asks for more.
+fn with_needed_volume(error: ServerError, choice: &Choice, scratch: &Path) -> ServerError {
+    let message = TerminationMessage { cause: error.cause(), text: error.to_string() };
+    if !message.is_about_space() && !matches!(error, ServerError::Engine(kvs_engine::Error::NoSpace)) {
+        return error;
+    }
+    let capacity = RealStorage::existing(scratch).map_or(0, |volume| volume.volume_bytes());
+    let mebibytes = (2 * choice.bytes()).max(capacity + capacity / 2).div_ceil(1 << 20);
+    ServerError::io(format!("no space left, {NEEDED_VOLUME}{mebibytes}Mi"), io::Error::other(message.text))
+}
+
 fn names_in(directory: &Path) -> io::Result<Vec<OsString>> {
     fs::read_dir(directory)?.map(|entry| Ok(entry?.file_name())).collect()
 }
 
 /// Locks a directory that is being filled, so that no server opens it.
-fn lock_directory(directory: &Path) -> Result<Box<dyn Send + Sync>, ServerError> {
+pub(super) fn lock_directory(directory: &Path) -> Result<Box<dyn Send + Sync>, ServerError> {
     let lock = RealStorage::existing(directory).and_then(|storage| storage.lock());
     let lock = lock.map_err(failed("cannot lock", directory))?;
     lock.ok_or_else(|| kvs_engine::Error::Locked { folder: directory.to_owned() }.into())

@@ -1,18 +1,20 @@
 //! `AllKeys` runs the requests that may visit every key of a database: it scans, counts and removes keys. Its methods
 //! block until their data is durable.
 
-use std::sync::{Arc, mpsc};
+use std::sync::Arc;
 
 use kvs_commands::{Batch, Channels, KeyPage, Shards, wire_error};
 use kvs_engine::database::{DATABASES, DatabaseStats, split, stored_key};
 use kvs_engine::dynamic::Store;
 use kvs_engine::limits::{CLEAR_BATCH_KEYS, DEFAULT_PAGE_KEYS, MAX_PAGE_KEYS};
-use kvs_engine::{Clock, Completion, Mutation, Scan};
+use kvs_engine::{Clock, Mutation, Scan};
+use kvs_protocol::archive::Flush;
 use kvs_protocol::limits::MAX_PAGE_BYTES;
 use kvs_protocol::{Entry, ErrorCode, Page, WireError};
 
 use super::clear_lock::ClearLock;
 use super::cursors::Cursors;
+use super::group_log::{GroupLog, run_batch};
 use super::server_info::ServerInfo;
 use crate::limits::NUMBERED_PAGE_BYTES;
 use crate::responses::peer::Peer;
@@ -27,6 +29,7 @@ pub(super) struct AllKeys {
     cursors: Cursors,
     clear_lock: ClearLock,
     allows_flush: bool,
+    log: Option<GroupLog>,
 }
 
 fn for_client<T>(result: kvs_engine::Result<T>) -> Result<T> {
@@ -34,9 +37,22 @@ fn for_client<T>(result: kvs_engine::Result<T>) -> Result<T> {
 }
 
 impl AllKeys {
-    pub(super) fn new(store: Arc<dyn Store>, channels: Arc<Channels>, server: &ServerInfo) -> Self {
+    pub(super) fn new(
+        store: Arc<dyn Store>,
+        channels: Arc<Channels>,
+        server: &ServerInfo,
+        log: Option<GroupLog>,
+    ) -> Self {
         let (shards, allows_flush) = (server.shards.clone(), server.allows_flush);
-        Self { store, channels, shards, cursors: Cursors::default(), clear_lock: ClearLock::default(), allows_flush }
+        Self {
+            store,
+            channels,
+            shards,
+            cursors: Cursors::default(),
+            clear_lock: ClearLock::default(),
+            allows_flush,
+            log,
+        }
     }
 
     /// One page of a scan, for a JSON client.
@@ -162,6 +178,13 @@ impl AllKeys {
         let (client, connection) = (peer.address.map(tracing::field::display), peer.connection);
         let client_name = Some(&peer.name).filter(|name| !name.is_empty());
         tracing::info!(client, client_name, connection, database, "a client flushes {keys}");
+        if let Some(log) = self.log.as_ref().filter(|_| !has_prefix) {
+            let flushed = self.current_stats()?.into_iter().filter(|it| database.is_none_or(|one| one == it.database));
+            // A second flush must not hide the first one from `before-flush`.
+            if let keys @ 1.. = flushed.map(|stats| stats.keys).sum() {
+                for_client(log.mark_flush(Flush { database, keys }))?;
+            }
+        }
         Ok(guard)
     }
 
@@ -182,11 +205,8 @@ impl AllKeys {
 
     /// Removes keys without the notification `del`, which Redis does not send for a flush.
     fn remove_quietly(&self, database: u8, keys: &[Vec<u8>]) -> Result<()> {
-        let (sender, result) = mpsc::channel();
         let batch = Batch::of_flush(database, keys, Arc::default()).with_channels(&self.channels);
-        self.store.run(Box::new(batch), Completion::call(move |result| drop(sender.send(result))));
-        self.store.kick();
-        let outcome = for_client(result.recv().unwrap_or(Err(kvs_engine::Error::Closed)))?;
+        let outcome = for_client(run_batch(&*self.store, batch))?;
         Batch::check(outcome).map_err(|failure| WireError::new(failure.code, failure.text))
     }
 }

@@ -35,10 +35,18 @@ type Part = Result<BackupPart, WireError>;
 /// either here or as the only part of the stream.
 pub(super) fn begin(store: &Arc<dyn Store>, slots: &Arc<Semaphore>) -> Result<BackupParts, WireError> {
     let slot = Arc::clone(slots).try_acquire_owned().map_err(|_| refusal(&**store))?;
-    let (sender, parts) = channel(STREAM_PARTS);
     let store = Arc::clone(store);
+    spawn(slot, move |target| Ok(store.backup_into(target, &[IDENTITY_NAME])?.last_sequence))
+}
+
+/// Streams the files that `write` creates, from a thread of its own. `write` returns their last sequence number.
+pub(super) fn spawn(
+    slot: OwnedSemaphorePermit,
+    write: impl FnOnce(&dyn Storage) -> kvs_engine::Result<u64> + Send + 'static,
+) -> Result<BackupParts, WireError> {
+    let (sender, parts) = channel(STREAM_PARTS);
     let thread = thread::Builder::new().name("kvs-backup".to_owned());
-    thread.spawn(move || run(&*store, sender, slot)).map(|_| parts).map_err(|error| {
+    thread.spawn(move || run(write, sender, slot)).map(|_| parts).map_err(|error| {
         tracing::error!(%error, "cannot start the thread of a backup");
         WireError::new(ErrorCode::Busy, "cannot start a thread for the backup; try again later")
     })
@@ -57,13 +65,13 @@ fn refusal(store: &dyn Store) -> WireError {
     }
 }
 
-fn run(store: &dyn Store, sender: Sender<Part>, slot: OwnedSemaphorePermit) {
+fn run(write: impl FnOnce(&dyn Storage) -> kvs_engine::Result<u64>, sender: Sender<Part>, slot: OwnedSemaphorePermit) {
     let stream = Stream { sender: sender.clone(), staged: HashMap::new(), files: 0, bytes: 0, crc32c: 0 };
     let target = StreamStorage { stream: Arc::new(Mutex::new(stream)) };
-    let last = match store.backup_into(&target, &[IDENTITY_NAME]) {
-        Ok(backup) => {
+    let last = match write(&target) {
+        Ok(last_sequence) => {
             let Stream { files, bytes, crc32c, .. } = *target.stream.lock().unwrap_or_else(PoisonError::into_inner);
-            Ok(BackupPart::End(BackupEnd { files, bytes, crc32c, last_sequence: backup.last_sequence }))
+            Ok(BackupPart::End(BackupEnd { files, bytes, crc32c, last_sequence }))
         }
         Err(error) => Err(wire_error(&error)),
     };

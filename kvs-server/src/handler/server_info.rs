@@ -13,6 +13,7 @@ use kvs_protocol::version::commit;
 use kvs_protocol::{Answer, ErrorCode, Info, WireError};
 use serde_json::{Value, json};
 
+use super::group_log::ReadLog;
 use crate::diagnostics::slowlog::SlowLog;
 use crate::metrics::{Labels, Metrics, load_section};
 use crate::responses::reply::Reply;
@@ -30,6 +31,8 @@ pub(crate) struct ServerInfo {
     pub(crate) store_id: Box<dyn Fn() -> Option<String> + Send + Sync>,
     /// Returns the replication state, as in `/status`; `None` without replication.
     pub(crate) replication: Box<dyn Fn() -> Option<Replication> + Send + Sync>,
+    /// `None` without replication.
+    pub(crate) read_log: Option<ReadLog>,
     /// `None` unless the server serves cluster clients.
     pub(crate) shards: Option<Arc<Shards>>,
     /// The setting `allowFlush`.

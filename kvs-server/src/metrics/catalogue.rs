@@ -256,6 +256,16 @@ catalogue! {
     REPLICATION_CLOCK_OFFSET = gauge("kvs_replication_clock_offset_seconds", Seconds, &["member"],
         "The clock of another member's machine minus the clock of this machine.", "Are the clocks of the members synchronized?");
 
+    ARCHIVE_TIMESTAMP = gauge("kvs_archive_timestamp_seconds", Timestamp, &[],
+        "Latest time to which the archive can restore the store; 0 before its first base. Only members of a store with an archive have the metrics kvs_archive_*.",
+        "How many writes would be lost with all members?");
+    ARCHIVE_START_TIMESTAMP = gauge("kvs_archive_start_timestamp_seconds", Timestamp, &[],
+        "Earliest time to which the archive can restore the store; 0 before its first base.", "How far back can I go?");
+    ARCHIVE_GAPS = gauge("kvs_archive_gaps", Count, &[],
+        "Places where the archive lacks entries of the running groups.", "Are there times to which I can't go back?");
+    ARCHIVE_GAP_TIMESTAMP = gauge("kvs_archive_gap_timestamp_seconds", Timestamp, &[],
+        "End of the last gap of the archive; 0 without a gap.", "Is the gap new?");
+
     SHARD_SLOTS = gauge("kvs_shard_slots", Count, &["shard"],
         "Slots that this server's shard serves, of 16,384. Only servers with shards have the metrics kvs_shard_*, and the label is always the number of their own shard.",
         "Which part of the store does this shard hold?");

@@ -19,6 +19,13 @@ pub(super) fn export(to: &Builder, status: &Replication) {
     }
     to.value(&catalogue::REPLICATION_ELECTIONS, status.elections);
     to.value(&catalogue::REPLICATION_FAILED_PROPOSALS, status.failed_proposals);
+    if let Some(archive) = &status.archive {
+        let (start, end) = archive.range_ms.unwrap_or_default();
+        to.value(&catalogue::ARCHIVE_TIMESTAMP, end / 1000);
+        to.value(&catalogue::ARCHIVE_START_TIMESTAMP, start / 1000);
+        to.value(&catalogue::ARCHIVE_GAPS, archive.gaps.into());
+        to.value(&catalogue::ARCHIVE_GAP_TIMESTAMP, archive.last_gap_ms.map_or(0, |(_, end)| end / 1000));
+    }
 
     let addresses: BTreeSet<&str> = status.members.iter().map(|member| &member.address[..]).collect();
     let addresses = Vec::from_iter(addresses);

@@ -151,6 +151,12 @@ pub const FIELDS: &[Field] = &[
         "none",
         "domain in which the members are looked up, in place of the domain in their addresses; for a group that has moved as a whole",
     ),
+    fixed(
+        "replication.archived",
+        "BOOL",
+        "false",
+        "declares that `kvs-client archive` should run, so that a member keeps its log and reports a missing archive from its start",
+    ),
     reloads(
         "shards.count",
         "N",

@@ -30,6 +30,8 @@ pub struct ReplicationSettings {
     pub round_trip_ms: Option<u64>,
     /// The domain in which the members are looked up, in place of the domain in their addresses.
     pub domain: Option<String>,
+    /// Whether the store should have an archive; `None` means no.
+    pub archived: Option<bool>,
 }
 
 #[cfg(feature = "replication")]
@@ -63,7 +65,7 @@ pub(crate) fn read_secrets(flag: &str, path: Option<&PathBuf>) -> Result<Vec<Vec
 
 /// Converts and validates the replication settings. The error describes the invalid setting.
 pub(super) fn replication_settings(config: ReplicationConfig) -> Result<Option<ReplicationSettings>, String> {
-    let ReplicationConfig { members, own, secret_file, founded, round_trip_ms, domain } = config;
+    let ReplicationConfig { members, own, secret_file, founded, round_trip_ms, domain, archived } = config;
     let Some(MemberList(members)) = members else {
         // The round trip is allowed alone, so that it can be set before a store has several members.
         if own.is_none() && secret_file.is_none() && founded.is_none() {
@@ -95,6 +97,7 @@ pub(super) fn replication_settings(config: ReplicationConfig) -> Result<Option<R
         is_founded: founded == Some(true),
         round_trip_ms,
         domain,
+        archived,
     }))
 }
 

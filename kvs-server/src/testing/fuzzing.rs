@@ -64,6 +64,7 @@ impl Bench {
             threads: 1,
             store_id: Box::new(|| None),
             replication: Box::new(|| None),
+            read_log: None,
             shards: None,
             allows_flush: true,
         };

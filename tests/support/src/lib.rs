@@ -19,7 +19,7 @@ mod waiting;
 pub use before_each::BeforeEach;
 pub use hooked::Hooked;
 pub use network::{free_address, http_get, try_http_get};
-pub use programs::{clean_command, program, tool};
+pub use programs::{Running, clean_command, program, tool};
 pub use random::Random;
 pub use redis::Redis;
 pub use server::ServerProcess;

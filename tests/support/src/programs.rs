@@ -27,3 +27,13 @@ pub fn clean_command(program: impl AsRef<OsStr>) -> Command {
     command.env_remove("KUBECONFIG").env("HOME", "/nonexistent").stdin(Stdio::null());
     command
 }
+
+/// A program in the background. Dropping this value kills it.
+pub struct Running(pub std::process::Child);
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}

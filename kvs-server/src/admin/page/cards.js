@@ -1,8 +1,8 @@
-// Builds the cards that show the present state: members, shards, keys, volume, compaction, and how to connect.
+// Builds the cards that show the present state: members, shards, keys, volume, compaction, archive, and how to connect.
 
 import { bar, card, dot, element, facts, table } from "./elements.js";
 import { age, bytes, count, counted, percent } from "./format.js";
-import { VOLUME_WARNING } from "./verdict.js";
+import { isLate, VOLUME_WARNING } from "./verdict.js";
 
 /** @typedef {import("./status").Status} Status */
 /** @typedef {import("./metrics.js").Metrics} Metrics */
@@ -128,6 +128,24 @@ export function compaction(status, metrics) {
       ["reclaimed", bytes(status.compactionReclaimedBytes)],
       ["backlog", bytes(status.compactionBacklogBytes)],
     ]),
+  );
+}
+
+/** @param {Status} status */
+export function archive({ replication }) {
+  if (!replication?.archive) return undefined;
+  const { rangeMs, gaps, lastGapMs, problem } = replication.archive;
+  /** @param {number | undefined} at */
+  const time = (at) => (at ? new Date(at).toLocaleString(undefined, { timeZoneName: "short" }) : "none");
+  return card(
+    "Archive",
+    [isLate(replication.archive) ? dot("warn", rangeMs ? "late" : "no base yet") : dot("good", "current")],
+    facts([
+      ["earliest restore", time(rangeMs?.[0])],
+      ["latest restore", time(rangeMs?.[1])],
+      ["gaps", gaps ? dot("warn", `${count(gaps)}, the last after ${time(lastGapMs?.[0])}`) : "none"],
+    ]),
+    problem && element("p", "", problem),
   );
 }
 

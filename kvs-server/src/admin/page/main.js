@@ -43,7 +43,7 @@ function showState(status, metrics) {
   show("server", [element("span", "", unbroken.join(" · "))]);
   announce(judge(status));
   history.add(metrics);
-  show("group", [cards.members(status), cards.shards(status)]);
+  show("group", [cards.members(status), cards.shards(status), cards.archive(status)]);
   show("plots", history.cards());
   show("data", [cards.keys(status, metrics), cards.volume(status), cards.compaction(status, metrics)]);
   show("connect", [cards.connect(status)]);

@@ -37,6 +37,14 @@ export interface Replication {
   lag: number;
   problem: string | null;
   unreachable: { address: string; message: string }[];
+  archive?: Archive;
+}
+
+export interface Archive {
+  rangeMs: [number, number] | null;
+  gaps: number;
+  lastGapMs: [number, number] | null;
+  problem: string | null;
 }
 
 export interface Shards {

@@ -8,6 +8,9 @@ import { counted, percent } from "./format.js";
 /** From this share of the volume on, the page warns, as the alert KvsDiskSpaceLow does. */
 export const VOLUME_WARNING = 0.85;
 
+/** Whether an archive has not advanced for 2 minutes. @param {import("./status").Archive} archive */
+export const isLate = ({ rangeMs }) => !rangeMs || Date.now() - rangeMs[1] > 120_000;
+
 /** @type {Record<string, Verdict>} */
 const STATES = {
   starting: ["warn", "Not ready: starting", "The server is opening its data."],
@@ -34,6 +37,8 @@ export function judge({ state, replication, shards, readOnly, damagedSegments, v
   if (shards && !shards.slots) return ["warn", "Ready, but without slots", "This shard has no keys to serve."];
   if (used >= VOLUME_WARNING) return ["warn", "Ready, but space is low", `The volume is ${percent(used)} full.`];
   if (replication?.problem) return ["warn", "Ready, but the group needs attention", replication.problem];
+  if (replication?.archive && isLate(replication.archive))
+    return ["warn", "Ready, but the archive is behind", replication.archive.problem ?? "Is the archiver running?"];
   const where = (replication?.members.length ?? 0) > 1 ? "on the disks of most members" : "on disk";
   const isDurable = sync === "always" || replication;
   return [

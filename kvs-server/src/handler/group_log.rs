@@ -1,0 +1,112 @@
+//! Serves the requests about the Raft log of a group: `log`, which the archiver sends, and `forfeit`. Also writes the
+//! notes by which all members learn of them, and of a flush.
+
+use std::io;
+use std::sync::{Arc, mpsc};
+
+use kvs_commands::{Batch, Shards, wire_error};
+use kvs_engine::dynamic::Store;
+use kvs_engine::storage::Storage;
+use kvs_engine::{Completion, Error, Outcome};
+use kvs_protocol::archive::{ENTRIES_FILE, EntryName, Flush, LogRequest, PAGE_FILE, Page};
+use kvs_protocol::maintenance::{FLUSH_NOTE, FORFEIT_NOTE, Maintenance, PROGRESS_NOTE};
+use kvs_protocol::{Answer, ErrorCode, WireError};
+use serde::Serialize;
+use tokio::sync::Semaphore;
+
+use super::backup_stream;
+use crate::limits::MAX_LOG_READERS;
+use crate::responses::reply::Reply;
+
+/// Waits for all earlier writes, and passes the entries after an entry to a function.
+pub(crate) type ReadLog =
+    Arc<dyn Fn(Option<&EntryName>, &mut dyn FnMut(&[u8]) -> io::Result<()>) -> kvs_engine::Result<Page> + Send + Sync>;
+
+/// The error of a server without a Raft log.
+const NO_LOG: &str = "this server has no Raft log; restart it as a group of one, with the engine kvs and \
+                      --replication-members 127.0.0.1:4001 --replication-self 127.0.0.1:4001";
+
+/// The Raft log of this member.
+#[derive(Clone)]
+pub(super) struct GroupLog {
+    store: Arc<dyn Store>,
+    read: ReadLog,
+    readers: Arc<Semaphore>,
+}
+
+impl GroupLog {
+    pub(super) fn new(store: &Arc<dyn Store>, read: ReadLog) -> Self {
+        Self { store: Arc::clone(store), read, readers: Arc::new(Semaphore::new(MAX_LOG_READERS)) }
+    }
+
+    /// Runs a request. `log` is `None` without replication. A forfeit blocks until it is in the log.
+    pub(super) fn serve(log: Option<&Self>, request: Maintenance, shards: Option<&Shards>) -> Reply {
+        let result = match (request, log) {
+            (Maintenance::Log(_), None) => Err(WireError::new(ErrorCode::NotSupported, NO_LOG)),
+            (Maintenance::Log(request), Some(log)) => log.stream(*request),
+            (Maintenance::Forfeit {}, Some(log)) if shards.is_some_and(has_lost_data) => log.forfeit(),
+            (Maintenance::Forfeit {}, _) => {
+                let message = "this is not a shard that has lost its data; nothing was changed";
+                Err(WireError::new(ErrorCode::InvalidRequest, message))
+            }
+        };
+        result.unwrap_or_else(Reply::Refused)
+    }
+
+    /// Marks the place in the log after which a flush removes its first key. A full disk or a leader of an older version
+    /// must not prevent the flush, so it then has no mark.
+    pub(super) fn mark_flush(&self, flush: Flush) -> kvs_engine::Result<()> {
+        self.note_if_possible(FLUSH_NOTE, &flush)
+    }
+
+    fn forfeit(&self) -> Result<Reply, WireError> {
+        let outcome = self.note(FORFEIT_NOTE, &()).map_err(|error| wire_error(&error))?;
+        Batch::check(outcome).map_err(|failure| WireError::new(failure.code, failure.text))?;
+        tracing::warn!("a client has given up the keys that this shard has lost");
+        Ok(Reply::Direct(Answer::Null))
+    }
+
+    fn stream(&self, request: LogRequest) -> Result<Reply, WireError> {
+        let busy = |_| WireError::new(ErrorCode::Busy, "too many clients read the log; try again later");
+        let (slot, log) = (Arc::clone(&self.readers).try_acquire_owned().map_err(busy)?, self.clone());
+        backup_stream::spawn(slot, move |target| log.send(&request, target)).map(Reply::Backup)
+    }
+
+    /// Writes the files of the response. Returns the index of the last applied entry.
+    fn send(&self, LogRequest { after, progress }: &LogRequest, target: &dyn Storage) -> kvs_engine::Result<u64> {
+        progress.iter().try_for_each(|progress| self.note_if_possible(PROGRESS_NOTE, progress))?;
+        let failed = |error| Error::io("sending the Raft log", error);
+        let entries = target.create(ENTRIES_FILE).map_err(failed)?;
+        let page = (self.read)(after.as_ref(), &mut |lines| entries.write_at(lines, 0).map(drop))?;
+        target.create(PAGE_FILE).and_then(|file| file.write_at(&serde_json::to_vec(&page)?, 0)).map_err(failed)?;
+        Ok(page.head.index)
+    }
+
+    fn note_if_possible(&self, channel: &[u8], note: &impl Serialize) -> kvs_engine::Result<()> {
+        match self.note(channel, note) {
+            Ok(_) | Err(Error::NoSpace | Error::TooManyFiles) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Blocks until the note is in the log.
+    fn note(&self, channel: &[u8], note: &impl Serialize) -> kvs_engine::Result<Outcome> {
+        let payload = serde_json::to_vec(note).expect("numbers and texts can be written as JSON");
+        run_batch(&*self.store, Batch::of_note(channel, &payload))
+    }
+}
+
+/// Runs a batch, and blocks until it is durable.
+pub(super) fn run_batch(store: &dyn Store, batch: Batch) -> kvs_engine::Result<Outcome> {
+    let (sender, result) = mpsc::channel();
+    store.run(Box::new(batch), Completion::call(move |result| drop(sender.send(result))));
+    store.kick();
+    result.recv().unwrap_or(Err(Error::Closed))
+}
+
+/// Whether a shard of a store with several shards serves no slot. A restored shard waits for shard 0 in the same way,
+/// but has a record of its slots, and so ignores a forfeit.
+fn has_lost_data(shards: &Shards) -> bool {
+    let status = shards.status();
+    shards.is_split() && status.map.is_none() && status.slots.is_empty()
+}
