@@ -22,7 +22,7 @@ use kvs_protocol::version::long_version;
 use crate::error::{EXIT_CODES, Error};
 use crate::output::Output;
 
-pub(crate) use commands::{BackupFlags, BackupsFlags, BenchFlags, Command};
+pub(crate) use commands::{ArchiveFlags, BackupFlags, BackupsFlags, BenchFlags, Command, ForfeitFlags};
 pub(crate) use connection::ConnectionFlags;
 pub(crate) use data::{DataCommand, ScanFlags, SetOptions, WatchFlags};
 pub(crate) use expiry::time_left;

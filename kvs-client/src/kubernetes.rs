@@ -12,6 +12,7 @@ mod doctor;
 mod drill;
 mod finding;
 mod group;
+mod in_place;
 mod job;
 mod logs;
 mod recover;
@@ -19,6 +20,7 @@ mod repair;
 mod report;
 mod restore;
 mod shards;
+mod source;
 mod status;
 mod target;
 
@@ -49,6 +51,7 @@ pub(crate) async fn run(
         KubectlCommand::Backup(flags) => backup::run(cluster, id, flags, output).await,
         KubectlCommand::Backups(flags) => backups::run(cluster, flags, output).await,
         KubectlCommand::Drill(flags) => drill::run(cluster, id, flags, output).await,
+        KubectlCommand::Restore(flags) if flags.in_place => in_place::run(cluster, id, flags, output).await,
         KubectlCommand::Restore(flags) => restore::run(cluster, id, flags, output).await,
         KubectlCommand::Repair(flags) => repair::run(cluster, id, flags, output).await,
         KubectlCommand::Recover { yes, wait, .. } => recover::run(cluster, id, *yes, wait.limit(), output).await,

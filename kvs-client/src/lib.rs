@@ -2,7 +2,7 @@
 //!
 //! `arguments` parses the command line, and `output` prints the results. Between them runs one of three programs:
 //! * `shell`: the commands for keys, the status and the prompt.
-//! * `transfer`: import, export and backup.
+//! * `transfer`: import, export, backup and archive.
 //! * `kubernetes`: `kubectl kvs`.
 //!
 //! All reach a store through `connection`.
@@ -45,8 +45,8 @@ use connection::shards::Router;
 use error::Error;
 use input::Input;
 use output::Output;
-use shell::{bench, command, manual, prompt};
-use transfer::{backup, export, import};
+use shell::{bench, command, forfeit, manual, prompt};
+use transfer::{archive, backup, export, import};
 
 /// Runs one command and returns its exit code, as listed by `--help`.
 pub fn run(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
@@ -104,6 +104,8 @@ async fn dispatch(arguments: Arguments) -> Result<(), Error> {
         Command::Export(export) => export::run(&mut session()?, flags.database(variable)?, export, output).await,
         Command::Backup(backup) => backup::run(&mut *session()?, backup, output).await,
         Command::Backups(flags) => backup::list::run(&flags, output),
+        Command::Archive(flags) => archive::run(&mut *session()?, &flags).await,
+        Command::Forfeit(flags) => forfeit::run(&mut *session()?, &flags, output).await,
         Command::Bench(bench) => bench::run(&mut session()?, bench, output).await,
         Command::Repl { history } => prompt::run(session()?, history_file(history), output).await,
         #[cfg(feature = "kubernetes")]

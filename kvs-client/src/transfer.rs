@@ -1,5 +1,6 @@
 //! The commands that copy a whole store: import, export and backup.
 
+pub(crate) mod archive;
 pub(crate) mod backup;
 pub(crate) mod collection;
 pub(crate) mod export;

@@ -1,6 +1,7 @@
 //! The crate's integration tests, with one module for each subject. The modules form a single test binary, so the
 //! linker runs only once.
 
+mod archive;
 mod bench;
 mod changes;
 mod collections;

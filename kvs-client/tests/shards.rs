@@ -201,3 +201,21 @@ fn a_store_gets_one_forwarded_port_for_each_shard() {
     through("shop/orders", "count").assert_prints("2\n");
     assert_eq!(cluster.state().forwards, 6);
 }
+
+#[test]
+fn a_lost_shard_serves_its_slots_again_after_a_forfeit() {
+    let (here, store) = (tempdir().unwrap(), Shards::new(2));
+    let mut servers = store.start_all(here.path(), "shard-");
+    // The slots of these keys are 3300 and 15495.
+    ["set b kept", "set a lost"].iter().for_each(|line| drop(servers[0].succeed(line)));
+    servers[0].run(["forfeit", "--shard", "1", "--yes"]).assert_fails_naming(2, &["has its data"]);
+    servers.remove(1).kill();
+    let (first, _second) = (&servers[0], store.start(1, &here.path().join("empty")));
+    let export = || first.run(["--timeout", "1", "export"]);
+    until("the export names the command", || export().errors.contains("forfeit --shard 1").then_some(()));
+    first.run(["forfeit", "--shard", "1"]).assert_fails_naming(2, &["--yes"]);
+    first.succeed("forfeit --shard 1 --yes");
+    first.succeed("set a new");
+    let exported = first.run(["export"]);
+    assert_eq!(exported.text(), "{\"key\":\"b\",\"value\":\"kept\"}\n{\"key\":\"a\",\"value\":\"new\"}\n");
+}

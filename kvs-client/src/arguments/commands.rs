@@ -4,12 +4,16 @@
 //! `KVS_<COMMAND>_<FLAG>` for a flag of a single command.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::builder::{BoolishValueParser, OsStringValueParser, TypedValueParser as _};
 use clap::{Args, Subcommand};
 use clap_complete::Shell;
+use kvs_objects::archive::Until;
+use kvs_protocol::shards::MAX_SHARDS;
 
 use super::data::DataCommand;
+use super::expiry::duration;
 use super::kubectl::{KubectlCommand, namespace_flag};
 use super::transfer::{ExportFlags, ImportFlags};
 
@@ -36,11 +40,19 @@ pub(crate) enum Command {
         after_help = "Examples:\n  kvs-client backup monday\n  kvs-client backup tuesday --remove monday\n  kvs-client backup s3://backups/orders/monday"
     )]
     Backup(BackupFlags),
-    /// List the complete backups in a directory or in object storage, oldest first; needs no server
+    /// List the complete backups and the archive in a directory or in object storage, oldest first; needs no server
     #[command(
         after_help = "Examples:\n  kvs-client backups /backups\n  kvs-client backups s3://backups/orders -o json"
     )]
     Backups(BackupsFlags),
+    /// Copy every write of a running store into a directory or into object storage, for `kvs-server restore --until`
+    #[command(
+        after_help = "Examples:\n  kvs-client archive /backups\n  kvs-client archive s3://backups/orders --keep 30d"
+    )]
+    Archive(ArchiveFlags),
+    /// Give up the keys of a shard that has lost its data and has no backup, so that its slots are served again
+    #[command(after_help = "Examples:\n  kvs-client forfeit --shard 1\n  kvs-client forfeit --shard 1 --yes")]
+    Forfeit(ForfeitFlags),
     /// Measure the throughput and latency of a server under load
     #[command(
         after_help = "Examples:\n  kvs-client bench --connections 64 --reads 90\n  kvs-client bench --rate 1000 --duration 60"
@@ -110,6 +122,45 @@ pub(crate) struct BackupsFlags {
     /// If the command fails, write the error as one JSON object into this file
     #[arg(long, value_name = "FILE", env = "KVS_BACKUPS_TERMINATION_LOG")]
     pub(crate) termination_log: Option<PathBuf>,
+    /// Print only the state that a restore to this time would give: such as 14:02, latest or before-flush
+    #[arg(long, value_name = "TIME", env = "KVS_BACKUPS_UNTIL")]
+    pub(crate) until: Option<Until>,
+    /// With --until, the store, if the archive has several
+    #[arg(long, value_name = "NAMESPACE/NAME", env = "KVS_BACKUPS_FROM_STORE", requires = "until")]
+    pub(crate) from_store: Option<String>,
+    /// With --until, the store that would get the data. The Job of `kubectl kvs` sets it
+    #[arg(long, value_name = "NAMESPACE/NAME", env = "KVS_BACKUPS_OWN_STORE", hide = true)]
+    pub(crate) own_store: Option<String>,
+    /// The zone of the times in an error. The Job of `kubectl kvs` gets that of its user
+    #[arg(long, value_name = "ZONE", env = "KVS_BACKUPS_ZONE", hide = true)]
+    pub(crate) zone: Option<String>,
+}
+
+/// The arguments of `archive`.
+#[derive(Debug, Args)]
+pub(crate) struct ArchiveFlags {
+    /// A directory, or a URL such as s3://BUCKET/PATH, which uses the AWS_* environment variables; it can hold the
+    /// store's backups too
+    #[arg(value_name = "DIR")]
+    pub(crate) target: PathBuf,
+    /// How far back a restore must be possible
+    #[arg(long, value_name = "TIME", default_value = "7d", env = "KVS_ARCHIVE_KEEP", value_parser = duration)]
+    pub(crate) keep: Duration,
+    /// The time between two uploads. The writes of this time can be lost with all members
+    #[arg(long, value_name = "TIME", default_value = "5s", env = "KVS_ARCHIVE_INTERVAL", value_parser = duration)]
+    pub(crate) interval: Duration,
+}
+
+/// The arguments of `forfeit`.
+#[derive(Debug, Args)]
+pub(crate) struct ForfeitFlags {
+    /// The number of the lost shard. Its members must run, with empty data directories
+    #[arg(long, value_name = "NUMBER", env = "KVS_FORFEIT_SHARD",
+          value_parser = clap::value_parser!(u32).range(..i64::from(MAX_SHARDS)))]
+    pub(crate) shard: u32,
+    /// Accept that the keys of the shard are lost
+    #[arg(long, env = "KVS_FORFEIT_YES", value_parser = BoolishValueParser::new())]
+    pub(crate) yes: bool,
 }
 
 /// The arguments of `bench`.

@@ -1,5 +1,7 @@
 //! Parses durations that users type, such as `15m`, and formats durations for output, such as `14m 59s`.
 
+use std::time::Duration;
+
 use jiff::{Span, SpanRelativeTo};
 use kvs_protocol::Expiry;
 
@@ -17,6 +19,12 @@ pub(super) fn expiry(text: &str) -> Result<Expiry, String> {
     milliseconds
         .map(Expiry::After)
         .ok_or_else(|| "expected a time such as 500ms, 30s, 15m, 12h, 7d or never".to_owned())
+}
+
+/// Parses a duration.
+pub(super) fn duration(text: &str) -> Result<Duration, &'static str> {
+    let Ok(Expiry::After(milliseconds)) = expiry(text) else { return Err("expected a time such as 30s, 12h or 7d") };
+    Ok(Duration::from_millis(milliseconds))
 }
 
 /// Formats a duration in its two largest units, rounded down.

@@ -64,14 +64,14 @@ pub(crate) enum KubectlCommand {
         after_help = "Examples:\n  kubectl kvs backup quickstart --claim backups\n  kubectl kvs backup quickstart --bucket shop --secret keys --name monday"
     )]
     Backup(KubectlBackupFlags),
-    /// List the backups on a volume or in a bucket
+    /// List the backups and the archive on a volume or in a bucket
     #[command(
         after_help = "Examples:\n  kubectl kvs backups quickstart\n  kubectl kvs backups --bucket shop --secret keys"
     )]
     Backups(KubectlBackupsFlags),
-    /// Create a store from a backup
+    /// Create a store from a backup or from a time of an archive; with --in-place, replace the data of a store
     #[command(
-        after_help = "Examples:\n  kubectl kvs restore copy --from monday\n  kubectl kvs restore copy --bucket shop --secret keys --path quickstart --newest"
+        after_help = "Examples:\n  kubectl kvs restore copy --from monday\n  kubectl kvs restore copy --bucket shop --secret keys --path quickstart --newest\n  kubectl kvs restore quickstart --in-place --until before-flush"
     )]
     Restore(RestoreFlags),
     /// Restore the newest backup into a scratch store, verify it, and delete the scratch store
@@ -146,6 +146,11 @@ impl WaitFlags {
     pub(crate) fn limit(self) -> Option<Duration> {
         (!self.no_wait).then(|| Duration::from_secs(self.wait))
     }
+
+    /// The maximum time to wait for a step that later ones need, even with `--no-wait`.
+    pub(crate) const fn limit_of_a_step(self) -> Duration {
+        Duration::from_secs(self.wait)
+    }
 }
 
 /// The arguments of `hibernate`, `resume`, `pause` and `unpause`.
@@ -215,9 +220,20 @@ pub(crate) struct KubectlBackupsFlags {
 
 /// The arguments of `restore`.
 #[derive(Debug, Clone, Args)]
+#[command(group = clap::ArgGroup::new("choice").args(["newest", "until"]))]
 pub(crate) struct RestoreFlags {
     #[command(flatten)]
     pub(crate) store: StoreFlags,
+    /// Replace the data of the existing store, by default with its newest backup; prints the plan and asks first
+    #[arg(long, env = "KVS_RESTORE_IN_PLACE", value_parser = BoolishValueParser::new())]
+    #[arg(conflicts_with_all = ["like", "size", "no_wait"])]
+    pub(crate) in_place: bool,
+    /// With --in-place, don't ask
+    #[arg(long, env = "KVS_RESTORE_YES", value_parser = BoolishValueParser::new(), requires = "in_place")]
+    pub(crate) yes: bool,
+    /// Restore this time from the archive: such as 14:02, '2026-03-01 14:02:30 UTC' or '10m ago'; or latest; or before-flush
+    #[arg(long, value_name = "TIME", env = "KVS_RESTORE_UNTIL", conflicts_with = "from")]
+    pub(crate) until: Option<String>,
     /// The KvsBackup, in the same namespace; it takes precedence over --claim and --bucket
     #[arg(long, value_name = "BACKUP", env = "KVS_RESTORE_FROM")]
     pub(crate) from: Option<String>,
@@ -226,8 +242,8 @@ pub(crate) struct RestoreFlags {
     /// Restore the newest backup in --path; without this flag, --path is the directory of one backup
     #[arg(long, env = "KVS_KUBECTL_RESTORE_NEWEST", value_parser = BoolishValueParser::new(), conflicts_with = "from")]
     pub(crate) newest: bool,
-    /// With --newest, the store whose backup to restore, if --path has backups of several stores
-    #[arg(long, value_name = "NAMESPACE/NAME", env = "KVS_RESTORE_FROM_STORE", requires = "newest")]
+    /// With --newest or --until, the store whose data to restore, if --path has backups of several stores
+    #[arg(long, value_name = "NAMESPACE/NAME", env = "KVS_RESTORE_FROM_STORE", requires = "choice")]
     pub(crate) from_store: Option<String>,
     /// Copy the spec of this store; with --from, by default the spec of the store that was backed up
     #[arg(long, value_name = "STORE", env = "KVS_RESTORE_LIKE")]
@@ -246,6 +262,9 @@ pub(crate) struct DrillFlags {
     pub(crate) store: StoreFlags,
     #[command(flatten)]
     pub(crate) target: Box<TargetFlags>,
+    /// Restore this time from the archive instead: such as 14:02, latest or before-flush
+    #[arg(long, value_name = "TIME", env = "KVS_DRILL_UNTIL")]
+    pub(crate) until: Option<String>,
     /// The store whose backup to restore; by default the store itself
     #[arg(long, value_name = "NAMESPACE/NAME", env = "KVS_DRILL_FROM_STORE")]
     pub(crate) from_store: Option<String>,

@@ -24,7 +24,7 @@ mod tests;
 
 use std::time::{Duration, Instant};
 
-use kvs_protocol::shards::MOVED;
+use kvs_protocol::shards::Moved;
 use kvs_protocol::{Answer, ConnectOptions, ErrorCode, Info, Request, Verb, WireError};
 use tokio::time::{sleep, timeout};
 
@@ -47,8 +47,8 @@ const MAX_IDLE_TIME: Duration = Duration::from_secs(60);
 /// How often to check whether an unresponsive server has been replaced.
 const SUCCESSOR_POLL: Duration = Duration::from_millis(500);
 
-/// The result of a request, or the message of the error `moved`, with which a shard refuses a key of another one.
-pub(crate) type Routed<T> = Result<T, String>;
+/// The result of a request, or the redirection with which a shard refuses a key of another one.
+pub(crate) type Routed<T> = Result<T, Moved>;
 
 /// The server or store that a command connects to.
 #[derive(Clone)]
@@ -283,7 +283,11 @@ impl Session {
                 let result = match response.body {
                     _ if refusal.is_some() => continue,
                     Ok(result) => Ok(result),
-                    Err(WireError { code: ErrorCode::Other, message }) if message.starts_with(MOVED) => Err(message),
+                    Err(WireError { code: ErrorCode::Other, ref message })
+                        if let Some(moved) = Moved::parse(message) =>
+                    {
+                        Err(moved)
+                    }
                     Err(error) => {
                         refusal = Some(explained(error));
                         continue;

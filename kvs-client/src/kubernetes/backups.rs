@@ -1,4 +1,4 @@
-//! `backups`: lists the complete backups on a PVC or in a bucket. A Job reads the target, because only a pod can mount
+//! `backups`: lists the complete backups and the archive on a PVC or in a bucket. A Job reads the target, because only a pod can mount
 //! a PVC, use a service account's identity, or reach an endpoint inside the cluster.
 //!
 //! Invariants: the list comes from the target alone, so it needs no KvsStore and no KvsBackup. The target is not
@@ -10,7 +10,9 @@ use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::Pod;
 use kube::Api;
 use kube::api::{ListParams, LogParams};
-use kvs_objects::origin::Origin;
+use kvs_objects::archive::Until;
+use kvs_objects::archive::time::{self, Zone};
+use kvs_objects::origin::{self, Candidate, Origin, Wanted};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -19,12 +21,13 @@ use super::job::{self, Job, State, TERMINATION_LOG};
 use super::logs::READ_LOGS;
 use super::target::Target;
 use crate::arguments::KubectlBackupsFlags;
-use crate::cluster::ClusterError;
-use crate::connection::api_server::{Cluster, STORE};
+use crate::cluster::{ClusterError, StoreName};
+use crate::connection::api_server::{BACKUP, Cluster, STORE, name_of};
 use crate::error::Error;
 use crate::escape;
 use crate::interrupt::DeferredSignals;
 use crate::output::{Output, print_info};
+use crate::transfer::backup::archived::{Resolved, Summary};
 
 /// The name of the Job's container.
 const CONTAINER: &str = "backups";
@@ -43,39 +46,101 @@ pub(super) struct Listed {
     pub(super) origin: Origin,
     /// The shards that have a part in the backup.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    shards: Vec<u8>,
+    pub(super) shards: Vec<u32>,
+    /// When the backup began, and the number of keys. Only its KvsBackup has them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) started: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) keys: Option<u64>,
+}
+
+/// A Job that reads a target.
+pub(super) struct Reader<'a> {
+    pub(super) cluster: &'a Cluster,
+    /// The store whose settings the Job gets; may be null.
+    pub(super) store: &'a Value,
+    pub(super) image: Option<&'a str>,
+    pub(super) limit: Duration,
 }
 
 impl Listed {
     /// The number of shards that a restore needs; `None` for a backup without shards.
     pub(super) fn shard_count(&self) -> Option<u32> {
-        self.shards.iter().max().map(|last| u32::from(*last) + 1)
+        self.shards.iter().max().map(|last| last + 1)
+    }
+
+    /// Chooses the backup of the store `id` as `bootstrap.newest` does. The error is `None` if `directory` has no backup.
+    pub(super) fn newest(
+        mut listed: Vec<Self>,
+        directory: &str,
+        store: &Value,
+        id: &StoreName,
+        from_store: Option<&str>,
+    ) -> Result<Self, Option<String>> {
+        // A subdirectory may hold the backups of another store.
+        listed.retain(|backup| backup.path.rsplit_once('/').is_some_and(|(parent, _)| parent == directory));
+        if listed.is_empty() {
+            return Err(None);
+        }
+        let own = name_on_volumes(store, id);
+        let backups: Vec<_> =
+            listed.iter().map(|Self { path, bytes, origin, .. }| Candidate { path, bytes: *bytes, origin }).collect();
+        let index = origin::newest(&backups, from_store.map_or(Wanted::Own(Some(&own)), Wanted::Named))?;
+        Ok(listed.swap_remove(index))
     }
 }
 
-/// Prints the backups, the oldest first.
+/// The name of a store as its volumes and its backups have it.
+pub(super) fn name_on_volumes(store: &Value, id: &StoreName) -> String {
+    format!("{}/{}", store["spec"]["storage"]["movedFromNamespace"].as_str().unwrap_or(&id.namespace), id.name)
+}
+
+/// Prints the backups, the oldest first, and then the archive.
 pub(super) async fn run(cluster: &Cluster, flags: &KubectlBackupsFlags, output: Output) -> Result<(), Error> {
     let name = flags.name.as_deref();
     let target = Target::find(cluster, name, &flags.target).await?;
-    let target = target.path().or(name).map_or_else(|| target.clone(), |path| target.at(path));
-    let store = store_if_any(cluster, name).await?;
-    let backups = list(cluster, &store, &target, flags.image.as_deref(), Duration::from_secs(flags.wait)).await?;
-    if backups.is_empty() {
-        print_info(&format!("there is no complete backup in {}", target.describe()));
-        return Ok(());
+    let target = name.map_or_else(|| target.clone(), |name| target.or_in(name));
+    let store = &store_if_any(cluster, name).await?;
+    let reader = Reader { cluster, store, image: flags.image.as_deref(), limit: Duration::from_secs(flags.wait) };
+    let mut log = reader.read(&target, &[]).await?;
+    let backups = reader.backups_in(&log, &target).await;
+    let is_named = Target::of_flags(&flags.target)?.is_some() || flags.target.path.is_some();
+    if let Some(archive) = Target::of_archive(store).filter(|archive| !is_named && *archive != target) {
+        log = reader.read(&archive, &[]).await?;
     }
+    let archives: Vec<Summary> = objects(&log, "archive");
+    if backups.is_empty() && archives.is_empty() {
+        print_info(&format!("there is no complete backup in {}", target.describe()));
+    }
+    print(&backups, output)?;
+    archives.iter().try_for_each(|it| output.report(&escape::join(&it.lines(&Zone::local())), &json!({"archive": it})))
+}
+
+fn print(backups: &[Listed], output: Output) -> Result<(), Error> {
     let width = backups.iter().map(|backup| backup.path.len()).max().unwrap_or(0).max("PATH".len());
-    let row = |[path, completed, bytes, store_id, store]: [&str; 5]| {
-        escape::line(&format!("{path:width$}  {completed:20}  {bytes:>13}  {store_id:32}  {store}"))
+    let store_width =
+        backups.iter().filter_map(|it| it.origin.store.as_ref()).map(String::len).max().unwrap_or(0).max(5);
+    let row = |[path, completed, bytes, store_id, store, started, keys]: [&str; 7]| {
+        escape::line(&format!(
+            "{path:width$}  {completed:20}  {bytes:>13}  {store_id:32}  {store:store_width$}  {started:20}  {keys}"
+        ))
     };
-    if output != Output::Json {
-        output.report(&row(["PATH", "COMPLETED", "BYTES", "STORE ID", "STORE"]), &Value::Null)?;
+    if output != Output::Json && !backups.is_empty() {
+        output.report(&row(["PATH", "COMPLETED", "BYTES", "STORE ID", "STORE", "STARTED", "KEYS"]), &Value::Null)?;
     }
     backups.iter().try_for_each(|backup| {
-        let Listed { path, completed, bytes, origin, .. } = backup;
-        let [store_id, store] = [&origin.store_id, &origin.store].map(|text| text.as_deref().unwrap_or("-"));
-        output.report(&row([path, completed, &bytes.to_string(), store_id, store]), &json!(backup))
+        let (Listed { path, completed, bytes, origin, started, .. }, keys) =
+            (backup, &backup.keys.map(|it| it.to_string()));
+        let [store_id, store, started, keys] =
+            [&origin.store_id, &origin.store, started, keys].map(|text| text.as_deref().unwrap_or("-"));
+        output.report(&row([path, completed, &bytes.to_string(), store_id, store, started, keys]), &json!(backup))
     })
+}
+
+/// The values of the field `name` in the lines of a log.
+fn objects<T: serde::de::DeserializeOwned>(log: &str, name: &str) -> Vec<T> {
+    let lines = log.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+    lines.filter_map(|line| T::deserialize(line.get(name)?).ok()).collect()
 }
 
 /// Reads a store; null if it does not exist.
@@ -87,39 +152,78 @@ pub(super) async fn store_if_any(cluster: &Cluster, name: Option<&str>) -> Resul
     }
 }
 
-/// Lists the backups in `target`, the oldest first. The Job takes its settings from `store`, which may be null.
-pub(super) async fn list(
-    cluster: &Cluster,
-    store: &Value,
-    target: &Target,
-    image: Option<&str>,
-    limit: Duration,
-) -> Result<Vec<Listed>, Error> {
-    let image = match image {
-        Some(image) => image.into(),
-        None => default_image(cluster, store).await?,
-    };
-    let signals = DeferredSignals::begin();
-    let job = Job::create(cluster, manifest(store, target, &image, limit)).await?;
-    let log = signals.interruptible(read(cluster, &job, target, limit)).await;
-    if let Err(error) = job.delete().await {
-        print_info(&format!("Job {} was not deleted: {error}", job.name));
+impl Reader<'_> {
+    /// Lists the backups in `target`, the oldest first.
+    pub(super) async fn list(&self, target: &Target) -> Result<Vec<Listed>, Error> {
+        Ok(self.backups_in(&self.read(target, &[]).await?, target).await)
     }
-    let mut backups: Vec<Listed> = log?.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
-    if let Some(directory) = target.path() {
-        backups.iter_mut().for_each(|backup| backup.path = format!("{directory}/{}", backup.path));
+
+    /// Finds the state that `until` leads to, in the archive in `target`. `id` is the store that would get the data.
+    pub(super) async fn resolve(
+        &self,
+        target: &Target,
+        until: Until,
+        id: &StoreName,
+        from_store: Option<&str>,
+    ) -> Result<Resolved, Error> {
+        let zone = Zone::local().offset(if let Until::Time(at) = until { at } else { time::now() });
+        let own = name_on_volumes(self.store, id);
+        let mut flags = vec![format!("--until={until}"), format!("--own-store={own}"), format!("--zone={zone}")];
+        flags.extend(from_store.map(|store| format!("--from-store={store}")));
+        let point = objects(&self.read(target, &flags).await?, "point").pop();
+        point.ok_or_else(|| {
+            ClusterError::WrongState(format!("the Job that has read {} left no result", target.describe())).into()
+        })
     }
-    Ok(backups)
+
+    /// The backups in the log of a Job, with what their KvsBackups add.
+    async fn backups_in(&self, log: &str, target: &Target) -> Vec<Listed> {
+        let mut backups: Vec<Listed> = log.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
+        let known = if backups.is_empty() { Vec::new() } else { self.cluster.all(BACKUP).await.unwrap_or_default() };
+        for backup in &mut backups {
+            if let Some(directory) = target.path() {
+                backup.path = format!("{directory}/{}", backup.path);
+            }
+            if let Some(status) = known.iter().map(|it| &it["status"]).find(|status| status["path"] == backup.path) {
+                (backup.started, backup.keys) =
+                    (status["startedAt"].as_str().map(str::to_owned), status["keys"].as_u64());
+            }
+        }
+        backups
+    }
+
+    /// Runs `kvs-client backups` with further flags, and returns its log.
+    async fn read(&self, target: &Target, flags: &[String]) -> Result<String, Error> {
+        let Self { cluster, store, limit, .. } = *self;
+        let image = match self.image {
+            Some(image) => image.into(),
+            None => default_image(cluster, store).await?,
+        };
+        let signals = DeferredSignals::begin();
+        let job = Job::create(cluster, manifest(store, target, flags, &image, limit)).await?;
+        let log = signals.interruptible(read(cluster, &job, target, limit)).await;
+        if let Err(error) = job.delete().await {
+            print_info(&format!("Job {} was not deleted: {error}", job.name));
+        }
+        log
+    }
 }
 
-fn manifest(store: &Value, target: &Target, image: &Value, limit: Duration) -> Value {
+fn manifest(store: &Value, target: &Target, flags: &[String], image: &Value, limit: Duration) -> Value {
     let location = target.location();
-    let command = ["/kvs-client", "backups", &location, "--output=json", "--termination-log", TERMINATION_LOG];
+    let mut command = vec!["/kvs-client", "backups", &location, "--output=json", "--termination-log", TERMINATION_LOG];
+    command.extend(flags.iter().map(String::as_str));
     let mut job = job::manifest(store, "kvs-backups-", CONTAINER, image, &command);
     // If this program is killed, Kubernetes ends the Job.
     job["spec"]["activeDeadlineSeconds"] = limit.as_secs().into();
     let pod = &mut job["spec"]["template"]["spec"];
     target.grant(pod);
+    if Target::of_archive(store).is_some() {
+        // A volume with ReadWriteOnce can be mounted only on the node of the archiver.
+        let archiver = json!({"matchLabels": {"kvs.aryavarth.io/archiver": name_of(store)}});
+        let term = json!({"weight": 100, "podAffinityTerm": {"labelSelector": archiver, "topologyKey": "kubernetes.io/hostname"}});
+        pod["affinity"] = json!({"podAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [term]}});
+    }
     if store.is_null() {
         // A quota admits only pods that declare their resources.
         pod["containers"][0]["resources"] = json!({"limits": {"cpu": "100m", "memory": "128Mi"}});
@@ -128,7 +232,7 @@ fn manifest(store: &Value, target: &Target, image: &Value, limit: Duration) -> V
 }
 
 /// The store's own image or the operator's default. The image that the pods run comes last, because it may be older.
-async fn default_image(cluster: &Cluster, store: &Value) -> Result<Value, ClusterError> {
+pub(super) async fn default_image(cluster: &Cluster, store: &Value) -> Result<Value, ClusterError> {
     let is_set = |image: &&Value| image.as_str().is_some_and(|image| !image.is_empty());
     if is_set(&&store["spec"]["image"]) {
         return Ok(store["spec"]["image"].clone());
@@ -147,7 +251,10 @@ async fn default_image(cluster: &Cluster, store: &Value) -> Result<Value, Cluste
 
 /// Waits for the Job, and returns its log.
 async fn read(cluster: &Cluster, job: &Job<'_>, target: &Target, limit: Duration) -> Result<String, Error> {
-    let failed = |cause: &str| ClusterError::WrongState(format!("cannot list {}: {cause}", target.describe()));
+    let failed = |cause: &str| match cause.starts_with("cannot go back") {
+        true => ClusterError::WrongState(cause.replace(&target.location(), &target.describe())),
+        false => ClusterError::WrongState(format!("cannot list {}: {cause}", target.describe())),
+    };
     let poll = async || match job.state().await? {
         State::InProgress(state) => Ok(Err(state)),
         State::Blocked(cause) | State::Failed(cause) => Err(failed(&cause).into()),

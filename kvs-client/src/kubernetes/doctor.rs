@@ -22,6 +22,7 @@ use serde_json::{Value, json};
 
 use super::collect::{Collected, PART_LIMIT};
 use super::finding::Finding;
+use super::in_place::is_unfinished;
 use super::shards::further;
 use crate::cluster::StoreName;
 use crate::connection::api_server::{Cluster, Condition, STORE, member_count};
@@ -58,7 +59,11 @@ pub(super) fn diagnose(collected: &Collected, id: &StoreName) -> Vec<Finding> {
     } else {
         findings
     };
-    findings.into_iter().chain(shared_majority(store, id)).collect()
+    let mut findings: Vec<_> = findings.into_iter().chain(shared_majority(store, id)).collect();
+    if let Some(first) = findings.first_mut().filter(|_| is_down(store)) {
+        first.description = format!("the store is down: {}", first.description);
+    }
+    findings
 }
 
 /// Returns the problems that the store's own status reports.
@@ -68,7 +73,33 @@ pub(super) fn from_status(store: &Value, id: &StoreName) -> Vec<Finding> {
 
 /// Converts the conditions that report a problem to findings.
 fn reported(store: &Value, id: &StoreName) -> Vec<Finding> {
-    degraded(store, id).into_iter().chain(refused_spec(store, id)).collect()
+    [restoring(store, id), degraded(store, id), refused_spec(store, id), archive(store, id)]
+        .into_iter()
+        .flatten()
+        .collect()
+}
+
+/// Whether a store with several members has failed to serve, although it should.
+fn is_down(store: &Value) -> bool {
+    let has = |name, holds| Condition::find(store, name).is_some_and(|found| found.holds == holds);
+    member_count(store) > 1 && !wants_hibernation(store) && has("Available", false) && has("Degraded", true)
+}
+
+fn restoring(store: &Value, id: &StoreName) -> Option<Finding> {
+    let (description, next) =
+        ("a restore in place is running, or was interrupted", format!("{} --in-place", id.plugin("restore")));
+    is_unfinished(store).then(|| Finding::new("RestoringInPlace", description, "the KvsStore has its annotation", next))
+}
+
+/// Detects an archive that does not keep up with a store that serves.
+fn archive(store: &Value, id: &StoreName) -> Option<Finding> {
+    let archiving = Condition::find(store, "Archiving").filter(|found| !found.holds)?;
+    Condition::find(store, "Available").filter(|available| available.holds)?;
+    let (evidence, next) = (
+        format!("condition Archiving: {}", archiving.reason),
+        id.kubectl(&format!("logs deployment/{}-archiver", id.name)),
+    );
+    Some(Finding::new(&archiving.reason, &archiving.message, evidence, next))
 }
 
 /// Orders the findings. `management` holds the findings that explain why the operator is not applying the spec, such as
@@ -211,7 +242,12 @@ fn shared_majority(store: &Value, id: &StoreName) -> Option<Finding> {
 /// Detects a store that is not Ready for an unknown reason.
 fn not_ready(store: &Value, id: &StoreName) -> Option<Finding> {
     let why = Condition::ready(store).err()?;
-    let description = "the store is not Ready yet, and no cause was found";
+    let is_changing = Condition::find(store, "Progressing").is_some_and(|progressing| progressing.holds);
+    let description = if is_changing {
+        "the store is changing, and not Ready yet"
+    } else {
+        "the store is not Ready yet, and no cause was found"
+    };
     Some(Finding::new("NotReady", description, why, id.plugin("status")))
 }
 
@@ -274,6 +310,8 @@ pub(super) fn text(collected: &Collected, findings: &[Finding], id: &StoreName) 
         lines.push(format!("   seen: {evidence}"));
         lines.push(format!("   next: {next}"));
     }
+    let archiving = Condition::find(&collected.store, "Archiving").filter(|archiving| archiving.holds);
+    lines.extend(archiving.map(|archiving| format!("archive: {}", archiving.message)));
     lines.extend(shards::progress(&collected.store).into_iter().chain(shards::note(collected)));
     lines.extend(collected.unknown().iter().map(|(what, why)| format!("not checked: {what} ({why})")));
     // Several servers may have failed in the same way.

@@ -1,4 +1,4 @@
-//! `drill`: restores the newest backup of a store into a scratch store, and reports the result. The restore compares
+//! `drill`: restores the newest backup of a store, or a time of its archive, into a scratch store, and reports the result. The restore compares
 //! every byte with the backup's checksums, and the server then opens the data.
 //!
 //! Invariants: the store and its backups are not changed. The scratch store is closed to the network. It is deleted
@@ -9,12 +9,13 @@ use std::time::{Duration, Instant};
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::ListParams;
-use kvs_objects::origin::{self, Candidate, Wanted};
+use kvs_objects::archive::time::Zone;
+use kvs_objects::origin::Origin;
 use serde_json::{Value, json};
 
-use super::backups::{self, Listed};
+use super::backups::{self, Listed, Reader};
 use super::target::Target;
-use super::{collect, restore, shards};
+use super::{collect, restore, shards, source};
 use crate::arguments::DrillFlags;
 use crate::cluster::{ClusterError, StoreName};
 use crate::connection::api_server::{Cluster, Condition, STORE};
@@ -36,23 +37,13 @@ const PASSING_REASONS: [&str; 7] =
 /// Runs the drill.
 pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &DrillFlags, output: Output) -> Result<(), Error> {
     let limit = Duration::from_secs(flags.wait);
-    let target = Target::find(cluster, Some(&id.name), &flags.target).await?;
-    let directory = target.path().unwrap_or(&id.name);
-    let target = target.at(directory);
     let store = backups::store_if_any(cluster, Some(&id.name)).await?;
     shards::require_whole(&store, id)?;
-    let listed = backups::list(cluster, &store, &target, flags.image.as_deref(), limit).await?;
-    let backup = choose(listed, directory, &store, id, flags.from_store.as_deref()).map_err(|cause| {
-        ClusterError::WrongState(match cause {
-            Some(cause) => format!("cannot choose a backup in {}: {cause}", target.describe()),
-            None => {
-                format!("there is no complete backup in {}; `{}` makes one", target.describe(), id.plugin("backup"))
-            }
-        })
-    })?;
-    let (source, scratch) = (target.at(&backup.path), scratch_name(&id.name, Timestamp::now()));
+    let reader = Reader { cluster, store: &store, image: flags.image.as_deref(), limit };
+    let ((backup, source, bootstrap), scratch) =
+        (choose(&reader, id, flags).await?, scratch_name(&id.name, Timestamp::now()));
     let (signals, began) = (DeferredSignals::begin(), Instant::now());
-    cluster.create(STORE, &scratch, scratch_spec(&store, &source, &backup, flags.image.as_deref())).await?;
+    cluster.create(STORE, &scratch, scratch_spec(&store, bootstrap, &backup, flags.image.as_deref())).await?;
     let parts = (1..backup.shard_count().unwrap_or(1)).map(|number| format!("{scratch}-s{number}"));
     let stores: Vec<String> = [scratch.clone()].into_iter().chain(parts).collect();
     let verified = signals.interruptible(verify(cluster, &stores, &source, limit)).await;
@@ -81,25 +72,25 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &DrillFlags, o
     deleted
 }
 
-/// Chooses the backup as `bootstrap.newest` does. The error is `None` if `directory` has no backup.
-fn choose(
-    mut listed: Vec<Listed>,
-    directory: &str,
-    store: &Value,
-    id: &StoreName,
-    from_store: Option<&str>,
-) -> Result<Listed, Option<String>> {
-    // A subdirectory may hold the backups of another store.
-    listed.retain(|backup| backup.path.rsplit_once('/').is_some_and(|(parent, _)| parent == directory));
-    if listed.is_empty() {
-        return Err(None);
-    }
-    let namespace = store["spec"]["storage"]["movedFromNamespace"].as_str().unwrap_or(&id.namespace);
-    let own = format!("{namespace}/{}", id.name);
-    let backups: Vec<_> =
-        listed.iter().map(|Listed { path, bytes, origin, .. }| Candidate { path, bytes: *bytes, origin }).collect();
-    let index = origin::newest(&backups, from_store.map_or(Wanted::Own(Some(&own)), Wanted::Named))?;
-    Ok(listed.swap_remove(index))
+/// The backup or the point of the archive to restore: its description, where it is, and the value of `bootstrap`.
+async fn choose(reader: &Reader<'_>, id: &StoreName, flags: &DrillFlags) -> Result<(Listed, Target, Value), Error> {
+    let from_store = flags.from_store.as_deref();
+    let Some(until) = flags.until.as_deref().map(source::until).transpose()? else {
+        let target = Target::find(reader.cluster, Some(&id.name), &flags.target).await?.or_in(&id.name);
+        let backup = source::newest(reader, &target, id, from_store).await?;
+        let target = target.at(&backup.path);
+        return Ok((backup, target.clone(), target.to_spec()));
+    };
+    let target = Target::find_archive(reader.store, &id.name, &flags.target)?;
+    let point = source::point(reader, &target, until, id, from_store).await?;
+    let (path, origin) =
+        (target.path().unwrap_or_default().to_owned(), Origin { store: point.store.clone(), ..Origin::default() });
+    let (completed, bootstrap) = (Zone::local().exact(point.at_ms), source::bootstrap(&target, &point));
+    Ok((
+        Listed { path, completed, bytes: point.bytes, origin, shards: point.shards, started: None, keys: None },
+        target,
+        bootstrap,
+    ))
 }
 
 fn scratch_name(store: &str, now: Timestamp) -> String {
@@ -108,8 +99,8 @@ fn scratch_name(store: &str, now: Timestamp) -> String {
 }
 
 /// The spec of `store`, with one member in each shard, which no client can reach. `store` is null if it does not exist.
-fn scratch_spec(store: &Value, source: &Target, backup: &Listed, image: Option<&str>) -> Value {
-    let mut spec = restore::spec(store, source.to_spec());
+fn scratch_spec(store: &Value, bootstrap: Value, backup: &Listed, image: Option<&str>) -> Value {
+    let mut spec = restore::spec(store, bootstrap);
     if store.is_null() {
         spec["storage"]["size"] = format!("{}Gi", (backup.bytes >> 30) * 2 + 2).into();
     }
@@ -200,7 +191,7 @@ mod tests {
             let backup = |(path, store)| json!({"path": path, "completed": "", "bytes": 1, "store": store});
             let listed = [("orders/own", "prod/orders"), ("orders/later", "staging/orders")].map(backup);
             let id = StoreName { namespace: namespace.into(), name: "orders".into() };
-            choose(serde_json::from_value(json!(listed)).unwrap(), "orders", &Value::Null, &id, from_store)
+            Listed::newest(serde_json::from_value(json!(listed)).unwrap(), "orders", &Value::Null, &id, from_store)
                 .map(|it| it.path)
         };
         assert_eq!(chosen("prod", None).unwrap(), "orders/own");

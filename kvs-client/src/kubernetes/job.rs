@@ -7,6 +7,7 @@
 use k8s_openapi::api::batch::v1 as batch;
 use k8s_openapi::api::core::v1::Event;
 use kube::api::{DeleteParams, ListParams, PostParams};
+use kvs_protocol::termination::TerminationMessage;
 use serde_json::{Value, json};
 
 use crate::cluster::{ClusterError, Permission};
@@ -14,6 +15,8 @@ use crate::connection::api_server::{Cluster, name_of};
 
 /// The file from which Kubernetes reads a container's termination message.
 pub(super) const TERMINATION_LOG: &str = "/dev/termination-log";
+/// The mount path of a member's volume. The data directory is on that volume.
+const DATA_MOUNT: &str = "/var/lib/kvs";
 /// The user id and group id of the images.
 const USER_ID: i64 = 65532;
 /// The time for which a finished Job is kept, in seconds, so that its log can be read.
@@ -89,6 +92,28 @@ pub(super) fn manifest(store: &Value, prefix: &str, component: &str, image: &Val
     })
 }
 
+/// Mounts the volume of a member in a Job's pod, which then runs where the member can, and as the same user.
+pub(super) fn mount_data(pod: &mut Value, store: &Value, member: &str) {
+    let append =
+        |list: &mut Value, item| *list = list.as_array().into_iter().flatten().cloned().chain([item]).collect();
+    pod["affinity"] = store["spec"]["scheduling"]["affinity"].clone();
+    let overrides = store["spec"]["podTemplate"]["spec"]["securityContext"].as_object();
+    overrides.into_iter().flatten().for_each(|(name, value)| pod["securityContext"][name] = value.clone());
+    append(
+        &mut pod["volumes"],
+        json!({"name": "data", "persistentVolumeClaim": {"claimName": format!("data-{member}")}}),
+    );
+    append(&mut pod["containers"][0]["volumeMounts"], json!({"name": "data", "mountPath": DATA_MOUNT}));
+}
+
+/// The cause in the termination message of `kvs-server`. The user can't follow advice about its flags.
+pub(super) fn server_failure(message: &str) -> String {
+    let cause =
+        TerminationMessage::parse(message).map_or_else(|| "it left no message".to_owned(), |message| message.text);
+    let clauses = cause.split("; ").enumerate().filter(|(index, clause)| *index == 0 || !clause.contains("--"));
+    clauses.map(|(_, clause)| clause).collect::<Vec<_>>().join("; ")
+}
+
 /// The store's resources. A spec may have an amount as a number, but the Rust type of a pod needs a string.
 fn resources(spec: &Value) -> Value {
     let mut resources = spec["resources"].clone();
@@ -116,6 +141,28 @@ impl<'a> Job<'a> {
         let job: batch::Job = serde_json::from_value(manifest).expect("the fields of a Job");
         let created = cluster.call(CREATE_JOB, cluster.api().create(&PostParams::default(), &job)).await?;
         Ok(Self { cluster, name: created.metadata.name.unwrap_or_default(), container })
+    }
+
+    /// Like [`create`](Self::create), for a manifest with a name. A Job with that name is taken as it is.
+    pub(super) async fn create_once(cluster: &'a Cluster, manifest: Value) -> Result<Self, ClusterError> {
+        let container = manifest["spec"]["template"]["spec"]["containers"][0]["name"].as_str().unwrap_or_default();
+        let job = Self::named(cluster, name_of(&manifest).to_owned(), container);
+        match cluster.call(GET_JOB, cluster.api::<batch::Job>().get_opt(&job.name)).await? {
+            Some(_) => Ok(job),
+            None => Self::create(cluster, manifest).await,
+        }
+    }
+
+    /// A Job that may exist.
+    pub(super) fn named(cluster: &'a Cluster, name: String, container: &str) -> Self {
+        Self { cluster, name, container: container.to_owned() }
+    }
+
+    /// Like [`delete`](Self::delete), for a Job that may be missing.
+    pub(super) async fn delete_if_any(&self) -> Result<(), ClusterError> {
+        self.delete()
+            .await
+            .or_else(|error| if matches!(error, ClusterError::NotFound { .. }) { Ok(()) } else { Err(error) })
     }
 
     /// The label selector for the Job's pod.

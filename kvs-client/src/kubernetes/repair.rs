@@ -8,7 +8,6 @@
 
 use std::time::Duration;
 
-use kvs_protocol::termination::TerminationMessage;
 use serde_json::{Value, json};
 
 use super::collect::DATA_DIRECTORY;
@@ -20,9 +19,6 @@ use crate::connection::api_server::{Cluster, Condition, STORE, selector};
 use crate::error::Error;
 use crate::escape;
 use crate::output::{self, Output};
-
-/// The mount path of a member's volume. The data directory is on that volume.
-const DATA_MOUNT: &str = "/var/lib/kvs";
 
 /// The two Jobs of a repair.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -96,10 +92,7 @@ fn job(store: &Value, name: &str, step: Step) -> Value {
     let command =
         ["/kvs-server", "repair", "--data-dir", DATA_DIRECTORY, flag, "--json", "--termination-log", TERMINATION_LOG];
     let mut job = job::manifest(store, &format!("{name}-repair-{word}-"), "repair", image, &command);
-    let pod = &mut job["spec"]["template"]["spec"];
-    pod["affinity"] = spec["scheduling"]["affinity"].clone();
-    pod["volumes"] = json!([{"name": "data", "persistentVolumeClaim": {"claimName": format!("data-{name}-0")}}]);
-    pod["containers"][0]["volumeMounts"] = json!([{"name": "data", "mountPath": DATA_MOUNT}]);
+    job::mount_data(&mut job["spec"]["template"]["spec"], store, &format!("{name}-0"));
     job
 }
 
@@ -119,13 +112,7 @@ async fn run_job(cluster: &Cluster, id: &StoreName, manifest: Value, limit: Dura
     };
     let message = cluster.wait_for(&format!("Job {name} is done"), limit, &describe, poll).await?;
     let report = serde_json::from_str::<Value>(&message).ok().filter(Value::is_object);
-    report.ok_or_else(|| {
-        let cause = TerminationMessage::parse(&message);
-        // The user can't follow advice about the flags of kvs-server.
-        let cause = cause.map_or_else(|| "it left no message".to_owned(), |message| message.text);
-        let clauses = cause.split("; ").enumerate().filter(|(index, clause)| *index == 0 || !clause.contains("--"));
-        failed(&clauses.map(|(_, clause)| clause).collect::<Vec<_>>().join("; ")).into()
-    })
+    report.ok_or_else(|| failed(&job::server_failure(&message)).into())
 }
 
 /// Whether the dry run found no damage.

@@ -1,12 +1,16 @@
-//! `restore`: creates a KvsStore from a KvsBackup, or from a directory on a PVC or in a bucket, and waits until it is
-//! ready. The spec is copied from the store that `--like` names, or else from the store of the KvsBackup.
+//! `restore`: creates a KvsStore from a KvsBackup, a directory or an archive on a PVC or in a bucket, and waits until
+//! it is ready. The spec is copied from the store that `--like` names, or else from the store of the KvsBackup.
 //!
 //! Invariants: no existing store is changed. The new store is running and managed, even if the old store is
 //! hibernated or paused.
 
+use kvs_objects::archive::Until;
+use kvs_objects::archive::time::Zone;
 use serde_json::{Value, json};
 
 use super::backup::State;
+use super::backups::Reader;
+use super::source;
 use super::target::Target;
 use crate::arguments::RestoreFlags;
 use crate::cluster::{ClusterError, StoreName};
@@ -15,8 +19,9 @@ use crate::error::Error;
 use crate::output::Output;
 
 /// The fields that a copy of a spec must not have, as `(path of the parent, name)`. They describe the state or the
-/// owner of the original store, its volumes, or a port that only one Service can have.
-const NOT_COPIED: [(&str, &str); 5] = [
+/// owner of the original store, its volumes, its archive, or a port that only one Service can have.
+const NOT_COPIED: [(&str, &str); 6] = [
+    ("", "archive"),
     ("", "shardOf"),
     ("", "desiredState"),
     ("", "reconcilePolicy"),
@@ -26,9 +31,14 @@ const NOT_COPIED: [(&str, &str); 5] = [
 
 /// Creates the store.
 pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &RestoreFlags, output: Output) -> Result<(), Error> {
-    let (from, mut spec) = match &flags.from {
-        Some(from) => (from.clone(), of_backup(cluster, from, flags).await?),
-        None => of_target(cluster, &id.name, flags).await?,
+    if cluster.get(STORE, &id.name).await.is_ok() {
+        let cause = format!("{id} exists; add --in-place to replace its data, or give the new store another name");
+        return Err(ClusterError::WrongState(cause).into());
+    }
+    let (from, mut spec) = match (&flags.from, &flags.until) {
+        (Some(from), _) => (from.clone(), of_backup(cluster, from, flags).await?),
+        (None, Some(until)) => of_archive(cluster, id, source::until(until)?, flags).await?,
+        (None, None) => of_target(cluster, &id.name, flags).await?,
     };
     if let Some(size) = &flags.size {
         spec["storage"]["size"] = size.as_str().into();
@@ -38,12 +48,38 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &RestoreFlags,
     let Some(limit) = flags.wait.limit() else {
         return output.report(&format!("{id} was created; `{}` shows its progress", id.plugin("status")), &object);
     };
-    let backup = if flags.newest { "the newest backup in" } else { "backup" };
+    let backup = match (flags.newest, &flags.until) {
+        (true, _) => "the newest backup in",
+        (false, Some(_)) => "the archive in",
+        (false, None) => "backup",
+    };
     let (awaited, next) = (format!("{id} is ready with the data of {backup} {from}"), id.plugin("doctor"));
     let poll = async || Ok(Condition::ready(&cluster.get(STORE, &id.name).await?));
     cluster.wait_for(&awaited, limit, &next, poll).await?;
     object["done"] = true.into();
     output.report(&awaited, &object)
+}
+
+/// Builds the spec of a store that starts from a point of an archive. Also returns a description of that point.
+async fn of_archive(
+    cluster: &Cluster,
+    id: &StoreName,
+    until: Until,
+    flags: &RestoreFlags,
+) -> Result<(String, Value), Error> {
+    let model = match &flags.like {
+        Some(like) => cluster.get(STORE, like).await?,
+        None => Value::Null,
+    };
+    let owner = StoreName { name: flags.like.clone().unwrap_or_else(|| id.name.clone()), ..id.clone() };
+    let target = Target::find_archive(&model, &owner.name, &flags.target)?;
+    let reader = Reader { cluster, store: &model, image: None, limit: flags.wait.limit_of_a_step() };
+    let point = source::point(&reader, &target, until, &owner, flags.from_store.as_deref()).await?;
+    let mut spec = spec(&model, source::bootstrap(&target, &point));
+    if let Some(last) = point.shards.iter().max().filter(|_| spec["shards"].is_null()) {
+        spec["shards"] = (last + 1).into();
+    }
+    Ok((format!("{} as of {}", target.describe(), point.describe(&Zone::local())), spec))
 }
 
 /// Builds the spec of a store that starts from a directory. Also returns a description of that directory.
@@ -81,12 +117,13 @@ async fn of_backup(cluster: &Cluster, from: &str, flags: &RestoreFlags) -> Resul
         return Err(ClusterError::WrongState(cause).into());
     }
     let backed_up = backup["spec"]["storeRef"]["name"].as_str().unwrap_or_default();
-    let model = cluster.get(STORE, flags.like.as_deref().unwrap_or(backed_up)).await.map_err(|error| match error {
-        ClusterError::NotFound { .. } if flags.like.is_none() => ClusterError::WrongState(format!(
+    let model = cluster.get(STORE, flags.like.as_deref().unwrap_or(backed_up)).await.or_else(|error| match error {
+        ClusterError::NotFound { .. } if flags.like.is_none() && flags.size.is_some() => Ok(Value::Null),
+        ClusterError::NotFound { .. } if flags.like.is_none() => Err(ClusterError::WrongState(format!(
             "the store {namespace}/{backed_up} that was backed up does not exist; copy the spec of another store \
-             with --like STORE"
-        )),
-        error => error,
+             with --like STORE, or take the default spec, which has one member and no auth, with --size SIZE"
+        ))),
+        error => Err(error),
     })?;
     Ok(spec(&model, json!({"backupRef": {"name": from}})))
 }

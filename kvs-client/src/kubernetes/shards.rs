@@ -4,6 +4,7 @@
 use serde_json::Value;
 
 use crate::cluster::{ClusterError, StoreName};
+use crate::connection::api_server::name_of;
 use crate::output::print_info;
 
 /// The shards after shard 0 that run while the store runs.
@@ -14,6 +15,16 @@ pub(super) fn further(store: &Value, id: &StoreName) -> Vec<StoreName> {
     let names =
         status["stores"].as_array().into_iter().flatten().filter(is_active).filter_map(|it| it["name"].as_str());
     names.map(|name| StoreName { namespace: id.namespace.clone(), name: name.to_owned() }).collect()
+}
+
+/// The number and the KvsStore of each shard that has volumes, also if it is emptied. A store without shards is shard 0.
+pub(super) fn all(store: &Value) -> Vec<(u32, String)> {
+    let listed = store["status"]["shards"]["stores"].as_array().into_iter().flatten();
+    let shard = |it: &Value| Some((u32::try_from(it["number"].as_u64()?).ok()?, it["name"].as_str()?.to_owned()));
+    [(0, name_of(store).to_owned())]
+        .into_iter()
+        .chain(listed.filter_map(shard).filter(|(number, _)| *number > 0))
+        .collect()
 }
 
 /// Fails for a further shard, for a command that applies to a whole store.

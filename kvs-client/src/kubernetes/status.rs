@@ -59,7 +59,10 @@ pub(super) fn text(store: &Value, id: &StoreName) -> String {
     ];
     let restored = &store["status"]["restored"];
     let backup = restored["newestPath"].as_str().or(restored["path"].as_str());
-    lines.extend(backup.map(|path| format!("restored from the backup {path}")));
+    lines.extend(backup.map(|path| match restored["point"].as_str() {
+        Some(point) => format!("restored from the archive in {path}, to {point}"),
+        None => format!("restored from the backup {path}"),
+    }));
     lines.extend(shards::lines(store));
     for member in store["status"]["members"].as_array().into_iter().flatten() {
         let at = |field: &str| member[field].as_str().unwrap_or("-");

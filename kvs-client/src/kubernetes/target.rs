@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 
 use crate::arguments::TargetFlags;
-use crate::connection::api_server::{BACKUP, Cluster, SCHEDULE};
+use crate::connection::api_server::{BACKUP, Cluster, SCHEDULE, STORE, name_of};
 use crate::error::Error;
 
 const VOLUME: &str = "persistentVolumeClaim";
@@ -17,7 +17,7 @@ const CA_MOUNT: &str = "/etc/kvs-bucket";
 const CA_KEY: &str = "ca.crt";
 
 /// A PVC or a bucket, optionally with a directory.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Target {
     /// The name of the field in a KvsBackup's `target`, which is also its name in `bootstrap`.
     kind: &'static str,
@@ -54,7 +54,7 @@ impl Target {
     }
 
     /// The target that the flags name. The default is the target of the store's newest schedule or, without a schedule,
-    /// of its newest KvsBackup.
+    /// of its newest KvsBackup, or else of its archive.
     pub(super) async fn find(cluster: &Cluster, store: Option<&str>, flags: &TargetFlags) -> Result<Self, Error> {
         if let Some(target) = Self::of_flags(flags)? {
             return Ok(target);
@@ -67,12 +67,48 @@ impl Target {
             let Some(newest) = own.max_by_key(|object| object["metadata"]["creationTimestamp"].as_str()) else {
                 continue;
             };
-            let target = &newest["spec"]["target"];
-            let kind = if target[BUCKET].is_object() { BUCKET } else { VOLUME };
-            let target = Self { kind, fields: target[kind].clone() };
-            return Ok(flags.path.as_deref().map_or_else(|| target.clone(), |path| target.at(path)));
+            return Ok(Self::of_spec(&newest["spec"]["target"]).or_at(flags));
+        }
+        if let Some(target) = cluster.get(STORE, store).await.ok().as_ref().and_then(Self::of_archive) {
+            return Ok(target.or_at(flags));
         }
         Err(Error::Usage(format!("store {}/{store} has no schedule and no KvsBackup; {advice}", cluster.namespace)))
+    }
+
+    /// The inverse of [`Self::to_spec`].
+    pub(super) fn of_spec(target: &Value) -> Self {
+        let kind = if target[BUCKET].is_object() { BUCKET } else { VOLUME };
+        Self { kind, fields: target[kind].clone() }
+    }
+
+    /// The directory of a store's archive.
+    pub(super) fn of_archive(store: &Value) -> Option<Self> {
+        Some(Self::of_spec(store.pointer("/spec/archive/target")?).or_in(name_of(store)))
+    }
+
+    /// The directory of the archive that the flags name; by default that of `store`, which may be null. The default
+    /// directory is `name`.
+    pub(super) fn find_archive(store: &Value, name: &str, flags: &TargetFlags) -> Result<Self, Error> {
+        let target = Self::of_flags(flags)?.or_else(|| Some(Self::of_archive(store)?.or_at(flags)));
+        let advice = "--until needs an archive: name a store with spec.archive, or the archive with --bucket NAME or --claim PVC";
+        target.map(|target| target.or_in(name)).ok_or_else(|| Error::Usage(advice.to_owned()))
+    }
+
+    /// This target, in the directory `default` unless it names one.
+    pub(super) fn or_in(&self, default: &str) -> Self {
+        self.at(self.path().unwrap_or(default))
+    }
+
+    /// This target, in the directory of `--path` if that is given.
+    fn or_at(self, flags: &TargetFlags) -> Self {
+        flags.path.as_deref().map_or_else(|| self.clone(), |path| self.at(path))
+    }
+
+    /// The directory that contains this one.
+    pub(super) fn parent(&self) -> Self {
+        let mut target = self.clone();
+        target.fields["path"] = json!(self.path().and_then(|path| Some(path.rsplit_once('/')?.0)));
+        target
     }
 
     /// The directory, if the target names one.
@@ -116,7 +152,8 @@ impl Target {
             pod["containers"][0]["volumeMounts"] = json!([{"name": "target", "mountPath": path, "readOnly": true}]);
         };
         if self.kind == VOLUME {
-            return mount(VOLUME_MOUNT, json!({"name": "target", VOLUME: {"claimName": fields["claimName"]}}));
+            mount(VOLUME_MOUNT, json!({"name": "target", VOLUME: {"claimName": fields["claimName"]}}));
+            return;
         }
         let mut variables = Vec::new();
         if let Some(ca) = fields.get("caSecretRef") {

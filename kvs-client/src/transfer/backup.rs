@@ -4,15 +4,16 @@
 //!
 //! Invariant: an older backup is removed only after the new backup is complete.
 
+pub(crate) mod archived;
 mod bucket;
-mod directory;
+pub(super) mod directory;
 mod existing;
 mod job;
 pub(crate) mod list;
 mod partial;
 mod shards;
 mod sink;
-mod stream;
+pub(super) mod stream;
 
 use kvs_objects::Location;
 use kvs_protocol::backup_record::BackupReport;
@@ -21,8 +22,9 @@ use serde_json::json;
 
 use crate::arguments::BackupFlags;
 use crate::connection::session::Session;
-use crate::error::Error;
+use crate::error::{Error, cannot_write};
 use crate::output::Output;
+use crate::transfer::files::{ignore_missing, with_suffix};
 
 use existing::{CompletedBackup, exists};
 use partial::PartialBackup;
@@ -93,13 +95,27 @@ async fn make(session: &mut Session, flags: &BackupFlags) -> Result<CompletedBac
 
 /// Makes a new backup. A server that has only a part of the store refuses an ordinary one.
 async fn download(session: &mut Session, location: &Location) -> Result<BackupReport, Error> {
+    match download_one(session, location).await {
+        Err(Error::Refused { error, .. }) if error.message == NEEDS_SHARD => shards::download(session, location).await,
+        report => report,
+    }
+}
+
+/// Makes an ordinary backup of the server or the shard of `session`.
+pub(super) async fn download_one(session: &mut Session, location: &Location) -> Result<BackupReport, Error> {
     let mut incoming = PartialBackup::begin(location)?;
     let report = stream::receive(session, &mut incoming).await.and_then(|end| incoming.finish(&end));
-    match report.inspect_err(|_| incoming.discard()) {
-        Err(Error::Refused { error, .. }) if error.message == NEEDS_SHARD => {
-            drop(incoming);
-            shards::download(session, location).await
+    report.inspect_err(|_| incoming.discard())
+}
+
+/// Deletes a backup, or what an interrupted one has left.
+pub(super) fn remove_with_remains(backup: &Location) -> Result<(), Error> {
+    match backup {
+        Location::Local(path) => {
+            let partial = with_suffix(path, ".partial");
+            ignore_missing(std::fs::remove_dir_all(&partial)).map_err(|error| cannot_write(&partial, &error))?;
+            directory::remove(path)
         }
-        report => report,
+        Location::Remote(object) => bucket::remove(object).map_err(|error| cannot_write(backup.shown(), &error)),
     }
 }

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Deref, DerefMut};
 
 use futures::future::join_all;
-use kvs_protocol::shards::{Map, NEEDS_SHARD, Shard, Slots, Status, slot_of};
+use kvs_protocol::shards::{Map, Moved, NEEDS_SHARD, Shard, Slots, Status, slot_of};
 use kvs_protocol::{Answer, Change, Request, Verb};
 
 use super::map::{session_of, status, status_of};
@@ -118,18 +118,15 @@ impl Router {
     }
 
     /// Takes the map of the shard `from`, which has sent the error `moved`. Returns the shard that the error names.
-    pub(crate) async fn follow(&mut self, from: u32, moved: &str) -> Result<u32, Error> {
+    pub(crate) async fn follow(&mut self, from: u32, moved: &Moved) -> Result<u32, Error> {
         let (is_first, session) = (from == self.own(), self.shard(from)?);
         let reported = match is_first {
             true => status(session).await?.ok_or_else(|| session.unexpected("info"))?,
             false => status_of(session, from).await?,
         };
-        let (own, mut words) = (if is_first { reported.number } else { self.own() }, moved.split(' ').skip(1));
-        let (slot, address) = (words.next().and_then(|slot| slot.parse().ok()), words.next());
-        let map = map_of(&reported);
-        // The error has an IPv6 address without its brackets.
-        let named = map.shards.iter().find(|shard| Some(&*shard.address.replace(['[', ']'], "")) == address);
-        let owner = named.or_else(|| map.owner(slot?)).map_or(reported.number, |shard| shard.number);
+        let (own, map) = (if is_first { reported.number } else { self.own() }, map_of(&reported));
+        let named = map.shards.iter().find(|shard| moved.names(shard));
+        let owner = named.or_else(|| map.owner(moved.slot)).map_or(reported.number, |shard| shard.number);
         self.know(Some((own, map)));
         Ok(owner)
     }
@@ -232,7 +229,7 @@ impl Router {
         keys: &[Vec<&[u8]>],
         send: &impl AsyncFn(&mut Session, &[usize], &mut Vec<Routed<T>>) -> Result<(), Error>,
         progress: &mut Progress<T>,
-    ) -> Option<(u32, String)> {
+    ) -> Option<(u32, Moved)> {
         let (own, mut groups) = (self.own(), BTreeMap::<u32, Vec<usize>>::new());
         for index in progress.waiting() {
             groups.entry(keys[index].first().map_or(own, |key| self.owner(key))).or_default().push(index);

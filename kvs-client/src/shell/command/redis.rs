@@ -7,7 +7,7 @@
 use std::io::IsTerminal as _;
 use std::time::Duration;
 
-use kvs_protocol::shards::MOVED;
+use kvs_protocol::shards::Moved;
 use serde_json::{Value, json};
 
 use crate::connection::idempotency::Idempotency;
@@ -74,7 +74,7 @@ pub(super) async fn run(session: &mut Router, words: &[Vec<u8>], output: Output)
     let mut reply = ask(&mut redis, session, words, limit).await?;
     // The time limit of redirections begins with the first one, because the command may have waited for long.
     let mut retry: Option<Retry> = None;
-    while let Some(moved) = reply.error().filter(|text| text.starts_with(MOVED) && !was_watching) {
+    while let Some(moved) = reply.error().and_then(Moved::parse).filter(|_| !was_watching) {
         match &mut retry {
             Some(retry) => {
                 if !retry.pause().await {
@@ -83,7 +83,7 @@ pub(super) async fn run(session: &mut Router, words: &[Vec<u8>], output: Output)
             }
             None => retry = Some(Retry::new(session.timeout)),
         }
-        let owner = session.follow(session.own(), moved).await?;
+        let owner = session.follow(session.own(), &moved).await?;
         redis = connect(session.shard(owner)?).await?;
         for queued in transaction.iter().chain(session.transaction.iter().rev().skip(1).rev()) {
             ask(&mut redis, session, queued, session.timeout).await?;

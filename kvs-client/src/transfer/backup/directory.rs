@@ -137,10 +137,11 @@ pub(super) fn remove(old: &Path) -> Result<(), Error> {
 }
 
 /// Creates the missing parent directories, and makes each directory durable before creating the next.
-pub(super) fn make_parents(directory: &Path) -> Result<(), Error> {
+pub(crate) fn make_parents(directory: &Path) -> Result<(), Error> {
     let missing: Vec<&Path> = parent_of(directory).ancestors().take_while(|path| !path.exists()).collect();
     for path in missing.into_iter().rev().filter(|path| !path.as_os_str().is_empty()) {
-        fs::create_dir(path).and_then(|()| fsync(parent_of(path))).map_err(|error| cannot_write(path, &error))?;
+        // Another thread or process may create the directory at the same time.
+        fs::create_dir_all(path).and_then(|()| fsync(parent_of(path))).map_err(|error| cannot_write(path, &error))?;
     }
     Ok(())
 }

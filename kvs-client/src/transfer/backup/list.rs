@@ -1,13 +1,16 @@
-//! `backups`: lists the complete backups in a directory or below a URL, and one level further down.
+//! `backups`: lists the complete backups in a directory or below a URL, and one level further down. Also lists
+//! the archive in that directory.
 
 use std::path::Path;
 
 use kvs_objects::Location;
+use kvs_objects::archive::time::Zone;
 use kvs_objects::backups::{self, Backup};
 use kvs_objects::origin::Origin;
 use kvs_objects::shards::PartList;
 use serde_json::{Value, json};
 
+use super::archived::{Resolved, Summary};
 use super::job;
 use crate::arguments::BackupsFlags;
 use crate::error::{Error, cannot_read};
@@ -16,7 +19,7 @@ use crate::output::{Output, print_info};
 
 /// Runs `backups` and prints one line for each backup, oldest first.
 pub(crate) fn run(flags: &BackupsFlags, output: Output) -> Result<(), Error> {
-    let lines = lines(&flags.location);
+    let lines = lines(flags);
     if let (Err(error), Some(path)) = (&lines, &flags.termination_log) {
         job::write_termination_log(path, &error.as_json())?;
     }
@@ -27,8 +30,20 @@ pub(crate) fn run(flags: &BackupsFlags, output: Output) -> Result<(), Error> {
     lines.iter().try_for_each(|(text, object)| output.report(text, object))
 }
 
+/// What the command prints, as text and as JSON.
+fn lines(flags: &BackupsFlags) -> Result<Vec<(String, Value)>, Error> {
+    let (target, zone) = (Location::parse(&flags.location)?, Zone::local());
+    if let Some(until) = flags.until {
+        let point = Resolved::find(&target, until, flags)?;
+        return Ok(vec![(point.describe(&zone), json!({"point": point}))]);
+    }
+    let backups = backup_lines(&flags.location)?;
+    let line = |summary: Summary| (escape::join(&summary.lines(&zone)), json!({"archive": summary}));
+    Ok(backups.into_iter().chain(Summary::all(&target)?.into_iter().map(line)).collect())
+}
+
 /// Each backup as text and as JSON.
-fn lines(location: &Path) -> Result<Vec<(String, Value)>, Error> {
+fn backup_lines(location: &Path) -> Result<Vec<(String, Value)>, Error> {
     let found = backups::find(&Location::parse(location)?, 1).map_err(|error| cannot_read(location, &error))?;
     let line = |Backup { location, path, completed, bytes }| {
         let (completed, Origin { store, store_id, last_sequence }) =

@@ -3,7 +3,7 @@
 //! Invariant: a store may receive a pipeline several times, after a broken connection or while it has no leader. So
 //! each pipeline must leave the same data when it is repeated.
 
-use kvs_protocol::shards::MOVED;
+use kvs_protocol::shards::Moved;
 use kvs_protocol::{ErrorCode, WireError};
 
 use super::kind::Kind;
@@ -170,7 +170,7 @@ fn errors(replies: &[Reply]) -> impl Iterator<Item = &str> {
 }
 
 fn routed(replies: Vec<Reply>) -> Routed<Vec<Reply>> {
-    let moved = errors(&replies).find(|text| text.starts_with(MOVED)).map(str::to_owned);
+    let moved = errors(&replies).find_map(Moved::parse);
     moved.map_or(Ok(replies), Err)
 }
 

@@ -1,0 +1,104 @@
+//! Finds what `restore` and `drill` restore: the newest backup, a named one, or a point of the archive.
+
+use std::time::Duration;
+
+use kvs_objects::archive::{Until, time};
+use serde_json::Value;
+
+use super::backups::{Listed, Reader};
+use super::collect::server_status;
+use super::target::Target;
+use crate::cluster::{ClusterError, StoreName};
+use crate::connection::api_server::{Cluster, Condition, name_of};
+use crate::connection::retry::Retry;
+use crate::error::Error;
+use crate::transfer::backup::archived::Resolved;
+
+/// The archiver uploads new changes within this time.
+const CHANGES_WAIT: Duration = Duration::from_secs(12);
+/// The archiver uploads the log of an idle store within this time.
+const IDLE_WAIT: Duration = Duration::from_secs(75);
+
+/// Reads the value of `--until`.
+pub(super) fn until(text: &str) -> Result<Until, Error> {
+    text.parse().map_err(|cause| Error::Usage(format!("invalid value '{text}' for --until: {cause}")))
+}
+
+/// The newest backup of a store in a directory.
+pub(super) async fn newest(
+    reader: &Reader<'_>,
+    target: &Target,
+    id: &StoreName,
+    from_store: Option<&str>,
+) -> Result<Listed, Error> {
+    let chosen =
+        Listed::newest(reader.list(target).await?, target.path().unwrap_or_default(), reader.store, id, from_store);
+    let archive = if Target::of_archive(reader.store).is_some() { ", and --until TIME reads the archive" } else { "" };
+    let explain = |cause| match cause {
+        Some(cause) => format!("cannot choose a backup in {}: {cause}", target.describe()),
+        None => format!(
+            "there is no complete backup in {}; `{}` makes one{archive}",
+            target.describe(),
+            id.plugin("backup")
+        ),
+    };
+    Ok(chosen.map_err(|cause| ClusterError::WrongState(explain(cause)))?)
+}
+
+/// The backup whose directory is `target`.
+pub(super) async fn named(reader: &Reader<'_>, target: &Target, id: &StoreName) -> Result<Listed, Error> {
+    let found = reader.list(&target.parent()).await?.into_iter().find(|backup| Some(&backup.path[..]) == target.path());
+    let missing = || format!("{} is not a complete backup; `{}` lists them", target.describe(), id.plugin("backups"));
+    Ok(found.ok_or_else(|| ClusterError::WrongState(missing()))?)
+}
+
+/// The point of the archive in `target`. If the reader's store writes that archive, waits for its last writes first.
+pub(super) async fn point(
+    reader: &Reader<'_>,
+    target: &Target,
+    until: Until,
+    id: &StoreName,
+    from_store: Option<&str>,
+) -> Result<Resolved, Error> {
+    if Target::of_archive(reader.store).as_ref() == Some(target) {
+        match until {
+            Until::Time(at) if at <= time::now() => drop(drain(reader.cluster, reader.store, at, IDLE_WAIT).await),
+            Until::Time(_) => {}
+            Until::Latest | Until::BeforeFlush(_) => drop(last_writes(reader.cluster, reader.store).await),
+        }
+    }
+    reader.resolve(target, until, id, from_store).await
+}
+
+/// Waits until the archive of a store has its last changes. Returns where the archive ends; `None` if that is unknown.
+pub(super) async fn last_writes(cluster: &Cluster, store: &Value) -> Option<u64> {
+    drain(cluster, store, time::now(), CHANGES_WAIT).await
+}
+
+/// Waits up to `limit` until the archive of a running store reaches the time `at`. Returns where it ends.
+async fn drain(cluster: &Cluster, store: &Value, at: u64, limit: Duration) -> Option<u64> {
+    Condition::find(store, "Archiving").filter(|archiving| archiving.holds || archiving.reason == "NoBase")?;
+    let members = store["status"]["members"].as_array().into_iter().flatten();
+    let ready = members.filter(|member| member["ready"] == true).find_map(|member| member["name"].as_str());
+    let (pod, mut retry) = (ready.map_or_else(|| format!("{}-0", name_of(store)), str::to_owned), Retry::new(limit));
+    loop {
+        let end = server_status(cluster, &pod).await.ok()?.replication?.archive?.range_ms.map(|(_, end)| end);
+        if end >= Some(at) {
+            return end;
+        }
+        retry.announce("the archive gets the last writes");
+        if !retry.pause().await {
+            return end;
+        }
+    }
+}
+
+/// The value of `spec.bootstrap` for a point of the archive in `target`.
+pub(super) fn bootstrap(target: &Target, point: &Resolved) -> Value {
+    let mut bootstrap = target.to_spec();
+    bootstrap["until"] = point.until.as_str().into();
+    if let Some(store) = &point.store {
+        bootstrap["fromStore"] = store.as_str().into();
+    }
+    bootstrap
+}

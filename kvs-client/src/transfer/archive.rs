@@ -1,0 +1,87 @@
+//! `archive`: copies the Raft log of each shard into a directory or a bucket, together with the backups from which a
+//! restore replays it. `kvs_objects::archive` defines the layout. Each shard has a thread, because calls to a bucket
+//! block.
+//!
+//! Invariants:
+//! * The archiver has no state but the listing of its target, so it can be killed at any time.
+//! * The servers never wait for it. A failure is retried and reported to them, unless only a user can end it.
+
+mod base;
+mod page;
+mod retention;
+mod state;
+mod tail;
+mod write;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kvs_objects::Location;
+use kvs_protocol::ErrorCode;
+use tokio::sync::oneshot::{self, error::TryRecvError};
+
+use crate::arguments::ArchiveFlags;
+use crate::connection::session::Session;
+use crate::connection::shards::{session_of, status};
+use crate::error::Error;
+use crate::output::print_info;
+
+use state::{State, in_thread};
+use tail::Tail;
+
+/// How often the map of the shards is read. The first seconds of a new shard can't be restored until it has a base.
+const MAP_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Runs until a signal, or until an error that a retry can't end.
+pub(crate) async fn run(session: &mut Session, flags: &ArchiveFlags) -> Result<(), Error> {
+    let target = Location::parse(&flags.target)?;
+    print_info(&format!("archiving {} into {target}", session.target_name()));
+    let state = Arc::new(State::new(target, flags.keep, flags.interval));
+    let _retention = in_thread({
+        let state = Arc::clone(&state);
+        async move || retention::run(&state).await
+    })?;
+    let mut tails: BTreeMap<u32, oneshot::Receiver<Error>> = BTreeMap::new();
+    loop {
+        match shards(session).await {
+            Ok(shards) => {
+                state.succeed("the store");
+                // A tail ends when its receiver is dropped.
+                tails.retain(|number, _| shards.contains_key(number));
+                for (number, session) in
+                    shards.into_iter().filter(|(number, _)| !tails.contains_key(number)).collect::<Vec<_>>()
+                {
+                    let (state, (sender, failure)) = (Arc::clone(&state), oneshot::channel());
+                    in_thread(async move || Tail::new(state, number, session).run(is_final, sender).await)?;
+                    tails.insert(number, failure);
+                }
+            }
+            Err(error) if is_final(&error) => return Err(error),
+            Err(error) => state.fail("the store", &error),
+        }
+        for failure in tails.values_mut() {
+            match failure.try_recv() {
+                Ok(error) => return Err(error),
+                Err(TryRecvError::Closed) => return Err(Error::Data("a thread of the archiver has failed".to_owned())),
+                Err(TryRecvError::Empty) => {}
+            }
+        }
+        tokio::time::sleep(MAP_INTERVAL).await;
+    }
+}
+
+/// A session with each shard that runs. A store without shards is shard 0.
+async fn shards(session: &mut Session) -> Result<BTreeMap<u32, Session>, Error> {
+    let status = status(session).await?.unwrap_or_default();
+    let listed = status.map.iter().flat_map(|map| &map.shards).filter(|shard| !shard.address.is_empty());
+    let numbers = listed.map(|shard| shard.number).chain([status.number]);
+    numbers.map(|number| Ok((number, session_of(session, &status, number)?))).collect()
+}
+
+/// Whether only a user can end an error. A restart also reads a changed token.
+fn is_final(error: &Error) -> bool {
+    use ErrorCode::{Forbidden, NotSupported, Unauthenticated, UnknownVerb};
+    matches!(error, Error::Security(_) | Error::NotAServer { .. })
+        || matches!(error, Error::Refused { error, .. } if matches!(error.code, Forbidden | NotSupported | Unauthenticated | UnknownVerb))
+}

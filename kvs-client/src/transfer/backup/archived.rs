@@ -1,0 +1,123 @@
+//! Describes the archive in a target for `backups`: the times that it covers and its flushes, or the point that
+//! `--until` leads to. `kubectl kvs` reads these objects from the log of a Job.
+
+use kvs_objects::Location;
+use kvs_objects::archive::time::Zone;
+use kvs_objects::archive::{Catalogue, Timeline, Until};
+use kvs_objects::origin::Wanted;
+use kvs_protocol::archive::Flush;
+use serde::{Deserialize, Serialize};
+
+use crate::arguments::BackupsFlags;
+use crate::error::{Error, cannot_read};
+
+/// What an archive has of one store.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Summary {
+    store: Option<String>,
+    /// The first and the last time of each stretch that can be restored, in milliseconds since 1970.
+    ranges_ms: Vec<(u64, u64)>,
+    flushes: Vec<ListedFlush>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct ListedFlush {
+    at_ms: u64,
+    shard: u32,
+    #[serde(flatten)]
+    flush: Flush,
+}
+
+/// The state to which `--until` leads.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Resolved {
+    /// Names the point for good.
+    pub(crate) until: String,
+    pub(crate) at_ms: u64,
+    pub(crate) flush: Option<Flush>,
+    /// The shards that have a part; empty for a store without shards.
+    pub(crate) shards: Vec<u32>,
+    /// The size of the largest base.
+    pub(crate) bytes: u64,
+    pub(crate) store: Option<String>,
+}
+
+impl Summary {
+    /// One summary for each store with an archive in `target`.
+    pub(super) fn all(target: &Location) -> Result<Vec<Self>, Error> {
+        let catalogue = read(target)?;
+        let mut stores: Vec<Option<&str>> =
+            catalogue.0.values().filter(|it| it.bases().next().is_some()).map(Timeline::store).collect();
+        stores.sort_unstable();
+        stores.dedup();
+        let summary = |store: Option<&str>| {
+            let mut own = catalogue.clone();
+            own.0.retain(|_, timeline| timeline.store() == store);
+            let flushes = own.flushes().into_iter().map(|(id, mark, flush)| ListedFlush {
+                at_ms: mark.at,
+                shard: id.shard,
+                flush,
+            });
+            Self { store: store.map(str::to_owned), ranges_ms: own.ranges(), flushes: flushes.collect() }
+        };
+        Ok(stores.into_iter().map(summary).collect())
+    }
+
+    /// The ranges, the gaps between them, and the flushes, in the order of their times.
+    pub(crate) fn lines(&self, zone: &Zone) -> Vec<String> {
+        let stretch = |word: &str, first: u64, last: u64| {
+            (first, format!("  {word:5}  {} to {}", zone.exact(first), zone.exact(last)))
+        };
+        let ranges = self.ranges_ms.iter().map(|(first, last)| stretch("range", *first, *last));
+        let gaps = self.ranges_ms.windows(2).map(|pair| stretch("gap", pair[0].1 + 1, pair[1].0 - 1));
+        let has_shards = self.flushes.iter().any(|listed| listed.shard > 0);
+        let flushes = self.flushes.iter().map(|ListedFlush { at_ms, shard, flush }| {
+            let shard = if has_shards { format!(" in shard {shard}") } else { String::new() };
+            (*at_ms, format!("  flush  {}, {}{shard}", zone.exact(*at_ms), describe(*flush)))
+        });
+        let mut lines: Vec<_> = ranges.chain(gaps).chain(flushes).collect();
+        lines.sort_by_key(|(at, _)| *at);
+        let title = format!("archive{}:", self.store.as_ref().map(|store| format!(" of {store}")).unwrap_or_default());
+        [title].into_iter().chain(lines.into_iter().map(|(_, line)| line)).collect()
+    }
+}
+
+impl Resolved {
+    pub(super) fn find(target: &Location, until: Until, flags: &BackupsFlags) -> Result<Self, Error> {
+        let wanted = flags.from_store.as_deref().map_or(Wanted::Own(flags.own_store.as_deref()), Wanted::Named);
+        let zone = flags.zone.as_deref().and_then(Zone::named).unwrap_or_else(Zone::local);
+        let point = read(target)?.of_store(wanted).and_then(|catalogue| catalogue.resolve(until, &zone));
+        let point =
+            point.map_err(|cause| Error::Data(format!("cannot go back with the archive in {target}: {cause}")))?;
+        let bytes = point.parts.iter().map(|part| part.base.bytes).max().unwrap_or(0);
+        let store = point.parts.first().and_then(|part| part.base.store.clone());
+        Ok(Self {
+            until: point.until.to_string(),
+            at_ms: point.at,
+            flush: point.flush,
+            shards: point.shards(),
+            bytes,
+            store,
+        })
+    }
+
+    /// Such as `2026-03-01 14:02:30 UTC, before a flush of 20 keys of all databases`.
+    pub(crate) fn describe(&self, zone: &Zone) -> String {
+        let flush = self.flush.map(|flush| format!(", before a flush of {}", describe(flush)));
+        zone.plain(self.at_ms) + &flush.unwrap_or_default()
+    }
+}
+
+fn read(target: &Location) -> Result<Catalogue, Error> {
+    Catalogue::read(target).map_err(|error| cannot_read(target.shown(), &error))
+}
+
+fn describe(Flush { database, keys }: Flush) -> String {
+    format!(
+        "{keys} keys of {}",
+        database.map_or_else(|| "all databases".to_owned(), |number| format!("database {number}"))
+    )
+}

@@ -1,0 +1,310 @@
+//! Archives running stores, and restores them to a time.
+#![expect(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use kvs_objects::archive::{Until, time};
+use kvs_testing::Running;
+use serde_json::Value;
+
+use crate::support::s3::S3;
+use crate::support::shards::Shards;
+use crate::support::{Outcome, Server, free_address, programs, run, until};
+
+/// A directory with data directories and an archive, which may be in a bucket instead.
+struct Scene {
+    here: tempfile::TempDir,
+    s3: Option<S3>,
+}
+
+impl Scene {
+    fn new(s3: Option<S3>) -> Self {
+        Self { here: tempfile::tempdir().unwrap(), s3 }
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.here.path().join(name)
+    }
+
+    /// A command line of either program. `TARGET` stands for the archive.
+    fn command(&self, line: &str) -> Command {
+        let line = line.replace("TARGET", if self.s3.is_some() { "s3://backups/orders" } else { "target" });
+        let mut words = line.split(' ');
+        let mut command = kvs_testing::clean_command(programs().join(words.next().unwrap()));
+        self.s3.iter().for_each(|s3| s3.configure(&mut command));
+        command.args(words).env("TZ", "UTC").current_dir(self.here.path());
+        command
+    }
+
+    fn run(&self, line: &str) -> Outcome {
+        run(&mut self.command(line))
+    }
+
+    #[track_caller]
+    fn succeed(&self, line: &str) -> String {
+        let outcome = self.run(line);
+        assert_eq!(outcome.code, Some(0), "{line}: {}", outcome.errors);
+        outcome.text().to_owned()
+    }
+
+    /// Starts a group of one member.
+    fn member(&self, name: &str) -> Server {
+        let peer = free_address().to_string();
+        ready(Server::start_with(&self.path(name), &["--replication-members", &peer, "--replication-self", &peer]))
+    }
+
+    /// Starts an archiver, and waits until the archive covers the present.
+    fn archive(&self, server: &Server, keep: &str) -> Running {
+        let line = format!("kvs-client --addr {} archive TARGET --interval 50ms --keep {keep}", server.addr);
+        let archiver = Running(self.command(&line).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
+        self.wait_until_archived();
+        archiver
+    }
+
+    /// The first and the last time of each stretch that can be restored.
+    fn ranges(&self) -> Vec<(u64, u64)> {
+        let listed = self.run("kvs-client -o json backups TARGET");
+        let lines = listed.text().lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
+        let ranges = lines.filter_map(|line| serde_json::from_value(line["archive"]["rangesMs"].clone()).ok());
+        ranges.last().unwrap_or_default()
+    }
+
+    fn wait_until_archived(&self) {
+        let now = time::now();
+        until("the archive has all writes", || (self.ranges().last()?.1 > now).then_some(()));
+    }
+
+    /// The objects of the log of all timelines, oldest first.
+    fn objects(&self) -> Vec<PathBuf> {
+        let list = |directory: PathBuf| fs::read_dir(directory).into_iter().flatten().map(|it| it.unwrap().path());
+        let hours = list(self.path("target/archive")).flat_map(|timeline| list(timeline.join("log")));
+        let mut objects: Vec<_> = hours.flat_map(list).filter(|it| it.extension() == Some("gz".as_ref())).collect();
+        objects.sort();
+        objects
+    }
+
+    /// The content of a new store that is restored to a point.
+    fn restored(&self, until: &str) -> Vec<String> {
+        self.succeed(&format!("kvs-server restore --from TARGET --until {until} --data-dir copy"));
+        let content = content(&Server::start(&self.path("copy")));
+        fs::remove_dir_all(self.path("copy")).unwrap();
+        content
+    }
+
+    /// Restores a store with all types to the time after each write, and to the time before a flush.
+    fn restore_each_write(&self) {
+        let server = self.member("data");
+        server.succeed("set before the-base");
+        let _archiver = self.archive(&server, "1d");
+        let mut moments = Vec::new();
+        for line in WRITES {
+            server.succeed(&format!("redis {line}"));
+            moments.push((moment(), content(&server)));
+        }
+        server.succeed("redis FLUSHALL");
+        server.succeed("set after the-flush");
+        self.wait_until_archived();
+        for (moment, expected) in &moments {
+            assert_eq!(&self.restored(moment), expected, "at {moment}");
+        }
+        assert_eq!(self.restored("before-flush"), moments.pop().unwrap().1);
+        assert_eq!(self.restored("latest"), content(&server));
+        assert!(self.succeed("kvs-client backups TARGET").contains(", 4 keys of all databases"));
+    }
+}
+
+const WRITES: [&str; 7] = [
+    "SET session 1 EX 3600",
+    "RPUSH jobs a b c",
+    "LMOVE jobs running LEFT RIGHT",
+    "XADD events 1-1 kind paid",
+    "XGROUP CREATE events mailers 0",
+    "XREADGROUP GROUP mailers first STREAMS events >",
+    "DEL before",
+];
+
+fn ready(server: Server) -> Server {
+    until("the server is ready", || (server.run(["count"]).code == Some(0)).then_some(()));
+    server
+}
+
+/// All keys of a store, as sorted lines of an export.
+fn content(server: &Server) -> Vec<String> {
+    let exported = server.run(["export"]);
+    assert_eq!(exported.code, Some(0), "{}", exported.errors);
+    let mut lines: Vec<_> = exported.text().lines().map(without_delivery_time).collect();
+    lines.sort();
+    lines
+}
+
+/// An export computes this time from the idle time of an entry, so it varies.
+fn without_delivery_time(line: &str) -> String {
+    let Some((before, time)) = line.split_once(r#""deliveredAtMs":"#) else { return line.to_owned() };
+    format!("{before}{}", time.trim_start_matches(|letter: char| letter.is_ascii_digit()))
+}
+
+/// A time between the earlier and the later writes, as `--until` takes it.
+fn moment() -> String {
+    let now = time::now();
+    std::thread::sleep(Duration::from_millis(2));
+    Until::Time(now).to_string()
+}
+
+#[test]
+fn each_write_is_restored_from_a_directory() {
+    Scene::new(None).restore_each_write();
+}
+
+#[test]
+#[ignore = "needs an S3 server"]
+fn each_write_is_restored_from_a_bucket() {
+    Scene::new(Some(S3::start(&[]))).restore_each_write();
+}
+
+#[test]
+fn a_restore_in_place_can_be_undone() {
+    let scene = Scene::new(None);
+    let replace = |server: Server, point: &str| {
+        let line = format!("kvs-server restore --replace --from TARGET --until {point} --data-dir data");
+        assert_ne!(scene.run(&line).code, Some(0), "the data of a running server must stay");
+        server.kill();
+        scene.succeed(&line);
+        assert!(scene.path("data.before-restore").exists());
+        let server = scene.member("data");
+        until("the former data is deleted", || (!scene.path("data.before-restore").exists()).then_some(()));
+        server
+    };
+    let server = scene.member("data");
+    let archiver = scene.archive(&server, "1d");
+    ["set order kept", "redis FLUSHALL", "set later write"].iter().for_each(|line| drop(server.succeed(line)));
+    let (after_the_flush, flushed) = (moment(), content(&server));
+    scene.wait_until_archived();
+    drop(archiver);
+
+    let server = replace(server, "before-flush");
+    server.run(["get", "order"]).assert_prints("kept\n");
+    drop(scene.archive(&server, "1d"));
+    assert_eq!(scene.restored("latest"), content(&server));
+    assert_eq!(content(&replace(server, &after_the_flush)), flushed);
+}
+
+#[test]
+fn a_damaged_or_missing_object_replaces_no_data() {
+    let scene = Scene::new(None);
+    let server = scene.member("data");
+    let archiver = scene.archive(&server, "1d");
+    let mut objects = Vec::new();
+    for number in 0..3 {
+        server.succeed(&format!("set key {number}"));
+        scene.wait_until_archived();
+        objects.push(scene.objects().pop().unwrap());
+    }
+    drop(archiver);
+    server.kill();
+    let replace =
+        |until: &str| scene.run(&format!("kvs-server restore --replace --from TARGET --until {until} --data-dir data"));
+    let assert_refused = |until: &str, words: &str| {
+        let Outcome { code, errors, .. } = replace(until);
+        assert!(code != Some(0) && errors.contains(words), "{errors}");
+        assert!(!scene.path("data.before-restore").exists() && !scene.path("data.replacing").exists());
+    };
+    let start = Until::Time(scene.ranges()[0].0).to_string();
+    assert_refused("2020-01-01T00:00:00Z", &format!("the nearest time that works is {start}"));
+    assert_refused("before-flush", "no such flush");
+
+    let mut bytes = fs::read(&objects[1]).unwrap();
+    let middle = bytes.len() / 2;
+    bytes[middle] ^= 1;
+    fs::write(&objects[1], bytes).unwrap();
+    assert_refused("latest", "is damaged");
+    fs::copy(&objects[0], &objects[1]).unwrap();
+    assert_refused("latest", "is damaged");
+    fs::remove_file(&objects[1]).unwrap();
+    assert_refused("latest", "the nearest time that works is");
+
+    // The next archiver finds the hole, and makes a new base.
+    let server = scene.member("data");
+    server.run(["get", "key"]).assert_prints("2\n");
+    let _archiver = scene.archive(&server, "1d");
+    assert!(scene.succeed("kvs-client backups TARGET").contains("  gap  "));
+    assert_eq!(scene.restored("latest"), content(&server));
+}
+
+#[test]
+fn a_target_that_is_away_delays_no_write_and_leaves_no_gap() {
+    let scene = Scene::new(None);
+    let server = scene.member("data");
+    let link_target = |name: &str| {
+        std::os::unix::fs::symlink(scene.path(name), scene.path("link")).unwrap();
+        fs::rename(scene.path("link"), scene.path("target")).unwrap();
+    };
+    fs::create_dir(scene.path("volume")).unwrap();
+    fs::write(scene.path("file"), "").unwrap();
+    link_target("volume");
+    let _archiver = scene.archive(&server, "1d");
+    link_target("file");
+    server.succeed("set during the-outage");
+    let (during, expected) = (moment(), content(&server));
+    server.succeed("rm during");
+    std::thread::sleep(Duration::from_millis(300));
+    link_target("volume");
+    scene.wait_until_archived();
+    assert_eq!((scene.ranges().len(), scene.restored(&during)), (1, expected));
+}
+
+#[test]
+fn old_bases_and_their_log_are_deleted() {
+    let scene = Scene::new(None);
+    let server = scene.member("data");
+    server.succeed("set old write");
+    let archiver = scene.archive(&server, "1s");
+    let (first, began) = (scene.objects().remove(0), time::now());
+    until("the first object is deleted", || (!first.exists() && scene.ranges().first()?.0 > began).then_some(()));
+    drop(archiver);
+    let [(start, end)] = scene.ranges()[..] else { panic!("{:?}", scene.ranges()) };
+    assert!(end - start >= 1_000, "the archive must reach back for --keep");
+    assert_eq!(scene.restored(&Until::Time(start).to_string()), content(&server));
+}
+
+#[test]
+fn shards_are_restored_to_the_times_before_and_after_a_move() {
+    let (scene, store) = (Scene::new(None), Shards::new(2));
+    let first = ready(store.first(1).start(0, &scene.path("live-0")));
+    let _archiver = scene.archive(&first, "1d");
+    // The slots of these keys are 3300 and 15495.
+    let set_all = |server: &Server, value| ["b", "a"].map(|key| server.succeed(&format!("set {key} {value}")));
+    set_all(&first, "monday");
+    let monday = (moment(), content(&first));
+    first.kill();
+    let live = store.start_all(scene.here.path(), "live-");
+    scene.wait_until_archived();
+    set_all(&live[0], "tuesday");
+    let tuesday = ("before-flush".to_owned(), content(&live[0]));
+    live.iter().for_each(|shard| drop(shard.succeed("redis FLUSHALL")));
+    scene.wait_until_archived();
+
+    for (name, (until, expected)) in [("monday-", monday), ("tuesday-", tuesday)] {
+        for shard in 0..2 {
+            scene.succeed(&format!(
+                "kvs-server restore --from TARGET --until {until} --shard {shard} --data-dir {name}{shard}"
+            ));
+        }
+        assert_eq!(content(&Shards::new(2).start_all(scene.here.path(), name)[0]), expected);
+    }
+}
+
+#[test]
+fn an_archive_of_version_1_is_restored() {
+    let scene = Scene::new(None);
+    std::os::unix::fs::symlink(
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/archive-1"),
+        scene.path("target"),
+    )
+    .unwrap();
+    let expected = fs::read_to_string(scene.path("target/before-flush.jsonl")).unwrap();
+    assert_eq!(scene.restored("before-flush"), expected.lines().map(without_delivery_time).collect::<Vec<_>>());
+    assert_eq!(scene.restored("latest"), [r#"{"key":"after","value":"the-flush"}"#]);
+}
