@@ -53,6 +53,8 @@ update: {}
 monitoring: {}
 # Log of the server: {level: info, format: auto}.
 logging: {}
+# Archive for a restore to any second: {target: {objectStorage: {bucket: shop, credentialsSecretRef: {name: s3-keys}}}, keep: 7d}.
+archive: {}
 # These fields have no default here: maxValueBytes, maxChangeBytes, maxScriptMs, allowFlush, shards,
 # userIds (Fixed|Platform), readyWhenHibernated,
 # image, imagePullPolicy, imagePullSecrets, desiredState (Running|Hibernated),

@@ -14,7 +14,6 @@ mod pods;
 pub mod report;
 pub mod schedule;
 pub mod status;
-mod target;
 
 use std::time::Duration;
 
@@ -22,9 +21,9 @@ use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kube::runtime::controller::Action;
-use kube::runtime::reflector::Store;
+use kube::runtime::reflector::{ObjectRef, Store};
 
-use observe::observe_with_evidence;
+use observe::{observe_with_evidence, outdated_job};
 use plan::{Step, ended, plan_with};
 
 use crate::crd::{KvsBackup, KvsBackupSchedule, KvsStore};
@@ -35,6 +34,7 @@ use crate::runtime::backoff::jittered;
 use crate::runtime::cluster::{Cluster, Mode};
 use crate::runtime::reconciler::Reconcile;
 use crate::runtime::reporter::{has_status, record};
+use crate::store::target;
 use crate::store::validate::Settings;
 
 pub use crate::schedule_rules::{cron, former};
@@ -72,6 +72,13 @@ impl Reconcile<KvsBackup> for BackupReconciler {
         }
         let (mut observed, evidence) =
             observe_with_evidence(&self.cluster, &self.settings, &self.stores, backup).await?;
+        let store = self.stores.get(&ObjectRef::new(&backup.spec.store_ref.name).within(&namespace));
+        if let Some(outdated) = store.and_then(|store| outdated_job(&observed, &evidence, &store, &self.settings))
+            && job::belongs_to(outdated, backup)
+        {
+            self.cluster.objects::<Job>(&namespace).delete(&outdated.name_any(), outdated.uid()).await?;
+            return Ok(Action::requeue(jittered(WAITING_RETRY)));
+        }
         let mut step = plan_with(&observed, &evidence, backup);
         let mut failure = None;
         if let Step::Start(job) = &step {

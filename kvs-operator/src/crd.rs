@@ -6,6 +6,7 @@
 
 #![allow(unreachable_pub, reason = "the schema derive makes private copies of public types and lints them")]
 
+mod archive;
 mod auth;
 mod backup;
 mod bootstrap;
@@ -42,6 +43,7 @@ use kvs_protocol::names::EngineName;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub use archive::Archive;
 pub use auth::{Auth, AuthMode, SecretKeyRef};
 pub use backup::{BackupTarget, BackupVolume, KvsBackup, KvsBackupSpec, KvsBackupStatus, StoreRef};
 pub use bootstrap::{BackupDirectory, BackupRef, Bootstrap};
@@ -97,6 +99,13 @@ pub use values_schema::store_values_schema;
     printcolumn(name = "Desired", type_ = "integer", json_path = ".spec.replicas"),
     printcolumn(name = "Ready", type_ = "integer", json_path = ".status.readyReplicas"),
     printcolumn(name = "Status", type_ = "string", json_path = r#".status.conditions[?(@.type=="Ready")].reason"#),
+    printcolumn(name = "Shards", type_ = "integer", json_path = ".spec.shards", priority = "1"),
+    printcolumn(
+        name = "Progress",
+        type_ = "string",
+        json_path = r#".status.conditions[?(@.type=="Progressing")].reason"#,
+        priority = "1"
+    ),
     printcolumn(name = "Storage", type_ = "string", json_path = ".status.storage.capacity", priority = "1"),
     printcolumn(name = "Version", type_ = "string", json_path = ".status.version", priority = "1"),
     printcolumn(
@@ -132,6 +141,9 @@ pub use values_schema::store_values_schema;
     validation = Rule::new("!has(self.bootstrap) || self.engine == 'kvs'")
         .message("bootstrap may be set only when engine is kvs; sled has no backup")
 )]
+#[x_kube(validation = Rule::new(
+    "!has(self.archive) || self.engine == 'kvs' && (!has(self.engineConfig) || !has(self.engineConfig.syncPolicy) || self.engineConfig.syncPolicy.mode == 'always')"
+).message("archive may be set only when engine is kvs and engineConfig.syncPolicy.mode is always, because it copies the Raft log"))]
 #[x_kube(
     validation = Rule::new("self.replicas <= 1 || self.engine == 'kvs'")
         .message("replicas may be above 1 only when engine is kvs; sled has no replication")
@@ -242,6 +254,11 @@ pub struct KvsStoreSpec {
     /// Backup to restore into a new store. It can't be added or changed, but it can be removed after the restore.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bootstrap: Option<Bootstrap>,
+
+    /// Archive of all writes, from which the store can be restored to any second. Adding or removing the field
+    /// restarts the servers once.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive: Option<Archive>,
 
     /// Resource requests and limits of the server container.
     #[serde(default, skip_serializing_if = "Option::is_none")]

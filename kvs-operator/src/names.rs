@@ -36,6 +36,8 @@ pub const MEMBERS: &str = "kvs.aryavarth.io/members";
 pub const FOUNDED: &str = "kvs.aryavarth.io/founded";
 /// The annotation that records a completed restore on the first member's PVC.
 pub(crate) const RESTORED: &str = "kvs.aryavarth.io/restored";
+/// The pod label in which Kubernetes records the revision of the pod's template.
+pub(crate) const REVISION: &str = "controller-revision-hash";
 /// The label with the zone of a node. Since version 1.35, Kubernetes copies it to the pods of that node.
 pub(crate) const ZONE: &str = "topology.kubernetes.io/zone";
 /// The pod annotation that holds a hash of the server's startup configuration.
@@ -79,6 +81,11 @@ pub(crate) fn shards_secret(store: &str, uid: &str) -> String {
 /// The KvsStore of a shard. Shard 0 is the store itself.
 pub(crate) fn shard(store: &str, number: i32) -> String {
     if number == 0 { store.to_owned() } else { format!("{store}-s{number}") }
+}
+
+/// The Deployment that archives a store.
+pub(crate) fn archiver(store: &str) -> String {
+    format!("{store}-archiver")
 }
 
 /// The ConfigMap with the server's configuration.

@@ -3,15 +3,19 @@
 //! pods; `store/apply.rs` lists the writes.
 
 pub mod apply;
+mod archive;
 pub(crate) mod bucket;
 pub mod build;
 mod claim_metadata;
+pub(crate) mod client_pod;
 mod evidence;
+mod fallback;
 #[cfg(test)]
 mod fixture;
 mod generated_secret;
 pub mod group;
 mod growth;
+mod in_place;
 pub mod member_poller;
 pub mod members;
 mod members_secret;
@@ -24,6 +28,7 @@ pub mod secrets;
 mod shards;
 pub mod status;
 mod stopwatch;
+pub(crate) mod target;
 pub mod validate;
 pub mod volumes;
 
@@ -37,6 +42,7 @@ use kube::runtime::controller::Action;
 
 use apply::{NameConflict, Outcome, apply_with};
 use evidence::Evidence;
+use in_place::InPlace;
 use members::next_members;
 use observe::{Observed, Observer};
 use shards::{Shards, Summary};
@@ -50,7 +56,7 @@ use crate::runtime::cluster::Cluster;
 use crate::runtime::reconciler::Reconcile;
 use crate::runtime::reporter::{has_status, record};
 
-/// The time until the next reconcile while the shards have a problem. No watch reports a new certificate.
+/// The time until the next reconcile while the shards or the archive have a problem. No watch reports a Secret.
 const SHARDS_RETRY: Duration = Duration::from_secs(10);
 
 /// Reconciles stores.
@@ -68,6 +74,7 @@ pub struct StoreReconciler {
 
 impl Reconcile<KvsStore> for StoreReconciler {
     async fn reconcile(&self, store: &KvsStore, failures: u32) -> Result<Action, Error> {
+        let store = &*InPlace::apply_to(store);
         let mut validation = validate(store, &self.settings);
         // The Secret comes first, so that no status reports it as missing.
         let token = match &mut validation {
@@ -75,7 +82,7 @@ impl Reconcile<KvsStore> for StoreReconciler {
             Err(_) => Ok(()),
         };
         let mut observed = self.observer.observe(store, validation.as_ref().ok()).await?;
-        let wanted_bytes = self.observer.poller.wanted_bytes(store);
+        let wanted_bytes = self.observer.poller.wanted_bytes(store).max(restore::needed_bytes(&observed.pods));
         let mut validation =
             validation.map(|valid| growth::next_size(next_members(valid, &observed), &observed.claims, wanted_bytes));
         let mut evidence = match &validation {
@@ -87,6 +94,9 @@ impl Reconcile<KvsStore> for StoreReconciler {
             Err(_) => Default::default(),
         };
         outcome.failure = outcome.failure.or(token.err());
+        if let Some(valid) = validation.as_ref().ok().filter(|_| !outcome.conflicts.iter().any(NameConflict::blocks)) {
+            evidence.archiving = archive::reconcile(&self.cluster, valid, &observed, &evidence).await?;
+        }
         if validation.as_ref().is_ok_and(|valid| !valid.is_paused()) {
             record(&self.cluster, store, change_events(&observed, &outcome)).await;
         }
@@ -111,7 +121,8 @@ impl Reconcile<KvsStore> for StoreReconciler {
         if report.is_progressing || !evidence.is_whole && validation.as_ref().is_ok_and(ValidStore::is_running) {
             next = evidence.until_next_check().map_or(next, |check| check.min(next));
         }
-        if shards.fault.is_some() {
+        let awaits_archive = evidence.archiving.as_ref().is_some_and(|archiving| !archiving.is_true());
+        if shards.fault.is_some() || awaits_archive && validation.as_ref().is_ok_and(ValidStore::is_running) {
             next = next.min(jittered(SHARDS_RETRY));
         }
         if let Some(error) = outcome.failure.or(outcome.growth_failure) {

@@ -9,25 +9,20 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::batch::v1::{Job, JobSpec};
-use k8s_openapi::api::core::v1::{Container, EnvVar, PodSpec, PodTemplateSpec};
+use k8s_openapi::api::core::v1::{Container, EnvVar, PodTemplateSpec};
 use kube::ResourceExt;
 use kube::api::ObjectMeta;
 
-use crate::crd::{KvsBackup, ObjectStorage};
+use crate::crd::KvsBackup;
 use crate::names;
-use crate::pod_layout::{
-    AUTH_FILE, AUTH_MOUNT, BACKUP_CONTAINER, BACKUP_MOUNT, BACKUP_VOLUME, CA_KEY, CERTIFICATE_KEY, PRIVATE_KEY_KEY,
-    TERMINATION_LOG, TLS_MOUNT, backup_volume, mount,
-};
-use crate::store::bucket;
+use crate::pod_layout::{BACKUP_CONTAINER, CA_KEY, CERTIFICATE_KEY, TERMINATION_LOG};
+use crate::store::client_pod::{self, CLIENT_BINARY, ClientPod};
 use crate::store::validate::ValidStore;
 
 // Aliases with the names of version 0.1.0.
 pub use crate::names::backup_selector_labels as selector_labels;
 pub use crate::pod_layout::{BACKUP_CONTAINER as CONTAINER, BACKUP_MOUNT as MOUNT, BACKUP_VOLUME as VOLUME};
 
-/// The path of the client in the server's image.
-const CLIENT_BINARY: &str = "/kvs-client";
 /// The time limit for a backup, including all retries, in seconds (six hours).
 const ACTIVE_DEADLINE_SECONDS: i64 = 6 * 3600;
 /// The maximum number of retries. The first retry starts after ten seconds; the delay doubles each time.
@@ -36,8 +31,6 @@ const RETRIES: i32 = 4;
 const TTL_SECONDS: i32 = 24 * 3600;
 /// How long Kubernetes keeps a finished Job from `build_search`, in seconds.
 const SEARCH_TTL_SECONDS: i32 = 300;
-/// How long the backup client waits for the server's next response, in seconds.
-const RESPONSE_TIMEOUT_SECONDS: u32 = 60;
 
 /// If this environment variable is set, `kvs-client backup` looks for a complete backup from an earlier KvsBackup of
 /// the same name. If one exists, the client reports it and makes no new backup. This option and the two below are
@@ -73,7 +66,7 @@ pub fn path(backup: &KvsBackup) -> String {
 
 /// The mount path of the backup's volume, or the URL of its bucket.
 pub(super) fn root(backup: &KvsBackup) -> String {
-    backup.spec.target.object_storage.as_ref().map_or_else(|| BACKUP_MOUNT.to_owned(), ObjectStorage::url)
+    client_pod::root(&backup.spec.target)
 }
 
 /// Builds the Job that backs up `store`.
@@ -157,62 +150,20 @@ fn build_with(backup: &KvsBackup, store: &ValidStore, variables: Vec<EnvVar>, tr
 }
 
 fn template(backup: &KvsBackup, store: &ValidStore, variables: Vec<EnvVar>, trusted: &str) -> PodTemplateSpec {
-    let mut container = Container {
-        env: Some(variables),
-        volume_mounts: Some(store.secret_mounts()),
-        ..store.base_container(BACKUP_CONTAINER, command(backup, store, trusted))
-    };
-    let mut volumes = store.secret_volumes(&[trusted], &[CERTIFICATE_KEY, PRIVATE_KEY_KEY]);
-    let target = &backup.spec.target;
-    if target.object_storage.is_none() {
-        container.volume_mounts.get_or_insert_default().insert(0, mount(BACKUP_VOLUME, BACKUP_MOUNT));
-        volumes.insert(0, backup_volume(&target.persistent_volume_claim.claim_name));
-    }
+    let pod = ClientPod { store, target: &backup.spec.target, trusted };
+    let (directory, log) =
+        (format!("{}/{}", root(backup), path(backup)), format!("--termination-log={TERMINATION_LOG}"));
+    let words = [CLIENT_BINARY, "backup", &directory, "--parents", "--reuse", &log].map(str::to_owned);
+    let removals = backup.spec.replaces.iter().map(|name| format!("--remove={name}"));
+    let command = words.into_iter().chain(pod.flags()).chain(removals).collect();
+    let container = Container { env: Some(variables), ..store.base_container(BACKUP_CONTAINER, command) };
     // Never restart the container in the same pod, so that each attempt keeps its termination message.
-    let pod = PodSpec { volumes: Some(volumes), restart_policy: Some("Never".to_owned()), ..store.base_pod() };
-    let mut template = PodTemplateSpec { metadata: Some(pod_metadata(backup, store)), spec: Some(pod) };
-    if let Some(storage) = &target.object_storage {
-        // An older client takes the URL for a relative path. In the image's writable working directory, it would
-        // report a complete backup that is deleted with the pod.
-        container.working_dir = Some("/".to_owned());
-        bucket::grant(storage, &mut container, &mut template);
-    }
-    template.spec.get_or_insert_default().containers.push(container);
-    template
+    pod.template(container, "Never", labels(backup, BTreeMap::new()))
 }
 
-fn pod_metadata(backup: &KvsBackup, store: &ValidStore) -> ObjectMeta {
-    let overlay = store.spec.pod_template.as_ref().and_then(|template| template.metadata.clone()).unwrap_or_default();
-    ObjectMeta {
-        labels: Some(labels(backup, store.labels_with(overlay.labels))),
-        annotations: store.annotations_with(overlay.annotations),
-        ..ObjectMeta::default()
-    }
-}
-
-fn command(backup: &KvsBackup, store: &ValidStore, trusted: &str) -> Vec<String> {
-    let mut command = vec![
-        CLIENT_BINARY.to_owned(),
-        "backup".to_owned(),
-        format!("{}/{}", root(backup), path(backup)),
-        "--parents".to_owned(),
-        "--reuse".to_owned(),
-        format!("--termination-log={TERMINATION_LOG}"),
-        format!("--addr={}:{}", store.host(), store.service_port()),
-        format!("--timeout={RESPONSE_TIMEOUT_SECONDS}"),
-        "--output=json".to_owned(),
-    ];
-    command.extend(store.token_secret.iter().map(|_| format!("--token-file={AUTH_MOUNT}/{AUTH_FILE}")));
-    if let Some(tls) = &store.tls {
-        command.push(format!("--tls-ca={TLS_MOUNT}/{trusted}"));
-        command.push(format!("--tls-server-name={}", store.host()));
-        if tls.is_mutual {
-            command.push(format!("--tls-cert={TLS_MOUNT}/{CERTIFICATE_KEY}"));
-            command.push(format!("--tls-key={TLS_MOUNT}/{PRIVATE_KEY_KEY}"));
-        }
-    }
-    command.extend(backup.spec.replaces.iter().map(|name| format!("--remove={name}")));
-    command
+/// The image of a Job's container.
+pub(super) fn image(job: &Job) -> Option<&str> {
+    job.spec.as_ref()?.template.spec.as_ref()?.containers.first()?.image.as_deref()
 }
 
 fn environment(backup: &KvsBackup, store: &ValidStore) -> Vec<EnvVar> {

@@ -9,13 +9,14 @@ use kube::ResourceExt;
 use kube::runtime::reflector::Store;
 
 use super::plan::{Evidence, Observed, PodResult, Prerequisites};
-use super::{job, pods, target};
+use super::{job, pods};
 use crate::crd::{KvsBackup, KvsStore};
-use crate::diagnosis::{backup_exit, explain};
+use crate::diagnosis::{backup_exit, explain, has_never_run};
 use crate::error::Error;
 use crate::runtime::cluster::Cluster;
 use crate::store::secrets::Secrets;
-use crate::store::validate::{Settings, validate};
+use crate::store::target;
+use crate::store::validate::{Settings, ValidStore, ValidationError, validate};
 
 /// If a backup's store is missing or unavailable, the operator waits this long before it searches the target for an
 /// existing backup.
@@ -99,7 +100,7 @@ async fn prerequisites(
     let has_own = store.as_ref().is_some_and(KvsStore::is_available);
     let awaiting = if has_own { None } else { awaiting(stores, backup) };
     let store = awaiting.or(store).map(|store| {
-        let validation = validate(&store, settings);
+        let validation = validate_for_job(&store, settings);
         (store, validation)
     });
     let secrets = match &store {
@@ -107,6 +108,27 @@ async fn prerequisites(
         _ => Secrets::default(),
     };
     Ok(Prerequisites { store, has_claim, secrets })
+}
+
+/// Validates a store, and chooses the image of its Job. While the pods can't run `spec.image`, the status has the image
+/// that works.
+fn validate_for_job(store: &KvsStore, settings: &Settings) -> Result<ValidStore, Vec<ValidationError>> {
+    let status = store.status.as_ref().filter(|status| status.observed_generation == store.metadata.generation);
+    let working = status.and_then(|status| status.image.as_deref()).filter(|_| store.spec.image.is_some());
+    validate(store, settings).map(|valid| working.map_or_else(|| valid.clone(), |image| valid.with_image(image)))
+}
+
+/// The Job of a backup, if its pod has never started and a new Job would get another image.
+pub(super) fn outdated_job<'a>(
+    observed: &'a Observed,
+    evidence: &Evidence,
+    store: &KvsStore,
+    settings: &Settings,
+) -> Option<&'a Job> {
+    let is_waiting =
+        matches!(observed.pod_result, Some(PodResult::Waiting(_))) && evidence.pods.iter().all(has_never_run);
+    let image = validate_for_job(store, settings).ok()?.image;
+    observed.job.as_ref().filter(|job| is_waiting && job::image(job) != Some(&image))
 }
 
 /// Finds a store that waits to be restored from this backup. Returns `None` while the backup is younger than

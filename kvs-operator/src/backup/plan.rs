@@ -8,11 +8,12 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kvs_protocol::names::EngineName;
 
+use super::job;
 use super::report::Report;
-use super::{job, target};
 use crate::crd::{DesiredState, KvsBackup, KvsStore, ShardOf};
 use crate::problem::{Effect, Problem};
 use crate::store::secrets::Secrets;
+use crate::store::target;
 use crate::store::validate::{ValidStore, ValidationError};
 
 pub use super::job::ended;

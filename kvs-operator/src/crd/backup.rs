@@ -112,6 +112,14 @@ pub struct BackupVolume {
     pub path: Option<String>,
 }
 
+impl BackupTarget {
+    /// The directory on the volume or in the bucket; by default the name of the store.
+    pub(crate) fn directory<'a>(&'a self, store: &'a str) -> &'a str {
+        let path = self.object_storage.as_ref().map_or(&self.persistent_volume_claim.path, |storage| &storage.path);
+        path.as_deref().unwrap_or(store)
+    }
+}
+
 impl BackupVolume {
     fn is_unset(&self) -> bool {
         *self == Self::default()
@@ -122,9 +130,7 @@ impl KvsBackupSpec {
     /// The directory on the volume or in the bucket in which each backup gets its own directory.
     #[must_use]
     pub fn folder(&self) -> &str {
-        let BackupTarget { persistent_volume_claim: volume, object_storage } = &self.target;
-        let path = object_storage.as_ref().map_or(&volume.path, |storage| &storage.path);
-        path.as_deref().unwrap_or(&self.store_ref.name)
+        self.target.directory(&self.store_ref.name)
     }
 
     /// Identifies the volume or bucket, and the directory in it.

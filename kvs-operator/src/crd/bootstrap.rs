@@ -18,10 +18,13 @@ use super::object_storage::ObjectStorage;
     "bootstrap.newest needs persistentVolumeClaim or objectStorage; backupRef names one backup"
 ))]
 #[x_kube(validation = Rule::new(
-    "!has(self.objectStorage) || has(self.objectStorage.path) || (has(self.newest) && self.newest)"
+    "!has(self.objectStorage) || has(self.objectStorage.path) || has(self.until) || (has(self.newest) && self.newest)"
 ).message("set bootstrap.objectStorage.path to the directory of a backup, or set bootstrap.newest to true"))]
-#[x_kube(validation = Rule::new("!has(self.fromStore) || (has(self.newest) && self.newest)").message(
-    "bootstrap.fromStore needs bootstrap.newest"
+#[x_kube(validation = Rule::new("!has(self.fromStore) || has(self.until) || (has(self.newest) && self.newest)").message(
+    "bootstrap.fromStore needs bootstrap.newest or bootstrap.until"
+))]
+#[x_kube(validation = Rule::new("!has(self.until) || !has(self.backupRef) && !(has(self.newest) && self.newest)").message(
+    "bootstrap.until reads an archive in persistentVolumeClaim or objectStorage; remove backupRef and newest"
 ))]
 pub struct Bootstrap {
     /// A KvsBackup in the same namespace. The store starts when the backup is complete and restored.
@@ -43,7 +46,16 @@ pub struct Bootstrap {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub newest: Option<bool>,
 
-    /// With newest, the store whose backup is restored, as namespace/name. Needed if the directory has backups of
+    /// If set, the path of persistentVolumeClaim or objectStorage is the target of an archive, and the store is
+    /// restored to this point: latest, before-flush, or a time with its zone, such as 2026-03-01T14:02:00+05:30.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 60))]
+    #[x_kube(validation = Rule::new(
+        "self.matches('^(latest|before-flush|(before-flush@)?[0-9]{4}-[0-9]{2}-[0-9]{2}[T ][0-9]{2}:[0-9]{2}(:[0-9]{2}([.][0-9]+)?)?(Z| UTC| ?[-+][0-9]{2}:[0-9]{2}))$')"
+    ).message("until must be latest, before-flush, or a date and a time with its zone, such as 2026-03-01T14:02:00Z"))]
+    pub until: Option<String>,
+
+    /// With newest or until, the store whose backup is restored, as namespace/name. Needed if the directory has backups of
     /// several other stores, or of a store with this name in another namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 3, max = 127), regex(pattern = r"^[a-z0-9][-a-z0-9]*/[a-z0-9][-a-z0-9]*$"))]

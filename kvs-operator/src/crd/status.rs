@@ -19,7 +19,7 @@ pub struct KvsStoreStatus {
     pub observed_generation: Option<i64>,
 
     /// Conditions of the store: Ready, Available, Progressing, Degraded, SpecAccepted, StorageResized,
-    /// ConfigurationWarning, Paused and, with TLS, TLSReady.
+    /// ConfigurationWarning, Paused, with TLS also TLSReady, and with an archive also Archiving.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "conditions_schema")]
     pub conditions: Vec<Condition>,
@@ -134,6 +134,12 @@ pub struct Restored {
     /// With newest, the directory of the backup that was restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub newest_path: Option<String>,
+    /// The value of spec.bootstrap.until, if path is the target of an archive.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub until: Option<String>,
+    /// With until, the point that was restored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub point: Option<String>,
     /// Number of shards in the backup. Unset for a backup without shards.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shards: Option<i32>,

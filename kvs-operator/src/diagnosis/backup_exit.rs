@@ -105,6 +105,10 @@ pub(super) fn of_restore(end: &ContainerStateTerminated) -> Option<Problem> {
         );
         return Some(Problem::degrades("BackupAmbiguous", message));
     }
+    if text.contains("cannot go back with the archive") {
+        let message = format!("{text}; create the store again with another bootstrap.until");
+        return Some(Problem::degrades("TimeNotArchived", message));
+    }
     if text.contains(BACKUP_MOUNT) && text.contains("(os error 13)") {
         let message = format!(
             "{}; only the user id that made a backup can read it: set that id as runAsUser in \

@@ -20,7 +20,7 @@ use kube::api::DynamicObject;
 
 pub use outcome::{Change, How, NameConflict, Outcome, Owner};
 
-use super::build::{ManagedKind, Manifest, build};
+use super::build::{ManagedKind, Manifest, build_with};
 use super::evidence::Evidence;
 use super::observe::Observed;
 use super::restarts::next_restart_with;
@@ -65,7 +65,7 @@ struct Applier<'a> {
 impl Applier<'_> {
     async fn apply_all(&mut self) -> Result<(), Error> {
         let store = self.store;
-        let mut manifests = build(store, self.observed);
+        let mut manifests = build_with(store, self.observed, self.evidence.fallback.as_ref());
         let mut found = Vec::new();
         for manifest in &mut manifests {
             let live = match self.objects(manifest.kind).get(&manifest.name).await {

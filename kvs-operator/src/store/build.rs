@@ -33,6 +33,7 @@ pub use server_image::server_image;
 
 use server_image::RESTARTED_AT;
 
+use super::fallback::Fallback;
 use super::observe::Observed;
 use super::shards;
 use super::validate::ValidStore;
@@ -131,14 +132,20 @@ impl Manifest {
 /// other objects.
 #[must_use]
 pub fn build(store: &ValidStore, observed: &Observed) -> Vec<Manifest> {
+    build_with(store, observed, None)
+}
+
+/// Like [`build`], with the pod template to use while the new one fails.
+pub(super) fn build_with(store: &ValidStore, observed: &Observed, fallback: Option<&Fallback>) -> Vec<Manifest> {
     let live = observed.stateful_set.as_ref();
-    let set = server_image::choose(store, observed, |store, placement| {
+    let mut set = server_image::choose(store, observed, |store, placement| {
         let config_hash = config_hash::of(&store.config, live);
         let template = pod_template::build(store, &config_hash, observed, placement);
         let mut set = stateful_set::build(store, template, live);
         observed.source.add_to(store, &mut set, live, &observed.pods);
         set
     });
+    fallback.into_iter().for_each(|fallback| fallback.apply_to(&mut set, live));
     let optional = [
         network_policy::build(store).map(|policy| Manifest::new(ManagedKind::NetworkPolicy, &policy)),
         addons::disruption_budget(store).map(|budget| Manifest::new(ManagedKind::PodDisruptionBudget, &budget)),

@@ -11,6 +11,7 @@ use k8s_openapi::api::core::v1::{Event, Secret};
 use kube::ResourceExt;
 use kube::runtime::reflector::ObjectRef;
 
+use super::fallback::Fallback;
 use super::group::View;
 use super::members_secret;
 use super::observe::{Observed, Observer};
@@ -20,6 +21,7 @@ use crate::diagnosis::{has_started, is_ready};
 use crate::error::Error;
 use crate::problem::Problem;
 use crate::runtime::cluster::Cluster;
+use crate::runtime::condition::ConditionValue;
 
 /// A group that has had no leader for this long is down, and not just in an election.
 pub(super) const ELECTION_DEADLINE: Duration = Duration::from_secs(10);
@@ -60,6 +62,10 @@ pub(super) struct Evidence {
     /// The time since the store last made progress: its spec changed, a pod was created, started or deleted, its group
     /// gained or lost its leader, or the store became or stopped being whole.
     pub(super) unchanged_for: Duration,
+    /// Set while a pod fails with the new template.
+    pub(super) fallback: Option<Fallback>,
+    /// The condition `Archiving`, once the archiver is reconciled.
+    pub(super) archiving: Option<ConditionValue>,
 }
 
 impl Evidence {
@@ -88,6 +94,7 @@ impl Evidence {
             evidence.warnings = warnings(&observer.cluster, valid, observed).await?;
         }
         evidence.missing_secret = missing_secret(&observer.cluster, valid, observed).await?;
+        evidence.fallback = Fallback::find(&observer.cluster, observed).await?;
         Ok(evidence)
     }
 

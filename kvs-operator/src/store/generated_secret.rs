@@ -50,8 +50,8 @@ pub(super) async fn create_token(cluster: &Cluster, store: &mut ValidStore) -> R
         return Ok(());
     }
     let found = find_or_create(cluster, store, token_metadata(store), |token| token_entries(store, token)).await?;
-    let warning = found.and_then(|secret| deletion_warning(store, &secret.metadata));
-    store.warnings.extend(warning);
+    let warnings = found.map(|secret| [deletion_warning(store, &secret.metadata), port_warning(store, &secret)]);
+    store.warnings.extend(warnings.into_iter().flatten().flatten());
     Ok(())
 }
 
@@ -81,6 +81,12 @@ fn deletion_warning(store: &ValidStore, secret: &ObjectMeta) -> Option<String> {
     })
 }
 
+fn port_warning(store: &ValidStore, secret: &Secret) -> Option<String> {
+    let (name, port) = (names::token_secret(&store.name), store.service_port().to_string());
+    (secret.data.as_ref()?.get("port")?.0 != port.as_bytes())
+        .then(|| format!("Secret {name} has another port than the Service; change its keys port and url to {port}"))
+}
+
 fn token_entries(store: &ValidStore, token: String) -> Vec<(&'static str, String)> {
     let (host, port) = (store.host(), store.service_port());
     let scheme = if store.tls.is_some() { "rediss" } else { "redis" };
@@ -107,6 +113,13 @@ mod tests {
         assert_eq!(url(json!({})), "redis://default:t0@orders.shop.svc:4000");
         let secured = json!({"service": {"port": 6379}, "tls": {"mode": "Server", "secretName": "c"}});
         assert_eq!(url(secured), "rediss://default:t0@orders.shop.svc:6379");
+    }
+
+    #[test]
+    fn a_changed_port_is_reported() {
+        let secret: Secret = serde_json::from_value(json!({"data": {"port": "NDAwMA=="}})).unwrap();
+        assert_eq!(port_warning(&valid(json!({})), &secret), None);
+        assert!(port_warning(&valid(json!({"service": {"port": 6379}})), &secret).unwrap().ends_with("to 6379"));
     }
 
     #[test]

@@ -2,7 +2,9 @@
 //! This module performs no I/O.
 
 use k8s_openapi::api::core::v1::{Pod, PodSpec};
+use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
+use kvs_protocol::archive::Progress;
 use kvs_protocol::status::{Member, Replication, Role, Unreachable};
 use serde::Deserialize;
 
@@ -14,6 +16,8 @@ use crate::pod_layout::SERVER_CONTAINER;
 pub(super) const MEMBERS_FLAG: &str = "--replication-members";
 /// A member counts as caught up if it is at most this many log entries behind the leader.
 const LAG: u64 = 100;
+/// An archive that ends longer ago is late. That of an idle store gets an object once a minute.
+const ARCHIVE_LAG_MS: u64 = 90_000;
 
 /// A member's report on its group.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -52,14 +56,22 @@ pub(super) struct View {
     pub(super) problem: Option<String>,
     /// Whether the member's store has keys.
     pub(super) has_keys: bool,
+    /// The last report of the archiver, and whether the archive was late when the member responded.
+    pub(super) archive: Option<Progress>,
+    pub(super) is_archive_late: bool,
 }
 
 impl View {
     pub(super) fn new(report: Replication, has_keys: bool) -> Self {
-        let Replication { role, leader, term, last_entry, spare_members, members, unreachable, problem, .. } = report;
+        let Replication {
+            role, leader, term, last_entry, spare_members, members, unreachable, problem, archive, ..
+        } = report;
         let member = |Member { address, votes, missing_entries }| GroupMember { address, votes, missing_entries };
         let group = Group { leader, spare_members, members: members.into_iter().map(member).collect() };
-        Self { group, role, term, last_entry, unreachable, problem, has_keys }
+        let (now, range) =
+            (Timestamp::now().as_millisecond().cast_unsigned(), archive.as_ref().and_then(|it| it.range_ms));
+        let is_archive_late = range.is_some_and(|(_, end)| now.saturating_sub(end) > ARCHIVE_LAG_MS);
+        Self { group, role, term, last_entry, unreachable, problem, has_keys, archive, is_archive_late }
     }
 
     pub(super) fn has_leader(&self) -> bool {
@@ -78,7 +90,9 @@ impl View {
     /// The parts that affect the status of the store, without the counters that change with each write.
     pub(super) fn outline(&self) -> impl PartialEq {
         let causes: Vec<_> = self.unreachable.iter().map(|member| (&member.address, member.cause)).collect();
-        (self.group.outline(), causes)
+        let archive =
+            self.archive.as_ref().map(|it| (it.range_ms.map(|(start, _)| start), it.gaps, it.problem.is_some()));
+        (self.group.outline(), causes, archive, self.is_archive_late)
     }
 }
 

@@ -17,16 +17,14 @@ use kube::ResourceExt;
 use kvs_protocol::status::Cause;
 
 use super::evidence::Evidence;
+use super::fallback::Fallback;
 use super::group::{Group, View, is_replicated, pod_at};
 use super::observe::Observed;
 use super::validate::ValidStore;
 use crate::crd::{MemberRole, RolloutMode, UpdateStrategy};
 use crate::diagnosis::{explain, has_never_run, has_started, is_on_silent_node, is_ready};
-use crate::names;
+use crate::names::{self, REVISION};
 use crate::problem::Effect;
-
-/// The pod label in which Kubernetes records the revision of the pod's template.
-pub(super) const REVISION: &str = "controller-revision-hash";
 
 /// The next pod to delete, so that Kubernetes recreates it with the new template; `None` if no pod may be deleted yet.
 /// For a store with one pod, the result is always `None`, because Kubernetes replaces that pod itself. This function
@@ -45,6 +43,9 @@ pub(super) fn next_restart_with<'a>(
     let update = store.spec.update;
     let is_ours = (update.strategy, update.rollout) == (UpdateStrategy::LeaderLast, RolloutMode::Active);
     if store.members == 1 || !is_ours || !store.is_running() || evidence.missing_secret.is_some() {
+        return None;
+    }
+    if observed.stateful_set.as_ref().is_some_and(Fallback::is_used_by) {
         return None;
     }
     // A pod on a silent node can't stop. Deleting it would not help, and waiting for it would delay other repairs.

@@ -13,6 +13,7 @@
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Container, ContainerStatus, Pod, PodSpec, PodTemplateSpec};
 use kube::ResourceExt;
+use kvs_protocol::termination::TerminationMessage;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -144,7 +145,7 @@ impl BootstrapSource {
 
     /// Determines the source for a store whose `spec.bootstrap` names a directory on a volume or in a bucket.
     pub(super) fn of_location(store: &str, bootstrap: &Bootstrap, restored: Option<&Restored>) -> Self {
-        let Bootstrap { persistent_volume_claim, object_storage, newest, .. } = bootstrap;
+        let Bootstrap { persistent_volume_claim, object_storage, newest, until, .. } = bootstrap;
         let (claim_name, path) = match (persistent_volume_claim.clone(), object_storage) {
             (Some(BackupDirectory { claim_name, path }), _) => (claim_name, path),
             (None, Some(storage)) => (String::new(), storage.path.as_deref().unwrap_or(store).to_owned()),
@@ -152,12 +153,14 @@ impl BootstrapSource {
             (None, None) => return Self::None,
         };
         let (object_storage, newest) = (object_storage.as_ref().map(without_path), newest.filter(|newest| *newest));
-        Self::unless_restored(Restored { claim_name, path, object_storage, newest, ..Restored::default() }, restored)
+        let source = Restored { claim_name, path, object_storage, newest, until: until.clone(), ..Restored::default() };
+        Self::unless_restored(source, restored)
     }
 
     fn unless_restored(source: Restored, restored: Option<&Restored>) -> Self {
-        let restored =
-            restored.filter(|restored| Restored { newest_path: None, shards: None, ..(*restored).clone() } == source);
+        let restored = restored.filter(|restored| {
+            Restored { newest_path: None, point: None, shards: None, ..(*restored).clone() } == source
+        });
         restored.cloned().map_or(Self::Backup(source), Self::Restored)
     }
 
@@ -212,10 +215,10 @@ impl BootstrapSource {
             Self::Restored(restored) => Some(restored.clone()),
             Self::Backup(source) => {
                 let pod = pods.iter().find(|pod| is_of_set(pod) && has_restored(pod, source))?;
-                let Choice { backup, shards } = choice(pod).unwrap_or_default();
+                let Choice { backup, until: point, shards } = choice(pod).unwrap_or_default();
                 let newest_path = backup.map(|name| format!("{}/{name}", source.path));
                 let shards = shards.into_iter().max().map(|last| i32::from(last) + 1);
-                Some(Restored { newest_path, shards, ..source.clone() })
+                Some(Restored { newest_path, point, shards, ..source.clone() })
             }
         }
     }
@@ -296,6 +299,8 @@ fn has_restored(pod: &Pod, source: &Restored) -> bool {
 struct Choice {
     /// The name of the backup that it has chosen as the newest one.
     backup: Option<String>,
+    /// The point of the archive that it has restored.
+    until: Option<String>,
     /// The shards that have a part in the backup.
     shards: Vec<u8>,
 }
@@ -306,6 +311,12 @@ fn choice(pod: &Pod) -> Option<Choice> {
 
 fn restore_status(pod: &Pod) -> Option<&ContainerStatus> {
     pod.status.as_ref()?.init_container_statuses.as_ref()?.iter().find(|status| status.name == RESTORE_CONTAINER)
+}
+
+/// The size of the volume that a failed restore asks for, in bytes.
+pub(super) fn needed_bytes(pods: &[Pod]) -> Option<u64> {
+    let failed = pods.iter().filter_map(restore_status).filter(|status| !status.ready).filter_map(last_exit);
+    failed.filter_map(|end| TerminationMessage::parse(end.message.as_deref()?)?.needed_bytes()).max()
 }
 
 pub(super) fn has_restore_container(pod: &Pod) -> bool {
@@ -348,6 +359,7 @@ fn command(store: &ValidStore, source: &Restored) -> Vec<String> {
     // An older server rejects this flag. Without it, that server would report the URL as a damaged backup.
     command.extend(source.object_storage.as_ref().map(|_| "--object-storage"));
     command.extend(source.newest.map(|_| "--newest"));
+    command.extend(source.until.iter().flat_map(|until| ["--until", until]));
     if let Some(other) = store.spec.bootstrap.as_ref().and_then(|bootstrap| bootstrap.from_store.as_deref()) {
         command.extend(["--from-store", other]);
     }

@@ -19,7 +19,7 @@ use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::Timestamp;
 use kube::runtime::reflector::ObjectRef;
 use kvs_protocol::config::{MemberList, PEER_PORT};
-use kvs_protocol::shards::Status;
+use kvs_protocol::shards::{MAX_SHARDS, Status};
 
 pub(super) use claims::update_owners;
 pub(super) use member::{add_to_pod, config_files, config_path, pod_selector};
@@ -30,6 +30,7 @@ use plan::Plan;
 use summary::Facts;
 
 use super::evidence::Evidence;
+use super::in_place::InPlace;
 use super::observe::{Observed, Observer};
 use super::restarts::is_rolled_out;
 use super::validate::ValidStore;
@@ -65,7 +66,9 @@ impl Shards {
         let Some(wanted) = store.spec.shards else { return Ok(None) };
         let (cluster, report) = (&observer.cluster, observer.poller.shards(store));
         let previous = previous(store);
-        let plan = |count| Plan::new(wanted, count, &previous, report.as_ref(), &observed.source, Timestamp::now());
+        let needed =
+            InPlace::of(store).map_or(wanted, |restore| restore.shards.min(MAX_SHARDS.cast_signed()).max(wanted));
+        let plan = |count| Plan::new(needed, count, &previous, report.as_ref(), &observed.source, Timestamp::now());
         let listed = previous.stores.last().map_or(0, |shard| shard.number + 1);
         let mut found = Vec::new();
         for number in 1..plan(wanted).active.max(listed) {

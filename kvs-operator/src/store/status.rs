@@ -23,6 +23,7 @@ use rollout::Rollout;
 use stall::Stall;
 
 use super::apply::{NameConflict, Outcome, Owner};
+use super::archive::ARCHIVING;
 use super::build::server_image;
 use super::evidence::Evidence;
 use super::observe::Observed;
@@ -186,6 +187,7 @@ fn conditions<'a>(
     if let Some(tls_ready) = valid.and_then(|valid| certificate::condition(valid, &observed.secrets, now)) {
         conditions.set(ConditionType::TlsReady.as_str(), tls_ready);
     }
+    evidence.archiving.iter().for_each(|archiving| conditions.set(ARCHIVING, archiving.clone()));
     // When Ready becomes False, record an event only if no other event reports the cause. A node may report a server's
     // exit some time after the pod became unready. The late report changes only the message of Ready, so after an exit
     // a new message also triggers an event.

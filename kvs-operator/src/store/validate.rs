@@ -71,7 +71,7 @@ pub fn validate(store: &KvsStore, settings: &Settings) -> Result<ValidStore, Vec
     checks.finish(ValidStore {
         owner: names::owner_reference(store),
         members,
-        group: (members > 1 || spec.has_shards()).then_some(members),
+        group: (members > 1 || spec.has_shards() || spec.archive.is_some()).then_some(members),
         is_founded: false,
         warnings: [server_config::durability_warning(&config), image::warning(&image)].into_iter().flatten().collect(),
         image_pull_policy: spec.image_pull_policy.unwrap_or_else(|| image::default_pull_policy(&image)),

@@ -75,6 +75,9 @@ fn container(store: &ValidStore) -> Container {
     let mut env = Vec::new();
     if store.group.is_some() {
         env.extend([pod_name(), founded(store)].into_iter().chain(round_trip(store)).chain(short_names(store)));
+        let archived =
+            EnvVar { name: "KVS_REPLICATION_ARCHIVED".to_owned(), value: Some("true".to_owned()), value_from: None };
+        env.extend(store.spec.archive.is_some().then_some(archived));
     }
     env.extend(request_limits(store));
     Container {

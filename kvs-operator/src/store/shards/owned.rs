@@ -138,7 +138,11 @@ impl Owner<'_> {
         }
         let bootstrap = match &observed.source {
             _ if !plan.is_restoring => None,
-            BootstrapSource::Restored(restored) => Some(same_backup(restored)?),
+            BootstrapSource::Restored(restored) => {
+                let from_store =
+                    valid.spec.bootstrap.as_ref().and_then(|own| own.until.as_ref().and(own.from_store.clone()));
+                Some(Bootstrap { from_store, ..same_backup(restored)? })
+            }
             _ => return None,
         };
         // A new shard takes over a part of the data, so it starts with the size that shard 0 has grown to.
@@ -201,13 +205,13 @@ pub(super) fn unknown_backup(source: &BootstrapSource) -> Option<Problem> {
 /// Names the directory of a restored backup; `None` if it is unknown which backup was the newest.
 fn same_backup(restored: &Restored) -> Option<Bootstrap> {
     let path = if restored.newest.is_some() { restored.newest_path.clone()? } else { restored.path.clone() };
+    let until = if restored.until.is_some() { Some(restored.point.clone()?) } else { None };
+    let rest = Bootstrap { until, ..Bootstrap::default() };
     Some(match restored.object_storage.clone() {
-        Some(bucket) => {
-            Bootstrap { object_storage: Some(ObjectStorage { path: Some(path), ..bucket }), ..Bootstrap::default() }
-        }
+        Some(bucket) => Bootstrap { object_storage: Some(ObjectStorage { path: Some(path), ..bucket }), ..rest },
         None => {
             let directory = BackupDirectory { claim_name: restored.claim_name.clone(), path };
-            Bootstrap { persistent_volume_claim: Some(directory), ..Bootstrap::default() }
+            Bootstrap { persistent_volume_claim: Some(directory), ..rest }
         }
     })
 }

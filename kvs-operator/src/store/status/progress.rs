@@ -5,12 +5,13 @@ use kube::ResourceExt;
 use super::rollout::Rollout;
 use crate::crd::{KvsStore, RolloutMode, UpdateStrategy};
 use crate::diagnosis::WAITING_FOR_MEMBERS;
+use crate::names::REVISION;
 use crate::problem::{Effect, Problem};
 use crate::quantity::capacity;
 use crate::runtime::condition::ConditionValue;
+use crate::store::in_place::InPlace;
 use crate::store::members::former_claims;
 use crate::store::observe::Observed;
-use crate::store::restarts::REVISION;
 use crate::store::shards::Summary;
 
 /// The condition reason while outdated pods wait for a user to delete them.
@@ -128,6 +129,9 @@ pub(super) fn of_members(
     let update = store.spec.update;
     if !held.is_empty() {
         return Progress::new(Idle, "Paused", format!("Paused with pending changes: {}", held.join(", ")));
+    }
+    if let Some(message) = InPlace::stop_message(store) {
+        return Progress::new(Idle, "RestoringInPlace", message).with_event();
     }
     if rollout.is_hibernated() {
         let message = "No member runs; the data is kept. Set desiredState: Running to resume";

@@ -39,7 +39,7 @@ pub struct ValidStore {
     pub spec: KvsStoreSpec,
     /// The number of pods.
     pub members: u8,
-    /// The number of members in the Raft group; `None` if the store has never had several members or shards.
+    /// The number of members in the Raft group; `None` if the store has never had several members, shards or an archive.
     pub group: Option<u8>,
     /// Whether the members have formed their Raft group. Once they have, they must never create a new, empty group.
     pub is_founded: bool,

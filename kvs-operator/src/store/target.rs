@@ -1,16 +1,16 @@
-//! Checks that the target of a backup or schedule is usable: its PVC exists, or the Secrets of its bucket do. This
+//! Checks that the target of a backup, a schedule or an archive is usable: its PVC exists, or the Secrets of its bucket do. This
 //! module writes nothing, and never connects to a bucket.
 
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 
+use super::bucket;
 use crate::crd::BackupTarget;
 use crate::error::Error;
 use crate::problem::Problem;
 use crate::runtime::cluster::Cluster;
-use crate::store::bucket;
 
 /// Returns the problem that a backup to `target` must wait for, if any.
-pub(super) async fn check(cluster: &Cluster, namespace: &str, target: &BackupTarget) -> Result<Option<Problem>, Error> {
+pub(crate) async fn check(cluster: &Cluster, namespace: &str, target: &BackupTarget) -> Result<Option<Problem>, Error> {
     if let Some(storage) = &target.object_storage {
         let problem = bucket::check(cluster, namespace, storage).await?;
         return Ok(problem.map(|problem| Problem::waits(problem.reason, problem.message)));
@@ -20,7 +20,7 @@ pub(super) async fn check(cluster: &Cluster, namespace: &str, target: &BackupTar
     Ok(claim.is_none_or(|claim| claim.metadata.deletion_timestamp.is_some()).then(|| claim_missing(name)))
 }
 
-pub(super) fn claim_missing(name: &str) -> Problem {
+pub(crate) fn claim_missing(name: &str) -> Problem {
     let message =
         format!("PersistentVolumeClaim {name} does not exist, or is being deleted; create it in this namespace");
     Problem::waits("ClaimMissing", message)

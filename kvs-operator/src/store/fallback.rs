@@ -1,0 +1,81 @@
+//! Finds the pod template to fall back to while a new one fails. A rollout stops at its first failing pod, but
+//! Kubernetes would give the same template to every pod that it recreates, and a group would lose its majority.
+//!
+//! Invariants: the failing pod stays, as the evidence. The fallback ends when that pod becomes ready or is deleted, or
+//! when the spec changes. It never changes the list of members.
+
+use k8s_openapi::api::apps::v1::{ControllerRevision, StatefulSet};
+use k8s_openapi::api::core::v1::{Pod, PodTemplateSpec};
+use kube::ResourceExt;
+
+use super::group::member_list;
+use super::observe::Observed;
+use crate::diagnosis::{explain, is_on_silent_node, is_ready};
+use crate::error::Error;
+use crate::names;
+use crate::problem::Effect;
+use crate::runtime::cluster::Cluster;
+
+/// The annotation of a StatefulSet that has fallen back. It names the revision that fails.
+const FAILED_REVISION: &str = "kvs.aryavarth.io/failed-revision";
+
+/// The template that works, while another one fails.
+#[derive(Debug, Clone)]
+pub(super) struct Fallback {
+    failed: String,
+    template: PodTemplateSpec,
+}
+
+impl Fallback {
+    pub(super) async fn find(cluster: &Cluster, observed: &Observed) -> Result<Option<Self>, Error> {
+        let Some((set, failed, working)) = revisions(observed) else { return Ok(None) };
+        let revision =
+            match cluster.objects::<ControllerRevision>(&set.namespace().unwrap_or_default()).get(working).await {
+                Err(error) if error.is_refusal() => None,
+                revision => revision?,
+            };
+        // The data of a revision is a patch that replaces the template.
+        let template = revision.and_then(|it| serde_json::from_value(it.data?.0["spec"]["template"].take()).ok());
+        Ok(template.map(|template| Self { failed: failed.clone(), template }))
+    }
+
+    /// Gives `wanted` the template that works, unless the spec has changed since the failure.
+    pub(super) fn apply_to(&self, wanted: &mut StatefulSet, live: Option<&StatefulSet>) {
+        let hash = |set: &StatefulSet| set.annotations().get(names::TEMPLATE_HASH).cloned();
+        let is_same_spec = live.and_then(hash) == hash(wanted);
+        let members = |template: &PodTemplateSpec| template.spec.as_ref().and_then(member_list).map(str::to_owned);
+        let Some(spec) = wanted.spec.as_mut().filter(|spec| is_same_spec && spec.replicas > Some(1)) else { return };
+        if members(&spec.template) == members(&self.template) {
+            spec.template = self.template.clone();
+            wanted.annotations_mut().insert(FAILED_REVISION.to_owned(), self.failed.clone());
+        }
+    }
+
+    /// Whether a StatefulSet has fallen back, so that no pod may be replaced.
+    pub(super) fn is_used_by(set: &StatefulSet) -> bool {
+        set.annotations().contains_key(FAILED_REVISION)
+    }
+}
+
+/// The StatefulSet, the revision that a pod fails with, and the one that other pods work with.
+fn revisions(observed: &Observed) -> Option<(&StatefulSet, &String, &String)> {
+    let set = observed.stateful_set.as_ref()?;
+    let known = set.annotations().get(FAILED_REVISION);
+    let status = set.status.as_ref().filter(|status| set.metadata.generation <= status.observed_generation);
+    let failed = known.or_else(|| status?.update_revision.as_ref())?;
+    let (new, old): (Vec<&Pod>, Vec<&Pod>) = observed.pods.iter().partition(|pod| revision_of(pod) == Some(failed));
+    let fails = |pod: &&Pod| {
+        // A crashing server runs for a while between two crashes.
+        let is_explained = known.is_some() || explain(pod, None).is_some_and(|problem| problem.effect != Effect::Waits);
+        is_explained && pod.metadata.deletion_timestamp.is_none() && !is_on_silent_node(pod)
+    };
+    let working = match known {
+        Some(_) => old.iter().max_by_key(|pod| is_ready(pod)),
+        None => old.iter().find(|pod| is_ready(pod)),
+    };
+    (new.iter().any(fails) && !new.iter().any(|pod| is_ready(pod))).then_some((set, failed, revision_of(working?)?))
+}
+
+fn revision_of(pod: &Pod) -> Option<&String> {
+    pod.labels().get(names::REVISION)
+}
