@@ -10,6 +10,7 @@
 //! * A panel has a unit, and its description is the question that the panel answers.
 
 mod all;
+mod archive;
 mod engine;
 mod grafana;
 mod health;

@@ -65,8 +65,8 @@ pub fn draw_part(
     let mut body = String::new();
     let mut y = HEAD + draw_tiles(&mut body, tiles, &source)?;
     for row in all_rows.iter().take(rows) {
-        // The row of the shards would be empty for other stores.
-        if row.panels[0].needs_shards() && source.series(&row.panels[0])?.is_empty() {
+        // The rows of the shards and of the archive would be empty for other stores.
+        if row.panels[0].is_optional() && source.series(&row.panels[0])?.is_empty() {
             continue;
         }
         y = draw_row(&mut body, row, y, &source)?;

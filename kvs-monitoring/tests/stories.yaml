@@ -555,6 +555,29 @@ KvsFlushed:
 - at: 10m
   series:
     'kvs_requests_total{S,op="clear",outcome="refused"}': 0+1x60
+KvsArchiveLate:
+- at: 10m
+  fires: {kvsstore: orders, namespace: shop}
+  series:
+    'kvs_archive_timestamp_seconds{S}': 0+60x3 180x30
+- what: an idle store
+  at: 10m
+  series:
+    'kvs_archive_timestamp_seconds{S}': 0 0+60x30
+- what: shard 0 reports for the whole store
+  at: 10m
+  series:
+    'kvs_archive_timestamp_seconds{S}': 0x30
+    'kvs_shard_slots{S,shard="1"}': 8192x30
+KvsArchiveGap:
+- at: 90m
+  fires: {kvsstore: orders, namespace: shop}
+  series:
+    'kvs_archive_gap_timestamp_seconds{S}': 0x79 4800x60
+- what: an old gap
+  at: 90m
+  series:
+    'kvs_archive_gap_timestamp_seconds{S}': 600x120
 KvsAuthFailures:
 - at: 20m
   fires: {instance: '10.0.0.1:9090', kvsstore: orders, namespace: shop, pod: orders-0}

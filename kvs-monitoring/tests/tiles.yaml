@@ -127,6 +127,15 @@ a store without any pod, beside one with a late backup:
     Last backup: ["", 100000]
     Firing alerts: ["1", 2]
 
+a store whose backup covers a further shard:
+  series:
+    up{carts-0}: 1
+    up{users-0}: 1
+    kvs_shard_slots{users-0,shard="1"}: 8192
+    kvs_operator_last_backup_timestamp_seconds{store_namespace="shop",store="carts"}: 100
+  tiles:
+    Last backup: ["", 200]
+
 no store:
   series:
     up{job="another-program"}: 1

@@ -138,13 +138,20 @@ macro_rules! backup_ages {
     };
 }
 
+/// The stores that can have a KvsBackup of their own. A further shard is in the backup of shard 0.
+macro_rules! whole_stores {
+    () => {
+        concat!("(", stores!(), r#" unless on (cluster, namespace, kvsstore) kvs_shard_slots{T,shard!="0"})"#)
+    };
+}
+
 /// A late backup is worse than a store without backups, which is often intended. Only an operator that is scraped can
 /// tell that a store has no backup.
 const BACKUP: &str = concat!(
     "max(",
     backup_ages!(),
     ") >= 26 * 3600 or (0 * count(",
-    stores!(),
+    whole_stores!(),
     " unless ",
     backup_ages!(),
     ") - 2 and count(",

@@ -81,9 +81,11 @@ pub struct Panel {
 }
 
 impl Panel {
-    /// Whether only a store with shards has data for this panel.
-    pub(crate) fn needs_shards(&self) -> bool {
-        self.queries.iter().all(|(expression, _)| expression.contains("kvs_shard_"))
+    /// Whether only a store with shards, or with an archive, has data for this panel.
+    pub(crate) fn is_optional(&self) -> bool {
+        self.queries
+            .iter()
+            .all(|(expression, _)| expression.contains("kvs_shard_") || expression.contains("kvs_archive_"))
     }
 }
 

@@ -8,8 +8,8 @@ fn each_picture_in_docs_shows_every_panel_of_a_healthy_store() {
     for dashboard in crate::dashboards::ALL {
         let path = format!("{}/../docs/pictures/{}.svg", env!("CARGO_MANIFEST_DIR"), dashboard.name);
         let picture = std::fs::read_to_string(path).unwrap();
-        // The pictures show a store without shards.
-        for panel in dashboard.panels.iter().filter(|panel| !panel.needs_shards()) {
+        // The pictures show a store without shards and without an archive.
+        for panel in dashboard.panels.iter().filter(|panel| !panel.is_optional()) {
             let title = format!(">{}<title>", escaped(panel.title));
             assert!(picture.contains(&title), "{}: make dashboards draws {}", dashboard.name, panel.title);
         }

@@ -7,6 +7,7 @@
 //! loopback file systems. `KVS_FAULTS=full-disk,flood` runs only the named faults, for development.
 #![allow(clippy::unwrap_used, unreachable_pub, reason = "a panic fails the test and names the line")]
 
+mod archive;
 mod clients;
 mod effects;
 mod faults;
@@ -56,6 +57,8 @@ const NON_SERVER_ALERTS: [&str; 13] = [
 const REPLICATION_ALERTS: [&str; 4] = ["KvsNoLeader", "KvsQuorumAtRisk", "KvsMemberBehind", "KvsClocksDiffer"];
 /// Alerts of stores with shards. shards.rs tests them.
 const SHARD_ALERTS: [&str; 2] = ["KvsSlotsWithoutOwner", "KvsShardMoveStuck"];
+/// Alerts of stores with an archive. archive.rs tests them.
+const ARCHIVE_ALERTS: [&str; 2] = ["KvsArchiveLate", "KvsArchiveGap"];
 /// Alerts that fire without any injected fault if the test machine's own disk is nearly full.
 const HOST_DISK_ALERTS: [&str; 2] = ["KvsDiskSpaceLow", "KvsDiskWillFill"];
 /// Servers whose data is on a separate volume.
@@ -347,7 +350,7 @@ fn overloading_clients_raise_their_alerts_and_no_other() {
 
 #[test]
 fn every_alert_has_a_fault() {
-    let others = NON_SERVER_ALERTS.iter().chain(&REPLICATION_ALERTS).chain(&SHARD_ALERTS);
+    let others = NON_SERVER_ALERTS.iter().chain(&REPLICATION_ALERTS).chain(&SHARD_ALERTS).chain(&ARCHIVE_ALERTS);
     let known: BTreeSet<&str> = faults::all().flat_map(|fault| fault.alerts).chain(others).copied().collect();
     let all: BTreeSet<&str> = ALERTS.iter().map(|alert| alert.name).collect();
     assert_eq!(known, all);

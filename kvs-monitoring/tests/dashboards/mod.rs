@@ -122,8 +122,9 @@ fn every_query_has_a_result_and_the_metrics_are_well_formed_under_load() {
     ];
     let mut server = Server::start("orders", None, None, &arguments);
     server.run();
-    // A group of three members provides the metrics of replication and of shards.
+    // A group of three members provides the metrics of replication, of shards and of the archive.
     let group = Server::group("users", None, &["--shards-count", "1"]);
+    let _archiver = group[0].archive(&directory.path().join("target"));
     let operator = Operator::start();
     operator.metrics.count_stores_of(stores());
     operator.metrics.count_backups_of(backups(), reflector::store().0);

@@ -25,7 +25,7 @@ use std::time::Duration;
 use kvs_load::{Group, Load, Wire};
 use kvs_monitoring::prometheus::{Target, tool};
 use kvs_operator::metrics::Metrics;
-use kvs_testing::{ServerProcess, clean_command, free_address};
+use kvs_testing::{Running, ServerProcess, clean_command, free_address};
 pub use kvs_testing::{program, say};
 use rustix::process::{Pid, Signal};
 use tempfile::TempDir;
@@ -284,6 +284,13 @@ impl Server {
     pub fn kill(&mut self) {
         self.earlier_log = self.log();
         self.child = None;
+    }
+
+    /// Starts an archiver of this server's store.
+    pub fn archive(&self, target: &Path) -> Running {
+        let mut command = clean_command(program("kvs-client"));
+        command.args(["--addr", &self.addr.to_string(), "archive", "--interval=50ms"]).arg(target);
+        Running(command.stderr(std::process::Stdio::null()).spawn().unwrap())
     }
 
     pub fn target(&self) -> Target {
