@@ -3,7 +3,7 @@
 //!
 //! | step | does | after an interruption, the next run |
 //! |---|---|---|
-//! | prepare | restores beside the data of each shard's first member, and checks every byte | waits for the same Jobs |
+//! | prepare | restores beside the data of one member of each shard, and checks every byte | waits for the same Jobs |
 //! | swap | puts that data in place, and sets the data of the other members aside | waits for them, or repeats them |
 //! | start | waits until the store is ready; the servers then delete the former data | waits again |
 //!
@@ -26,6 +26,7 @@ use crate::error::Error;
 use crate::escape;
 use crate::output::{self, Output, print_info};
 
+use jobs::Ending;
 pub(super) use plan::is_unfinished;
 use plan::{ANNOTATION, Plan, Step};
 
@@ -85,23 +86,21 @@ impl Restore<'_> {
     async fn run(&mut self, mut plan: Plan) -> Result<(), Error> {
         self.record(Some(&plan)).await?;
         while plan.step != Step::Start {
-            self.wait_until_stopped().await?;
-            let failure = jobs::run(self.cluster, self.id, &self.store, &plan).await?.err();
+            let ending = match self.wait_until_stopped().await {
+                Ok(()) => jobs::run(self.cluster, self.id, &self.store, &plan).await?,
+                Err(error) => Ending::Failed(error.to_string()),
+            };
             let mut next = plan.clone();
-            next.step = if plan.step == Step::Prepare { Step::Swap } else { Step::Start };
-            if failure.is_none() {
-                self.record(Some(&next)).await?;
+            match ending {
+                Ending::Done => next.step = if plan.step == Step::Prepare { Step::Swap } else { Step::Start },
+                Ending::Unplaced(shard) => *next.founders.entry(shard).or_default() += 1,
+                Ending::Failed(cause) => return self.give_up(&plan, cause).await,
             }
-            jobs::delete(self.cluster, &self.store, &plan).await?;
-            match failure {
-                None => plan = next,
-                Some(cause) if plan.step == Step::Swap => return Err(ClusterError::WrongState(cause).into()),
-                Some(cause) => {
-                    self.record(None).await?;
-                    let cause = format!("{cause}; nothing was replaced, and {} starts with its present data", self.id);
-                    return Err(ClusterError::WrongState(cause).into());
-                }
+            self.record(Some(&next)).await?;
+            if next.step != plan.step {
+                jobs::delete(self.cluster, &self.store, &plan).await?;
             }
+            plan = next;
         }
         if !self.is_hibernated() {
             let (cluster, id) = (self.cluster, self.id);
@@ -111,6 +110,16 @@ impl Restore<'_> {
                 .await?;
         }
         self.record(None).await
+    }
+
+    /// Ends a step that has failed. If no data was replaced yet, the store starts again.
+    async fn give_up(&mut self, plan: &Plan, mut cause: String) -> Result<(), Error> {
+        jobs::delete(self.cluster, &self.store, plan).await?;
+        if plan.step == Step::Prepare {
+            self.record(None).await?;
+            cause = format!("{cause}; nothing was replaced, and {} starts with its present data", self.id);
+        }
+        Err(ClusterError::WrongState(cause).into())
     }
 
     fn is_hibernated(&self) -> bool {

@@ -12,10 +12,12 @@ use crate::cluster::{ClusterError, StoreName};
 use crate::connection::api_server::{Cluster, Condition, name_of};
 use crate::connection::retry::Retry;
 use crate::error::Error;
+use crate::escape;
+use crate::output::print_info;
 use crate::transfer::backup::archived::Resolved;
 
 /// The archiver uploads new changes within this time.
-const CHANGES_WAIT: Duration = Duration::from_secs(12);
+const CHANGES_WAIT: Duration = Duration::from_secs(15);
 /// The archiver uploads the log of an idle store within this time.
 const IDLE_WAIT: Duration = Duration::from_secs(75);
 
@@ -75,19 +77,28 @@ pub(super) async fn last_writes(cluster: &Cluster, store: &Value) -> Option<u64>
     drain(cluster, store, time::now(), CHANGES_WAIT).await
 }
 
-/// Waits up to `limit` until the archive of a running store reaches the time `at`. Returns where it ends.
+/// Waits until the archive of a running store reaches the time `at`, or has not advanced for `limit`. Returns where it
+/// ends.
 async fn drain(cluster: &Cluster, store: &Value, at: u64, limit: Duration) -> Option<u64> {
-    Condition::find(store, "Archiving").filter(|archiving| archiving.holds || archiving.reason == "NoBase")?;
+    Condition::find(store, "Archiving").filter(|found| found.holds || ["NoBase", "ArchiveLate"].contains(&&found.reason[..]))?;
     let members = store["status"]["members"].as_array().into_iter().flatten();
     let ready = members.filter(|member| member["ready"] == true).find_map(|member| member["name"].as_str());
     let (pod, mut retry) = (ready.map_or_else(|| format!("{}-0", name_of(store)), str::to_owned), Retry::new(limit));
+    let mut known = None;
     loop {
-        let end = server_status(cluster, &pod).await.ok()?.replication?.archive?.range_ms.map(|(_, end)| end);
+        let archive = server_status(cluster, &pod).await.ok()?.replication?.archive?;
+        let end = archive.range_ms.map(|(_, end)| end);
         if end >= Some(at) {
             return end;
         }
+        if std::mem::replace(&mut known, end) < end {
+            retry.restart();
+        }
         retry.announce("the archive gets the last writes");
         if !retry.pause().await {
+            if let Some(problem) = archive.problem {
+                print_info(&format!("the archive lacks the last writes: {}", escape::line(&problem)));
+            }
             return end;
         }
     }

@@ -93,7 +93,7 @@ impl Catalogue {
             Until::Latest => {
                 (self.last_time().map_or(end, |last| if self.ends_at(&spans, end) { end } else { last }), Vec::new())
             }
-            Until::BeforeFlush(by) => self.last_flush(&spans, by).ok_or("it has no such flush; name a time")?,
+            Until::BeforeFlush(by) => self.last_flush(&spans, by).ok_or_else(|| no_flush(&ranges, zone))?,
         };
         let owners = covering(&spans, at);
         let part_of = |span: &&Span<'_>| {
@@ -173,6 +173,13 @@ fn covering<'s, 'a>(spans: &'s [Span<'a>], at: u64) -> Vec<&'s Span<'a>> {
 fn is_whole(owners: &[&Span<'_>]) -> bool {
     let parts = owners.iter().map(|span| shards::Part { shard: span.id.shard, slots: span.slots.clone() });
     own_each_slot_once(&parts.collect::<Vec<_>>())
+}
+
+/// The error for a flush without a mark.
+fn no_flush(ranges: &[(u64, u64)], zone: &Zone) -> String {
+    let gap =
+        ranges.iter().nth_back(1).map(|(_, end)| format!(", such as {}, where its last gap begins", zone.exact(*end)));
+    format!("it has no such flush; name a time{}", gap.unwrap_or_default())
 }
 
 /// The error for a time outside of all ranges.

@@ -5,7 +5,10 @@
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::api::core::v1::{Container, PodSpec, PodTemplateSpec};
+use k8s_openapi::api::core::v1::{
+    Affinity, Container, PodAffinity, PodAffinityTerm, PodSpec, PodTemplateSpec, WeightedPodAffinityTerm,
+};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube::api::ObjectMeta;
 
 use super::bucket;
@@ -32,6 +35,20 @@ pub(crate) struct ClientPod<'a> {
 /// The mount path of a target's volume, or the URL of its bucket.
 pub(crate) fn root(target: &BackupTarget) -> String {
     target.object_storage.as_ref().map_or_else(|| BACKUP_MOUNT.to_owned(), ObjectStorage::url)
+}
+
+/// A new PVC is bound where its first pod runs, and a restore in place mounts it together with the volume of a member.
+fn beside_first_member(store: &ValidStore) -> Affinity {
+    let name = ("statefulset.kubernetes.io/pod-name".to_owned(), format!("{}-0", store.name));
+    let pod_affinity_term = PodAffinityTerm {
+        label_selector: Some(LabelSelector { match_labels: Some([name].into()), match_expressions: None }),
+        topology_key: "kubernetes.io/hostname".to_owned(),
+        ..PodAffinityTerm::default()
+    };
+    let preferred = Some(vec![WeightedPodAffinityTerm { weight: 100, pod_affinity_term }]);
+    let pods =
+        PodAffinity { preferred_during_scheduling_ignored_during_execution: preferred, ..PodAffinity::default() };
+    Affinity { pod_affinity: Some(pods), ..Affinity::default() }
 }
 
 impl ClientPod<'_> {
@@ -76,8 +93,13 @@ impl ClientPod<'_> {
             annotations: store.annotations_with(overlay.annotations),
             ..ObjectMeta::default()
         };
-        let pod =
-            PodSpec { volumes: Some(volumes), restart_policy: Some(restart_policy.to_owned()), ..store.base_pod() };
+        let affinity = target.object_storage.is_none().then(|| beside_first_member(store));
+        let pod = PodSpec {
+            volumes: Some(volumes),
+            restart_policy: Some(restart_policy.to_owned()),
+            affinity,
+            ..store.base_pod()
+        };
         let mut template = PodTemplateSpec { metadata: Some(metadata), spec: Some(pod) };
         if let Some(storage) = &target.object_storage {
             // An older client takes the URL for a relative path. In the image's writable working directory, it would

@@ -173,7 +173,10 @@ fn conditions<'a>(
     };
 
     let mut conditions = Conditions::new(store.conditions(), store.metadata.generation, now);
-    let available = available(rollout, own.reports.is_serving, evidence, ready_summary);
+    let available = match super::in_place::InPlace::stop_message(store) {
+        Some(_) => ConditionValue::no("RestoringInPlace", "The members are stopped while the data is replaced"),
+        None => available(rollout, own.reports.is_serving, evidence, ready_summary),
+    };
     let outage =
         shards.outage.as_ref().filter(|_| available.is_true()).map(|why| ConditionValue::no("NotServing", why));
     conditions.set(ConditionType::Available.as_str(), outage.unwrap_or(available));

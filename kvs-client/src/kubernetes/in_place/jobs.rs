@@ -2,7 +2,8 @@
 //!
 //! Invariant: the name of a Job follows from the plan, so a second run waits for the same Job instead of starting one.
 
-use std::time::Duration;
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
 
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::api::ListParams;
@@ -10,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::plan::{Plan, Step};
 use crate::cluster::StoreName;
-use crate::connection::api_server::{Cluster, name_of};
+use crate::connection::api_server::{Cluster, member_count, name_of};
 use crate::error::Error;
 use crate::kubernetes::backups::name_on_volumes;
 use crate::kubernetes::collect::DATA_DIRECTORY;
@@ -20,6 +21,8 @@ use crate::kubernetes::target::Target;
 
 /// The store is down meanwhile, so the command does not give up on a Job that still works.
 const LIMIT: Duration = Duration::from_hours(24);
+/// The pod of a member has just left its node, so a Job that finds no node in this time will never find one.
+const SCHEDULING_LIMIT: Duration = Duration::from_secs(15);
 /// The largest number of members that a group can have had.
 const MAX_MEMBERS: u32 = 5;
 const CONTAINER: &str = "restore";
@@ -32,22 +35,39 @@ struct Member {
     number: u32,
 }
 
-/// Runs the Jobs of the plan's step. The inner error says why one has failed.
-pub(super) async fn run(
-    cluster: &Cluster,
-    id: &StoreName,
-    store: &Value,
-    plan: &Plan,
-) -> Result<Result<(), String>, Error> {
+/// How the Jobs of a step have ended.
+pub(super) enum Ending {
+    Done,
+    /// No node can mount both the backup and the volume of this shard's founder. Its Job is deleted.
+    Unplaced(u32),
+    Failed(String),
+}
+
+/// Runs the Jobs of the plan's step.
+pub(super) async fn run(cluster: &Cluster, id: &StoreName, store: &Value, plan: &Plan) -> Result<Ending, Error> {
     let mut jobs = Vec::new();
     for member in members(cluster, store, plan).await? {
         jobs.push((Job::create_once(cluster, manifest(id, store, plan, &member)).await?, member));
     }
+    let (members, mut unschedulable_since) = (member_count(store), BTreeMap::new());
     let poll = async || {
         let mut progress = None;
-        for (job, Member { store, number, .. }) in &jobs {
+        for (job, Member { shard, store, number }) in &jobs {
+            let mut waits_in_vain =
+                || unschedulable_since.entry(*shard).or_insert_with(Instant::now).elapsed() > SCHEDULING_LIMIT;
             let cause = match job.state().await? {
                 State::Ended { exit_code: 0, .. } => continue,
+                State::InProgress(state)
+                    if plan.step == Step::Prepare && state.starts_with("Unschedulable") && waits_in_vain() =>
+                {
+                    if u64::from(number + 1) < members {
+                        job.delete_if_any().await?;
+                        return Ok(Ok(Ending::Unplaced(*shard)));
+                    }
+                    format!(
+                        "no node can run its Job; if the backup is on a volume of another node or zone, restore into a new store ({state})"
+                    )
+                }
                 State::InProgress(state) => {
                     progress.get_or_insert_with(|| format!("Job {}: {state}", job.name));
                     continue;
@@ -58,9 +78,9 @@ pub(super) async fn run(
                 State::Ended { message, .. } => job::server_failure(&message),
                 State::Blocked(cause) | State::Failed(cause) => cause,
             };
-            return Ok(Ok(Err(format!("the restore failed on the volume of {store}-{number}: {cause}"))));
+            return Ok(Ok(Ending::Failed(format!("the restore failed on the volume of {store}-{number}: {cause}"))));
         }
-        Ok(progress.map_or(Ok(Ok(())), Err))
+        Ok(progress.map_or(Ok(Ending::Done), Err))
     };
     cluster.wait_for("the Jobs of the restore are done", LIMIT, &id.kubectl("get jobs"), poll).await
 }
@@ -73,13 +93,13 @@ pub(super) async fn delete(cluster: &Cluster, store: &Value, plan: &Plan) -> Res
     Ok(())
 }
 
-/// The first member of each shard and, for the swap, each other member that has a PVC. A removed member could return
+/// The founder of each shard and, for the swap, each other member that has a PVC. A removed member could return
 /// with its old data.
 async fn members(cluster: &Cluster, store: &Value, plan: &Plan) -> Result<Vec<Member>, Error> {
     let mut members = Vec::new();
     for (shard, store) in shards::all(store).into_iter().filter(|_| plan.step != Step::Start) {
-        members.push(Member { shard, store: store.clone(), number: 0 });
-        for number in (1..MAX_MEMBERS).filter(|_| plan.step == Step::Swap) {
+        members.push(Member { shard, store: store.clone(), number: plan.founder(shard) });
+        for number in (0..MAX_MEMBERS).filter(|number| plan.step == Step::Swap && *number != plan.founder(shard)) {
             let named = ListParams::default().fields(&format!("metadata.name=data-{store}-{number}"));
             let claims = cluster.list(cluster.api::<PersistentVolumeClaim>(), named).await?;
             if claims
@@ -93,10 +113,10 @@ async fn members(cluster: &Cluster, store: &Value, plan: &Plan) -> Result<Vec<Me
     Ok(members)
 }
 
-const fn word(plan: &Plan, member: &Member) -> &'static str {
-    match (plan.step, member.number) {
-        (Step::Prepare, _) => "prepare",
-        (_, 0) => "swap",
+fn word(plan: &Plan, member: &Member) -> &'static str {
+    match plan.step {
+        Step::Prepare => "prepare",
+        _ if member.number == plan.founder(member.shard) => "swap",
         _ => "empty",
     }
 }

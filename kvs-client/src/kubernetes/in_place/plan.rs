@@ -1,6 +1,8 @@
 //! Defines `Plan`, which says what a restore in place does and how far it has come. It is checked against the store
 //! before anything changes.
 
+use std::collections::BTreeMap;
+
 use futures::future::join_all;
 use k8s_openapi::jiff::Timestamp;
 use kvs_objects::archive::time::{self, Zone};
@@ -44,6 +46,8 @@ pub(super) struct Plan {
     /// The number of shards that have a part in the data.
     shards: u32,
     pub(super) image: Value,
+    /// The member of each shard that gets the data, unless it is member 0. The others copy from it.
+    pub(super) founders: BTreeMap<u32, u32>,
     /// Where the store's archive ended before the restore.
     pub(super) undo_ms: Option<u64>,
 }
@@ -69,6 +73,10 @@ impl Plan {
     /// The plan in the annotation of a store.
     pub(super) fn of(store: &Value) -> Option<Self> {
         serde_json::from_str(store["metadata"]["annotations"][ANNOTATION].as_str()?).ok()
+    }
+
+    pub(super) fn founder(&self, shard: u32) -> u32 {
+        self.founders.get(&shard).copied().unwrap_or(0)
     }
 
     /// The plan of an interrupted run with the same flags or without any, or else a new one. Also returns its text.
@@ -123,6 +131,7 @@ impl Plan {
                 flags,
                 shards,
                 image,
+                founders: BTreeMap::new(),
                 undo_ms: None,
             },
             lines,
