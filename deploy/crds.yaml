@@ -34,6 +34,14 @@ spec:
     - jsonPath: .status.conditions[?(@.type=="Ready")].reason
       name: Status
       type: string
+    - jsonPath: .spec.shards
+      name: Shards
+      priority: 1
+      type: integer
+    - jsonPath: .status.conditions[?(@.type=="Progressing")].reason
+      name: Progress
+      priority: 1
+      type: string
     - jsonPath: .status.storage.capacity
       name: Storage
       priority: 1
@@ -62,6 +70,127 @@ spec:
                   If false, the servers refuse FLUSHALL, FLUSHDB and clear for all clients. Servers of version 0.4.0 and older
                   ignore it. A change restarts the server.
                 type: boolean
+              archive:
+                description: |-
+                  Archive of all writes, from which the store can be restored to any second. Adding or removing the field
+                  restarts the servers once.
+                properties:
+                  keep:
+                    description: How far back a restore must be possible, in minutes, hours or days, such as 36h. Defaults to 7d.
+                    maxLength: 5
+                    pattern: ^[1-9][0-9]{0,3}[mhd]$
+                    type: string
+                  target:
+                    description: |-
+                      Where the archive is written to. A bucket can also hold the store's backups. A PVC with ReadWriteOnce can't,
+                      because the archiver keeps it mounted.
+                    properties:
+                      objectStorage:
+                        description: A bucket.
+                        properties:
+                          bucket:
+                            description: Name of an existing bucket, without s3://.
+                            maxLength: 255
+                            minLength: 1
+                            pattern: ^[a-zA-Z0-9][-._a-zA-Z0-9]*$
+                            type: string
+                          caSecretRef:
+                            description: The CA certificates (PEM) of an endpoint whose certificate no public CA has signed.
+                            properties:
+                              key:
+                                description: Key in the data of the Secret.
+                                maxLength: 253
+                                minLength: 1
+                                pattern: ^[-._a-zA-Z0-9]+$
+                                type: string
+                              name:
+                                description: Name of the Secret.
+                                maxLength: 253
+                                minLength: 1
+                                pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                                type: string
+                            required:
+                            - key
+                            - name
+                            type: object
+                          credentialsSecretRef:
+                            description: A Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and optionally AWS_SESSION_TOKEN.
+                            properties:
+                              name:
+                                description: Name of the Secret.
+                                maxLength: 253
+                                minLength: 1
+                                pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                                type: string
+                            required:
+                            - name
+                            type: object
+                          endpoint:
+                            description: URL of the service, beginning with https:// or http://. Defaults to Amazon S3.
+                            maxLength: 300
+                            pattern: ^https?://[-._:a-zA-Z0-9\[\]]+(/[-._~/a-zA-Z0-9]*)?$
+                            type: string
+                          path:
+                            description: |-
+                              Directory in the bucket. In a target, and in a bootstrap with newest, it contains the backups and defaults to
+                              the name of the store. In any other bootstrap, it is the directory of one backup.
+                            maxLength: 300
+                            minLength: 1
+                            pattern: ^[-._a-zA-Z0-9]+(/[-._a-zA-Z0-9]+)*$
+                            type: string
+                            x-kubernetes-validations:
+                            - message: path must be a directory inside of the bucket, without '.' and '..'
+                              rule: '!self.matches(''(^|/)[.][.]?(/|$)'')'
+                          region:
+                            description: Region of the bucket. Defaults to us-east-1.
+                            maxLength: 64
+                            minLength: 1
+                            pattern: ^[-_a-zA-Z0-9]+$
+                            type: string
+                          serviceAccountName:
+                            description: |-
+                              A service account in the same namespace. The pod runs as this account, and uses the identity that the cloud
+                              provider gives it.
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                            type: string
+                        required:
+                        - bucket
+                        type: object
+                        x-kubernetes-validations:
+                        - message: objectStorage must have either credentialsSecretRef or serviceAccountName
+                          rule: has(self.credentialsSecretRef) != has(self.serviceAccountName)
+                      persistentVolumeClaim:
+                        description: A PVC in the same namespace.
+                        properties:
+                          claimName:
+                            description: Name of an existing PVC. The operator never creates, expands or deletes it.
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                            type: string
+                          path:
+                            description: |-
+                              Directory on the volume, in which each backup gets its own directory. Created if it does not exist. Defaults to
+                              the name of the store.
+                            maxLength: 200
+                            minLength: 1
+                            pattern: ^[-._a-zA-Z0-9]+(/[-._a-zA-Z0-9]+)*$
+                            type: string
+                            x-kubernetes-validations:
+                            - message: path must be a directory inside of the volume, without '.' and '..'
+                              rule: '!self.matches(''(^|/)[.][.]?(/|$)'')'
+                        required:
+                        - claimName
+                        type: object
+                    type: object
+                    x-kubernetes-validations:
+                    - message: target must have either persistentVolumeClaim or objectStorage
+                      rule: has(self.persistentVolumeClaim) != has(self.objectStorage)
+                required:
+                - target
+                type: object
               auth:
                 anyOf:
                 - required:
@@ -127,7 +256,7 @@ spec:
                     type: object
                   fromStore:
                     description: |-
-                      With newest, the store whose backup is restored, as namespace/name. Needed if the directory has backups of
+                      With newest or until, the store whose backup is restored, as namespace/name. Needed if the directory has backups of
                       several other stores, or of a store with this name in another namespace.
                     maxLength: 127
                     minLength: 3
@@ -242,6 +371,15 @@ spec:
                     - claimName
                     - path
                     type: object
+                  until:
+                    description: |-
+                      If set, the path of persistentVolumeClaim or objectStorage is the target of an archive, and the store is
+                      restored to this point: latest, before-flush, or a time with its zone, such as 2026-03-01T14:02:00+05:30.
+                    maxLength: 60
+                    type: string
+                    x-kubernetes-validations:
+                    - message: until must be latest, before-flush, or a date and a time with its zone, such as 2026-03-01T14:02:00Z
+                      rule: self.matches('^(latest|before-flush|(before-flush@)?[0-9]{4}-[0-9]{2}-[0-9]{2}[T ][0-9]{2}:[0-9]{2}(:[0-9]{2}([.][0-9]+)?)?(Z| UTC| ?[-+][0-9]{2}:[0-9]{2}))$')
                 type: object
                 x-kubernetes-validations:
                 - message: bootstrap must have either backupRef or persistentVolumeClaim or objectStorage
@@ -249,9 +387,11 @@ spec:
                 - message: bootstrap.newest needs persistentVolumeClaim or objectStorage; backupRef names one backup
                   rule: '!has(self.backupRef) || !has(self.newest) || !self.newest'
                 - message: set bootstrap.objectStorage.path to the directory of a backup, or set bootstrap.newest to true
-                  rule: '!has(self.objectStorage) || has(self.objectStorage.path) || (has(self.newest) && self.newest)'
-                - message: bootstrap.fromStore needs bootstrap.newest
-                  rule: '!has(self.fromStore) || (has(self.newest) && self.newest)'
+                  rule: '!has(self.objectStorage) || has(self.objectStorage.path) || has(self.until) || (has(self.newest) && self.newest)'
+                - message: bootstrap.fromStore needs bootstrap.newest or bootstrap.until
+                  rule: '!has(self.fromStore) || has(self.until) || (has(self.newest) && self.newest)'
+                - message: bootstrap.until reads an archive in persistentVolumeClaim or objectStorage; remove backupRef and newest
+                  rule: '!has(self.until) || !has(self.backupRef) && !(has(self.newest) && self.newest)'
               commonMetadata:
                 description: Labels and annotations of all objects that the operator creates for the store. A change restarts the server.
                 properties:
@@ -1151,6 +1291,8 @@ spec:
               rule: '!has(self.engineConfig) || !has(self.engineConfig.cacheCapacity) || self.engine == ''sled'''
             - message: bootstrap may be set only when engine is kvs; sled has no backup
               rule: '!has(self.bootstrap) || self.engine == ''kvs'''
+            - message: archive may be set only when engine is kvs and engineConfig.syncPolicy.mode is always, because it copies the Raft log
+              rule: '!has(self.archive) || self.engine == ''kvs'' && (!has(self.engineConfig) || !has(self.engineConfig.syncPolicy) || self.engineConfig.syncPolicy.mode == ''always'')'
             - message: replicas may be above 1 only when engine is kvs; sled has no replication
               rule: self.replicas <= 1 || self.engine == 'kvs'
             - message: replicas may be above 1 only when engineConfig.syncPolicy.mode is always, so that no member forgets an acknowledged write
@@ -1173,7 +1315,7 @@ spec:
               conditions:
                 description: |-
                   Conditions of the store: Ready, Available, Progressing, Degraded, SpecAccepted, StorageResized,
-                  ConfigurationWarning, Paused and, with TLS, TLSReady.
+                  ConfigurationWarning, Paused, with TLS also TLSReady, and with an archive also Archiving.
                 items:
                   properties:
                     lastTransitionTime:
@@ -1370,6 +1512,9 @@ spec:
                   path:
                     description: Directory of the backup on the volume or in the bucket.
                     type: string
+                  point:
+                    description: With until, the point that was restored.
+                    type: string
                   sha256:
                     description: Verified SHA-256 of the backup. Unset if spec.bootstrap names a directory.
                     type: string
@@ -1377,6 +1522,9 @@ spec:
                     description: Number of shards in the backup. Unset for a backup without shards.
                     format: int32
                     type: integer
+                  until:
+                    description: The value of spec.bootstrap.until, if path is the target of an archive.
+                    type: string
                 required:
                 - path
                 type: object

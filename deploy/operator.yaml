@@ -86,7 +86,7 @@ rules:
     verbs: ["get","list","watch"]
 ---
 # The operator reads a Secret only by the name in a store's spec, never lists or changes Secrets, and grants no permissions. It deletes backups that a
-# newer one has replaced, and PodDisruptionBudgets, NetworkPolicies, Certificates and PodMonitors that a store no longer needs.
+# newer one has replaced, and PodDisruptionBudgets, NetworkPolicies, Certificates, PodMonitors and archivers that a store no longer needs.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -124,6 +124,14 @@ rules:
   - apiGroups: [apps]
     resources: [statefulsets]
     verbs: [get, list, watch, create, patch]
+  # Read for the pod template that works, while a new one fails.
+  - apiGroups: [apps]
+    resources: [controllerrevisions]
+    verbs: [get]
+  # The archiver of a store.
+  - apiGroups: [apps]
+    resources: [deployments]
+    verbs: [get, create, patch, delete]
   - apiGroups: [networking.k8s.io]
     resources: [networkpolicies]
     verbs: [get, list, watch, create, patch, delete]

@@ -381,6 +381,23 @@ groups:
       description: A client of {{ if $labels.pod }}{{ $labels.namespace }}/{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} has removed keys with FLUSHALL, FLUSHDB or clear. The server's log names the client.
       runbook_url: docs/runbooks.md#kvsflushed
       summary: A client has flushed keys.
+  - alert: KvsArchiveLate
+    expr: time() - max by (cluster, namespace, kvsstore) (kvs_archive_timestamp_seconds) > 120 unless on (cluster, namespace, kvsstore) kvs_shard_slots{shard!="0"}
+    for: 3m
+    labels:
+      severity: warning
+    annotations:
+      description: The archive of {{ $labels.namespace }}/{{ $labels.kvsstore }} ended more than 5 minutes ago, or has never begun.
+      runbook_url: docs/runbooks.md#kvsarchivelate
+      summary: The archive of a store lacks the latest writes.
+  - alert: KvsArchiveGap
+    expr: time() - max by (cluster, namespace, kvsstore) (kvs_archive_gap_timestamp_seconds) < 3600 unless on (cluster, namespace, kvsstore) kvs_shard_slots{shard!="0"}
+    labels:
+      severity: warning
+    annotations:
+      description: '{{ $labels.namespace }}/{{ $labels.kvsstore }} can''t be restored to some times. kubectl kvs backups lists them.'
+      runbook_url: docs/runbooks.md#kvsarchivegap
+      summary: The archive of a store has a new gap.
   - alert: KvsAuthFailures
     expr: sum by (cluster, namespace, kvsstore, pod, instance) (rate(kvs_auth_failures_total[5m])) > 0.2
     for: 10m
