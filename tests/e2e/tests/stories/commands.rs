@@ -34,6 +34,8 @@ const CLEAN_UP: &str = "set +e
     kubectl delete namespace kvs-system
     kubectl delete crd --selector app.kubernetes.io/part-of=aryavarth-kvs
     exit 0";
+/// The section of docs/backup.md that needs an archive.
+const GOING_BACK: &str = "I need to go back";
 /// Creates and installs a parent chart.
 const PARENT: &str = "mkdir DIRECTORY/charts
     cp -R charts/kvs-operator charts/kvs-store DIRECTORY/charts/
@@ -126,6 +128,7 @@ pub(super) async fn of_backups(namespace: Namespace) -> TestResult {
     namespace.apply(pvc).await?;
     let page = Page::read("docs/backup.md")?.with("https://s3.example", &server.endpoint);
     let mut page = page.with("=YOUR_KEY_ID", &format!("={KEY_ID}")).with("=YOUR_KEY", &format!("={SECRET_KEY}"));
+    page.take_section(GOING_BACK)?;
     let restores = page.take_section("Start a store from a backup")?;
     let lost_cluster = page.take_section("Restore a lost cluster")?;
 
@@ -140,6 +143,27 @@ pub(super) async fn of_backups(namespace: Namespace) -> TestResult {
     terminal.run("kubectl delete kvsbackupschedules,kvsbackups,kvsstores --all --cascade=foreground").await?;
     terminal.run("kubectl delete pvc --all").await?;
     terminal.follow(&lost_cluster.with("10Gi", "64Mi")).await?;
+    assert_eq!(orders.get("order/1").await?, "kept");
+    Ok(())
+}
+
+/// Runs the commands of docs/archive.md, and then those with which docs/backup.md undoes a flush.
+pub(super) async fn of_archives(namespace: Namespace) -> TestResult {
+    let server = S3Server::start(&namespace, "http").await?;
+    server.create_secret(&namespace).await?;
+    let orders = namespace.store("orders");
+    let (terminal, mut page) = (Terminal::open(&orders).await?, Page::read("docs/archive.md")?);
+    let copies = page.take_section("Restore into a new store")?;
+    terminal.follow(&page.with("https://s3.example", &server.endpoint)).await?;
+    terminal.run("kubectl wait --for=condition=Archiving kvsstore/orders --timeout=120s").await?;
+    orders.set("order/1", "kept").await?;
+    terminal.follow(&copies).await?;
+    assert_eq!(namespace.store("orders-copy").get("order/1").await?, "kept");
+
+    orders.client(["redis", "FLUSHALL"]).succeed().await?;
+    terminal
+        .follow(&Page::read("docs/backup.md")?.take_section(GOING_BACK)?.with("--in-place", "--in-place --yes"))
+        .await?;
     assert_eq!(orders.get("order/1").await?, "kept");
     Ok(())
 }

@@ -157,7 +157,7 @@ pub(super) async fn first_with_role(store: &Store, role: &str) -> Result<String,
 }
 
 /// Kills the leader's server with SIGKILL, and waits until another member is the leader.
-async fn kill_leader(store: &Store) -> TestResult {
+pub(super) async fn kill_leader(store: &Store) -> TestResult {
     let leader = first_with_role(store, "Leader").await?;
     let pod = store.pods().get(&leader).await.map_err(Failure::kubernetes("reading the leader's pod"))?;
     ServerProcess::of(&pod)?.kill()?;

@@ -78,6 +78,19 @@ pub(super) async fn pod_never_starts(namespace: Namespace) -> TestResult {
     alone.ready().await.map(drop)
 }
 
+/// A rollout has stopped at a wrong image. Another pod is lost, and returns with the image that works.
+pub(super) async fn pod_is_lost_beside_a_wrong_image(namespace: Namespace) -> TestResult {
+    let store = with_three_members(&namespace).await?;
+    store.apply("{replicas: 3, image: 'localhost/aryavarth/kvs-server:no-such-version'}").await?;
+    wait_until_degraded(&store, "ImagePullFailed").await?;
+    let leader = first_with_role(&store, "Leader").await?;
+    namespace.kubectl(["delete", "pod", &leader]).limit(READY_LIMIT).succeed().await?;
+    until("the store serves again", READY_LIMIT, async || Ok(store.set("later", "write").await?)).await?;
+    wait_until_degraded(&store, "ImagePullFailed").await?;
+    store.apply("{replicas: 3}").await?;
+    is_whole(&store).await
+}
+
 /// The members' Secret outlives an orphaning delete of the store. If it is deleted or replaced, the status says how to
 /// get all members the same key.
 pub(super) async fn secret_is_kept_or_renewed(namespace: Namespace) -> TestResult {

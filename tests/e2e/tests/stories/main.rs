@@ -26,6 +26,7 @@ mod doctor;
 mod durability;
 mod expansion;
 mod fitting_in;
+mod going_back;
 mod group;
 mod group_faults;
 mod helm;
@@ -83,6 +84,8 @@ fn parallel_tests() -> Vec<Test> {
             shards::grows_shrinks_and_is_restored,
         )
         .with_limit(PAGE_LIMIT),
+        Test::new("going_back_undoes_a_flush_under_a_queue", going_back::flush_is_undone).with_limit(PAGE_LIMIT),
+        Test::new("going_back_to_a_backup_survives_an_interruption", going_back::backup_is_restored_in_place).long(),
         Test::new("a_group_that_lost_its_majority_is_diagnosed_and_recovered", group_faults::majority_is_lost),
         Test::new("a_deleted_namespace_returns_from_its_manifests_and_a_bucket", buckets::namespace_is_rebuilt),
         Test::new("a_schedule_makes_backups_and_keeps_the_latest", backup::schedule_creates_and_replaces),
@@ -131,6 +134,15 @@ fn more_parallel_tests() -> Vec<Test> {
         .with_limit(PAGE_LIMIT),
         Test::new("fitting_in_helm_waits_tests_and_hibernates", fitting_in::helm_waits_tests_and_hibernates),
         Test::new("fitting_in_aliases_and_prefixes", fitting_in::aliases_and_prefixes_name_the_right_objects),
+        Test::new("going_back_after_an_outage_of_the_bucket", going_back::flush_is_undone_after_an_outage)
+            .with_limit(PAGE_LIMIT),
+        Test::new("going_back_with_shards_and_a_move", going_back::flush_of_shards_is_undone).with_limit(PAGE_LIMIT),
+        Test::new("going_back_with_shards_from_a_volume", going_back::shards_are_restored_from_a_volume)
+            .with_limit(PAGE_LIMIT),
+        Test::new("going_back_after_a_deleted_namespace", going_back::deleted_namespace_returns).with_limit(PAGE_LIMIT),
+        Test::new("going_back_with_the_commands_of_the_documents", commands::of_archives).with_limit(PAGE_LIMIT),
+        Test::new("a_lost_shard_is_forfeited", shards::lost_shard_is_forfeited),
+        Test::new("a_lost_pod_does_not_get_a_wrong_image", group_faults::pod_is_lost_beside_a_wrong_image),
         Test::new("a_group_without_dns_is_diagnosed_and_repaired", group_faults::dns_is_broken),
         Test::new("a_revert_ends_a_rollout_whose_pod_never_started", group_faults::pod_never_starts),
         Test::new("the_secret_of_the_members_is_kept_or_renewed", group_faults::secret_is_kept_or_renewed),

@@ -62,8 +62,10 @@ pub(super) async fn every_query_has_data(namespace: Namespace) -> TestResult {
     let store = namespace.store("orders");
     let pool = "threadPool: {strategy: sharedQueue, size: 2}";
     let disk = "storage: {size: 256Mi}, engineConfig: {compactionThreshold: 64Ki}";
-    // Only a store with `shards` has their metrics.
-    store.apply(&format!("{{replicas: {SERVERS}, shards: 1, {disk}, {pool}}}")).await?;
+    // Only a store with `shards` and `archive` has their metrics.
+    crate::backup::create_backup_pvc(&namespace).await?;
+    let archive = "archive: {target: {persistentVolumeClaim: {claimName: backups}}}";
+    store.apply(&format!("{{replicas: {SERVERS}, shards: 1, {archive}, {disk}, {pool}}}")).await?;
     store.ready().await?;
 
     let directory = tempfile::tempdir().map_err(Failure::io("creating a directory for Prometheus"))?;

@@ -106,8 +106,23 @@ pub(super) async fn deleted_shard_returns(namespace: Namespace) -> TestResult {
     .await
 }
 
+/// A shard without a backup loses its volume. After a forfeit, the store serves all slots, and has the other keys.
+pub(super) async fn lost_shard_is_forfeited(namespace: Namespace) -> TestResult {
+    let store = namespace.store("orders");
+    store.apply("{shards: 2}").await?;
+    settle(&store, 2).await?;
+    // The slots of these keys are 3300 and 15495.
+    try_join!(store.set("b", "b"), store.set("a", "a"))?;
+    namespace.kubectl(["delete", "pvc/data-orders-s1-0", "kvsstore/orders-s1"]).limit(READY_LIMIT).succeed().await?;
+    let forfeit = async || Ok(store.client(["forfeit", "--shard=1", "--yes"]).succeed().await?);
+    until("the shard gives up its keys", MOVE_LIMIT, forfeit).await?;
+    store.ready().await?;
+    assert_eq!(keys(&store).await?, ["b".to_owned()].into());
+    store.set("a", "a").await
+}
+
 /// Sets the number of shards, waits until all slots have moved, and returns the number of slots of each shard.
-async fn settle(store: &Store, count: u8) -> Result<Vec<u64>, Failure> {
+pub(super) async fn settle(store: &Store, count: u8) -> Result<Vec<u64>, Failure> {
     let patch = json!({"spec": {"shards": count}}).to_string();
     store.namespace.kubectl(["patch", "kvsstore", &store.name, "--type=merge", "--patch", &patch]).succeed().await?;
     let mut polls = 0_u32;

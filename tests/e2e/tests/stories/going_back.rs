@@ -1,0 +1,197 @@
+//! Tests archives in the bucket of a real S3 server, and restores in place.
+
+use std::fs;
+use std::path::PathBuf;
+use std::rc::Rc;
+use std::time::Duration;
+
+use kvs_e2e::namespace::Namespace;
+use kvs_e2e::process::{Background, Program};
+use kvs_e2e::runner::TestResult;
+use kvs_e2e::store::{READY_LIMIT, Store, condition};
+use kvs_e2e::{Failure, NotYet, until};
+use serde_json::{Value, json};
+use tokio::io::AsyncWriteExt as _;
+use tokio::time::sleep;
+
+use crate::backup::{BACKUP_LIMIT, back_up_orders, create_backup_pvc, wait_for_backup_reason};
+use crate::doctor::{json_of, plugin};
+use crate::group::{first_with_role, kill_leader, members, wait_for_voters};
+use crate::s3_server::S3Server;
+use crate::shards::settle;
+
+/// The time limit of a restore in place.
+const RESTORE_LIMIT: Duration = Duration::from_secs(300);
+
+/// BullMQ runs on three members while the leader is killed. One command undoes a flush, and the application goes on.
+pub(super) async fn flush_is_undone(namespace: Namespace) -> TestResult {
+    queues_return(&namespace, Duration::from_secs(5)).await
+}
+
+/// The same, after the bucket was away for two minutes.
+pub(super) async fn flush_is_undone_after_an_outage(namespace: Namespace) -> TestResult {
+    queues_return(&namespace, Duration::from_secs(120)).await
+}
+
+async fn queues_return(namespace: &Namespace, outage: Duration) -> TestResult {
+    let (server, store) = archived(namespace, json!({"replicas": 3})).await?;
+    let mut application = Application::start(&store, "").await?;
+    application.ask("progress").await?;
+    let bucket: PathBuf = server.file("").components().collect();
+    let away = bucket.with_file_name("away");
+    fs::rename(&bucket, &away).map_err(Failure::io("removing the bucket"))?;
+    kill_leader(&store).await?;
+    sleep(outage).await;
+    application.ask("progress").await?;
+    fs::rename(&away, &bucket).map_err(Failure::io("returning the bucket"))?;
+    undo_flush(&store, &mut application).await?;
+    wait_for_voters(&store, 3).await?;
+    wait_until_archiving(&store).await
+}
+
+/// The same with a store that goes from one shard to two before the flush.
+pub(super) async fn flush_of_shards_is_undone(namespace: Namespace) -> TestResult {
+    let (_server, store) = archived(&namespace, json!({"replicas": 3, "shards": 1})).await?;
+    let mut application = Application::start(&store, "cluster").await?;
+    application.ask("progress").await?;
+    assert_eq!(settle(&store, 2).await?, [8192, 8192]);
+    kill_leader(&store).await?;
+    application.ask("progress").await?;
+    undo_flush(&store, &mut application).await?;
+    wait_until_archiving(&store).await
+}
+
+async fn undo_flush(store: &Store, application: &mut Application) -> TestResult {
+    let jobs = application.ask("flush").await?;
+    assert!(jobs >= 40 && application.ask("missing").await? == jobs);
+    let generation = store.read().await?.metadata.generation;
+    let printed = restore(store, &["--until", "before-flush", "--yes"]).succeed().await?;
+    eprintln!("    {jobs} jobs were flushed\n{printed}");
+    application.ask("progress").await?;
+    assert_eq!(application.ask("missing").await?, 0);
+    assert_eq!(store.read().await?.metadata.generation, generation, "the spec must stay");
+    Ok(())
+}
+
+/// A single server with a generated token gets the data of a backup. The first run is interrupted.
+pub(super) async fn backup_is_restored_in_place(namespace: Namespace) -> TestResult {
+    let store = namespace.store("orders");
+    create_backup_pvc(&namespace).await?;
+    store.apply("{auth: {mode: Token, generateToken: true}}").await?;
+    store.ready().await?;
+    store.set("order", "monday").await?;
+    back_up_orders(&namespace, "monday", "").await?;
+    wait_for_backup_reason(&namespace, "monday", "Complete").await?;
+    store.set("order", "tuesday").await?;
+    let identities =
+        || namespace.kubectl(["get", "service,secret,pvc", "--output=jsonpath={..metadata.uid}"]).succeed();
+    let before = identities().await?;
+
+    let plan = restore(&store, &[]).fail().await?.stdout;
+    assert!(plan.contains("orders/monday-") && plan.contains("lost: all writes"), "{plan}");
+    assert_eq!(store.get("order").await?, "tuesday");
+    let interrupted = restore(&store, &["--yes"]).start()?;
+    until("the restore has begun", READY_LIMIT, async || {
+        let jobs = namespace.kubectl(["get", "jobs", "--output=name"]).succeed().await?;
+        if jobs.contains("kvs-restore-") { Ok(()) } else { Err(NotYet(jobs)) }
+    })
+    .await?;
+    drop(interrupted);
+    let report = json_of(&plugin(&store, "doctor", &["orders", "--output=json"]).fail().await?.stdout)?;
+    assert_eq!(report["findings"][0]["cause"], "RestoringInPlace", "{report}");
+    assert!(restore(&store, &["--yes"]).succeed().await?.contains("finish the interrupted restore"));
+    assert_eq!((store.get("order").await?, identities().await?), ("monday".to_owned(), before));
+    Ok(())
+}
+
+/// The backup of two shards is on a volume that only one node can mount. Each shard has a member on that node.
+pub(super) async fn shards_are_restored_from_a_volume(namespace: Namespace) -> TestResult {
+    let store = namespace.store("orders");
+    create_backup_pvc(&namespace).await?;
+    store.apply("{replicas: 3, shards: 2, scheduling: {spread: Required}}").await?;
+    settle(&store, 2).await?;
+    // The slots of these keys are 3300 and 15495.
+    store.set("b", "monday").await?;
+    store.set("a", "monday").await?;
+    back_up_orders(&namespace, "monday", "").await?;
+    wait_for_backup_reason(&namespace, "monday", "Complete").await?;
+    store.set("b", "tuesday").await?;
+    store.set("a", "tuesday").await?;
+    restore(&store, &["--from", "monday", "--yes"]).succeed().await?;
+    assert_eq!([store.get("b").await?, store.get("a").await?], ["monday"; 2]);
+    Ok(())
+}
+
+/// A namespace is deleted 10 s after a write. The manifest and the bucket bring that write back.
+pub(super) async fn deleted_namespace_returns(namespace: Namespace) -> TestResult {
+    let (server, store) = archived(&namespace, json!({})).await?;
+    store.set("order", "kept").await?;
+    sleep(Duration::from_secs(10)).await;
+    namespace.kubectl(["delete", "namespace", &namespace.name]).limit(BACKUP_LIMIT).succeed().await?;
+    Namespace::create(Rc::clone(&namespace.cluster), namespace.name.clone()).await?;
+    server.create_secret(&namespace).await?;
+    let storage = json!({"objectStorage": server.object_storage()});
+    let bootstrap = json!({"objectStorage": server.object_storage(), "until": "latest"});
+    store.apply(&json!({"archive": {"target": storage}, "bootstrap": bootstrap}).to_string()).await?;
+    assert!(store.ready().await?.data["status"]["restored"]["point"].is_string());
+    assert_eq!(store.get("order").await?, "kept");
+    wait_until_archiving(&store).await?;
+
+    let refused = restore(&store, &["--until", "2020-01-01 14:02 Asia/Kolkata", "--yes"]).fail().await?.stderr;
+    assert!(refused.contains("2020-01-01T08:32:00Z; the nearest time that works is"), "{refused}");
+    let drill = plugin(&store, "drill", &["orders", "--until=latest", "--output=json"]).limit(2 * BACKUP_LIMIT);
+    assert_eq!(json_of(&drill.succeed().await?)?["keys"], 1);
+    store.apply(&json!({"bootstrap": bootstrap}).to_string()).await?;
+    namespace.kubectl(["wait", "--for=delete", "deployment/orders-archiver", "--timeout=60s"]).succeed().await?;
+    store.ready().await?;
+    assert_eq!(store.get("order").await?, "kept");
+    Ok(())
+}
+
+/// Creates the store `orders` with an archive, and waits until that archive can be restored.
+async fn archived(namespace: &Namespace, mut spec: Value) -> Result<(S3Server, Store), Failure> {
+    let (server, store) = (S3Server::start(namespace, "https").await?, namespace.store("orders"));
+    server.create_secret(namespace).await?;
+    spec["archive"] = json!({"target": {"objectStorage": server.object_storage()}, "keep": "1d"});
+    // The members keep their log in a quarter of the free space.
+    spec["storage"] = json!({"size": if spec["replicas"] == 3 { "1Gi" } else { "64Mi" }});
+    store.apply(&spec.to_string()).await?;
+    store.ready().await?;
+    wait_until_archiving(&store).await?;
+    Ok((server, store))
+}
+
+async fn wait_until_archiving(store: &Store) -> TestResult {
+    until("the archive is current", READY_LIMIT, async || {
+        let found = condition(&store.read().await?, "Archiving");
+        if found["reason"] == "Archiving" { Ok(()) } else { Err(NotYet(found.to_string())) }
+    })
+    .await
+}
+
+fn restore(store: &Store, flags: &[&str]) -> Program {
+    plugin(store, "restore", &["orders", "--in-place"]).args(flags).env_var("TZ", "UTC").limit(RESTORE_LIMIT)
+}
+
+/// tests/clients/node/going_back.js, on a node of the cluster.
+struct Application(Background);
+
+impl Application {
+    async fn start(store: &Store, mode: &str) -> Result<Self, Failure> {
+        first_with_role(store, "Leader").await?;
+        let (cluster, node) = (&store.namespace.cluster, members(store).await?.remove(0)["node"].take());
+        let network = cluster.network_of(node.as_str().unwrap_or_default());
+        let host = format!("orders.{}.svc", store.namespace.name);
+        let line = format!("exec nsenter --net={network} node tests/clients/node/going_back.js {host} {mode}");
+        let modules = cluster.settings.tools.join("clients/node/node_modules");
+        cluster.shell(&line).env_var("NODE_PATH", modules).limit(READY_LIMIT).start().map(Self)
+    }
+
+    async fn ask(&mut self, command: &str) -> Result<u64, Failure> {
+        if let Some(input) = &mut self.0.input {
+            input.write_all(format!("{command}\n").as_bytes()).await.map_err(Failure::io("asking the application"))?;
+        }
+        let line = self.0.next_line().await?;
+        line.parse().map_err(|_| Failure::Unexpected(format!("the application answers {command} with {line}")))
+    }
+}
