@@ -1,5 +1,5 @@
 # Each target runs a script in scripts or tests/bin. The comment at the top of the script describes it.
-.PHONY: help run dist up down test test-all test-long torture torture-engine torture-operator torture-server torture-fuzz torture-zoo torture-alerts scale verify fix bench-engine bench-server bench-replication bench-shards bench-queue soak bench-metrics bench-client dashboards screenshot
+.PHONY: help run dist up down test test-all test-long torture torture-engine torture-operator torture-server torture-fuzz torture-zoo torture-alerts scale verify fix bench-engine bench-server bench-replication bench-shards bench-queue bench-archive soak bench-metrics bench-client dashboards screenshot
 help: ## lists the targets
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*##/ --/'
 run: ## builds and starts a store on this machine, without Kubernetes and without root
@@ -49,6 +49,8 @@ bench-queue: ## counts the jobs that BullMQ and Celery lose while leaders are ki
 	@scripts/bench-queue $(JOBS)
 soak: ## runs three queue libraries through dead workers and leaders and full volumes, for up to 20 minutes; needs root
 	@scripts/soak $(DAYS)
+bench-archive: ## measures what an archive costs, and how fast its log is replayed
+	@scripts/bench-archive
 bench-metrics: ## measures the throughput with and without scrapes, and the duration of a scrape
 	@scripts/bench-metrics $(FLAGS)
 bench-client: ## measures how fast the client starts and imports

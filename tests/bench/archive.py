@@ -1,0 +1,119 @@
+"""Measures the cost of an archive, and the speed of a replay. scripts/bench-archive runs it.
+
+archive.py PROGRAMS DIRECTORY ROUNDS
+"""
+
+import json
+import os
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+import urllib.request
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+
+PROGRAMS, DIRECTORY, ROUNDS = Path(sys.argv[1]).resolve(), sys.argv[2], int(sys.argv[3])
+SERVER, CLIENT = PROGRAMS / "kvs-server", PROGRAMS / "kvs-client"
+# Two uploads fall into each measurement.
+SECONDS = 10
+# Each store: its number of members, where 0 is a server without Raft, and whether it has an archive.
+STORES = [(3, False), (3, True), (0, False), (1, True)]
+PATIENCE_SECONDS = 120
+
+
+def wait_for(what, look):
+    deadline = time.monotonic() + PATIENCE_SECONDS
+    while time.monotonic() < deadline:
+        try:
+            if found := look():
+                return found
+        except OSError:
+            pass
+        time.sleep(0.1)
+    sys.exit(f"timed out: {what}")
+
+
+def status(member: int) -> dict:
+    with urllib.request.urlopen(f"http://127.0.0.1:{6301 + member}/status", timeout=5) as response:
+        return json.load(response)
+
+
+def leads(member: int) -> bool:
+    found = status(member)
+    group = found.get("replication")
+    return found["state"] == "ready" and (not group or group["role"] == "leader" and not group["notReady"])
+
+
+def wait_until_archived() -> None:
+    now = time.time() * 1000
+    wait_for("the archive", lambda: (status(0)["replication"].get("archive", {}).get("rangeMs") or [0, 0])[1] > now)
+
+
+@contextmanager
+def running(*command) -> Iterator[None]:
+    with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
+        try:
+            yield
+        finally:
+            process.kill()
+
+
+@contextmanager
+def store(members: int, is_archived: bool) -> Iterator[tuple[str, Path]]:
+    """Runs a new store. Yields the address of its leader, and its directory."""
+    with ExitStack() as stack:
+        here = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=DIRECTORY)))
+        peers, servers = [f"127.0.0.1:{5301 + member}" for member in range(members)], range(max(members, 1))
+        for member in servers:
+            flags = [f"--addr=127.0.0.1:{4301 + member}", f"--admin-addr=127.0.0.1:{6301 + member}"]
+            if members:
+                flags += [f"--replication-members={','.join(peers)}", f"--replication-self={peers[member]}"]
+            stack.enter_context(running(SERVER, f"--data-dir={here / str(member)}", *flags))
+        leader = wait_for("a leader", lambda: [f"127.0.0.1:{4301 + member}" for member in servers if leads(member)])[0]
+        if is_archived:
+            stack.enter_context(running(CLIENT, "--addr", leader, "archive", here / "target"))
+            wait_until_archived()
+        yield leader, here
+
+
+def write(address: str, seconds: int, *flags: str) -> dict:
+    load = ["bench", "--json", "--warmup=0", "--reads=0", "--value-bytes=150", f"--duration={seconds}", *flags]
+    return json.loads(subprocess.check_output([CLIENT, "--addr", address, *load]))
+
+
+def measure_cost() -> None:
+    rates = {kind: [] for kind in STORES}
+    for _ in range(ROUNDS):
+        for kind in STORES:
+            with store(*kind) as (address, _):
+                rates[kind].append(write(address, SECONDS, "--connections=64")["requests_per_second"])
+    print(f"{'writes/s, 64 clients':22}{'no archive':>12}{'archive':>12}{'ratio':>8}")
+    for name, plain, archived in [("three members", *STORES[:2]), ("one server", *STORES[2:])]:
+        ratio = statistics.median(one / other for one, other in zip(rates[archived], rates[plain], strict=True))
+        print(f"{name:22}{statistics.median(rates[plain]):12.0f}{statistics.median(rates[archived]):12.0f}{ratio:8.2f}")
+
+
+def measure_replay() -> None:
+    """One client writes, so each write is an entry of its own. That is the slowest log to replay."""
+    with store(1, True) as (address, here):
+        ends = []
+        for seconds in (6, 54):
+            write(address, seconds, "--connections=1", "--keys=1000")
+            ends.append(time.strftime("%FT%TZ", time.gmtime(time.time() + 1)))
+            time.sleep(1)
+        wait_until_archived()
+        print(f"{'replay of entries':22}{'seconds':>12}{'entries/s':>12}{'MiB':>8}")
+        for number, end in enumerate(ends):
+            flags = ["--json", f"--from={here / 'target'}", f"--until={end}", f"--data-dir={here / f'copy-{number}'}"]
+            began = time.monotonic()
+            with subprocess.Popen([SERVER, "restore", *flags], stdout=subprocess.PIPE) as process:
+                entries, (_, _, usage) = json.load(process.stdout)["entries"], os.wait4(process.pid, 0)
+            took = time.monotonic() - began
+            print(f"{entries:<22}{took:12.2f}{entries / took:12.0f}{usage.ru_maxrss / 1024:8.0f}")
+
+
+measure_cost()
+measure_replay()
