@@ -19,16 +19,19 @@ const CHECKS_PER_DISMISSAL: u32 = 5;
 
 /// Runs until the task is aborted.
 pub(crate) async fn run(shared: Arc<Shared>, store: Weak<dyn Store>, data_dir: PathBuf) {
-    tokio::join!(sweep::run(&shared, store), watch_group(&shared), delete_replaced(&shared, data_dir));
+    tokio::join!(sweep::run(&shared, store.clone()), watch_group(&shared), delete_replaced(&shared, store, data_dir));
 }
 
 /// Waits until this server serves, and then deletes what `restore --replace` has left beside the data directory.
-async fn delete_replaced(shared: &Shared, data_dir: PathBuf) {
+/// A follower does not wait, because it needs room for its copy. Neither does a server that the former data keeps from serving.
+async fn delete_replaced(shared: &Shared, store: Weak<dyn Store>, data_dir: PathBuf) {
     let (server, leftovers) = (shared.handler.server_info(), in_place::leftovers(&data_dir));
     // A restored shard has no map until shard 0 has reached all shards.
     let waits_for_shards = || server.shards.as_ref().is_some_and(|it| it.is_split() && it.status().map.is_none());
+    let follows = || !server.may_write() && !server.is_cut_off();
+    let is_full = || store.upgrade().is_some_and(|store| store.stats().read_only);
     for directory in leftovers {
-        while server.has_lost_group() || waits_for_shards() {
+        while (server.has_lost_group() || waits_for_shards()) && !follows() && !is_full() {
             tokio::time::sleep(INTERVAL).await;
         }
         let delete = move || match std::fs::remove_dir_all(&directory) {

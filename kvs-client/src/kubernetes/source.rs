@@ -80,7 +80,8 @@ pub(super) async fn last_writes(cluster: &Cluster, store: &Value) -> Option<u64>
 /// Waits until the archive of a running store reaches the time `at`, or has not advanced for `limit`. Returns where it
 /// ends.
 async fn drain(cluster: &Cluster, store: &Value, at: u64, limit: Duration) -> Option<u64> {
-    Condition::find(store, "Archiving").filter(|found| found.holds || ["NoBase", "ArchiveLate"].contains(&&found.reason[..]))?;
+    Condition::find(store, "Archiving")
+        .filter(|found| found.holds || ["NoBase", "ArchiveLate"].contains(&&found.reason[..]))?;
     let members = store["status"]["members"].as_array().into_iter().flatten();
     let ready = members.filter(|member| member["ready"] == true).find_map(|member| member["name"].as_str());
     let (pod, mut retry) = (ready.map_or_else(|| format!("{}-0", name_of(store)), str::to_owned), Retry::new(limit));
