@@ -567,7 +567,7 @@ KvsArchiveLate:
 - what: shard 0 reports for the whole store
   at: 10m
   series:
-    'kvs_archive_timestamp_seconds{S}': 0x30
+    'kvs_archive_timestamp_seconds{S}': '0x30'
     'kvs_shard_slots{S,shard="1"}': 8192x30
 KvsArchiveGap:
 - at: 90m

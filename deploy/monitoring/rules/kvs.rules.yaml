@@ -382,7 +382,7 @@ groups:
       runbook_url: docs/runbooks.md#kvsflushed
       summary: A client has flushed keys.
   - alert: KvsArchiveLate
-    expr: time() - max by (cluster, namespace, kvsstore) (kvs_archive_timestamp_seconds) > 120 unless on (cluster, namespace, kvsstore) kvs_shard_slots{shard!="0"}
+    expr: time() - max by (cluster, namespace, kvsstore) (kvs_archive_timestamp_seconds) > 120 unless on (cluster, namespace, kvsstore) (kvs_shard_slots unless kvs_shard_slots{shard="0"})
     for: 3m
     labels:
       severity: warning
@@ -391,7 +391,7 @@ groups:
       runbook_url: docs/runbooks.md#kvsarchivelate
       summary: The archive of a store lacks the latest writes.
   - alert: KvsArchiveGap
-    expr: time() - max by (cluster, namespace, kvsstore) (kvs_archive_gap_timestamp_seconds) < 3600 unless on (cluster, namespace, kvsstore) kvs_shard_slots{shard!="0"}
+    expr: time() - max by (cluster, namespace, kvsstore) (kvs_archive_gap_timestamp_seconds) < 3600 unless on (cluster, namespace, kvsstore) (kvs_shard_slots unless kvs_shard_slots{shard="0"})
     labels:
       severity: warning
     annotations:

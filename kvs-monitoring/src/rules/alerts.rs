@@ -612,7 +612,7 @@ pub const ALERTS: &[Alert] = &[
         by: Store,
         // The archive of an idle store advances once a minute. All shards report the same archive.
         expression: "time() - max by (%store) (kvs_archive_timestamp_seconds) > #120 unless on (%store) \
-                     kvs_shard_slots{shard!=\"0\"}",
+                     (kvs_shard_slots unless kvs_shard_slots{shard=\"0\"})",
         wait: "3m",
         summary: "The archive of a store lacks the latest writes.",
         description: "The archive of {{ $labels.namespace }}/{{ $labels.kvsstore }} ended more than 5 minutes ago, or has never begun.",
@@ -623,7 +623,7 @@ pub const ALERTS: &[Alert] = &[
         severity: Ticket,
         by: Store,
         expression: "time() - max by (%store) (kvs_archive_gap_timestamp_seconds) < #3600 unless on (%store) \
-                     kvs_shard_slots{shard!=\"0\"}",
+                     (kvs_shard_slots unless kvs_shard_slots{shard=\"0\"})",
         wait: "0m",
         summary: "The archive of a store has a new gap.",
         description: "{{ $labels.namespace }}/{{ $labels.kvsstore }} can't be restored to some times. kubectl kvs backups lists them.",

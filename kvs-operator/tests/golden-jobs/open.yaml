@@ -35,6 +35,15 @@ spec:
         app.kubernetes.io/part-of: aryavarth-kvs
         kvs.aryavarth.io/backup: monday
     spec:
+      affinity:
+        podAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - podAffinityTerm:
+              labelSelector:
+                matchLabels:
+                  statefulset.kubernetes.io/pod-name: orders-0
+              topologyKey: kubernetes.io/hostname
+            weight: 100
       automountServiceAccountToken: false
       containers:
       - command:
