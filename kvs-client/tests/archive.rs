@@ -68,8 +68,8 @@ impl Scene {
     fn ranges(&self) -> Vec<(u64, u64)> {
         let listed = self.run("kvs-client -o json backups TARGET");
         let lines = listed.text().lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
-        let ranges = lines.filter_map(|line| serde_json::from_value(line["archive"]["rangesMs"].clone()).ok());
-        ranges.last().unwrap_or_default()
+        let mut ranges = lines.filter_map(|line| serde_json::from_value(line["archive"]["rangesMs"].clone()).ok());
+        ranges.next_back().unwrap_or_default()
     }
 
     fn wait_until_archived(&self) {
@@ -180,9 +180,10 @@ fn a_restore_in_place_can_be_undone() {
     let server = scene.member("data");
     let archiver = scene.archive(&server, "1d");
     ["set order kept", "redis FLUSHALL", "set later write"].iter().for_each(|line| drop(server.succeed(line)));
-    let (after_the_flush, flushed) = (moment(), content(&server));
+    let flushed = content(&server);
     scene.wait_until_archived();
     drop(archiver);
+    let after_the_flush = format!("latest@{}", moment());
 
     let server = replace(server, "before-flush");
     server.run(["get", "order"]).assert_prints("kept\n");
@@ -214,12 +215,15 @@ fn a_damaged_or_missing_object_replaces_no_data() {
     let start = Until::Time(scene.ranges()[0].0).to_string();
     assert_refused("2020-01-01T00:00:00Z", &format!("the nearest time that works is {start}"));
     assert_refused("before-flush", "no such flush");
+    assert_refused("latest --shard 1", "has no part for this shard");
+    let other = scene.run("kvs-server restore --replace --from TARGET --until latest --data-dir target");
+    assert!(other.errors.contains("holds no store"), "{}", other.errors);
 
     let mut bytes = fs::read(&objects[1]).unwrap();
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
     fs::write(&objects[1], bytes).unwrap();
-    assert_refused("latest", "is damaged");
+    assert_refused("latest", "is damaged, so this log works only up to");
     fs::copy(&objects[0], &objects[1]).unwrap();
     assert_refused("latest", "is damaged");
     fs::remove_file(&objects[1]).unwrap();

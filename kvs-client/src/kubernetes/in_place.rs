@@ -15,9 +15,10 @@ mod plan;
 
 use std::io::{self, IsTerminal as _, Write as _};
 
-use kvs_objects::archive::time::Zone;
+use kvs_objects::archive::time::{self, Zone};
 use serde_json::{Value, json};
 
+use super::target::Target;
 use super::{shards, source};
 use crate::arguments::RestoreFlags;
 use crate::cluster::{ClusterError, StoreName};
@@ -37,7 +38,7 @@ const NOT_CONFIRMED: u8 = 8;
 pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &RestoreFlags, output: Output) -> Result<(), Error> {
     let store = cluster.get(STORE, &id.name).await?;
     shards::require_whole(&store, id)?;
-    let (mut plan, lines) = Plan::find(cluster, id, &store, flags).await?;
+    let (plan, lines) = Plan::find(cluster, id, &store, flags).await?;
     let object = |plan: &Plan, is_done: bool| json!({"store": id.to_string(), "plan": plan, "done": is_done});
     if output != Output::Json {
         output::write(&[escape::join(&lines).as_bytes(), b"\n"])?;
@@ -48,19 +49,20 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &RestoreFlags,
     }
     let earlier = Plan::of(&store);
     if earlier.as_ref() != Some(&plan) {
-        plan.undo_ms = source::last_writes(cluster, &store).await;
+        source::last_writes(cluster, &store).await;
         if let Some(earlier) = &earlier {
             jobs::delete(cluster, &store, earlier).await?;
         }
     }
     let mut restore = Restore { cluster, id, store, flags, recorded: earlier };
-    restore.run(plan.clone()).await.inspect_err(|_| {
+    let plan = restore.run(plan).await.inspect_err(|_| {
         if restore.recorded.is_some() {
             print_info(&format!("the restore is not finished; `{} --in-place` continues it", id.plugin("restore")));
         }
     })?;
     let state = if restore.is_hibernated() { "is still hibernated, and has" } else { "is ready with" };
-    let undo = plan.undo_ms.map(|at| format!("; to undo this, restore with --until {}", Zone::local().exact(at)));
+    let undo =
+        plan.undo_ms.map(|at| format!("; to undo this, restore with --until latest@{}", Zone::local().exact(at)));
     let text = format!("{id} {state} {}{}", plan.description, undo.unwrap_or_default());
     output.report(&escape::line(&text), &object(&plan, true))
 }
@@ -83,7 +85,8 @@ struct Restore<'a> {
 }
 
 impl Restore<'_> {
-    async fn run(&mut self, mut plan: Plan) -> Result<(), Error> {
+    /// Returns the finished plan.
+    async fn run(&mut self, mut plan: Plan) -> Result<Plan, Error> {
         self.record(Some(&plan)).await?;
         while plan.step != Step::Start {
             let ending = match self.wait_until_stopped().await {
@@ -92,7 +95,10 @@ impl Restore<'_> {
             };
             let mut next = plan.clone();
             match ending {
-                Ending::Done => next.step = if plan.step == Step::Prepare { Step::Swap } else { Step::Start },
+                Ending::Done if plan.step == Step::Prepare => next.step = Step::Swap,
+                Ending::Done => {
+                    (next.step, next.undo_ms) = (Step::Start, Target::of_archive(&self.store).map(|_| time::now()))
+                }
                 Ending::Unplaced(shard) => *next.founders.entry(shard).or_default() += 1,
                 Ending::Failed(cause) => return self.give_up(&plan, cause).await,
             }
@@ -109,11 +115,11 @@ impl Restore<'_> {
                 .wait_for(&format!("{id} is ready"), self.flags.wait.limit_of_a_step(), &id.plugin("doctor"), is_ready)
                 .await?;
         }
-        self.record(None).await
+        self.record(None).await.map(|()| plan)
     }
 
     /// Ends a step that has failed. If no data was replaced yet, the store starts again.
-    async fn give_up(&mut self, plan: &Plan, mut cause: String) -> Result<(), Error> {
+    async fn give_up(&mut self, plan: &Plan, mut cause: String) -> Result<Plan, Error> {
         jobs::delete(self.cluster, &self.store, plan).await?;
         if plan.step == Step::Prepare {
             self.record(None).await?;

@@ -35,14 +35,13 @@ pub(super) async fn newest(
 ) -> Result<Listed, Error> {
     let chosen =
         Listed::newest(reader.list(target).await?, target.path().unwrap_or_default(), reader.store, id, from_store);
-    let archive = if Target::of_archive(reader.store).is_some() { ", and --until TIME reads the archive" } else { "" };
+    let advice = match Target::of_archive(reader.store) {
+        Some(_) => "--until TIME reads the store's archive".to_owned(),
+        None => format!("`{}` makes one", id.plugin("backup")),
+    };
     let explain = |cause| match cause {
         Some(cause) => format!("cannot choose a backup in {}: {cause}", target.describe()),
-        None => format!(
-            "there is no complete backup in {}; `{}` makes one{archive}",
-            target.describe(),
-            id.plugin("backup")
-        ),
+        None => format!("there is no complete backup in {}; {advice}", target.describe()),
     };
     Ok(chosen.map_err(|cause| ClusterError::WrongState(explain(cause)))?)
 }
@@ -65,16 +64,16 @@ pub(super) async fn point(
     if Target::of_archive(reader.store).as_ref() == Some(target) {
         match until {
             Until::Time(at) if at <= time::now() => drop(drain(reader.cluster, reader.store, at, IDLE_WAIT).await),
-            Until::Time(_) => {}
-            Until::Latest | Until::BeforeFlush(_) => drop(last_writes(reader.cluster, reader.store).await),
+            Until::Time(_) | Until::LatestBy(_) => {}
+            Until::Latest | Until::BeforeFlush(_) => last_writes(reader.cluster, reader.store).await,
         }
     }
     reader.resolve(target, until, id, from_store).await
 }
 
-/// Waits until the archive of a store has its last changes. Returns where the archive ends; `None` if that is unknown.
-pub(super) async fn last_writes(cluster: &Cluster, store: &Value) -> Option<u64> {
-    drain(cluster, store, time::now(), CHANGES_WAIT).await
+/// Waits until the archive of a store has its last changes.
+pub(super) async fn last_writes(cluster: &Cluster, store: &Value) {
+    drain(cluster, store, time::now(), CHANGES_WAIT).await;
 }
 
 /// Waits until the archive of a running store reaches the time `at`, or has not advanced for `limit`. Returns where it

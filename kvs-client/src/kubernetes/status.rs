@@ -34,7 +34,7 @@ fn print(store: &Value, id: &StoreName, output: Output) -> Result<(), Error> {
 
 /// The next command to type, in one line.
 fn next(store: &Value, id: &StoreName) -> String {
-    if Condition::ready(store).is_ok() {
+    if Condition::ready(store).is_ok() && Condition::find(store, "Archiving").is_none_or(|found| found.holds) {
         return "nothing".to_owned();
     }
     from_status(store, id).into_iter().next().map_or_else(|| id.plugin("doctor"), |cause| cause.next)

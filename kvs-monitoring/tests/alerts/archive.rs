@@ -37,7 +37,7 @@ fn a_missing_archiver_and_a_missing_object_raise_the_alerts_of_the_archive() {
     };
     let target = directory.path().join("target");
     expect(&["KvsArchiveLate"]);
-    let archiver = server.archive(&target);
+    let _archiver = server.archive(&target);
     expect(&[]);
     let overview = dashboards::ALL[0];
     let queries = overview.panels.iter().flat_map(|panel| panel.queries);
@@ -48,8 +48,6 @@ fn a_missing_archiver_and_a_missing_object_raise_the_alerts_of_the_archive() {
 
     let hour = || last_in(&last_in(&target.join("archive"), 0).join("log"), 0);
     until("the log has some objects", || (fs::read_dir(hour()).unwrap().count() > 6).then_some(()));
-    drop(archiver);
     fs::remove_file(last_in(&hour(), 2)).unwrap();
-    let _archiver = server.archive(&target);
     expect(&["KvsArchiveGap"]);
 }

@@ -9,6 +9,7 @@ use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 
 use super::layout::{Directory, ObjectName, PARALLEL, TimelineId, at_once};
+use super::time::Zone;
 
 /// The first line of an object. It shows if an object has the name of another one.
 fn header(TimelineId { shard, group }: TimelineId, first: u64) -> String {
@@ -50,6 +51,7 @@ pub fn read_log<E>(
 ) -> io::Result<Result<(), E>> {
     let invalid = |cause: String| io::Error::new(ErrorKind::InvalidData, cause);
     let missing = |after: u64| invalid(format!("the object with entry {} is missing", after + 1));
+    let mut sound_until = None;
     for hour in directory.hours(since)? {
         let names = Directory::objects(&hour)?.into_iter().map(|(name, _)| name);
         for names in names.filter(|name| name.last > after).collect::<Vec<_>>().chunks(PARALLEL) {
@@ -57,12 +59,20 @@ pub fn read_log<E>(
             let objects = at_once(names, |name| Ok(directory.object(*name).read(u64::MAX)))?;
             for (&name, compressed) in names.iter().zip(objects) {
                 let skipped = (after + 1).checked_sub(name.first).ok_or_else(|| missing(after))?;
-                let damaged = || invalid(format!("the object {} is damaged", directory.object(name).name()));
+                let damaged = || {
+                    let earlier =
+                        sound_until.map(|at| format!(", so this log works only up to {}", Zone::local().exact(at)));
+                    invalid(format!(
+                        "the object {} is damaged{}",
+                        directory.object(name).name(),
+                        earlier.unwrap_or_default()
+                    ))
+                };
                 let mut text = Vec::new();
                 GzDecoder::new(&compressed?[..]).read_to_end(&mut text).map_err(|_| damaged())?;
                 let entries = entries_of(&text, directory.id, name).ok_or_else(damaged)?;
                 match apply(entries.get(usize::try_from(skipped).unwrap_or(usize::MAX)..).unwrap_or_default()) {
-                    Ok(true) => after = after.max(name.last),
+                    Ok(true) => (after, sound_until) = (after.max(name.last), Some(name.at.saturating_sub(1))),
                     ended => return Ok(ended.map(drop)),
                 }
             }

@@ -71,6 +71,13 @@ impl Catalogue {
         ranges
     }
 
+    /// The first and the last time after the last range, if a hole keeps these writes from being restored.
+    #[must_use]
+    pub fn open_gap(&self) -> Option<(u64, u64)> {
+        let (end, last) = (self.ranges().last()?.1, self.last_time()?);
+        (!self.ends_at(&self.spans(), end)).then_some((end + 1, last))
+    }
+
     /// The flushes of all shards, oldest first, each with its time.
     #[must_use]
     pub fn flushes(&self) -> Vec<Flushed<'_>> {
@@ -86,14 +93,20 @@ impl Catalogue {
     pub fn resolve(&self, until: Until, zone: &Zone) -> Result<Point, String> {
         let (spans, ranges) = (self.spans(), self.ranges());
         let Some(&(_, end)) = ranges.last() else {
-            return Err(overlap(&spans, None).unwrap_or_else(|| "it has no base with a log after it".to_owned()));
+            let cause = if self.0.is_empty() {
+                "there is no archive; check the path"
+            } else {
+                "it has no complete base with a log after it"
+            };
+            return Err(overlap(&spans, None).unwrap_or_else(|| cause.to_owned()));
         };
         let (at, flushes) = match until {
             Until::Time(at) => (at, Vec::new()),
-            Until::Latest => {
-                (self.last_time().map_or(end, |last| if self.ends_at(&spans, end) { end } else { last }), Vec::new())
+            Until::Latest => (self.open_gap().map_or(end, |(_, last)| last), Vec::new()),
+            Until::LatestBy(by) => {
+                (ranges.iter().rfind(|(first, _)| *first <= by).map_or(by, |(_, last)| by.min(*last)), Vec::new())
             }
-            Until::BeforeFlush(by) => self.last_flush(&spans, by).ok_or_else(|| no_flush(&ranges, zone))?,
+            Until::BeforeFlush(by) => self.last_flush(&spans, by).ok_or_else(|| self.no_flush(&ranges, zone))?,
         };
         let owners = covering(&spans, at);
         let part_of = |span: &&Span<'_>| {
@@ -130,6 +143,13 @@ impl Catalogue {
         spans
     }
 
+    /// The error for a flush without a mark.
+    fn no_flush(&self, ranges: &[(u64, u64)], zone: &Zone) -> String {
+        let flush = self.flushes().first().map(|(_, mark, _)| format!("its first one is at {}", zone.exact(mark.at)));
+        let gap = ranges.iter().nth_back(1).map(|(_, end)| format!("its last gap begins after {}", zone.exact(*end)));
+        format!("it has no such flush; {}", flush.or(gap).unwrap_or_else(|| "name a time".to_owned()))
+    }
+
     /// The time of the newest entry.
     fn last_time(&self) -> Option<u64> {
         self.0.values().filter_map(|timeline| Some(timeline.runs.last()?.at.saturating_sub(1))).max()
@@ -142,10 +162,10 @@ impl Catalogue {
         last_runs.filter(|(_, run)| run.at > end + 1).all(|(id, run)| is_in_use(id, run))
     }
 
-    /// The last flush up to the time `by`: when it began, and its marks.
+    /// The last flush up to the second of `by`: when it began, and its marks.
     fn last_flush(&self, spans: &[Span<'_>], by: Option<u64>) -> Option<(u64, Vec<Flushed<'_>>)> {
         let mut flushes = self.flushes();
-        flushes.retain(|(_, mark, _)| by.is_none_or(|by| mark.at <= by));
+        flushes.retain(|(_, mark, _)| by.is_none_or(|by| mark.at / 1000 <= by / 1000));
         let &(last_id, last, _) = flushes.last()?;
         // A flush from before a restore is another one.
         flushes.retain(|(id, ..)| *id == last_id || covering(spans, last.at).iter().any(|span| span.id == *id));
@@ -173,13 +193,6 @@ fn covering<'s, 'a>(spans: &'s [Span<'a>], at: u64) -> Vec<&'s Span<'a>> {
 fn is_whole(owners: &[&Span<'_>]) -> bool {
     let parts = owners.iter().map(|span| shards::Part { shard: span.id.shard, slots: span.slots.clone() });
     own_each_slot_once(&parts.collect::<Vec<_>>())
-}
-
-/// The error for a flush without a mark.
-fn no_flush(ranges: &[(u64, u64)], zone: &Zone) -> String {
-    let gap =
-        ranges.iter().nth_back(1).map(|(_, end)| format!(", such as {}, where its last gap begins", zone.exact(*end)));
-    format!("it has no such flush; name a time{}", gap.unwrap_or_default())
 }
 
 /// The error for a time outside of all ranges.

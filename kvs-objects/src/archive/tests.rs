@@ -16,6 +16,7 @@ fn times_are_taken_as_people_type_them() {
         ("14:02", "2026-03-01T08:32:00Z"),
         (" 14:02:30 ", "2026-03-01T08:32:30Z"),
         ("14:02:30.25", "2026-03-01T08:32:30.25Z"),
+        ("14:02 IST", "2026-03-01T08:32:00Z"),
         ("2:02 PM", "2026-03-01T08:32:00Z"),
         ("9:05", "2026-03-01T03:35:00Z"),
         ("23:50", "2026-02-28T18:20:00Z"),
@@ -35,7 +36,13 @@ fn times_are_taken_as_people_type_them() {
     for printed in [zone.plain(now), zone.exact(now), Zone::named("Z").unwrap().plain(now)] {
         assert_eq!(parse(&printed), Ok(Until::Time(now)), "{printed}");
     }
-    for until in [Until::Latest, Until::BeforeFlush(None), Until::BeforeFlush(Some(now + 1)), Until::Time(now + 1)] {
+    for until in [
+        Until::Latest,
+        Until::LatestBy(now),
+        Until::BeforeFlush(None),
+        Until::BeforeFlush(Some(now + 1)),
+        Until::Time(now + 1),
+    ] {
         assert_eq!(parse(&until.to_string()), Ok(until));
     }
     for wrong in ["", "14", "10m", "25:00", "2026-03-01", "14:02 Mars", "soon", "2025-10-26 02:30 Europe/Berlin"] {
@@ -79,10 +86,13 @@ fn a_hole_is_a_gap_until_the_next_base_and_hides_no_write_from_latest() {
     assert_eq!(resolve(&archive, Until::Time(17_999)).unwrap().parts[0].base.from, 10);
     assert_eq!(resolve(&archive, Until::Time(18_000)).unwrap().parts[0].base.from, 17);
     assert_eq!(resolve(&archive, Until::Latest).unwrap().until, Until::Time(49_999));
+    assert_eq!(resolve(&archive, Until::LatestBy(35_000)).unwrap().until, Until::Time(19_999));
+    assert_eq!(resolve(&archive, Until::LatestBy(45_000)).unwrap().until, Until::Time(45_000));
     let refusal = resolve(&archive, Until::Time(35_000)).unwrap_err();
     assert!(refusal.ends_with("are 1970-01-01T00:00:19.999Z and 1970-01-01T00:00:40Z"), "{refusal}");
 
     let without_new_base = catalogue(vec![(0, timeline(&runs, vec![base(11, all)]))]);
+    assert_eq!((archive.open_gap(), without_new_base.open_gap()), (None, Some((20_000, 49_999))));
     assert!(resolve(&without_new_base, Until::Latest).unwrap_err().ends_with("is 1970-01-01T00:00:19.999Z"));
 }
 

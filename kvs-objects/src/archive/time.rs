@@ -9,6 +9,7 @@ use jiff::tz::TimeZone;
 use jiff::{Span, SpanRelativeTo, Timestamp};
 
 const BEFORE_FLUSH: &str = "before-flush";
+const LATEST: &str = "latest";
 const EXAMPLES: &str = "expected a time such as 14:02, '2026-03-01 14:02:30 UTC', 2026-03-01T14:02:30+05:30, \
                         'yesterday 14:02' or '10m ago', or latest, or before-flush";
 
@@ -19,6 +20,8 @@ pub enum Until {
     Time(u64),
     /// All writes in the archive.
     Latest,
+    /// All writes that the archive has up to this time, which may be in a gap.
+    LatestBy(u64),
     /// All writes before the last flush, or before the last flush up to this time.
     BeforeFlush(Option<u64>),
 }
@@ -81,10 +84,12 @@ impl Until {
             let at = u64::try_from(parse_time(text.trim(), &zone.0, timestamp(now))?.as_millisecond());
             at.map_err(|_| EXAMPLES.to_owned())
         };
+        let word = text.trim().to_ascii_lowercase().replace([' ', '_'], "-");
         match text.trim().split_once('@') {
             Some((BEFORE_FLUSH, by)) => Ok(Self::BeforeFlush(Some(time(by)?))),
-            _ if text.trim().eq_ignore_ascii_case(BEFORE_FLUSH) => Ok(Self::BeforeFlush(None)),
-            _ if text.trim().eq_ignore_ascii_case("latest") => Ok(Self::Latest),
+            Some((LATEST, by)) => Ok(Self::LatestBy(time(by)?)),
+            _ if word == BEFORE_FLUSH => Ok(Self::BeforeFlush(None)),
+            _ if word == LATEST || word == "now" => Ok(Self::Latest),
             _ => time(text).map(Self::Time),
         }
     }
@@ -102,7 +107,8 @@ impl fmt::Display for Until {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {
             Self::Time(at) => timestamp(at).fmt(formatter),
-            Self::Latest => formatter.write_str("latest"),
+            Self::Latest => formatter.write_str(LATEST),
+            Self::LatestBy(by) => write!(formatter, "{LATEST}@{}", timestamp(by)),
             Self::BeforeFlush(None) => formatter.write_str(BEFORE_FLUSH),
             Self::BeforeFlush(Some(by)) => write!(formatter, "{BEFORE_FLUSH}@{}", timestamp(by)),
         }
@@ -132,6 +138,8 @@ fn parse_time(text: &str, zone: &TimeZone, now: Timestamp) -> Result<Timestamp, 
         let earlier = span.to_duration(SpanRelativeTo::days_are_24_hours()).and_then(|span| now.checked_add(span));
         return earlier.map_err(|_| EXAMPLES.to_owned());
     }
+    // An abbreviation names several zones, so only that of the user's zone is known.
+    let text = text.strip_suffix(&now.to_zoned(zone.clone()).strftime(" %Z").to_string()).unwrap_or(text);
     // `plain` prints the offset in parentheses, after the abbreviation of the zone.
     let (text, zone) = match text.strip_suffix(')').and_then(|text| text.rsplit_once(" (")) {
         Some((rest, offset)) => {

@@ -137,7 +137,7 @@ fn condition<'a>(store: &ValidStore, views: impl Iterator<Item = &'a View>) -> C
         let message = format!("The archive ends at {}; {}", time(end), problem.unwrap_or_else(logs));
         return ConditionValue::no("ArchiveLate", message).warn();
     }
-    let message = format!("The archive reaches from {} to the last seconds", time(start));
+    let message = format!("The archive begins at {}, and keeps up", time(start));
     match last_gap_ms {
         None => ConditionValue::yes(ARCHIVING, message),
         Some((before, _)) => {

@@ -144,6 +144,9 @@ impl Restore {
 
     /// Restores beside the data directory, and then swaps the two. Returns the line to print.
     fn replace(&self, data_dir: &Path) -> Result<String, ServerError> {
+        if self.only.is_none() {
+            in_place::require_store(data_dir)?;
+        }
         let in_place = InPlace::lock(data_dir)?;
         match self.only {
             Some(Step::Swap) => return in_place.swap().map(|()| "the restored data is in place".to_owned()),
@@ -181,6 +184,11 @@ impl Restore {
             );
             return Ok(if self.json { json!({"restoredBefore": true}).to_string() } else { text });
         };
+        if totals.is_none() && self.replace && self.only.is_none() {
+            let advice =
+                "nothing was replaced; to start the shard empty, restore without --replace into an empty directory";
+            return Err(ServerError::Configuration(format!("{backup} has no part for this shard, so {advice}")));
+        }
         let until = point.as_ref().map(|point| point.until.to_string());
         let choice = Choice { backup: newest.then(|| backup.name()), until, shards };
         self.write_choice(&choice);

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use kvs_engine::KvStore;
 use kvs_engine::storage::create_directory;
 
-use super::identity::Identity;
+use super::identity::{IDENTITY_NAME, Identity};
 use super::replaced::{is_mounted, rename};
 use super::restored::{MARKER_NAME, lock_directory};
 use super::small_file::{failed, if_exists, with_suffix};
@@ -125,6 +125,18 @@ use kvs_raft::found_at_next_start;
 #[cfg(not(feature = "replication"))]
 fn found_at_next_start(_data: &Path) -> io::Result<()> {
     Err(io::Error::other("it belongs to a member, and this server was built without replication"))
+}
+
+/// Refuses a directory with other files than those of a store, because a server would later delete them.
+pub(crate) fn require_store(data: &Path) -> Result<(), ServerError> {
+    let is_empty = fs::read_dir(data).into_iter().flatten().flatten().all(|entry| entry.file_name() == "LOCK");
+    if is_empty || has_data(data) || data.join(IDENTITY_NAME).exists() {
+        return Ok(());
+    }
+    Err(ServerError::Configuration(format!(
+        "{} holds no store, so nothing was replaced; check --data-dir",
+        data.display()
+    )))
 }
 
 /// Refuses a data directory whose swap was interrupted.

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::arguments::{RestoreFlags, time_left};
 use crate::cluster::{ClusterError, StoreName};
-use crate::connection::api_server::{BACKUP, Cluster, member_count};
+use crate::connection::api_server::{BACKUP, Cluster, Condition, member_count};
 use crate::error::Error;
 use crate::kubernetes::backups::{Reader, default_image};
 use crate::kubernetes::collect::server_status;
@@ -48,7 +48,7 @@ pub(super) struct Plan {
     pub(super) image: Value,
     /// The member of each shard that gets the data, unless it is member 0. The others copy from it.
     pub(super) founders: BTreeMap<u32, u32>,
-    /// Where the store's archive ended before the restore.
+    /// For a store with an archive: a time after its former data, and before the restored data.
     pub(super) undo_ms: Option<u64>,
 }
 
@@ -118,7 +118,10 @@ impl Plan {
         if data.shards as usize > existing || data.shards > 1 && store["spec"]["shards"].is_null() {
             return refuse(format!("the data has {0} shards; set spec.shards of {id} to {0} first", data.shards));
         }
-        let lines = data.check(cluster, id, store).await?;
+        let mut lines = data.check(cluster, id, store).await?;
+        lines.extend(
+            Self::of(store).map(|old| format!("note: this replaces the interrupted restore with {}", old.description)),
+        );
         let Data { description, target, flags, shards, .. } = data;
         let id = format!("{:08x}", time::now() & 0xffff_ffff);
         Ok((
@@ -211,8 +214,14 @@ impl Data {
         let since = self.at_ms.map(|at| format!(" of the last {}", time_left(time::now().saturating_sub(at))));
         let present = keys.map(|keys| format!("; the store has {keys} keys now"));
         let undo = match Target::of_archive(store) {
-            Some(_) => "the archive keeps these writes, so another restore can bring them back".to_owned(),
-            None => format!("the store has no archive; to keep these writes, run `{}` first", id.plugin("backup")),
+            Some(_)
+                if Condition::find(store, "Archiving")
+                    .is_some_and(|found| found.holds || found.reason == "Hibernated") =>
+            {
+                "the archive keeps these writes up to 5 s before the stop, so another restore can bring them back"
+                    .to_owned()
+            }
+            _ => format!("the store has no current archive; to keep these writes, run `{}` first", id.plugin("backup")),
         };
         Ok(vec![
             format!("plan: replace the data of {id} with {}", self.description),

@@ -20,6 +20,9 @@ use crate::transfer::backup;
 
 /// The longest time between two listings.
 const MAX_INTERVAL: Duration = Duration::from_hours(1);
+/// A listing takes a request for each hour of the archive. The pause after it is this part of the archive's length, so
+/// that all listings take about as many requests an hour.
+const LENGTH_PER_INTERVAL: u64 = 7 * 24;
 const TASK: &str = "listing";
 
 /// Runs until the program ends.
@@ -27,14 +30,19 @@ pub(super) async fn run(state: &State) {
     loop {
         let listed = state.list();
         // Nothing is archived before the first listing, and a failed deletion can wait.
-        let pause =
-            if listed.is_ok() { (state.keep / 4).max(state.interval).min(MAX_INTERVAL) } else { state.interval };
+        let pause = listed.as_ref().map_or(state.interval, |(catalogue, _)| pause_after(state, catalogue));
         match listed.and_then(|(catalogue, running)| clean_up(state, &catalogue, &running)) {
             Ok(()) => state.succeed(TASK),
             Err(error) => state.fail(TASK, &error),
         }
         tokio::time::sleep(pause).await;
     }
+}
+
+fn pause_after(state: &State, catalogue: &Catalogue) -> Duration {
+    let length_ms = catalogue.ranges().first().map_or(0, |(start, _)| time::now().saturating_sub(*start));
+    let by_cost = Duration::from_millis(length_ms / LENGTH_PER_INTERVAL).max(6 * state.interval);
+    by_cost.min(MAX_INTERVAL).min(state.keep / 4).max(state.interval)
 }
 
 fn clean_up(state: &State, catalogue: &Catalogue, running: &[TimelineId]) -> Result<(), Error> {

@@ -18,6 +18,9 @@ pub(crate) struct Summary {
     store: Option<String>,
     /// The first and the last time of each stretch that can be restored, in milliseconds since 1970.
     ranges_ms: Vec<(u64, u64)>,
+    /// The times after the last range that a hole keeps from being restored.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    open_gap_ms: Option<(u64, u64)>,
     flushes: Vec<ListedFlush>,
 }
 
@@ -61,7 +64,12 @@ impl Summary {
                 shard: id.shard,
                 flush,
             });
-            Self { store: store.map(str::to_owned), ranges_ms: own.ranges(), flushes: flushes.collect() }
+            Self {
+                store: store.map(str::to_owned),
+                ranges_ms: own.ranges(),
+                open_gap_ms: own.open_gap(),
+                flushes: flushes.collect(),
+            }
         };
         Ok(stores.into_iter().map(summary).collect())
     }
@@ -72,7 +80,8 @@ impl Summary {
             (first, format!("  {word:5}  {} to {}", zone.exact(first), zone.exact(last)))
         };
         let ranges = self.ranges_ms.iter().map(|(first, last)| stretch("range", *first, *last));
-        let gaps = self.ranges_ms.windows(2).map(|pair| stretch("gap", pair[0].1 + 1, pair[1].0 - 1));
+        let gaps = self.ranges_ms.windows(2).map(|pair| (pair[0].1 + 1, pair[1].0 - 1)).chain(self.open_gap_ms);
+        let gaps = gaps.map(|(first, last)| stretch("gap", first, last));
         let has_shards = self.flushes.iter().any(|listed| listed.shard > 0);
         let flushes = self.flushes.iter().map(|ListedFlush { at_ms, shard, flush }| {
             let shard = if has_shards { format!(" in shard {shard}") } else { String::new() };

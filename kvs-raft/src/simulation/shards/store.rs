@@ -109,7 +109,7 @@ impl Store {
         let (mut shard, began, mut result) = (self.any_shard_with_a_map(), Instant::now(), Some(Err(Error::NoLeader)));
         for _ in 0..MAX_REDIRECTIONS {
             match self.shards[shard].submit(random_below(MEMBERS), work()).await {
-                Some(Err(Error::WrongValue { reason })) if Moved::parse(&reason).is_some() => {
+                Some(Err(Error::WrongValue { reason })) if Moved::parse(reason).is_some() => {
                     shard = reason.rsplit(['-', ':']).nth(1).unwrap().parse().unwrap();
                     continue;
                 }

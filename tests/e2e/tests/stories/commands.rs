@@ -165,6 +165,14 @@ pub(super) async fn of_archives(namespace: Namespace) -> TestResult {
         .follow(&Page::read("docs/backup.md")?.take_section(GOING_BACK)?.with("--in-place", "--in-place --yes"))
         .await?;
     assert_eq!(orders.get("order/1").await?, "kept");
+
+    // The last line of a restore names the point that undoes it.
+    orders.set("order/2", "later").await?;
+    let printed = terminal.run("kubectl kvs restore orders --in-place --yes --until before-flush").await?;
+    orders.client(["get", "order/2"]).fail().await?;
+    let undo = printed.split_whitespace().last().unwrap_or_default();
+    terminal.run(&format!("kubectl kvs restore orders --in-place --yes --until {undo}")).await?;
+    assert_eq!(orders.get("order/2").await?, "later");
     Ok(())
 }
 
