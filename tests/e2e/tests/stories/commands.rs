@@ -169,7 +169,7 @@ pub(super) async fn of_archives(namespace: Namespace) -> TestResult {
     // The last line of a restore names the point that undoes it.
     orders.set("order/2", "later").await?;
     let printed = terminal.run("kubectl kvs restore orders --in-place --yes --until before-flush").await?;
-    orders.client(["get", "order/2"]).fail().await?;
+    assert_eq!(orders.client(["count"]).succeed().await?.trim(), "1");
     let undo = printed.split_whitespace().last().unwrap_or_default();
     terminal.run(&format!("kubectl kvs restore orders --in-place --yes --until {undo}")).await?;
     assert_eq!(orders.get("order/2").await?, "later");
