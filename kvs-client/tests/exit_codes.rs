@@ -65,11 +65,10 @@ fn every_exit_code_is_reached() {
 
 /// Sends SIGINT to `child` as soon as `child` has installed a signal handler.
 fn interrupt(child: &Child) {
-    // Without the handler, SIGINT would kill the process. /proc/PID/status shows whether a handler is installed.
+    // The kernel lists a handler a moment before it works. The thread starts after that moment.
     until("the handler for Ctrl-C is installed", || {
-        let caught = std::fs::read_to_string(format!("/proc/{}/status", child.id())).unwrap();
-        let line = caught.lines().find_map(|line| line.strip_prefix("SigCgt:")).unwrap().trim().to_owned();
-        (u64::from_str_radix(&line, 16).unwrap() & 2 != 0).then_some(())
+        let mut threads = std::fs::read_dir(format!("/proc/{}/task", child.id())).unwrap().flatten();
+        threads.find(|thread| std::fs::read(thread.path().join("comm")).is_ok_and(|name| name == b"signals\n"))
     });
     kill_process(Pid::from_child(child), Signal::INT).unwrap();
 }
