@@ -43,7 +43,9 @@ fn a_missing_shard_raises_the_alerts_of_shards() {
     until("the alerts resolve", || firing().is_empty().then_some(()));
     let overview = dashboards::ALL[0];
     let queries = overview.panels.iter().flat_map(|panel| panel.queries);
-    for (expression, _) in queries.filter(|(expression, _)| expression.contains("kvs_shard_")) {
+    // The tile of the backups uses the shards only to leave them out.
+    let is_of_shards = |expression: &str| expression.contains("kvs_shard_") && !expression.contains("kvs_operator_");
+    for (expression, _) in queries.filter(|(expression, _)| is_of_shards(expression)) {
         let lines = if expression.contains("shard=\"0\"") { 1 } else { 2 };
         // Choosing the store in the dashboard selects all its shards.
         let query = overview.filled_in(expression, "10s").replace("(.*)", "(orders)");
