@@ -112,7 +112,9 @@ test("shards show their slots, a move, and a shard that is lost", async (context
   const groups = [0, 1].map((number) => `${servers.addr(number)}=${servers.peer(number)}`).join();
   servers.startMember(0, [0], "--shards-count", "1");
   await servers.until(0, (status) => status.shards?.slots && !status.replication.notReady);
-  servers.run(0, `EVAL "for n = 1, 2000 do redis.call('SET', n, n) end" 0\n`);
+  // The move must last longer than the time between two updates of the map in the status.
+  for (let part = 0; part < 10; part++)
+    servers.run(0, `EVAL "for n = 1, 2000 do redis.call('SET', '${part}/' .. n, n) end" 0\n`);
   await servers.kill(0);
   servers.startMember(0, [0], "--shards-count", "2", "--shards-groups", groups);
   await servers.until(0);
