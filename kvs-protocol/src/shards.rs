@@ -20,6 +20,8 @@ pub use slots::Slots;
 /// The highest number of shards of a store.
 pub const MAX_SHARDS: u32 = 32;
 
+/// The start of the error for a key of another shard. [`Moved`] has the whole error.
+pub const MOVED: &str = "MOVED ";
 /// The start of the error for a key whose slot has no owner that serves it.
 pub const CLUSTER_DOWN: &str = "CLUSTERDOWN ";
 /// The start of the error for a request whose keys are in several slots.
