@@ -115,9 +115,8 @@ impl Groups<'_, '_, '_> {
     pub fn remove_consumer(&mut self, group: &[u8], name: &[u8]) -> Result<u64> {
         let (own, of_group) = (prefix(TAKEN, &[group, name]), prefix(PENDING, &[group]));
         let ranks = self.0.under(&own)?;
-        for (taken, _) in self.0.range(ranks.clone())? {
-            self.0.remove(&[&of_group, &taken[own.len()..]].concat())?;
-        }
+        let entries = self.0.range(ranks.clone())?;
+        self.0.remove_all(entries.into_iter().map(|(taken, _)| [&of_group, &taken[own.len()..]].concat()))?;
         let taken = self.0.under(&own)?;
         self.0.remove_range(taken)?;
         self.0.remove(&reader(group, name)).map(|()| count(ranks))
@@ -148,6 +147,26 @@ impl Groups<'_, '_, '_> {
             self.pending_entry(group, id)?.ok_or_else(|| self.damaged())
         };
         taken.into_iter().map(entry).collect()
+    }
+
+    /// Like [`pending`](Self::pending), for the entries that were delivered at or before `latest`. It passes over all
+    /// pending entries of the group.
+    pub fn idle(
+        &mut self,
+        group: &[u8],
+        consumer: Option<&[u8]>,
+        ids: RangeInclusive<u128>,
+        (latest, limit): (u64, usize),
+    ) -> Result<Vec<Pending>> {
+        let start = pending_prefix(group, None);
+        let ranks = self.0.between(&with_id(&start, *ids.start()), &with_id(&start, *ids.end()))?;
+        let is_wanted = |value: &[u8]| {
+            let owner = || value.splitn(3, |byte| *byte == b' ').nth(2);
+            Parser(value).number().is_none_or(|at| at <= latest) && consumer.is_none_or(|name| owner() == Some(name))
+        };
+        let found = self.0.filter(ranks, limit, is_wanted)?;
+        let found = found.iter().map(|(name, value)| pending_of(parse(name, value)?));
+        found.collect::<Option<_>>().ok_or_else(|| self.damaged())
     }
 
     /// The pending entry with the greatest id.

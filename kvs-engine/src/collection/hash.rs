@@ -49,9 +49,26 @@ impl<'a, 's> Hash<'a, 's> {
         Ok(false)
     }
 
+    /// Sets fields, and returns how many are new.
+    pub fn insert_all(&mut self, pairs: &[[&[u8]; 2]]) -> Result<u64> {
+        if !Names::of(&mut self.0).may_fill(pairs.len()) {
+            return pairs.iter().map(|[field, value]| self.insert(field, value).map(u64::from)).sum();
+        }
+        pairs.as_flattened().iter().try_for_each(|bytes| self.0.check_length(bytes))?;
+        let pairs = pairs.iter().map(|[field, value]| (*field, *value));
+        Names::of(&mut self.0).fill(pairs, |value| Some(value), |_, _, _| {})?;
+        self.0.save_changes(self.len())
+    }
+
     /// Removes a field, and returns whether it existed.
     pub fn remove(&mut self, field: &[u8]) -> Result<bool> {
-        if Names::of(&mut self.0).remove(field)? { self.0.save().map(|()| true) } else { Ok(false) }
+        Ok(self.remove_all(&[field])? > 0)
+    }
+
+    /// Removes fields, and returns how many existed.
+    pub fn remove_all(&mut self, fields: &[&[u8]]) -> Result<u64> {
+        let count = Names::of(&mut self.0).remove_all(fields)?;
+        self.0.save_changes(count)
     }
 
     /// The fields and values at these ranks. A change of the hash may change all ranks.

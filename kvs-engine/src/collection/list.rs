@@ -58,10 +58,24 @@ impl<'a, 's> List<'a, 's> {
 
     /// Inserts an element before the one at `index`, or at the end if `index` is the length.
     pub fn insert(&mut self, index: u64, value: &[u8]) -> Result<()> {
-        self.0.check_length(value)?;
-        let item = self.0.pages.store(value)?;
-        self.0.tree(Order::Position).insert(index, Entry::element(b"", item, None))?;
-        self.0.save()
+        self.insert_all(index, [value])
+    }
+
+    /// Like [`insert`](Self::insert), for several elements.
+    pub fn insert_all<'v>(&mut self, index: u64, values: impl IntoIterator<Item = &'v [u8]>) -> Result<()> {
+        let before = self.len();
+        self.0.tree(Order::Position).insert_all(index, values, |pages, value, leaf| {
+            pages.draft.limits().check_value(value)?;
+            leaf.push(Entry::element(b"", pages.store(value)?, None));
+            Ok(())
+        })?;
+        self.0.save_changes(self.len() - before).map(drop)
+    }
+
+    /// Removes the elements at these indexes, which must exist and ascend.
+    pub fn remove_all(&mut self, indexes: &[u64]) -> Result<()> {
+        self.0.tree(Order::Position).remove_all(indexes)?;
+        self.0.save_changes(indexes.len() as u64).map(drop)
     }
 
     /// Removes the elements at these indexes. The cost does not depend on their number.

@@ -5,12 +5,13 @@
 //! are searched one by one. Otherwise they are sorted by the hash of their name, which is also the cursor of a scan. A
 //! collection keeps the key of its hash function, so a cursor stays valid when the form changes.
 
+use std::collections::HashMap;
 use std::rc::Rc;
 
 use super::opened::{Opened, result_bytes};
 use super::order::Order;
 use super::pages::{MAX_INLINE_BYTES, Pages};
-use super::tree::{MAX_NODE_BYTES, Target, Tree};
+use super::tree::{MAX_NODE_BYTES, MIN_BULK_ELEMENTS, Target, Tree};
 use crate::error::Result;
 use crate::head::entry::{Entry, Item};
 use crate::head::node::Node;
@@ -45,6 +46,55 @@ impl<'t, 'a, 's> Names<'t, 'a, 's> {
         self.rank(name)?.map(|rank| Ok((rank, self.tree.element(rank)?))).transpose()
     }
 
+    /// Passes each of the distinct `names` that exists to `found`, with its index, its rank and its element.
+    pub(super) fn find_all(
+        &mut self,
+        names: &[impl AsRef<[u8]>],
+        mut found: impl FnMut(&Pages<'a, 's>, usize, u64, Entry<'_>) -> Result<()>,
+    ) -> Result<()> {
+        let names = names.iter().map(AsRef::as_ref);
+        if !self.tree.prefers_visit(names.len() as u64) {
+            return names.enumerate().try_for_each(|(index, name)| {
+                self.get(name)?.map_or(Ok(()), |(rank, leaf)| found(self.tree.pages, index, rank, leaf.entry(0)))
+            });
+        }
+        let (indexes, mut rank) = (names.zip(0..).collect::<HashMap<_, usize>>(), 0);
+        self.tree.visit(0..u64::MAX, &mut |pages, entry| {
+            if let Some(index) = indexes.get(&*pages.load(entry.name)?) {
+                found(pages, *index, rank, entry)?;
+            }
+            rank += 1;
+            Ok(true)
+        })
+    }
+
+    /// Whether [`fill`](Self::fill) is the better way to add this many names.
+    pub(super) fn may_fill(&self, count: usize) -> bool {
+        self.tree.root.is_empty() && count >= MIN_BULK_ELEMENTS
+    }
+
+    /// Builds an empty tree in one pass. Of equal names, the last one counts. Passes each stored element to `stored`.
+    pub(super) fn fill<'n, V>(
+        &mut self,
+        elements: impl DoubleEndedIterator<Item = (&'n [u8], V)>,
+        value_of: impl Fn(&V) -> Option<&[u8]>,
+        mut stored: impl FnMut(&'n [u8], Item<'n>, V),
+    ) -> Result<()> {
+        self.tree.pages.ensure_id();
+        let hashed = |(name, value)| (u32::try_from(self.tree.pages.hash(name)).expect("32 bits"), name, value);
+        let mut elements: Vec<(u32, &[u8], V)> = elements.rev().map(hashed).collect();
+        elements.sort_by(|one, other| (one.0, one.1).cmp(&(other.0, other.1)));
+        elements.dedup_by(|one, other| (one.0, one.1) == (other.0, other.1));
+        self.tree.insert_all(0, elements, |pages, (hash, name, value), leaf| {
+            let (label, item) = (hash_label(hash.into()), pages.store(name)?);
+            leaf.push(Entry::element(label.as_bytes(), item, value_of(&value).map(|it| pages.store(it)).transpose()?));
+            stored(name, item, value);
+            Ok(())
+        })?;
+        self.shrink();
+        Ok(())
+    }
+
     /// Adds a name that is missing, and returns its item.
     pub(super) fn add<'n>(&mut self, name: &'n [u8], value: Option<&[u8]>) -> Result<Item<'n>> {
         let name_item = self.tree.pages.store(name)?;
@@ -76,20 +126,29 @@ impl<'t, 'a, 's> Names<'t, 'a, 's> {
         Ok(())
     }
 
-    /// Removes a name, and returns whether it existed.
-    pub(super) fn remove(&mut self, name: &[u8]) -> Result<bool> {
-        let Some(rank) = self.rank(name)? else { return Ok(false) };
-        self.remove_ranks(&mut [rank]).map(|()| true)
+    /// Removes names, and returns how many existed.
+    pub(super) fn remove_all(&mut self, names: &[impl AsRef<[u8]>]) -> Result<u64> {
+        let mut ranks = Vec::new();
+        if let [name] = names {
+            ranks.extend(self.rank(name.as_ref())?);
+        } else {
+            self.find_all(names, |_, _, rank, _| {
+                ranks.push(rank);
+                Ok(())
+            })?;
+        }
+        self.remove_ranks(ranks)
     }
 
-    /// Removes elements in the order of the tree, so that the draft holds no page that a later removal frees.
-    pub(super) fn remove_ranks(&mut self, ranks: &mut [u64]) -> Result<()> {
+    /// Removes the elements at these ranks, and returns their number.
+    pub(super) fn remove_ranks(&mut self, mut ranks: Vec<u64>) -> Result<u64> {
         ranks.sort_unstable();
-        for run in ranks.chunk_by(|rank, next| rank + 1 == *next).rev() {
-            self.tree.remove(run[0]..run[run.len() - 1] + 1)?;
+        ranks.dedup();
+        if !ranks.is_empty() {
+            self.tree.remove_all(&ranks)?;
+            self.shrink();
         }
-        self.shrink();
-        Ok(())
+        Ok(ranks.len() as u64)
     }
 
     /// About `count` elements from the cursor on, and the next cursor; 0 at the end. Returns all of a small tree.

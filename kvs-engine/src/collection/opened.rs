@@ -99,6 +99,11 @@ impl<'a, 's> Opened<'a, 's> {
         if self.tree(order).remove(ranks)? { self.save() } else { Ok(()) }
     }
 
+    /// Saves the head if any elements have changed, and returns their number.
+    pub(super) fn save_changes(&mut self, count: u64) -> Result<u64> {
+        if count > 0 { self.save().map(|()| count) } else { Ok(0) }
+    }
+
     /// Writes the head after a change. Removes the key of an empty collection, unless it is a stream.
     pub(super) fn save(&mut self) -> Result<()> {
         self.head.revision += 1;

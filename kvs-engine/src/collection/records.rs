@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use super::opened::{Opened, name_of};
+use super::opened::{Opened, name_of, result_bytes};
 use super::order::Order;
 use super::tree::{Target, Tree};
 use crate::error::Result;
@@ -36,6 +36,14 @@ impl<'a, 's> Records<'_, 'a, 's> {
         self.tree().find(0, name)?.map_or(Ok(()), |rank| self.remove_range(rank..rank + 1))
     }
 
+    /// Removes the records with these ascending names.
+    pub(super) fn remove_all(&mut self, names: impl Iterator<Item = Vec<u8>>) -> Result<()> {
+        let ranks = names.filter_map(|name| self.tree().find(0, &name).map(std::result::Result::ok).transpose());
+        let ranks = ranks.collect::<Result<Vec<_>>>()?;
+        self.tree().remove_all(&ranks)?;
+        self.0.save_changes(ranks.len() as u64).map(drop)
+    }
+
     /// Removes the records at these ranks. The cost does not depend on their number.
     pub(super) fn remove_range(&mut self, ranks: Range<u64>) -> Result<()> {
         self.0.remove_range(Order::Name, ranks)
@@ -57,6 +65,25 @@ impl<'a, 's> Records<'_, 'a, 's> {
         self.0.range(Order::Name, ranks, |pages, entry| {
             Ok((name_of(pages, entry)?, pages.load(entry.value)?.into_owned()))
         })
+    }
+
+    /// The first `limit` records at these ranks whose value is wanted. Copies no other record.
+    pub(super) fn filter(
+        &mut self,
+        ranks: Range<u64>,
+        limit: usize,
+        is_wanted: impl Fn(&[u8]) -> bool,
+    ) -> Result<Vec<Record>> {
+        let mut found = Vec::new();
+        self.tree().visit(ranks, &mut |pages, entry| {
+            let value = pages.load(entry.value)?;
+            if found.len() < limit && is_wanted(&value) {
+                pages.draft.count_result(result_bytes(entry) + size_of::<Record>())?;
+                found.push((name_of(pages, entry)?, value.into_owned()));
+            }
+            Ok(found.len() < limit)
+        })?;
+        Ok(found)
     }
 
     fn count_below(&mut self, name: &[u8], includes_equal: bool) -> Result<u64> {

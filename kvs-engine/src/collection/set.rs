@@ -29,6 +29,27 @@ impl<'a, 's> Set<'a, 's> {
         Ok(Names::of(&mut self.0).rank(member)?.is_some())
     }
 
+    /// Whether the set has each of these distinct members.
+    pub fn contains_all(&mut self, members: &[Vec<u8>]) -> Result<Vec<bool>> {
+        let mut are_members = vec![false; members.len()];
+        Names::of(&mut self.0).find_all(members, |_, index, _, _| {
+            are_members[index] = true;
+            Ok(())
+        })?;
+        Ok(are_members)
+    }
+
+    /// Adds members, and returns how many are new.
+    pub fn insert_all(&mut self, members: &[impl AsRef<[u8]>]) -> Result<u64> {
+        let members = members.iter().map(AsRef::as_ref);
+        if !Names::of(&mut self.0).may_fill(members.len()) {
+            return members.map(|member| self.insert(member).map(u64::from)).sum();
+        }
+        members.clone().try_for_each(|member| self.0.check_length(member))?;
+        Names::of(&mut self.0).fill(members.map(|member| (member, ())), |()| None, |_, _, ()| {})?;
+        self.0.save_changes(self.len())
+    }
+
     /// Adds a member, and returns whether it is new.
     pub fn insert(&mut self, member: &[u8]) -> Result<bool> {
         self.0.check_length(member)?;
@@ -41,7 +62,13 @@ impl<'a, 's> Set<'a, 's> {
 
     /// Removes a member, and returns whether it existed.
     pub fn remove(&mut self, member: &[u8]) -> Result<bool> {
-        if Names::of(&mut self.0).remove(member)? { self.0.save().map(|()| true) } else { Ok(false) }
+        Ok(self.remove_all(&[member])? > 0)
+    }
+
+    /// Removes members, and returns how many existed.
+    pub fn remove_all(&mut self, members: &[impl AsRef<[u8]>]) -> Result<u64> {
+        let count = Names::of(&mut self.0).remove_all(members)?;
+        self.0.save_changes(count)
     }
 
     /// The members at these ranks. A change of the set may change all ranks.

@@ -41,6 +41,36 @@ impl<'a, 's> SortedSet<'a, 's> {
         element.map(|(_, element)| score_in_value(&self.0.pages, element.entry(0))).transpose()
     }
 
+    /// The scores of these distinct members.
+    pub fn scores(&mut self, members: &[impl AsRef<[u8]>]) -> Result<Vec<Option<f64>>> {
+        let mut scores = vec![None; members.len()];
+        Names::of(&mut self.0).find_all(members, |pages, index, _, entry| {
+            score_in_value(pages, entry).map(|score| scores[index] = Some(score))
+        })?;
+        Ok(scores)
+    }
+
+    /// Like [`insert`](Self::insert), for several members.
+    pub fn insert_all(&mut self, members: &[(impl AsRef<[u8]>, f64)]) -> Result<()> {
+        let mut members = members.iter().map(|(member, score)| (member.as_ref(), *score));
+        if !Names::of(&mut self.0).may_fill(members.len()) || members.clone().any(|(_, score)| score.is_nan()) {
+            return members.try_for_each(|(member, score)| self.insert(member, score));
+        }
+        members.clone().try_for_each(|(member, _)| self.0.check_length(member))?;
+        let mut sorted = Vec::with_capacity(members.len());
+        Names::of(&mut self.0).fill(
+            members.map(|(member, score)| (member, (score, score_label(score)))),
+            |(_, label)| Some(label.as_bytes()),
+            |member, name, (score, label)| sorted.push(((score_number(score), member), name.shared(), label)),
+        )?;
+        sorted.sort_unstable_by(|one, other| one.0.cmp(&other.0));
+        self.0.tree(Order::Score).insert_all(0, sorted, |_, (_, name, label), leaf| {
+            leaf.push(Entry::element(label.as_bytes(), name, None));
+            Ok(())
+        })?;
+        self.0.save()
+    }
+
     /// Adds a member, or changes its score.
     pub fn insert(&mut self, member: &[u8], score: f64) -> Result<()> {
         self.0.check_length(member)?;
@@ -72,7 +102,7 @@ impl<'a, 's> SortedSet<'a, 's> {
     pub fn remove(&mut self, member: &[u8]) -> Result<bool> {
         let Some((rank, element)) = Names::of(&mut self.0).get(member)? else { return Ok(false) };
         self.remove_score(member, score_in_value(&self.0.pages, element.entry(0))?)?;
-        Names::of(&mut self.0).remove_ranks(&mut [rank])?;
+        Names::of(&mut self.0).remove_ranks(vec![rank])?;
         self.0.save().map(|()| true)
     }
 
@@ -102,8 +132,8 @@ impl<'a, 's> SortedSet<'a, 's> {
         if ranks == (0..self.len()) {
             self.0.tree(Order::Hash).remove(ranks.clone())?;
         } else {
-            let mut name_ranks = ranks.clone().map(|rank| self.rank_among_names(rank)).collect::<Result<Vec<_>>>()?;
-            Names::of(&mut self.0).remove_ranks(&mut name_ranks)?;
+            let name_ranks = self.ranks_among_names(ranks.clone())?;
+            Names::of(&mut self.0).remove_ranks(name_ranks)?;
         }
         self.0.remove_range(Order::Score, ranks)
     }
@@ -121,11 +151,34 @@ impl<'a, 's> SortedSet<'a, 's> {
         self.0.tree(Order::Score).find(score_number(score), member)?.map_err(|_| trees_differ(&self.0.pages))
     }
 
-    /// Converts a rank in the tree of scores to the member's rank in the tree of names.
-    fn rank_among_names(&mut self, rank: u64) -> Result<u64> {
+    /// Converts ranks in the tree of scores to the ranks of these members in the tree of names.
+    fn ranks_among_names(&mut self, ranks: Range<u64>) -> Result<Vec<u64>> {
+        let count = ranks.end.saturating_sub(ranks.start);
+        if !self.0.tree(Order::Hash).prefers_visit(count) {
+            let convert = |rank| {
+                let (_, member) = self.position(rank)?;
+                Names::of(&mut self.0).rank(&member)?.ok_or_else(|| trees_differ(&self.0.pages))
+            };
+            return ranks.map(convert).collect();
+        }
+        // The tree of names has the scores too, so one pass over it finds the members between the two ends.
+        let (first, last) = (self.position(ranks.start)?, self.position(ranks.end - 1)?);
+        let (mut found, mut rank) = (Vec::new(), 0);
+        self.0.tree(Order::Hash).visit(0..u64::MAX, &mut |pages, entry| {
+            let member = pages.load(entry.name)?;
+            let position = (score_number(score_in_value(pages, entry)?), &*member);
+            found.extend(((first.0, &first.1[..])..=(last.0, &last.1[..])).contains(&position).then_some(rank));
+            rank += 1;
+            Ok(true)
+        })?;
+        if found.len() as u64 == count { Ok(found) } else { Err(trees_differ(&self.0.pages)) }
+    }
+
+    /// The number of the score and the member at a rank, by which the tree of scores is sorted.
+    fn position(&mut self, rank: u64) -> Result<(u128, Vec<u8>)> {
         let element = self.0.tree(Order::Score).element(rank)?;
-        let member = self.0.pages.load(element.entry(0).name)?;
-        Names::of(&mut self.0).rank(&member)?.ok_or_else(|| trees_differ(&self.0.pages))
+        let score = score_in(&self.0.pages, element.entry(0).label)?;
+        Ok((score_number(score), name_of(&mut self.0.pages, element.entry(0))?))
     }
 
     fn remove_score(&mut self, member: &[u8], score: f64) -> Result<()> {

@@ -1,5 +1,6 @@
 //! Compares the five types with models from the standard library, and checks pages, trash and costs.
 
+mod bulk;
 mod costs;
 mod damage;
 mod groups;

@@ -4,7 +4,7 @@
 //! Invariants:
 //! * all leaves have the same depth, and only the root can be empty;
 //! * an entry of a branch has the exact label of the first element below it;
-//! * a change rewrites at most the paths to the ends of its range, and at most one neighbor on each level of them.
+//! * a change of a range rewrites at most the paths to its ends, and at most one neighbor on each level of them.
 
 use std::cmp::Ordering;
 use std::mem;
@@ -21,6 +21,12 @@ use crate::head::node::Node;
 pub(super) const MAX_NODE_BYTES: usize = 2048;
 /// A changed node with fewer bytes is merged with a neighbor.
 const MIN_NODE_BYTES: usize = 512;
+/// Many elements are inserted in runs of this size. Halving a run gives leaves that are three quarters full.
+const RUN_BYTES: usize = 12 * MAX_NODE_BYTES;
+/// From this many elements on, a command may work on the whole tree at once. A small tree has fewer.
+pub(super) const MIN_BULK_ELEMENTS: usize = 1024;
+/// A search for one element costs about as much as a visit of this many.
+const VISITS_PER_SEARCH: u64 = 16;
 
 /// The position that a search looks for. A part that is `None` is equal to that part of every element.
 #[derive(Clone, Copy)]
@@ -54,6 +60,11 @@ impl<'a, 's> Tree<'_, 'a, 's> {
         Ok(rank.checked_sub(1).filter(|_| is_found).ok_or(rank))
     }
 
+    /// Whether a visit of all elements costs less than this many searches.
+    pub(super) fn prefers_visit(&self, searches: u64) -> bool {
+        searches >= MIN_BULK_ELEMENTS as u64 && searches.saturating_mul(VISITS_PER_SEARCH) >= self.root.count()
+    }
+
     pub(super) fn visit(&mut self, ranks: Range<u64>, visitor: &mut Visitor<'_, 'a, 's>) -> Result<()> {
         visit(self.pages, self.root, ranks, visitor).map(drop)
     }
@@ -69,27 +80,55 @@ impl<'a, 's> Tree<'_, 'a, 's> {
     }
 
     pub(super) fn insert(&mut self, rank: u64, new: Entry<'_>) -> Result<()> {
-        self.splice(rank..rank, Some(new))
+        self.splice(rank..rank, &Node::new(0, [new]))
+    }
+
+    /// Inserts elements before the one at `rank`. `push` adds the entry of one to a leaf.
+    pub(super) fn insert_all<T>(
+        &mut self,
+        mut rank: u64,
+        elements: impl IntoIterator<Item = T>,
+        mut push: impl FnMut(&mut Pages<'a, 's>, T, &mut Node) -> Result<()>,
+    ) -> Result<()> {
+        let (mut elements, mut run) = (elements.into_iter().peekable(), Node::default());
+        while let Some(element) = elements.next() {
+            push(self.pages, element, &mut run)?;
+            if run.bytes() >= RUN_BYTES || elements.peek().is_none() {
+                self.splice(rank..rank, &run)?;
+                rank += mem::take(&mut run).count();
+            }
+        }
+        Ok(())
     }
 
     /// Replaces an element. Frees its pages, unless `new` has them too.
     pub(super) fn replace(&mut self, rank: u64, new: Entry<'_>) -> Result<()> {
-        self.splice(rank..rank + 1, Some(new))
+        self.splice(rank..rank + 1, &Node::new(0, [new]))
     }
 
     /// Removes elements, and returns whether the range had any. Whole subtrees go to the trash without being read.
     pub(super) fn remove(&mut self, ranks: Range<u64>) -> Result<bool> {
         let has_elements = ranks.start < ranks.end.min(self.root.count());
         if has_elements {
-            self.splice(ranks, None)?;
+            self.splice(ranks, &Node::default())?;
         }
         Ok(has_elements)
     }
 
-    fn splice(&mut self, ranks: Range<u64>, new: Option<Entry<'_>>) -> Result<()> {
+    /// Removes the elements at these ranks, which must exist and ascend. Visits each node once.
+    pub(super) fn remove_all(&mut self, ranks: &[u64]) -> Result<()> {
+        self.edit(|editor, root| editor.remove_all(root, ranks, 0))
+    }
+
+    fn splice(&mut self, ranks: Range<u64>, new: &Node) -> Result<()> {
         let ranks = within(&ranks, &(0..self.root.count()));
+        self.edit(|editor, root| editor.splice(root, ranks, new))
+    }
+
+    /// Changes the tree, and then splits or lowers its root.
+    fn edit(&mut self, change: impl FnOnce(&mut Editor<'_, 'a, 's>, &mut Node) -> Result<()>) -> Result<()> {
         let (mut editor, root) = (Editor { pages: self.pages, order: self.order }, Rc::make_mut(self.root));
-        editor.splice(root, ranks, new)?;
+        change(&mut editor, root)?;
         while root.bytes() > MAX_NODE_BYTES && root.len() > 1 {
             *root = editor.write(mem::take(root), Vec::new())?;
         }
@@ -161,26 +200,26 @@ struct Editor<'t, 'a, 's> {
 }
 
 impl Editor<'_, '_, '_> {
-    /// Replaces the elements at `ranks`. With a new element, the range has at most one element. Afterwards, the node
-    /// itself may have any size, and is not written yet.
-    fn splice(&mut self, node: &mut Node, ranks: Range<u64>, new: Option<Entry<'_>>) -> Result<()> {
+    /// Replaces the elements at `ranks` by those of a leaf. Unless it is empty, the range has at most one element.
+    /// Afterwards, the node itself may have any size, and is not written yet.
+    fn splice(&mut self, node: &mut Node, ranks: Range<u64>, new: &Node) -> Result<()> {
         if node.is_leaf() { self.splice_leaf(node, ranks, new) } else { self.splice_branch(node, ranks, new) }
     }
 
-    fn splice_leaf(&mut self, leaf: &mut Node, ranks: Range<u64>, new: Option<Entry<'_>>) -> Result<()> {
+    fn splice_leaf(&mut self, leaf: &mut Node, ranks: Range<u64>, new: &Node) -> Result<()> {
         let indexes = leaf.index_of(ranks.start)..leaf.index_of(ranks.end);
         for page in indexes.clone().flat_map(|index| leaf.entry(index).owned_pages()) {
-            if !new.into_iter().flat_map(Entry::owned_pages).any(|kept| kept == page) {
+            if !new.entries().flat_map(Entry::owned_pages).any(|kept| kept == page) {
                 self.pages.free(page)?;
             }
         }
-        leaf.splice(indexes, &Node::new(0, new));
+        leaf.splice(indexes, new);
         Ok(())
     }
 
-    fn splice_branch(&mut self, branch: &mut Node, ranks: Range<u64>, new: Option<Entry<'_>>) -> Result<()> {
+    fn splice_branch(&mut self, branch: &mut Node, ranks: Range<u64>, new: &Node) -> Result<()> {
         let first = branch.index_of(ranks.start).min(branch.len() - 1);
-        let mut indexes = first..branch.index_of(ranks.end.saturating_sub(1)).max(first) + 1;
+        let indexes = first..branch.index_of(ranks.end.saturating_sub(1)).max(first) + 1;
         let (mut kept, mut pages) = (Node::new(branch.height() - 1, None), Vec::new());
         let mut removed = Node::new(branch.height(), None);
         for index in indexes.clone() {
@@ -202,6 +241,37 @@ impl Editor<'_, '_, '_> {
             pages.push(page);
         }
         self.pages.trash(removed)?;
+        self.replace_children(branch, indexes, kept, pages)
+    }
+
+    /// Removes elements from a node whose first element has the rank `first`.
+    fn remove_all(&mut self, node: &mut Node, mut ranks: &[u64], first: u64) -> Result<()> {
+        // Removing from the end keeps the lower ranks valid.
+        while let Some(last) = ranks.last().map(|rank| rank - first) {
+            if node.is_leaf() {
+                self.splice_leaf(node, last..last + 1, &Node::default())?;
+                ranks = &ranks[..ranks.len() - 1];
+                continue;
+            }
+            let index = node.index_of(last);
+            let start = first + node.ranks(index).start;
+            let (lower, of_child) = ranks.split_at(ranks.partition_point(|rank| *rank < start));
+            let (page, mut child) = self.pages.take_child(node, index)?;
+            self.remove_all(&mut child, of_child, start)?;
+            self.replace_children(node, index..index + 1, child, vec![page])?;
+            ranks = lower;
+        }
+        Ok(())
+    }
+
+    /// Replaces the children at `indexes`, which had `pages`, by nodes with the entries of `kept`.
+    fn replace_children(
+        &mut self,
+        branch: &mut Node,
+        mut indexes: Range<usize>,
+        mut kept: Node,
+        mut pages: Vec<u64>,
+    ) -> Result<()> {
         if !kept.is_empty() && kept.bytes() < MIN_NODE_BYTES {
             pages.extend(self.merge_neighbor(branch, &mut indexes, &mut kept)?);
         }

@@ -1,0 +1,85 @@
+//! Compares the operations on many elements at once with the same operations on single elements.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::store::{KEY, Store};
+use crate::collection::{Hash, List, Set, SortedSet};
+
+const COUNT: usize = 6_000;
+
+/// Every hundredth name is too long for a leaf, and the last tenth repeats earlier ones.
+fn names() -> Vec<Vec<u8>> {
+    let name = |number: usize| format!("{number}{}", "x".repeat(if number % 100 == 7 { 600 } else { number % 30 }));
+    (0..COUNT).map(|number| name(number % (COUNT / 10 * 9)).into_bytes()).collect()
+}
+
+fn sorted<T: Ord>(mut items: Vec<T>) -> Vec<T> {
+    items.sort();
+    items
+}
+
+/// Checks the pages before and after a sweep.
+fn check(store: &mut Store) {
+    store.check();
+    store.sweep();
+    store.check();
+}
+
+#[test]
+fn a_set_is_built_searched_and_trimmed_at_once() {
+    let (mut store, names) = (Store::default(), names());
+    let mut model: BTreeSet<_> = names.iter().cloned().collect();
+    assert_eq!(store.run(|draft| Set::open(draft, KEY)?.insert_all(&names)), model.len() as u64);
+    let all = Vec::from_iter(model.clone());
+    // Half of the members, a few, all but a few, and the rest.
+    for removed in [all.iter().step_by(2).cloned().collect(), all[..50].to_vec(), all[99..].to_vec(), all.clone()] {
+        check(&mut store);
+        let count = removed.iter().filter(|name| model.remove(*name)).count() as u64;
+        assert_eq!(store.run(|draft| Set::open(draft, KEY)?.remove_all(&removed)), count);
+        let expected: Vec<_> = all.iter().map(|name| model.contains(name)).collect();
+        assert_eq!(store.run(|draft| Set::open(draft, KEY)?.contains_all(&all)), expected);
+        assert!(store.run(|draft| Set::open(draft, KEY)?.contains(&all[51])) == expected[51]);
+    }
+    assert!(store.keys.is_empty());
+}
+
+#[test]
+fn the_last_value_of_a_field_counts() {
+    let (mut store, names) = (Store::default(), names());
+    let pairs: Vec<_> = names.iter().zip(names.iter().rev()).map(|(field, value)| [&field[..], value]).collect();
+    let model: BTreeMap<_, _> = pairs.iter().map(|[field, value]| (field.to_vec(), value.to_vec())).collect();
+    assert_eq!(store.run(|draft| Hash::open(draft, KEY)?.insert_all(&pairs)), model.len() as u64);
+    check(&mut store);
+    assert_eq!(sorted(store.run(|draft| Hash::open(draft, KEY)?.range(0..u64::MAX))), Vec::from_iter(model));
+}
+
+#[test]
+fn a_sorted_set_is_built_and_trimmed_at_once() {
+    let mut store = Store::default();
+    let members: Vec<_> = names().into_iter().zip((0..).map(|number| f64::from(number * 7 % 5) - 2.0)).collect();
+    let mut model = Vec::from_iter(BTreeMap::from_iter(members.clone()));
+    model.sort_by(|one, other| one.1.total_cmp(&other.1));
+    store.run(|draft| SortedSet::open(draft, KEY)?.insert_all(&members));
+    for ranks in [500..2_500, 10..20, 3..3_380] {
+        store.run(|draft| SortedSet::open(draft, KEY)?.remove_range(ranks.start as u64..ranks.end as u64));
+        model.drain(ranks);
+        check(&mut store);
+        assert_eq!(store.run(|draft| SortedSet::open(draft, KEY)?.range(0..u64::MAX)), model);
+        let (names, scores): (Vec<_>, Vec<_>) = model.iter().map(|(name, score)| (name, Some(*score))).unzip();
+        assert_eq!(store.run(|draft| SortedSet::open(draft, KEY)?.scores(&names)), scores);
+    }
+}
+
+#[test]
+fn a_list_takes_and_loses_many_elements_at_any_place() {
+    let (mut store, names, mut model) = (Store::default(), names(), Vec::new());
+    for (index, step) in [(0, 3), (1_234, 1_000), (0, 2), (5_000, 1)] {
+        store.run(|draft| List::open(draft, KEY)?.insert_all(index as u64, names.iter().map(Vec::as_slice)));
+        model.splice(index..index, names.clone());
+        let indexes: Vec<u64> = (5..model.len() as u64).step_by(step).collect();
+        store.run(|draft| List::open(draft, KEY)?.remove_all(&indexes));
+        model = (0..).zip(model).filter(|(at, _)| indexes.binary_search(at).is_err()).map(|(_, name)| name).collect();
+        check(&mut store);
+        assert_eq!(store.run(|draft| List::open(draft, KEY)?.range(0..u64::MAX)), model);
+    }
+}
