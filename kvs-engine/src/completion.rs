@@ -41,13 +41,30 @@ pub struct Completion {
     /// The receiver of the result; `None` after the result was delivered.
     sink: Option<Arc<dyn Complete>>,
     token: u64,
+    expected_bytes: usize,
 }
 
 impl Completion {
     /// Creates a completion that delivers the result to `sink`. `token` tells the sink which operation has finished.
     #[must_use]
     pub fn new(sink: Arc<dyn Complete>, token: u64) -> Self {
-        Self { sink: Some(sink), token }
+        Self { sink: Some(sink), token, expected_bytes: 0 }
+    }
+
+    /// Sets the expected size of the request and its result together. An engine with a queue lets other lanes pass large
+    /// requests.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn expecting(mut self, bytes: usize) -> Self {
+        self.expected_bytes = bytes;
+        self
+    }
+
+    /// See [`expecting`](Self::expecting).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn expected_bytes(&self) -> usize {
+        self.expected_bytes
     }
 
     /// Delivers the result to a closure.

@@ -23,10 +23,10 @@ use siphasher::sip::SipHasher13;
 use changes::Changes;
 pub(crate) use content::{Collection, Content, ContentChange};
 pub use decimal::sum as decimal_sum;
-pub use source::{Change, Held, KnownSource, Listed, Source};
+pub use source::{Change, Held, KeyPage, KnownSource, Listed, Paged, Source};
 pub(crate) use source::{check_listed, collect_listed};
 
-use crate::database::is_internal;
+use crate::database::{is_internal, split};
 use crate::error::{Error, Result};
 use crate::head::node::Node;
 use crate::head::{disposal_of, parse_head};
@@ -51,7 +51,7 @@ pub struct Effects {
     pub messages: Vec<(Vec<u8>, Vec<u8>)>,
     /// Whether a full disk must refuse the changes. Otherwise, they may use the space that is reserved for removals.
     pub needs_space: bool,
-    /// Whether the changes keep running jobs alive. They may use half of the reserve of a full disk.
+    /// Whether the client has credit on a full disk. Its changes may then use half of the reserve.
     #[doc(hidden)]
     pub is_upkeep: bool,
 }
@@ -91,6 +91,7 @@ pub(crate) struct Request {
     pub(crate) messages: Vec<(Vec<u8>, Vec<u8>)>,
     pub(crate) needs_space: bool,
     pub(crate) is_upkeep: bool,
+    pub(crate) hands_out: bool,
     message_bytes: usize,
     /// Why the changes must not be stored.
     failure: Option<Error>,
@@ -147,6 +148,19 @@ impl<'a> Draft<'a> {
     #[doc(hidden)]
     pub fn mark_as_upkeep(&mut self) {
         self.request.is_upkeep = true;
+    }
+
+    /// Records that the request hands an element to its client, which may have to put it back.
+    #[doc(hidden)]
+    pub fn mark_as_handing_out(&mut self) {
+        self.request.hands_out = true;
+    }
+
+    /// Whether a full disk must refuse the changes so far, unless they may use its reserve.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn needs_space(&self) -> bool {
+        self.request.needs_space
     }
 
     pub(crate) fn set_program_limits(&mut self, limits: ProgramLimits) {
@@ -473,6 +487,17 @@ impl Source for Draft<'_> {
     fn visit_keys(&mut self, database: u8, visit: &mut dyn FnMut(&[u8])) -> Result<()> {
         self.changes.stored_keys().for_each(&mut *visit);
         self.source.visit_keys(database, visit)
+    }
+
+    fn page_of_keys(&mut self, database: u8, cursor: u64, count: usize) -> Result<Option<KeyPage>> {
+        let Some((mut keys, next)) = self.source.page_of_keys(database, cursor, count)? else { return Ok(None) };
+        // New keys have no place in the order of the source yet, so the first page has them.
+        for key in self.changes.stored_keys().take_while(|_| cursor == 0) {
+            if split(key).0 == database && !is_internal(key) && self.source.read(key, false)?.is_none() {
+                keys.push(key.to_vec());
+            }
+        }
+        Ok(Some((keys, next)))
     }
 }
 

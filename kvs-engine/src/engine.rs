@@ -125,6 +125,19 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
         self.enqueue(operation, Completion::call(move |result| completion.complete(convert(result))));
     }
 
+    /// Whether only the reserve of the disk is left. The call is cheap.
+    #[doc(hidden)]
+    fn is_full(&self) -> bool {
+        false
+    }
+
+    /// Whether a write of these keys should wait, because the [cache](crate::cache) grows faster than it is evicted.
+    #[doc(hidden)]
+    fn awaits_eviction(&self, keys: &mut KeyIterator<'_>) -> bool {
+        let _ = keys;
+        false
+    }
+
     /// Whether requests gain from waiting for others, to [run as one round](Self::run_round).
     #[doc(hidden)]
     fn has_rounds(&self) -> bool {

@@ -28,6 +28,8 @@
 
 mod announce;
 mod backup_summary;
+#[doc(hidden)]
+pub mod cache;
 mod clock;
 #[doc(hidden)]
 pub mod collection;
@@ -83,7 +85,9 @@ mod threads;
 pub use clock::Clock;
 pub use completion::{Complete, Completion};
 #[doc(hidden)]
-pub use draft::{Change, ChangedKey, Draft, Effects, Held, KnownSource, Listed, Source, decimal_sum, version_of};
+pub use draft::{
+    Change, ChangedKey, Draft, Effects, Held, KeyPage, KnownSource, Listed, Paged, Source, decimal_sum, version_of,
+};
 pub use engine::{DiskRead, Entries, KeyIterator, KvsEngine, PlainSet};
 pub use error::{Error, Result};
 #[doc(hidden)]

@@ -146,9 +146,9 @@ impl<W: Waiter> Log<W> {
         self.segments.all().iter().map(|segment| segment.estimated_output_bytes()).sum()
     }
 
-    /// Whether a full disk still has room for changes that [keep running jobs alive](crate::Effects::is_upkeep).
-    pub(crate) fn admits_upkeep(&self) -> bool {
-        self.space.admits_upkeep(self.live_bytes())
+    /// See [`Admission::fits_reserve`](crate::Admission::fits_reserve).
+    pub(crate) fn used_quarters(&self) -> Option<u64> {
+        self.space.used_quarters(self.live_bytes(), self.segment_bytes)
     }
 
     /// Fsyncs and seals a segment that takes no more appends.

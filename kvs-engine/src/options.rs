@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::cache::Cache;
 use crate::clock::Clock;
 use crate::completion::Completion;
 use crate::limits::Limits;
@@ -70,6 +71,9 @@ pub struct Options {
     /// A replicated store appends them to its Raft log, because all replicas must remove a key at the same log
     /// position.
     pub remove_expired: Option<RemoveExpired>,
+    /// The keys that the engine `kvs` may evict; by default none.
+    #[doc(hidden)]
+    pub cache: Option<Cache>,
 }
 
 /// See [`Options::remove_expired`].
@@ -89,6 +93,7 @@ impl Default for Options {
             observer: Arc::new(NoObserver),
             clock: Clock::default(),
             remove_expired: None,
+            cache: None,
         }
     }
 }

@@ -25,6 +25,16 @@ pub trait Program: Send + Sync + 'static {
         ProgramLimits::default()
     }
 
+    /// A number for the connection that has sent the program. It is unique among the members of a group.
+    #[doc(hidden)]
+    fn client(&self) -> Option<u64> {
+        None
+    }
+
+    /// Sets the [client](Self::client) of a program that another member has forwarded.
+    #[doc(hidden)]
+    fn set_client(&mut self, _client: u64) {}
+
     /// Computes the result and the changes. A replicated store may discard the draft, and run the program again.
     ///
     /// # Errors

@@ -22,6 +22,8 @@ use crate::program::{Program, run_within_limits};
 
 /// A round takes no further request when its changes, events and results have this many bytes.
 const MAX_BYTES: usize = 256 * 1024;
+/// On a full disk, only a worker may store a longer string. Such strings are what a cache consists of.
+const MAX_SHORT_STRING_BYTES: usize = 4 * 1024;
 
 /// One request of a client.
 pub enum Work {
@@ -64,6 +66,7 @@ pub struct Admission<'a> {
     pub needs_space: bool,
     /// See [`Effects::is_upkeep`](crate::Effects::is_upkeep).
     pub is_upkeep: bool,
+    hands_out: bool,
     changes: &'a [ContentChange],
 }
 
@@ -71,6 +74,22 @@ impl Admission<'_> {
     /// The changed keys of clients, each with its new type; `None` for a removal.
     pub fn keys(&self) -> impl Iterator<Item = (&[u8], Option<Kind>)> {
         self.changes.iter().map(|(key, content)| (&key[..], content.as_ref().map(Content::kind)))
+    }
+
+    /// Whether a full disk accepts the request. `used_quarters` returns by how many quarters of the reserve the data has
+    /// grown since the disk is full, or `None` without a reserve.
+    ///
+    /// The last quarter is for the workers that put their jobs back. So no job is handed out that could not return.
+    pub fn fits_reserve(&self, used_quarters: impl FnOnce() -> Option<u64>) -> bool {
+        let contents = || self.changes.iter().flat_map(|(_, content)| content);
+        let is_long_string = |content: &Content| !is_collection(content) && content.bytes() > MAX_SHORT_STRING_BYTES;
+        let quarters = match self.needs_space {
+            false => return !self.hands_out || used_quarters().is_none_or(|used| used < 3),
+            true if contents().any(is_long_string) => return false,
+            true if self.is_upkeep => 2,
+            true => u64::from(contents().any(is_collection)),
+        };
+        used_quarters().is_some_and(|used| used < quarters)
     }
 
     /// Whether the request has changed a stream that has consumer groups.
@@ -126,8 +145,8 @@ impl Round {
                     Error::io("running a command", std::io::Error::other("it has panicked; report this bug"))
                 })
             };
-            let admit = |&Request { needs_space, is_upkeep, .. }: &Request, changes: &[ContentChange]| {
-                admit(&Admission { needs_space, is_upkeep, changes })
+            let admit = |&Request { needs_space, is_upkeep, hands_out, .. }: &Request, changes: &[ContentChange]| {
+                admit(&Admission { needs_space, is_upkeep, hands_out, changes })
             };
             ran.push(match draft.run_request(run, admit) {
                 Ok((result, request, changes)) => {
@@ -242,4 +261,25 @@ impl Step {
 
 fn is_collection(content: &Content) -> bool {
     content.kind() != Kind::String
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::draft::Held;
+
+    #[test]
+    fn each_kind_of_request_has_its_part_of_the_reserve() {
+        // The number of quarters in which a request is accepted.
+        let quarters = |(needs_space, is_upkeep, hands_out), kind, bytes| {
+            let changes = &[(b"key".to_vec(), Some(Held::of_kind(kind, vec![0; bytes], None).into()))];
+            let request = Admission { needs_space, is_upkeep, hands_out, changes };
+            (0..=4).filter(|used| request.fits_reserve(|| Some(*used))).count()
+        };
+        let (stranger, on_credit) = ((true, false, false), (true, true, false));
+        let (take, worker) = ((false, false, true), (false, false, false));
+        assert_eq!([stranger, on_credit, take, worker].map(|it| quarters(it, Kind::List, 9_000)), [1, 2, 3, 5]);
+        assert_eq!([stranger, on_credit, worker].map(|it| quarters(it, Kind::String, 10)), [0, 2, 5]);
+        assert_eq!([stranger, on_credit, worker].map(|it| quarters(it, Kind::String, 9_000)), [0, 0, 5]);
+    }
 }

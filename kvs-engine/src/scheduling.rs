@@ -8,21 +8,16 @@ thread_local! {
     static IS_PATIENT: Cell<bool> = const { Cell::new(false) };
 }
 
-/// The nice value with the lowest priority.
-const LOWEST_PRIORITY: i32 = 19;
-
-/// From now on, waking this thread does not interrupt a running one, and ordinary threads get the CPU first.
+/// From now on, waking this thread does not interrupt a running one. The thread keeps its share of the CPU.
 ///
 /// Call it on threads that wait for the disk and hold no locks. Otherwise, the thread that serves the sockets queues
 /// behind all of them, and a request for a cached key waits for milliseconds.
 pub fn make_thread_patient() {
     if !IS_PATIENT.replace(true) {
-        #[expect(unsafe_code, reason = "no dependency wraps these calls")]
-        // SAFETY: the parameters are plain numbers, for which zero is valid. The calls only read them.
+        #[expect(unsafe_code, reason = "no dependency wraps this call")]
+        // SAFETY: the parameters are plain numbers, for which zero is valid. The call only reads them.
         unsafe {
             libc::pthread_setschedparam(libc::pthread_self(), libc::SCHED_BATCH, &std::mem::zeroed());
-            // Linux applies this to the calling thread alone.
-            libc::setpriority(libc::PRIO_PROCESS, 0, LOWEST_PRIORITY);
         }
     }
 }
@@ -38,12 +33,12 @@ mod tests {
     }
 
     #[test]
-    fn only_the_calling_thread_becomes_patient() {
+    fn only_the_calling_thread_becomes_patient_and_it_keeps_its_priority() {
         let before = policy();
         let patient = std::thread::spawn(|| {
             make_thread_patient();
             policy()
         });
-        assert_eq!((patient.join().unwrap(), policy()), ([LOWEST_PRIORITY, libc::SCHED_BATCH], before));
+        assert_eq!((patient.join().unwrap(), policy()), ([before[0], libc::SCHED_BATCH], before));
     }
 }

@@ -1,5 +1,5 @@
 //! Serializes keys and values as JSON; use it with `#[serde(with = "kvs_engine::text")]`. Bytes that are valid UTF-8
-//! become a string, and other bytes become `{"base64":"…"}`.
+//! become a string. Other bytes become `{"base64":"…"}`, and so does long text that would consist largely of escapes.
 
 use std::fmt;
 
@@ -9,13 +9,29 @@ use serde::de::{Deserializer, Error as _, MapAccess, Visitor};
 use serde::ser::{SerializeMap as _, Serializer};
 
 const BASE64_FIELD: &str = "base64";
+/// Text up to this length stays readable, whatever its escapes cost.
+const MAX_SHORT_BYTES: usize = 1024;
+
+/// Whether long bytes are shorter in base64 than with the escapes of JSON, as an array of small numbers is. Escapes also
+/// take several times as long to write and to read.
+pub(crate) fn prefers_base64(bytes: &[u8]) -> bool {
+    let added_by = |&byte: &u8| {
+        let (is_quoted, is_space) = ((byte == b'"') | (byte == b'\\'), (b'\t'..=b'\r').contains(&byte));
+        u8::from(is_quoted | is_space) + 5 * u8::from((byte < b' ') & !is_space)
+    };
+    // The sum of a chunk fits into a byte, which lets the compiler vectorize it.
+    let of_chunk = |chunk: &[u8]| usize::from(chunk.iter().map(added_by).fold(0, u8::wrapping_add));
+    bytes.len() > MAX_SHORT_BYTES && bytes.chunks(48).map(of_chunk).sum::<usize>() > bytes.len() / 3
+}
 
 /// Serializes bytes as a string or as a base64 object.
 ///
 /// # Errors
 /// Errors of the serializer.
 pub fn serialize<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
-    if let Ok(text) = std::str::from_utf8(bytes) {
+    if let Ok(text) = std::str::from_utf8(bytes)
+        && !prefers_base64(bytes)
+    {
         return serializer.serialize_str(text);
     }
     let mut map = serializer.serialize_map(Some(1))?;

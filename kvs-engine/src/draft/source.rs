@@ -46,6 +46,9 @@ impl Held {
 /// A key and its new value; `None` removes the key.
 pub type Change = (Vec<u8>, Option<Held>);
 
+/// Stored keys, and the cursor of the next page; 0 after the last page.
+pub type KeyPage = (Vec<Vec<u8>>, u64);
+
 /// The keys that a draft reads.
 pub trait Source {
     /// Reads a key, even if it has expired. May leave out the value unless `wants_value` is set.
@@ -67,6 +70,16 @@ pub trait Source {
     #[doc(hidden)]
     fn visit_keys(&mut self, _database: u8, _visit: &mut dyn FnMut(&[u8])) -> Result<()> {
         Err(Error::WrongValue { reason: "this store can't list its keys inside a transaction or a script" })
+    }
+
+    /// About `count` stored keys of a database, from a cursor on; the first cursor is 0. May include missing keys.
+    /// `None` if the source can only [visit all keys](Self::visit_keys).
+    ///
+    /// # Errors
+    /// As [`read`](Self::read).
+    #[doc(hidden)]
+    fn page_of_keys(&mut self, _database: u8, _cursor: u64, _count: usize) -> Result<Option<KeyPage>> {
+        Ok(None)
     }
 }
 
@@ -125,6 +138,33 @@ impl<S: Source, L: FnMut(u8) -> Result<Vec<Vec<u8>>>> Source for Listed<S, L> {
         };
         keys.iter().for_each(|key| visit(key));
         Ok(())
+    }
+}
+
+/// A source that can also list one page of its keys.
+#[doc(hidden)]
+pub struct Paged<S, P> {
+    /// The keys.
+    pub source: S,
+    /// Works like [`Source::page_of_keys`].
+    pub page: P,
+}
+
+impl<S: Source, P: FnMut(u8, u64, usize) -> Result<KeyPage>> Source for Paged<S, P> {
+    fn read(&mut self, key: &[u8], wants_value: bool) -> Result<Option<Held>> {
+        self.source.read(key, wants_value)
+    }
+
+    fn may_have_collections(&self) -> bool {
+        self.source.may_have_collections()
+    }
+
+    fn visit_keys(&mut self, database: u8, visit: &mut dyn FnMut(&[u8])) -> Result<()> {
+        self.source.visit_keys(database, visit)
+    }
+
+    fn page_of_keys(&mut self, database: u8, cursor: u64, count: usize) -> Result<Option<KeyPage>> {
+        (self.page)(database, cursor, count).map(Some)
     }
 }
 

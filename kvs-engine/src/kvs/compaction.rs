@@ -50,6 +50,8 @@ const MIN_SEAL_INTERVAL: Duration = Duration::from_secs(10);
 const MIN_GAIN_PERCENT: u64 = 10;
 /// Replaces `MIN_GAIN_PERCENT` while the disk is full and writes are refused.
 const MIN_GAIN_PERCENT_WHEN_FULL: u64 = 1;
+/// While the cache is evicted, kept removals are dropped when they take `1 / MAX_KEPT_SHARE` of the log.
+const MAX_KEPT_SHARE: u64 = 8;
 
 pub(super) struct Compactor {
     pub(super) index: Arc<Index>,
@@ -65,15 +67,15 @@ pub(super) struct Compactor {
 }
 
 impl Compactor {
-    /// The loop of the background thread. Calls `remove_expired` before each check for work.
-    pub(super) fn run(&self, mut remove_expired: impl FnMut()) {
+    /// The loop of the background thread. Calls `remove_keys` before each check for work.
+    pub(super) fn run(&self, mut remove_keys: impl FnMut()) {
         let mut retry = RETRY;
         let failures = LogThrottle::default();
         while self.background.wait(POLL_INTERVAL).is_ok() {
             if self.log.commit.poisoned().is_some() {
                 return;
             }
-            remove_expired();
+            remove_keys();
             let Err(error) = self.compact_while_due() else {
                 retry = RETRY;
                 continue;
@@ -133,6 +135,28 @@ impl Compactor {
                 return Ok(());
             }
         }
+    }
+
+    /// What compactions could free in the segments of which at least `min_percent` are reclaimable.
+    pub(super) fn reclaimable_bytes(&self, min_percent: u64) -> u64 {
+        let worthwhile = self.candidates().into_iter().filter(|segment| is_worth_compacting(segment, min_percent));
+        worthwhile.map(|segment| segment.reclaimable_bytes()).sum()
+    }
+
+    /// Compacts one step for the evictor, even if no compaction is due. Returns whether it has freed space.
+    pub(super) fn free_space(&self) -> Result<bool> {
+        let _running = self.background.begin_job();
+        let sum = |bytes: fn(&Segment) -> u64| self.log.segments.all().iter().map(|it| bytes(it)).sum::<u64>();
+        // Each evicted key leaves a removal, and these would take the place of the cache.
+        let has_gained = match sum(Segment::kept_bytes) * MAX_KEPT_SHARE > sum(Segment::record_bytes) {
+            true => self.drop_removals(),
+            false => Ok(false),
+        };
+        let has_gained = has_gained.and_then(|has_gained| {
+            Ok(self.rewrite(choose(self.candidates(), self.options.segment_bytes))? || has_gained)
+        });
+        self.log.segments.delete_reusable();
+        has_gained
     }
 
     /// Returns the sealed segments that are worth compacting. A segment's output must also fit into the free disk

@@ -13,7 +13,9 @@ use super::checkpoint::scheduler::CheckpointScheduler;
 use super::cold::ColdRecords;
 use super::compaction::Compactor;
 use super::compaction_trigger::backlog_bytes;
+use super::eviction::Evictor;
 use super::expiry::ExpiryRemover;
+use super::headroom::Headroom;
 use super::key_locks::KeyLocks;
 use super::mutate::{PENDING, Path, Writer};
 use super::read::Reader;
@@ -74,7 +76,10 @@ impl Core {
             recovery.replayed_bytes,
         ));
         let reader = Reader { index: Arc::clone(&index), log: Arc::clone(&log), clock: options.clock.clone() };
+        let headroom =
+            |cache| Headroom::new(cache, Arc::clone(&log.storage), Arc::clone(&usage), options.segment_bytes);
         let writer = Arc::new(Writer {
+            headroom: options.cache.clone().map(headroom),
             reader: reader.clone(),
             key_locks: KeyLocks::new(),
             usage: Arc::clone(&usage),
@@ -221,7 +226,11 @@ impl Core {
         let mut next_search = Instant::now();
         // Check for work at once, because a compaction may already be due when the store is opened.
         self.background.wake();
-        self.compactor.run(|| self.remover.remove_expired(&mut next_search));
+        let mut evictor = self.writer.headroom.as_ref().map(|it| Evictor::new(it, &self.remover, &self.compactor));
+        self.compactor.run(|| {
+            self.remover.remove_expired(&mut next_search);
+            evictor.iter_mut().for_each(Evictor::take_turn);
+        });
     }
 
     pub(super) fn stats(&self) -> Stats {

@@ -5,15 +5,18 @@
 //! No list of expiring keys is kept in memory. Instead, the background thread searches a segment when the first of its
 //! keys expires. It searches the segment again once a quarter of the remaining expiring keys have expired. Searches are
 //! spaced so that they take about 5 % of the thread's time, or 50 % if expired keys pile up.
+//!
+//! Invariant: a search waits for each small batch of removals, so a client's request queues behind at most one.
 
+use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use super::background::Background;
 use super::read::Reader;
-use super::record;
+use super::record::{self, Part};
 use super::update::Updater;
 use crate::completion::Completion;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::log::format::group;
 use crate::log::lines::{Found, Lines};
 use crate::log::segments::segment::Segment;
@@ -36,7 +39,11 @@ const RETRY_MS: u64 = 1_000;
 /// The delay before a damaged segment is searched again, in milliseconds.
 const RETRY_DAMAGED_MS: u64 = 60_000;
 /// How many keys are removed together.
-const KEYS_AT_ONCE: usize = 100;
+pub(super) const KEYS_AT_ONCE: usize = 250;
+/// A search ends if a batch of removals takes longer. The batch may wait for space that only a compaction can free.
+const MAX_REMOVAL_TIME: Duration = Duration::from_secs(2);
+/// How often a wait for removals checks whether the store is closing.
+const CLOSE_CHECK: Duration = Duration::from_millis(20);
 /// The time limit of one search. It is checked between segments.
 const MAX_SEARCH_TIME: Duration = Duration::from_millis(500);
 
@@ -60,20 +67,20 @@ impl ExpiryRemover {
         let _running = self.background.begin_job();
         let began = Instant::now();
         let now = self.reader.clock.now();
-        let mut factor = PAUSE_FACTOR;
         for segment in self.segments_to_search(now) {
             if self.background.is_closed() || began.elapsed() > MAX_SEARCH_TIME {
-                factor = PAUSE_FACTOR_BEHIND;
                 break;
             }
             let next = self.remove_expired_of(&segment, now).unwrap_or_else(|error| {
                 // Log only at debug level: reporting a damaged segment is left to compactions.
-                tracing::debug!(segment = segment.id, %error, "could not search for expired keys");
-                now.saturating_add(RETRY_DAMAGED_MS)
+                tracing::debug!(segment = segment.id, %error, "could not remove expired keys");
+                let is_damaged = matches!(error, Error::Corruption { .. } | Error::Io { .. });
+                now.saturating_add(if is_damaged { RETRY_DAMAGED_MS } else { RETRY_MS })
             });
             segment.first_expiry.fetch_min(next, Ordering::Relaxed);
         }
-        *next_search = Instant::now() + began.elapsed() * factor;
+        let took = began.elapsed();
+        *next_search = Instant::now() + took * if took > MAX_SEARCH_TIME { PAUSE_FACTOR_BEHIND } else { PAUSE_FACTOR };
     }
 
     /// Makes the next search read every segment.
@@ -97,36 +104,70 @@ impl ExpiryRemover {
         // offset is below `appended`, so this search or its retry reads the record.
         segment.first_expiry.swap(u64::MAX, Ordering::AcqRel);
         let appended = segment.appended.load(Ordering::Relaxed);
+        let (mut expired, mut later) = (Vec::new(), Vec::new());
+        let remove = |keys: Vec<Vec<u8>>| {
+            let reads = Operation::all(keys.into_iter().map(|key| Operation::Get { key }));
+            self.await_removal(|completion| self.read_and_remove_expired(reads, completion))
+        };
+        let collect = |part: Part<'_>, _| {
+            match part.element.expires_at.filter(|at| *at > now) {
+                Some(at) => later.push(at),
+                None => expired.push(part.key.into_owned()),
+            }
+            if expired.len() < KEYS_AT_ONCE { Ok(()) } else { remove(std::mem::take(&mut expired)) }
+        };
+        let end = self.search(segment, |part| part.element.expires_at.is_some(), collect)?;
+        if !expired.is_empty() {
+            remove(expired)?;
+        }
+        if end < appended || self.reader.log.space.refuses_removals() {
+            return Ok(now.saturating_add(RETRY_MS));
+        }
+        let place = later.len() / EXPIRED_SHARE;
+        Ok(if later.is_empty() { u64::MAX } else { *later.select_nth_unstable(place).1 })
+    }
+
+    /// Passes the wanted live records of a segment to `visit`, each with its sequence. Returns the offset at which the
+    /// search has ended.
+    pub(super) fn search(
+        &self,
+        segment: &Segment,
+        is_wanted: impl Fn(&Part<'_>) -> bool,
+        mut visit: impl FnMut(Part<'_>, u64) -> Result<()>,
+    ) -> Result<u64> {
         let end = segment.written.load(Ordering::Acquire);
         let mut lines = Lines::all(&self.reader.log, segment);
-        let (mut expired, mut later) = (Vec::new(), Vec::new());
-        while lines.position().offset < end && !self.background.is_closed() {
+        while lines.position().offset < end {
+            self.background.check_open()?;
             let Found { offset, line, .. } = lines.next()?;
             let corrupt = |reason| segment.corruption(self.reader.log.storage.as_ref(), offset, line.sequence, reason);
             if group::announced(line.payload).is_some() {
                 continue;
             }
             for part in record::parts(line.payload).map_err(|error| corrupt(error.to_string()))?.0 {
-                let Some(at) = part.element.expires_at else { continue };
-                if self.reader.index.entry_at(segment.slot(), offset, &part.key).is_none() {
-                    continue;
-                }
-                if at <= now {
-                    expired.push(part.key.into_owned());
-                } else {
-                    later.push(at);
+                if is_wanted(&part)
+                    && part.sets()
+                    && self.reader.index.entry_at(segment.slot(), offset, &part.key).is_some()
+                {
+                    visit(part, line.sequence)?;
                 }
             }
-            if expired.len() >= KEYS_AT_ONCE {
-                self.remove_if_expired(std::mem::take(&mut expired));
+        }
+        Ok(end)
+    }
+
+    /// Calls `begin`, which must begin a batch of removals, and waits for that batch.
+    pub(super) fn await_removal(&self, begin: impl FnOnce(Completion)) -> Result<()> {
+        let ((sender, done), began) = (mpsc::channel(), Instant::now());
+        begin(Completion::call(move |result| drop(sender.send(result))));
+        self.reader.log.commit.request_commit();
+        while began.elapsed() < MAX_REMOVAL_TIME {
+            match done.recv_timeout(CLOSE_CHECK) {
+                Ok(result) => return result.map(drop),
+                Err(_) => self.background.check_open()?,
             }
         }
-        self.remove_if_expired(expired);
-        if end < appended || self.reader.log.space.refuses_removals() {
-            return Ok(now.saturating_add(RETRY_MS));
-        }
-        let place = later.len() / EXPIRED_SHARE;
-        Ok(if later.is_empty() { u64::MAX } else { *later.select_nth_unstable(place).1 })
+        Err(Error::OutcomeUnknown)
     }
 
     /// Removes the expired keys among `keys`, by running a get for each key: a get removes a key that has expired. Does
@@ -209,6 +250,25 @@ mod tests {
         let least = KEYS / 2 + 1 + 19 / EXPIRED_SHARE as u64;
         assert!(store.core().remover.segments_to_search(least - 1).is_empty());
         assert!(!store.core().remover.segments_to_search(least).is_empty());
+    }
+
+    #[test]
+    fn a_search_waits_for_each_batch_and_repeats_one_that_has_failed() {
+        let (now, (sender, batches)) = (Arc::new(AtomicU64::new(0)), mpsc::channel());
+        let time = Arc::clone(&now);
+        let options = Options {
+            clock: Clock::new(move || time.load(Ordering::SeqCst)),
+            remove_expired: Some(Arc::new(move |reads, completion| drop(sender.send((reads, completion))))),
+            ..Options::default()
+        };
+        let store = KvStore::open_storage(Arc::new(MemoryStorage::new()), options).unwrap();
+        (0..3 * KEYS_AT_ONCE).for_each(|number| store.set_until(number.to_string(), "value", 1).unwrap());
+        now.store(1, Ordering::SeqCst);
+        let (first, completion) = batches.recv().unwrap();
+        assert!(batches.recv_timeout(Duration::from_millis(50)).is_err());
+        completion.complete(Err(Error::NoLeader));
+        now.fetch_add(RETRY_MS, Ordering::SeqCst);
+        assert_eq!(batches.recv().unwrap().0, first);
     }
 
     /// During a compaction, the index does not refer to the output segment yet. So a search must wait for the

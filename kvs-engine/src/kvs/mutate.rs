@@ -15,6 +15,7 @@
 use super::background::Background;
 use super::batch::{EncodedBatch, Shards, find_and_lock_all, last_of_each_key, purpose_of};
 use super::checkpoint::scheduler::CheckpointScheduler;
+use super::headroom::Headroom;
 use super::index::{KeyHash, PAGE_SPACE, SHARDS, Shard, space_of};
 use super::key_locks::KeyLocks;
 use super::location::Location;
@@ -62,6 +63,8 @@ pub(super) struct Writer {
     pub(super) checkpoints: Arc<CheckpointScheduler>,
     pub(super) background: Arc<Background>,
     pub(super) feed: StdArc<Feed>,
+    /// `None` without a cache.
+    pub(super) headroom: Option<Headroom>,
     /// A test sets this flag to cause a panic after the next record is appended, before the index refers to it.
     #[cfg(test)]
     pub(super) fault: crate::sync::atomic::AtomicBool,
@@ -225,10 +228,11 @@ impl Writer {
         Ok(())
     }
 
-    /// Counts bytes of appended records, and wakes the background thread if a compaction or a checkpoint may be due.
+    /// Counts bytes of appended records, and wakes the background thread if it may have work.
     fn count_appended(&self, bytes: u64) {
         self.usage.record_bytes.fetch_add(bytes, Ordering::Relaxed);
-        if self.checkpoints.count(bytes) || self.usage.is_over_wake_threshold() {
+        let must_evict = self.headroom.as_ref().is_some_and(|headroom| headroom.count(bytes));
+        if self.checkpoints.count(bytes) || self.usage.is_over_wake_threshold() || must_evict {
             self.background.wake();
         }
     }

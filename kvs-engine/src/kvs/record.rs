@@ -3,7 +3,8 @@
 //! then with the expiry time, if the key expires. This module does no I/O.
 //!
 //! Keys and values are arbitrary bytes. They are stored as JSON strings (`key`, `value`) if they are valid UTF-8, and
-//! as base64 (`key64`, `value64`) otherwise. serde_json escapes newlines, so a record never contains one. If both the
+//! as base64 (`key64`, `value64`) otherwise. A long value that is full of escapes is stored as base64 too. serde_json
+//! escapes newlines, so a record never contains one. If both the
 //! key and the value are UTF-8 and the set has no other field, a compaction rewrites it in the short form `["k","v"]`.
 //! The short form saves 22 bytes for each set, which is a tenth of the log if values are short.
 
@@ -21,6 +22,7 @@ use crate::limits::MAX_BATCH_OPERATIONS;
 use crate::log::format::frame::OVERHEAD_BYTES;
 use crate::log::format::group;
 use crate::operation::Mutation;
+use crate::text::prefers_base64;
 use parser::{AFTER_BATCH, EXPIRY, TYPE};
 pub(crate) use parser::{BEFORE_BATCH, Element, Elements, RecordError, Text, is_single_set};
 
@@ -94,7 +96,12 @@ pub(crate) fn encode_into(write: Write<'_>, payload: &mut Vec<u8>) {
             }
             append_field(payload, "key", key);
             payload.push(b',');
-            append_field(payload, "value", value);
+            if prefers_base64(value) {
+                payload.extend_from_slice(b"\"value");
+                append_base64(payload, value);
+            } else {
+                append_field(payload, "value", value);
+            }
         }
         None => {
             payload.extend_from_slice(br#"{"rm":{"#);
@@ -119,6 +126,11 @@ pub(crate) fn append_field(payload: &mut Vec<u8>, name: &str, bytes: &[u8]) {
         payload.extend_from_slice(b"\":");
         return serde_json::to_writer(payload, text).expect("a string can be serialized as JSON");
     }
+    append_base64(payload, bytes);
+}
+
+/// Appends the end of a field's name, and its value in base64.
+fn append_base64(payload: &mut Vec<u8>, bytes: &[u8]) {
     payload.extend_from_slice(b"64\":\"");
     let start = payload.len();
     payload.resize(start + bytes.len().div_ceil(3) * 4, 0);

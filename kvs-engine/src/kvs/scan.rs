@@ -15,9 +15,10 @@ use super::location::Location;
 use super::read::{Reader, part_with_hash};
 use super::record::Text;
 use super::response::wait_until_visible;
-use crate::draft::{check_listed, collect_listed};
+use crate::draft::{KeyPage, check_listed, collect_listed};
 use crate::error::{Error, Result};
 use crate::kind::Kind;
+use crate::limits::MAX_PAGE_KEYS;
 use crate::log::segments::table::View;
 use crate::scan::{Cursor, Entry, PageBuilder, Scan, TypedPage};
 
@@ -35,16 +36,42 @@ pub(super) fn scan(
     scan: &Scan,
     spaces: Range<usize>,
 ) -> Result<TypedPage> {
+    let mut expired = Vec::new();
+    let (page, mut sequence) = read_page(reader, scan, spaces, remove_expired.map(|_| &mut expired))?;
+    if let Some(remove_expired) = remove_expired.filter(|_| !expired.is_empty()) {
+        remove_expired(expired);
+        sequence = reader.log.commit.appended_sequence();
+    }
+    wait_until_visible(&reader.log, sequence).map(|()| page)
+}
+
+/// Implements [`Source::page_of_keys`](crate::Source::page_of_keys), and waits for nothing. A cursor of another index
+/// begins the scan again, because scripts keep their cursors across restarts.
+pub(super) fn page_of_keys(reader: &Reader, database: u8, cursor: u64, count: usize) -> Result<KeyPage> {
+    let is_own = |cursor: &Cursor| begin_of_cursor(&reader.index, cursor, SHARDS).is_ok();
+    let after = Some(Cursor::from_number(cursor)).filter(|after| cursor != 0 && is_own(after));
+    let scan = Scan { after, max_keys: count.min(MAX_PAGE_KEYS), values: false, ..Scan::default() };
+    let (page, _) = read_page(reader, &scan, database.into()..usize::from(database) + 1, None)?;
+    let next = page.next.as_ref().and_then(Cursor::to_number).unwrap_or(0);
+    Ok((page.into_keys().collect(), next))
+}
+
+/// Returns a page, and the sequence that must be durable before a client sees it. With `expired`, the expired keys go
+/// there instead of into the page.
+fn read_page(
+    reader: &Reader,
+    scan: &Scan,
+    spaces: Range<usize>,
+    mut expired: Option<&mut Vec<Vec<u8>>>,
+) -> Result<(TypedPage, u64)> {
     // A cursor counts the shards from here, so that it is short enough for a number in a scan of one space.
     let first_shard = spaces.start * SHARDS;
     let (skipped_shards, mut bits) = begin_of(&reader.index, scan, spaces.len() * SHARDS)?;
     let shards = reader.index.spaces().filter(|space| spaces.contains(space)).flat_map(shards_of);
     let mut shards = shards.filter(|shard| *shard >= first_shard + skipped_shards).peekable();
     let (mut page, mut buffer) = (PageBuilder::new(scan), Vec::new());
-    // The page may be returned once this sequence is durable. It is the highest sequence among the page's records and
-    // the removals in the scanned shards.
+    // The highest sequence among the page's records and the removals in the scanned shards.
     let mut sequence = 0;
-    let mut expired = Vec::new();
     let next = 'page: loop {
         let Some(&shard) = shards.peek() else { break None };
         let locked = reader.index.lock_shard(shard);
@@ -61,9 +88,9 @@ pub(super) fn scan(
                 let read = read_entry(reader, hash, *place, &view, scan, &mut buffer)?;
                 let Some((written, entry, kind)) = read else { continue };
                 sequence = sequence.max(written);
-                match remove_expired.and(entry.expires_at).is_some_and(|at| at <= reader.clock.now()) {
-                    true => expired.push(entry.key),
-                    false => entries.push((entry, kind)),
+                match expired.as_mut().filter(|_| entry.expires_at.is_some_and(|at| at <= reader.clock.now())) {
+                    Some(expired) => expired.push(entry.key),
+                    None => entries.push((entry, kind)),
                 }
             }
             if !page.push_group(count_of(group), entries) {
@@ -73,13 +100,8 @@ pub(super) fn scan(
         shards.next_if(|_| next_bits.is_none());
         bits = next_bits.unwrap_or(0);
     };
-    if let Some(remove_expired) = remove_expired.filter(|_| !expired.is_empty()) {
-        remove_expired(expired);
-        sequence = reader.log.commit.appended_sequence();
-    }
-    wait_until_visible(&reader.log, sequence)?;
     let next = next.map(|hash| (u16::try_from(hash.shard - first_shard).expect("a few thousand shards"), hash.bits));
-    Ok(page.finish(next.map(|(shard, bits)| Cursor::at_hash(reader.index.fingerprint(), shard, bits))))
+    Ok((page.finish(next.map(|(shard, bits)| Cursor::at_hash(reader.index.fingerprint(), shard, bits))), sequence))
 }
 
 /// All stored keys of a database, even those that have expired or are not durable. Unlike a scan, it takes no key lock.
@@ -104,7 +126,10 @@ pub(super) fn list_keys(reader: &Reader, database: u8) -> Result<Vec<Vec<u8>>> {
 
 /// The shard and the hash at which a page begins, in a scan of `shards` shards.
 fn begin_of(index: &Index, scan: &Scan, shards: usize) -> Result<(usize, u32)> {
-    let Some(cursor) = scan.checked()? else { return Ok((0, 0)) };
+    scan.checked()?.map_or(Ok((0, 0)), |cursor| begin_of_cursor(index, cursor, shards))
+}
+
+fn begin_of_cursor(index: &Index, cursor: &Cursor, shards: usize) -> Result<(usize, u32)> {
     let (shard, bits) = cursor.position_in(index.fingerprint())?;
     if usize::from(shard) < shards { Ok((shard.into(), bits)) } else { Err(Error::WrongCursor) }
 }

@@ -11,13 +11,14 @@ use super::backup::{Backup, GROUP_KEYS, create};
 use super::checkpoint::{CHECKPOINT_NAME, NEW_CHECKPOINT_NAME};
 use super::core::{Access, Core};
 use super::directory::{UNFINISHED_NAME, check_finished, check_holds_store};
+use super::headroom::Headroom;
 use super::index::{PAGE_SPACE, TRASH_SPACE};
 use super::verify::{Report, collections, online};
 use super::{open, prefetch, sample, scan, sets, show};
 use crate::completion::Completion;
 use crate::database::DatabaseStats;
 use crate::directory::{existing, existing_or_new};
-use crate::draft::{Draft, Effects, Held};
+use crate::draft::{Draft, Effects, Held, KeyPage};
 use crate::engine::{DiskRead, KeyIterator, KvsEngine, PlainSet};
 use crate::error::{Error, Result};
 use crate::feed::Feed;
@@ -278,11 +279,27 @@ impl KvStore {
         scan::list_keys(&self.core().reader, database)
     }
 
-    /// Whether a full disk still has room for changes that [keep running jobs alive](crate::Effects::is_upkeep).
+    /// Lists a page of keys for a [`Draft`]; see [`Source::page_of_keys`](crate::Source::page_of_keys).
+    ///
+    /// # Errors
+    /// As that method.
+    #[doc(hidden)]
+    pub fn page_of_keys(&self, database: u8, cursor: u64, count: usize) -> Result<KeyPage> {
+        scan::page_of_keys(&self.core().reader, database, cursor, count)
+    }
+
+    /// See [`Admission::fits_reserve`](crate::Admission::fits_reserve).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn used_quarters(&self) -> Option<u64> {
+        self.core().reader.log.used_quarters()
+    }
+
+    /// Whether a full disk still has room for [changes on credit](crate::Effects::is_upkeep).
     #[doc(hidden)]
     #[must_use]
     pub fn admits_upkeep(&self) -> bool {
-        self.core().reader.log.admits_upkeep()
+        self.used_quarters().is_some_and(|used| used < 2)
     }
 
     /// The error for a write that adds data.
@@ -402,7 +419,8 @@ impl KvsEngine for KvStore {
 
     fn enqueue_sets(&self, sets: &[PlainSet<'_>], completion_for: &mut dyn FnMut(usize) -> Completion) {
         let core = self.core();
-        if core.check_writable().is_ok() && !core.writer.feed.wants_strings() {
+        let is_behind = core.writer.headroom.as_ref().is_some_and(Headroom::is_behind);
+        if core.check_writable().is_ok() && !core.writer.feed.wants_strings() && !is_behind {
             sets::enqueue(&core.writer, core.updater.limits, sets, completion_for);
         }
     }
@@ -413,6 +431,14 @@ impl KvsEngine for KvStore {
             Ok(()) => self.core().updater.run(work, completion),
             Err(error) => completion.complete(Err(error)),
         }
+    }
+
+    fn is_full(&self) -> bool {
+        self.is_read_only()
+    }
+
+    fn awaits_eviction(&self, keys: &mut KeyIterator<'_>) -> bool {
+        self.core().writer.headroom.as_ref().is_some_and(|headroom| headroom.holds(keys))
     }
 
     fn has_rounds(&self) -> bool {

@@ -5,6 +5,7 @@
 //! Invariant: a response that reports an expired key as missing waits until the key's removal is durable. Otherwise,
 //! the key could reappear after a crash, if the system clock went backwards.
 
+use std::cell::Cell;
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
@@ -15,10 +16,10 @@ use super::lookups::Lookups;
 use super::mutate::{PENDING, Writer};
 use super::record::{self, Write};
 use super::response::{PendingResponse, respond_when_visible};
-use super::scan::list_keys;
+use super::scan::{list_keys, page_of_keys};
 use crate::announce::announce;
 use crate::completion::Completion;
-use crate::draft::{Change, Draft, Effects, KnownSource, Listed};
+use crate::draft::{Change, Draft, Effects, KnownSource, Listed, Paged};
 use crate::error::{Error, Result};
 use crate::feed::Event;
 use crate::limits::Limits;
@@ -82,8 +83,13 @@ impl Updater {
         let locks = keys.map_or_else(|| key_locks.lock_all(), |keys| self.lock(keys.iter().flatten()));
         let (mut lookups, began, mut uses_ballast) = (Lookups::new(reader), (count > 1).then(Instant::now), true);
         let admit = |request: &Admission<'_>| {
-            let is_upkeep = || request.is_upkeep && reader.log.space.is_read_only() && reader.log.admits_upkeep();
-            uses_ballast &= !request.needs_space || is_upkeep();
+            match reader.log.space.check_growth() {
+                Ok(()) => uses_ballast &= !request.needs_space,
+                Err(_) if request.fits_reserve(|| reader.log.used_quarters()) => {}
+                // The log refuses the request, unless it has space again by then.
+                Err(_) if request.needs_space => uses_ballast = false,
+                Err(refusal) => return Err(refusal),
+            }
             Ok(())
         };
         let is_late = |_: &Work| began.is_some_and(|began| began.elapsed() >= MAX_ROUND_TIME);
@@ -148,12 +154,14 @@ impl Updater {
         let reader = &self.writer.reader;
         let read = |key: &[u8], wants_value| lookups.read(key, wants_value);
         // A listing depends on every earlier removal.
-        let mut listed_at = 0;
-        let list =
-            |database| list_keys(reader, database).inspect(|_| listed_at = reader.log.commit.appended_sequence());
+        let listed_at = Cell::new(0);
+        let record_listing = || listed_at.set(reader.log.commit.appended_sequence());
+        let list = |database| list_keys(reader, database).inspect(|_| record_listing());
+        let page =
+            |database, cursor, count| page_of_keys(reader, database, cursor, count).inspect(|_| record_listing());
         let source = KnownSource { read, may_have_collections: reader.log.segments.may_have_collections() };
-        let result = act(Draft::new(&mut Listed::new(source, list), limits, now));
-        lookups.sequence = lookups.sequence.max(listed_at);
+        let result = act(Draft::new(&mut Paged { source: Listed::new(source, list), page }, limits, now));
+        lookups.sequence = lookups.sequence.max(listed_at.get());
         result
     }
 

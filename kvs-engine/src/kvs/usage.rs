@@ -29,6 +29,8 @@ pub(super) struct Usage {
     pub(super) wake_threshold_bytes: AtomicU64,
     /// Whether a compaction is in progress.
     pub(super) is_compacting: AtomicBool,
+    /// Whether the volume is so full that the cache is evicted.
+    pub(super) needs_space: AtomicBool,
 }
 
 impl Usage {
@@ -66,6 +68,7 @@ impl Usage {
     /// compactions are behind.
     pub(super) fn background_bytes_per_second(&self, is_disk_full: bool, options: &Options) -> u64 {
         let reclaimable_bytes = self.unused_bytes().saturating_sub(self.kept_bytes.load(Ordering::Relaxed));
-        bytes_per_second(reclaimable_bytes, self.record_bytes.load(Ordering::Relaxed), is_disk_full, options)
+        let is_urgent = is_disk_full || self.needs_space.load(Ordering::Relaxed);
+        bytes_per_second(reclaimable_bytes, self.record_bytes.load(Ordering::Relaxed), is_urgent, options)
     }
 }

@@ -19,6 +19,11 @@ use crate::sync::{Arc, Lock as _, Mutex, MutexGuard};
 const RESERVE_SHARE: u64 = 8;
 const MAX_RESERVE_BYTES: u64 = 256 * 1024 * 1024;
 
+/// The reserve of a volume of this size, in bytes.
+pub(crate) fn reserve_of(volume_bytes: u64) -> u64 {
+    (volume_bytes / RESERVE_SHARE).min(MAX_RESERVE_BYTES)
+}
+
 /// The effect of a record on the size of the data. It decides whether the record is accepted on a full disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Purpose {
@@ -52,8 +57,8 @@ pub(crate) struct SpaceManager {
     state: Mutex<SpaceState>,
     /// Whether `state` is `Available`. A write checks this flag to avoid locking `state`. Set while `state` is locked.
     is_available: AtomicBool,
-    /// The live bytes at the first upkeep since growth was refused; `u64::MAX` before that. Last in the lock order.
-    live_when_refused: Mutex<u64>,
+    /// The live bytes and the usable reserve when growth was first seen to be refused. Last in the lock order.
+    when_refused: Mutex<Option<(u64, u64)>>,
     /// Rate-limits the warning that a compaction is using the ballast. On a full disk, every compaction would log this
     /// warning.
     loan_warnings: LogThrottle,
@@ -75,7 +80,7 @@ impl SpaceManager {
             ballast_bytes: AtomicU64::new(ballast_bytes),
             state: Mutex::new(SpaceState::Available),
             is_available: AtomicBool::new(true),
-            live_when_refused: Mutex::new(u64::MAX),
+            when_refused: Mutex::new(None),
             loan_warnings: LogThrottle::default(),
         }
     }
@@ -104,7 +109,7 @@ impl SpaceManager {
     }
 
     fn reserve_bytes(&self) -> u64 {
-        (self.storage.volume_bytes() / RESERVE_SHARE).min(MAX_RESERVE_BYTES)
+        reserve_of(self.storage.volume_bytes())
     }
 
     /// Refuses growth if less than the reserve is free. The reserve is never larger than the log's `live_bytes`, so
@@ -114,15 +119,17 @@ impl SpaceManager {
         if free_bytes < reserve_bytes && free_bytes < live_bytes() { Err(Error::NoSpace) } else { Ok(()) }
     }
 
-    /// Whether the data has grown by less than half of the reserve since growth was refused. Free space would be the
-    /// wrong measure, because it drops during each compaction.
-    pub(super) fn admits_upkeep(&self, live_bytes: u64) -> bool {
-        let allowed_bytes = self.reserve_bytes() / 2;
-        let mut before = self.live_when_refused.locked();
-        if *before == u64::MAX {
-            *before = live_bytes;
+    /// By how many whole quarters of the reserve the data has grown since growth was refused; `None` without a reserve.
+    /// Free space would be the wrong measure, because it drops during each compaction.
+    pub(super) fn used_quarters(&self, live_bytes: u64, segment_bytes: u64) -> Option<u64> {
+        let reserve_bytes = self.reserve_bytes();
+        if reserve_bytes == 0 || self.refuses_removals() {
+            return (reserve_bytes > 0).then_some(4);
         }
-        live_bytes.saturating_sub(*before) < allowed_bytes
+        // If other files have taken the reserve, only the active segment is left.
+        let now = (live_bytes, reserve_bytes.min(self.storage.free_bytes().saturating_add(segment_bytes)));
+        let (before_bytes, usable_bytes) = *self.when_refused.locked().get_or_insert(now);
+        Some(live_bytes.saturating_sub(before_bytes) * 4 / usable_bytes)
     }
 
     /// Whether even removals are refused.
@@ -141,7 +148,7 @@ impl SpaceManager {
         *current = state;
         drop(current);
         if !self.is_read_only() {
-            *self.live_when_refused.locked() = u64::MAX;
+            *self.when_refused.locked() = None;
         }
     }
 

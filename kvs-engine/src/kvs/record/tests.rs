@@ -171,3 +171,14 @@ fn strings_are_written_as_serde_json_writes_them() {
         }
     }
 }
+
+#[test]
+fn no_long_value_takes_more_room_than_base64() {
+    for (pattern, is_text) in [("\0", false), ("\"", false), ("\u{1}\0\0\0", false), ("{\"job\": 1234}\n", true)] {
+        let value = pattern.repeat(6_000).into_bytes();
+        let payload = encode(Write::plain(b"key", Some(&value)));
+        assert!(payload.len() < value.len() / 3 * 4 + 50, "{pattern:?}");
+        assert_eq!(payload.starts_with(br#"{"set":{"key":"key","value":"#), is_text, "{pattern:?}");
+        assert_eq!(last_element(&payload, b"key").unwrap().unwrap().value.unwrap().to_bytes().unwrap(), value);
+    }
+}

@@ -1,0 +1,125 @@
+//! Defines `Cache`, which names the keys that a store may evict, and `Evict`, the program that removes such keys.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use serde_json::value::{RawValue, to_raw_value};
+
+use crate::completion::Completion;
+use crate::database::{is_internal, split};
+use crate::draft::Draft;
+use crate::error::Result;
+use crate::limits::ProgramLimits;
+use crate::operation::{Mutation, Operation, Outcome};
+use crate::program::{Conversion, Program};
+
+/// The hidden channel on which an eviction reports each key, so that all members of a group learn of it.
+pub const EVICTED_CHANNEL: &[u8] = b"\0kvs/shard/\0evicted";
+/// The keys of the replication, which lie in database 0.
+const GROUP_PREFIX: &[u8] = b"\0raft/";
+
+/// The keys that a store removes, roughly the oldest first, when its volume or its memory runs short.
+#[derive(Clone, Default)]
+pub struct Cache {
+    /// All keys of these databases.
+    pub databases: Vec<u8>,
+    /// The keys with one of these prefixes, in any database.
+    pub prefixes: Vec<Vec<u8>>,
+    /// The number of keys of all kinds for which the index has memory; `None` for any number.
+    pub max_keys: Option<u64>,
+    /// Like [`Options::remove_expired`](crate::Options::remove_expired), for evictions.
+    pub replicate: Option<ReplicateEviction>,
+}
+
+/// See [`Cache::replicate`].
+pub type ReplicateEviction = Arc<dyn Fn(Evict, Completion) + Send + Sync>;
+
+impl Cache {
+    /// Whether a stored key may be evicted.
+    #[must_use]
+    pub fn has(&self, stored: &[u8]) -> bool {
+        let (database, key) = split(stored);
+        let is_named = self.databases.contains(&database) || self.prefixes.iter().any(|start| key.starts_with(start));
+        is_named && !is_internal(stored) && !stored.starts_with(GROUP_PREFIX)
+    }
+}
+
+/// Removes these stored keys, and reports those that existed on [`EVICTED_CHANNEL`].
+#[derive(Debug, Clone)]
+pub struct Evict(pub Vec<Vec<u8>>);
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Json {
+    evict: Vec<Key>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Key(#[serde(with = "crate::text")] Vec<u8>);
+
+impl Evict {
+    /// The inverse of [`Program::to_json`]; `None` for another program.
+    #[must_use]
+    pub fn from_json(json: &RawValue) -> Option<Self> {
+        let Json { evict } = serde_json::from_str(json.get()).ok()?;
+        Some(Self(evict.into_iter().map(|Key(key)| key).collect()))
+    }
+}
+
+impl Program for Evict {
+    fn keys(&self) -> Option<Vec<Cow<'_, [u8]>>> {
+        Some(self.0.iter().map(|key| Cow::Borrowed(&key[..])).collect())
+    }
+
+    fn is_read_only(&self) -> bool {
+        false
+    }
+
+    /// The keys come from one segment, which bounds their size.
+    fn limits(&self) -> ProgramLimits {
+        ProgramLimits { change_bytes: usize::MAX, ..ProgramLimits::default() }
+    }
+
+    fn run(&self, draft: &mut Draft<'_>) -> Result<Outcome> {
+        for key in &self.0 {
+            if draft.remove(key)? {
+                draft.publish(EVICTED_CHANNEL.to_vec(), key.clone());
+            }
+        }
+        Ok(Outcome::Done)
+    }
+
+    fn to_json(&self) -> Box<RawValue> {
+        to_raw_value(&Json { evict: self.0.iter().cloned().map(Key).collect() }).expect("keys can be written as JSON")
+    }
+
+    fn to_operation(&self) -> (Operation, Conversion) {
+        let removals = self.0.iter().map(|key| Mutation::Remove { key: key.clone() });
+        (Operation::Batch(removals.collect()), Box::new(|result| result))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::database::{PAGES, stored_key};
+    use crate::moving::SHARD_KEY;
+
+    #[test]
+    fn only_the_named_keys_of_clients_are_cache() {
+        let cache = Cache { databases: vec![3], prefixes: vec![b"view:".to_vec()], ..Cache::default() };
+        let has = |database, key: &str| cache.has(&stored_key(database, key.as_bytes()));
+        assert!(has(3, "any") && has(0, "view:1") && has(12, "view:1"));
+        assert!(!has(0, "any") && !has(13, "any") && !has(0, "a view:1"));
+        let first = Cache { databases: vec![0], ..Cache::default() };
+        assert!(first.has(b"any") && !first.has(SHARD_KEY) && !first.has(&[PAGES, b"7/0"].concat()));
+    }
+
+    #[test]
+    fn an_eviction_keeps_its_form_between_members() {
+        let json = Evict(vec![b"a".to_vec(), vec![0xff]]).to_json();
+        assert_eq!(json.get(), r#"{"evict":["a",{"base64":"/w=="}]}"#);
+        assert_eq!(Evict::from_json(&json).unwrap().0, [b"a".to_vec(), vec![0xff]]);
+    }
+}

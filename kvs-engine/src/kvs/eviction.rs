@@ -1,0 +1,174 @@
+//! `Evictor` frees space and memory by removing the keys of the [`Cache`](crate::cache::Cache). It uses the search and
+//! the paced removal of [expiry](super::expiry), and takes the segments in the order of their oldest such key.
+//!
+//! Each turn evicts the cache of at most one segment, and compacts one step. It evicts nothing if compaction alone can
+//! free the missing space cheaply.
+
+use std::collections::HashMap;
+use std::time::{Duration, Instant};
+
+use super::compaction::Compactor;
+use super::expiry::{ExpiryRemover, KEYS_AT_ONCE};
+use super::headroom::Headroom;
+use super::index::TRASH_SPACE;
+use crate::cache::Evict;
+use crate::error::Result;
+use crate::kind::Kind;
+use crate::log::segments::segment::Segment;
+use crate::round::Work;
+use crate::sync::Arc;
+
+/// Compaction alone is cheap for a segment of which at least this percentage is reclaimable.
+const CHEAP_PERCENT: u64 = 25;
+/// How long the evictor waits for the sweep to free the pages of evicted collections.
+const SWEEP_TIME: Duration = Duration::from_secs(2);
+/// The pause of a turn that waits for the sweep.
+const SWEEP_CHECK: Duration = Duration::from_millis(20);
+
+pub(super) struct Evictor<'a> {
+    headroom: &'a Headroom,
+    remover: &'a ExpiryRemover,
+    compactor: &'a Compactor,
+    /// For each segment that was searched, the sequence of its oldest key of the cache; `u64::MAX` if it has none.
+    oldest: HashMap<u64, u64>,
+    collections_evicted_at: Option<Instant>,
+}
+
+impl<'a> Evictor<'a> {
+    pub(super) fn new(headroom: &'a Headroom, remover: &'a ExpiryRemover, compactor: &'a Compactor) -> Self {
+        Self { headroom, remover, compactor, oldest: HashMap::new(), collections_evicted_at: None }
+    }
+
+    /// Takes one turn if space or memory is short. Wakes the background thread for the next one.
+    pub(super) fn take_turn(&mut self) {
+        let missing_bytes = self.headroom.measure();
+        if missing_bytes == 0 && !self.headroom.has_excess_keys() {
+            return self.headroom.set_freeing(true);
+        }
+        let has_freed = self.free(missing_bytes).unwrap_or_else(|error| {
+            tracing::debug!(%error, "could not evict keys; will retry");
+            false
+        });
+        self.headroom.measure();
+        self.headroom.set_freeing(has_freed);
+        if has_freed {
+            self.remover.background.wake();
+        }
+    }
+
+    fn free(&mut self, missing_bytes: u64) -> Result<bool> {
+        let has_garbage = self.compactor.reclaimable_bytes(CHEAP_PERCENT) >= missing_bytes;
+        let needs_eviction = !has_garbage || self.headroom.has_excess_keys();
+        let has_evicted = needs_eviction && (self.awaits_sweep()? || self.evict_oldest()?);
+        let has_compacted = missing_bytes > 0 && self.compactor.free_space()?;
+        Ok(has_evicted || has_garbage && has_compacted)
+    }
+
+    /// Whether evicted collections still hold their pages. Evicting more meanwhile could empty the whole cache.
+    fn awaits_sweep(&self) -> Result<bool> {
+        let is_recent = self.collections_evicted_at.is_some_and(|at| at.elapsed() < SWEEP_TIME);
+        if is_recent && self.remover.reader.index.entries_in(TRASH_SPACE) > 0 {
+            return self.remover.background.pause(SWEEP_CHECK).map(|()| true);
+        }
+        Ok(false)
+    }
+
+    /// Evicts the cache of the segment that has its oldest key. Returns `false` if no sealed segment has such a key.
+    fn evict_oldest(&mut self) -> Result<bool> {
+        let _running = self.remover.background.begin_job();
+        let mut segments = self.remover.reader.log.segments.all();
+        segments.retain(|segment| segment.sealed.get().is_some() && !segment.is_damaged());
+        let known = std::mem::take(&mut self.oldest);
+        self.oldest.extend(segments.iter().filter_map(|segment| Some((segment.id, *known.get(&segment.id)?))));
+        loop {
+            segments.sort_by_cached_key(|segment| self.age_of(segment));
+            let Some(segment) = segments.first().filter(|segment| self.age_of(segment) < u64::MAX) else {
+                return Ok(false);
+            };
+            // A segment that can't be read must not keep the others from being evicted.
+            self.oldest.insert(segment.id, u64::MAX);
+            let (mut keys, mut oldest, mut has_collections) = (Vec::new(), u64::MAX, false);
+            let cache = &self.headroom.cache;
+            self.remover.search(
+                segment,
+                |part| cache.has(&part.key),
+                |part, sequence| {
+                    (oldest, has_collections) =
+                        (oldest.min(sequence), has_collections || part.element.kind != Kind::String);
+                    keys.push(part.key.into_owned());
+                    Ok(())
+                },
+            )?;
+            self.oldest.insert(segment.id, oldest);
+            // A compaction mixes old and new records, so the search may show that another segment has older keys.
+            if !keys.is_empty() && segments.get(1).is_none_or(|next| oldest <= self.age_of(next)) {
+                self.headroom.set_freeing(true);
+                keys.chunks(KEYS_AT_ONCE).try_for_each(|keys| self.evict(Evict(keys.to_vec())))?;
+                self.oldest.insert(segment.id, u64::MAX);
+                self.collections_evicted_at = has_collections.then(Instant::now);
+                return Ok(true);
+            }
+        }
+    }
+
+    /// A lower bound for the sequences of a segment's keys of the cache.
+    fn age_of(&self, segment: &Arc<Segment>) -> u64 {
+        self.oldest.get(&segment.id).copied().or(segment.sealed.get().map(|sealed| sealed.first)).unwrap_or(u64::MAX)
+    }
+
+    fn evict(&self, keys: Evict) -> Result<()> {
+        self.remover.await_removal(|completion| match &self.headroom.cache.replicate {
+            Some(replicate) => replicate(keys, completion),
+            None => self.remover.updater.run(Work::Program(Box::new(keys)), completion),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::{Duration, Instant};
+
+    use crate::cache::Cache;
+    use crate::storage::MemoryStorage;
+    use crate::sync::Arc;
+    use crate::{KvStore, KvsEngine as _, Options};
+
+    const MAX_KEYS: u64 = 1_000;
+
+    fn open() -> KvStore {
+        let cache = Cache { prefixes: vec![b"view:".to_vec()], max_keys: Some(MAX_KEYS), ..Cache::default() };
+        let options = Options { segment_bytes: 8 * 1024, cache: Some(cache), ..Options::default() };
+        KvStore::open_storage(Arc::new(MemoryStorage::new()), options).unwrap()
+    }
+
+    fn until(is_done: impl Fn() -> bool) {
+        let began = Instant::now();
+        while !is_done() {
+            assert!(began.elapsed() < Duration::from_secs(30), "the evictor has not caught up");
+            std::thread::sleep(Duration::from_millis(5));
+        }
+    }
+
+    #[test]
+    fn the_oldest_keys_of_the_cache_go_when_the_index_is_full() {
+        let store = open();
+        for number in 0..3 * MAX_KEYS {
+            store.set(format!("view:{number}"), "page").unwrap();
+            if number % 10 == 0 {
+                store.set(format!("job:{number}"), "work").unwrap();
+            }
+        }
+        until(|| store.count().unwrap() <= MAX_KEYS);
+        let has = |number| store.get(format!("view:{number}")).unwrap().is_some();
+        assert!(!(0..2 * MAX_KEYS).any(has) && (3 * MAX_KEYS - 300..3 * MAX_KEYS).all(has));
+        assert_eq!(store.entries("job:").count() as u64, 3 * MAX_KEYS / 10);
+    }
+
+    #[test]
+    fn without_a_cache_to_evict_no_write_waits_and_no_key_goes() {
+        let store = open();
+        (0..2 * MAX_KEYS).for_each(|number| store.set(format!("job:{number}"), "work").unwrap());
+        until(|| !store.awaits_eviction(&mut std::iter::once(b"view:1"[..].into())));
+        assert_eq!(store.count().unwrap(), 2 * MAX_KEYS);
+    }
+}
