@@ -18,6 +18,7 @@ use serde_json::value::RawValue;
 
 use crate::channels::Channels;
 use crate::command::{self, Command};
+use crate::credit::Taken;
 use crate::draft::Draft;
 use crate::encoding::{to_outcome, unwrap, wrap, write_value};
 use crate::host::Host;
@@ -25,7 +26,6 @@ use crate::limits::MAX_REPLY_BYTES;
 use crate::lua::{Script, Scripts};
 
 use crate::named_keys::slotted_words;
-use crate::purpose::Purpose;
 use crate::scope::Scope;
 use crate::table::keys::FLUSH_KEYS;
 use crate::table::scripts::mentioned_scripts;
@@ -44,6 +44,8 @@ pub struct Batch {
     attached: Vec<Arc<Script>>,
     /// The limits for the commands that a script calls. The server checks all other commands before they run.
     scope: Scope,
+    /// See [`Program::client`].
+    client: Option<u64>,
 }
 
 impl Batch {
@@ -70,7 +72,7 @@ impl Batch {
     }
 
     fn new(steps: Vec<Step>, watched: Option<Vec<(Vec<u8>, u64)>>, version: Version, scripts: Arc<Scripts>) -> Self {
-        Self { steps, watched, version, scripts, channels: None, attached: Vec::new(), scope: Scope::ALL }
+        Self { steps, watched, version, scripts, channels: None, attached: Vec::new(), scope: Scope::ALL, client: None }
     }
 
     /// A transaction. Its commands that need no draft run at once.
@@ -202,6 +204,14 @@ impl Program for Batch {
         self.scripts.program_limits()
     }
 
+    fn client(&self) -> Option<u64> {
+        self.client
+    }
+
+    fn set_client(&mut self, client: u64) {
+        self.client = Some(client);
+    }
+
     fn run(&self, keys: &mut kvs_engine::Draft<'_>) -> kvs_engine::Result<Outcome> {
         if let Some(shards) = self.scripts.shards.get().filter(|_| self.watched.is_some())
             && let Err(failure) =
@@ -214,9 +224,9 @@ impl Program for Batch {
                 return Ok(to_outcome(Ok(Value::NilArray), self.version));
             }
         }
-        let purpose = Purpose::default();
+        let taken = Taken::default();
         let mut draft = Draft::new(keys, &self.scripts, command::call);
-        (draft.channels, draft.purpose) = (self.channels.as_deref(), Some(&purpose));
+        (draft.channels, draft.taken) = (self.channels.as_deref(), Some(&taken));
         draft.notified = draft.channels.map(|channels| channels.notifications.wanted()).unwrap_or_default();
         draft.scope = self.scope;
         let outcome = match (&self.watched, &self.steps[..]) {
@@ -224,11 +234,7 @@ impl Program for Batch {
             (None, _) => wrap(Err(old_leader::try_again())),
             (Some(_), _) => wrap(draft.atomically(|draft| self.run_all(draft)).map_err(discarded)),
         };
-        if purpose.is_work() {
-            keys.grant_reserve();
-        } else if purpose.is_upkeep(self.watched.is_some()) {
-            keys.mark_as_upkeep();
-        }
+        self.scripts.accounts.settle(self.client, &taken, keys);
         Ok(outcome)
     }
 

@@ -18,6 +18,7 @@ use kvs_engine::feed::{Event, Feed, Subscriptions};
 use kvs_protocol::resp::Pattern;
 use kvs_protocol::resp::write::{write_array, write_bulk};
 
+use inbox::Frame;
 pub use inbox::{Inbox, Loss};
 use notifications::{Classes, Notification, PREFIX, Setting};
 pub use subscriber::Subscriber;
@@ -56,6 +57,8 @@ pub struct Channels {
     pub(crate) notifications: Setting,
     published: AtomicU64,
     delivered: AtomicU64,
+    /// The size of the messages that wait in inboxes.
+    held_bytes: Arc<AtomicUsize>,
 }
 
 /// The counters of [`Channels`].
@@ -268,7 +271,7 @@ impl Channels {
             let mut frame = Vec::new();
             write_array(&mut frame, words.len());
             words.iter().for_each(|word| write_bulk(&mut frame, word));
-            let frame = Arc::new(frame);
+            let frame = Frame::of_message(frame, &self.held_bytes);
             audience.inboxes.values().for_each(|inbox| inbox.push_message(&frame, needed));
             self.delivered.fetch_add(audience.inboxes.len() as u64, Ordering::Relaxed);
         };

@@ -4,6 +4,7 @@
 //! never take the locks of this module.
 
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher as _, RandomState};
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU32, AtomicU64, AtomicUsize};
@@ -34,6 +35,8 @@ pub struct Clients {
 pub struct Client {
     /// The number under which the server logs the connection.
     pub number: u64,
+    /// A random number, which also tells the connection from those of other members.
+    pub id: u64,
     /// The remote (client) and local (server) addresses.
     addresses: Option<(SocketAddr, SocketAddr)>,
     began: Instant,
@@ -87,6 +90,7 @@ impl Clients {
     ) -> Arc<Client> {
         let client = Arc::new(Client {
             number,
+            id: RandomState::new().hash_one(number),
             addresses,
             began: Instant::now(),
             names: Mutex::default(),

@@ -123,6 +123,14 @@ impl Command {
         }
     }
 
+    /// For `XREADGROUP`: the name of the group.
+    #[must_use]
+    pub fn consumer_group(&self) -> Option<&[u8]> {
+        let mut words =
+            (1..self.ends.len()).map(|position| self.word(position)).filter(|_| self.row.name == "xreadgroup");
+        words.find(|word| word.eq_ignore_ascii_case(b"group")).and_then(|_| words.next())
+    }
+
     /// The same command with the words of [`Wait::retry_with`](crate::Wait::retry_with).
     #[must_use]
     pub fn with_words(&self, words: &[Vec<u8>]) -> Self {
@@ -243,7 +251,7 @@ fn run_on(draft: &mut Draft, row: &'static Row, database: u8, words: &[&[u8]]) -
         let (reply, changed) = draft.listing_changes(|draft| run(draft, args))?;
         Done { name: row.name, database, words, reply: &reply, changed }.notify(draft).map(|()| reply)
     })?;
-    draft.purpose.inspect(|purpose| purpose.record(row.name, words, &reply));
+    draft.taken.inspect(|taken| taken.record(row.name, &reply));
     Ok(reply)
 }
 

@@ -5,13 +5,15 @@ use std::collections::BTreeSet;
 
 use kvs_engine::collection::{self, Hash, List, Set, SortedSet, Stream};
 use kvs_engine::database::{is_internal, split, stored_key};
-use kvs_engine::{Action, ChangedKey, Error, Expected, Held, Kind, Operation, Outcome, Source as _, WRONG_TYPE};
+use kvs_engine::{
+    Action, ChangedKey, Error, Expected, Held, KeyPage, Kind, Operation, Outcome, Source as _, WRONG_TYPE,
+};
 
 use crate::args::Key;
 use crate::channels::Channels;
 use crate::channels::notifications::{CARRIER, Classes, Notification};
+use crate::credit::Taken;
 use crate::lua::Scripts;
-use crate::purpose::Purpose;
 use crate::scope::Scope;
 use crate::value::{Result, Value};
 
@@ -40,14 +42,14 @@ pub(crate) struct Draft<'a, 's> {
     /// The limits of the client's token, which the commands of a script must keep.
     pub(crate) scope: Scope,
     /// Records the commands of a batch.
-    pub(crate) purpose: Option<&'a Purpose>,
+    pub(crate) taken: Option<&'a Taken>,
     /// A pointer, because the table of commands depends on this module.
     pub(crate) call: Call,
 }
 
 impl<'a, 's> Draft<'a, 's> {
     pub(crate) fn new(keys: &'a mut kvs_engine::Draft<'s>, scripts: &'a Scripts, call: Call) -> Self {
-        Self { keys, scripts, channels: None, notified: Classes::default(), scope: Scope::ALL, purpose: None, call }
+        Self { keys, scripts, channels: None, notified: Classes::default(), scope: Scope::ALL, taken: None, call }
     }
 
     /// The time of the command, in milliseconds since 1970. It stays the same during a transaction or a script.
@@ -131,6 +133,12 @@ impl<'a, 's> Draft<'a, 's> {
         })?)
     }
 
+    /// The names in one page of a database, and the next cursor; `None` if the engine has no such pages.
+    pub(crate) fn page_of_names(&mut self, database: u8, cursor: u64, count: usize) -> Result<Option<KeyPage>> {
+        let names = |keys: Vec<Vec<u8>>| keys.iter().map(|stored| split(stored).1.to_vec()).collect();
+        Ok(self.keys.page_of_keys(database, cursor, count)?.map(|(keys, next)| (names(keys), next)))
+    }
+
     /// Like [`kind`](Self::kind), for the name of a key.
     pub(crate) fn kind_of(&mut self, database: u8, name: &[u8]) -> Result<Option<Kind>> {
         Ok(self.keys.peek(&stored_key(database, name))?.map(|held| held.kind))
@@ -200,8 +208,8 @@ impl<'a, 's> Draft<'a, 's> {
 
     /// Runs `work`, and undoes its changes if it fails.
     pub(crate) fn atomically<T>(&mut self, work: impl FnOnce(&mut Draft) -> Result<T>) -> Result<T> {
-        let Self { scripts, channels, notified, scope, purpose, call, .. } = *self;
-        self.keys.atomically(|keys| work(&mut Draft { keys, scripts, channels, notified, scope, purpose, call }))
+        let Self { scripts, channels, notified, scope, taken, call, .. } = *self;
+        self.keys.atomically(|keys| work(&mut Draft { keys, scripts, channels, notified, scope, taken, call }))
     }
 
     /// Like [`atomically`](Self::atomically), and also returns the keys that `work` has changed.
@@ -209,8 +217,8 @@ impl<'a, 's> Draft<'a, 's> {
         &mut self,
         work: impl FnOnce(&mut Draft) -> Result<T>,
     ) -> Result<(T, Vec<ChangedKey>)> {
-        let Self { scripts, channels, notified, scope, purpose, call, .. } = *self;
-        self.keys.listing_changes(|keys| work(&mut Draft { keys, scripts, channels, notified, scope, purpose, call }))
+        let Self { scripts, channels, notified, scope, taken, call, .. } = *self;
+        self.keys.listing_changes(|keys| work(&mut Draft { keys, scripts, channels, notified, scope, taken, call }))
     }
 
     /// Refuses a key that is longer than the limit.

@@ -60,6 +60,10 @@ pub trait Host {
         pattern: &Pattern,
         visit: &mut dyn FnMut(Vec<u8>) -> bool,
     ) -> Result<(), WireError>;
+    /// The memory that a reply may take before it is encoded, in bytes.
+    fn reply_memory_bytes(&self) -> usize {
+        usize::MAX
+    }
     /// The number of keys in a database.
     fn count(&self, database: u8) -> Result<u64, WireError>;
     /// Removes the keys of a database that match; returns their number.

@@ -5,8 +5,8 @@
 pub const MAX_OPTIONS: usize = 1024;
 /// A command or transaction is undone once its reply exceeds this size, in bytes, because the reply is held in memory.
 pub const MAX_REPLY_BYTES: usize = 64 * 1024 * 1024;
-/// Maximum size of the reply to KEYS, in bytes. Larger stores need SCAN.
-pub const KEYS_BYTES: usize = 4 * 1024 * 1024;
+/// Maximum size of the reply to KEYS, in bytes. It is that of any reply.
+pub const KEYS_BYTES: usize = MAX_REPLY_BYTES;
 /// MGET, EXISTS and DEL with more keys run one key at a time, so that other clients are served meanwhile.
 pub const MAX_ATOMIC_KEYS: usize = 10_000;
 /// MGET of larger values, in bytes, runs one key at a time, so that the reply is never held in memory as a whole.
@@ -17,6 +17,9 @@ pub const MAX_DELIVERED_ENTRIES: u64 = 10_000;
 pub const MAX_NAME_BYTES: usize = 256;
 /// A subscriber is disconnected when its unread messages exceed this size, in bytes, because they are held in memory.
 pub const MAX_LAG_BYTES: usize = 8 * 1024 * 1024;
+/// While the unread messages of all subscribers exceed this size, in bytes, those that have stopped reading are
+/// disconnected.
+pub(crate) const MAX_HELD_MESSAGE_BYTES: usize = 32 * 1024 * 1024;
 /// Maximum memory of the subscriptions of one connection, in bytes. It is enough for 100,000 channels.
 pub const MAX_SUBSCRIBED_BYTES: usize = 48 * 1024 * 1024;
 /// The default time limit of a script. Other writes wait while it runs, and many clients time out after 5 s.

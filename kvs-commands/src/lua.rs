@@ -35,6 +35,7 @@ use kvs_engine::limits::ProgramLimits;
 use self::cache::Cache;
 pub(crate) use self::script::Script;
 use self::state::State;
+use crate::credit::Accounts;
 use crate::shards::Shards;
 use crate::value::{Failure, Value};
 
@@ -47,6 +48,7 @@ pub struct Scripts {
     time_limit: Duration,
     program_limits: ProgramLimits,
     pub(crate) shards: OnceLock<Arc<Shards>>,
+    pub(crate) accounts: Accounts,
 }
 
 impl Default for Scripts {
@@ -70,7 +72,14 @@ impl Scripts {
     #[doc(hidden)]
     #[must_use]
     pub fn with_limits(time_limit: Duration, program_limits: ProgramLimits) -> Self {
-        Self { cache: Mutex::default(), idle: Mutex::default(), time_limit, program_limits, shards: OnceLock::new() }
+        Self {
+            cache: Mutex::default(),
+            idle: Mutex::default(),
+            time_limit,
+            program_limits,
+            shards: OnceLock::new(),
+            accounts: Accounts::default(),
+        }
     }
 
     /// Keeps scripts and transactions in one slot from now on, or counts those that leave it.
@@ -78,7 +87,9 @@ impl Scripts {
         self.shards.get_or_init(|| Arc::clone(shards));
     }
 
-    pub(crate) fn program_limits(&self) -> ProgramLimits {
+    /// The limits of every request.
+    #[must_use]
+    pub fn program_limits(&self) -> ProgramLimits {
         self.program_limits
     }
 

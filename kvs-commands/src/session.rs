@@ -25,6 +25,7 @@ use crate::channels::Channels;
 use crate::channels::notifications::Classes;
 use crate::clients::Client;
 use crate::command::Command;
+use crate::credit::is_fetch;
 use crate::named_keys::slotted_words;
 use crate::replies::{Format, Part};
 use crate::row::{Control, Pace, Row};
@@ -48,6 +49,9 @@ pub struct Session {
     /// The rest of a command that runs one key at a time.
     parts: Option<Parts>,
     has_own_clock: bool,
+    /// Whether a write may need the client's credit: the disk is full, or the client has asked for a job.
+    is_disk_full: bool,
+    has_fetched: bool,
 }
 
 impl Session {
@@ -62,6 +66,8 @@ impl Session {
             is_watching: false,
             parts: None,
             has_own_clock: false,
+            is_disk_full: false,
+            has_fetched: false,
         }
     }
 
@@ -75,6 +81,12 @@ impl Session {
     #[must_use]
     pub fn with_own_clock(self, has_own_clock: bool) -> Self {
         Self { has_own_clock, ..self }
+    }
+
+    /// Sets whether only the reserve of the disk is left.
+    #[inline]
+    pub fn set_disk_full(&mut self, is_disk_full: bool) {
+        self.is_disk_full = is_disk_full;
     }
 
     /// Reads a command. Returns `None` if it has no words. `limit_bytes` is the maximum size of a command, and
@@ -222,7 +234,9 @@ impl Session {
         let notified = self.channels.notifications.wanted();
         let may_expire = self.has_own_clock && !notified.has_any(const { Classes::of(b"g") });
         let verb = plain::verb_of(words, self.plain_database()?, may_expire)?;
-        (matches!(verb, Verb::Get { .. }) || !notified.has_any(const { Classes::of(b"$n") })).then_some(verb)
+        // Only a batch has credit. The disk of the leader may be full a moment before that of this member.
+        let needs_row = self.is_disk_full || self.has_fetched || notified.has_any(const { Classes::of(b"$n") });
+        (matches!(verb, Verb::Get { .. }) || !needs_row).then_some(verb)
     }
 
     /// The selected database, if commands about keys run at once.
@@ -240,6 +254,7 @@ impl Session {
     ) -> Result<Request, Refusal> {
         let row = if self.client.only_listens() { messages::row_for_subscriber(row)? } else { row };
         let row = self.transaction.as_ref().and_then(|_| listing::atomic_form(row)).unwrap_or(row);
+        self.has_fetched = self.has_fetched || is_fetch(row.name);
         let selected = self.transaction.as_ref().and_then(Queue::selected).or(self.database);
         let command = Command::new(row, selected.unwrap_or(0), words);
         let accesses_keys = command.needs_draft() || matches!(row.pace, Pace::AllKeys | Pace::NeedsLeader);

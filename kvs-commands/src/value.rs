@@ -109,10 +109,25 @@ impl Value {
             if bytes > MAX_REPLY_BYTES {
                 return Err(Failure::reply_too_large());
             }
-            bytes += if let Ok(Self::Bytes(value)) = &item { value.len() } else { 0 };
+            bytes += item.as_ref().map_or(0, Self::string_bytes);
             item
         });
         checked.collect::<Result<_>>().map(Self::Array)
+    }
+
+    /// The size of the strings in this value and in its arrays.
+    fn string_bytes(&self) -> usize {
+        match self {
+            Self::Bytes(bytes) => bytes.len(),
+            Self::Array(items) => items.iter().map(Self::string_bytes).sum(),
+            _ => 0,
+        }
+    }
+
+    /// Adds this part of a reply to `total_bytes`, and fails beyond [`MAX_REPLY_BYTES`]. The first part always fits.
+    pub(crate) fn counted(self, total_bytes: &mut usize) -> Result<Self> {
+        let before_bytes = std::mem::replace(total_bytes, *total_bytes + self.string_bytes());
+        if before_bytes > 0 && *total_bytes > MAX_REPLY_BYTES { Err(Failure::reply_too_large()) } else { Ok(self) }
     }
 
     /// Pairs as an array of arrays.
@@ -208,8 +223,8 @@ impl From<Error> for Failure {
             Error::TooLarge { what: "reply in memory", .. } => "; read it in parts, or raise the server's memory limit",
             Error::TooLarge { what: "listed keys", limit_bytes: keys, .. } => {
                 return Self::too_large(format_args!(
-                    "KEYS and SCAN in a script or a transaction need a database of at most {keys} keys; give the \
-                     library a database of its own"
+                    "in a script or a transaction, KEYS, and SCAN with the engine sled, need a database of at most \
+                     {keys} keys; give the library a database of its own"
                 ));
             }
             _ => "",

@@ -57,7 +57,7 @@ pub struct ServerConfig {
     /// Size of the sled engine's page cache, in bytes. Other engines ignore this setting.
     #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
     pub sled_cache_bytes: Option<u64>,
-    /// Maximum size of a value in bytes, up to 64 MiB; default 5 MiB.
+    /// Maximum size of a value in bytes, up to 64 MiB; the default depends on the memory limit.
     #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
     pub max_value_bytes: Option<u64>,
     /// Maximum size of the changes of one Redis request in bytes, 1 to 128 MiB; the default depends on the memory limit.
@@ -93,6 +93,9 @@ pub struct ServerConfig {
     /// The shards of the store; by default the store does not serve cluster clients.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shards: Option<ShardsConfig>,
+    /// The keys that may be evicted; by default none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cache: Option<CacheConfig>,
     /// Limits for clients.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub limits: Option<LimitsConfig>,
@@ -169,7 +172,19 @@ pub struct ShardsConfig {
     pub address: Option<String>,
 }
 
-/// A list of addresses. It is serialized as a comma-separated string.
+/// The keys that a store removes, roughly the oldest first, when its volume or its memory runs short.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "indented lines such as `databases: [1]`")]
+pub struct CacheConfig {
+    /// The numbers of the databases whose keys are all cache.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub databases: Option<MemberList>,
+    /// The prefixes of the keys that are cache, in any database.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub prefixes: Option<MemberList>,
+}
+
+/// A list of addresses or of other texts. It is serialized as a comma-separated string.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct MemberList(pub Vec<String>);
 

@@ -52,6 +52,9 @@ pub struct Status {
     pub keys: Option<u64>,
     /// Whether writes are refused because the volume is full. Every server reports it.
     pub read_only: Option<bool>,
+    /// `Some(true)` if the settings name a cache, which the server evicts before the volume is full.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub evicts: Option<bool>,
     /// `None` while the server opens its data.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub volume: Option<Volume>,

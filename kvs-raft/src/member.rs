@@ -11,6 +11,7 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use kvs_engine::cache::{Cache, Evict, ReplicateEviction};
 use kvs_engine::limits::HIGHEST_MAX_PAYLOAD_BYTES;
 use kvs_engine::log::{FramedLog, LogOptions};
 use kvs_engine::storage::RealStorage;
@@ -157,8 +158,10 @@ async fn open_files(
 }
 
 fn store_options(options: &Options, queue: &Arc<Queue>, ownership: &Arc<Ownership>) -> Options {
+    let cache = options.cache.clone().map(|cache| Cache { replicate: Some(evictions(queue, ownership)), ..cache });
     let (queue, ownership) = (Arc::clone(queue), Arc::clone(ownership));
     Options {
+        cache,
         // The store does not need an fsync per write, because the member fsyncs the Raft log and replays it after a
         // crash.
         sync: SyncPolicy::Os,
@@ -179,6 +182,17 @@ fn store_options(options: &Options, queue: &Arc<Queue>, ownership: &Arc<Ownershi
         })),
         ..options.clone()
     }
+}
+
+/// Sends evictions the way of expired keys. So any member whose volume runs short evicts for the whole group.
+fn evictions(queue: &Arc<Queue>, ownership: &Arc<Ownership>) -> ReplicateEviction {
+    let (queue, ownership) = (Arc::clone(queue), Arc::clone(ownership));
+    Arc::new(move |Evict(mut keys), completion| {
+        let fence = ownership.fence();
+        keys.retain(|key| fence.admits(key));
+        queue.push(Work::Program(Box::new(Evict(keys))), Origin::Local, completion);
+        queue.wake();
+    })
 }
 
 fn log_options(options: &Options) -> LogOptions {

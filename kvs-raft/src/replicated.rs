@@ -287,6 +287,16 @@ impl KvsEngine for ReplicatedStore {
         self.shared.frontend.enqueue(Work::Program(program), Origin::Local, completion);
     }
 
+    fn is_full(&self) -> bool {
+        let Frontend { store, log, .. } = &*self.shared.frontend;
+        store.get().is_read_only() || log.check_growth().is_err()
+    }
+
+    fn awaits_eviction(&self, keys: &mut KeyIterator<'_>) -> bool {
+        let store = &self.shared.frontend.store;
+        store.options.cache.is_some() && store.get().awaits_eviction(keys)
+    }
+
     fn kick(&self) {
         self.shared.frontend.queue.wake();
     }

@@ -7,4 +7,5 @@ pub(crate) mod old_leader;
 pub(crate) mod outbox;
 pub(crate) mod pending;
 pub(crate) mod queue;
+mod turns;
 pub(crate) mod work;

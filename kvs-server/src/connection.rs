@@ -170,7 +170,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     /// Decodes requests, runs them, and encodes the completed responses. Returns `true` if decoding stopped at a limit
     /// while more input is waiting.
     fn process_requests(&mut self, now: Instant) -> bool {
-        waits::write_messages(&mut self.buffers);
+        waits::write_messages(&self.intake, &mut self.buffers);
         let has_input = self.buffers.reader.has_input();
         let has_more = self.intake.accept_requests(&mut self.buffers, self.transport.socket(), now);
         // Report the activity before running the requests, too. With the pool `inline`, the requests run on this

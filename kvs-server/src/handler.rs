@@ -20,20 +20,21 @@ mod rounds;
 pub(crate) mod server_info;
 pub(crate) mod write_coalescer;
 
+use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Instant;
 
 use kvs_commands::json::operation_of;
 use kvs_commands::{Batch, Channels, Request, Scripts, Value, to_outcome};
 use kvs_engine::dynamic::Store;
-use kvs_engine::{Action, Completion, DiskRead, Operation, Outcome, PlainSet, Work};
+use kvs_engine::{Action, Completion, DiskRead, Operation, Outcome, PlainSet, Program as _, Work};
 use kvs_protocol::watch::Watch;
 use kvs_protocol::{Answer, ErrorCode, Verb, WireError};
 use tokio::sync::Semaphore;
 
 use crate::access::Session;
 use crate::diagnostics::slowlog::SlowLog;
-use crate::limits::{FULL_POOL_BATCH_BYTES, MAX_BACKUPS, SLOW_QUEUE_JOBS, SLOW_THREADS, TURN_BYTES};
+use crate::limits::{EVICTION_DEADLINE, FULL_POOL_BATCH_BYTES, MAX_BACKUPS, SLOW_QUEUE_JOBS, SLOW_THREADS, TURN_BYTES};
 use crate::memory::too_many_bytes;
 use crate::pool::{Pool as _, PoolError, PoolOptions, SharedQueuePool};
 use crate::responses::ResponseQueue;
@@ -93,7 +94,7 @@ impl Handler {
         Ok(Self {
             all_keys: AllKeys::new(Arc::clone(&store), Arc::clone(&channels), &server_info, group_log.clone()),
             group_log,
-            waiting: Waiting::new(store.feed(), channels),
+            waiting: Waiting::new(store.feed(), channels, server_info.metrics.engine.evicted_keys.clone()),
             key_types: KeyTypes::default(),
             rounds: RoundQueue::default(),
             has_rounds: store.has_rounds(),
@@ -128,6 +129,11 @@ impl Handler {
 
     pub(crate) const fn is_replicated(&self) -> bool {
         self.is_replicated
+    }
+
+    /// Whether only the reserve of the disk is left.
+    pub(crate) fn is_disk_full(&self) -> bool {
+        self.store.is_full()
     }
 
     /// An estimate of the number of keys of each type. Blocks only briefly, even if the disk hangs.
@@ -214,11 +220,18 @@ impl Handler {
 
     /// Whether a request may begin now. A Redis command waits until there is memory for its reply. In a group, a slow
     /// request waits for the earlier requests of its connection, because it does not queue behind them. On a single
-    /// server, the connection's waiting writes run first, unless the request joins them.
+    /// server, the connection's waiting writes run first, unless the request joins them. A write waits while the
+    /// eviction of the cache is behind.
     #[inline]
     pub(crate) fn may_begin(&self, (pending, work): &WaitingRequest, responses: &ResponseQueue) -> bool {
         let Ok(request) = work else { return true };
         if self.is_replicated && self.is_slow(request) && responses.has_running() {
+            return false;
+        }
+        if pending.is_write
+            && self.store.awaits_eviction(&mut request.keys())
+            && pending.received.elapsed() < EVICTION_DEADLINE
+        {
             return false;
         }
         if self.has_rounds && responses.waiting_writes() > 0 && !self.may_follow_writes(request, responses) {
@@ -322,8 +335,10 @@ impl Handler {
     fn submit(&self, verb: Verb, joins: bool, number: u64, responses: &Arc<ResponseQueue>) -> Option<Reply> {
         // Reserve memory before reading the value, because it is too late to refuse the request afterwards. The engine
         // may hold the value until a commit, and a `take` has already removed the key by then.
+        let reply_bytes = Cell::new(0);
         let is_reserved = |key: &[u8]| {
             let bytes = self.value_bytes(key);
+            reply_bytes.set(bytes);
             if responses.resp_client.get().is_none() {
                 return responses.reserve(number, bytes);
             }
@@ -352,7 +367,8 @@ impl Handler {
         if joins {
             self.rounds.join(Work::Operation(operation), responses.completion(number), false);
         } else {
-            self.store.enqueue(operation, responses.completion(number));
+            let bytes = operation.payload_bytes() + reply_bytes.get();
+            self.store.enqueue(operation, responses.completion(number).expecting(bytes));
         }
         None
     }
@@ -405,8 +421,10 @@ impl Handler {
         let scripts = || Arc::clone(scripts);
         let has_open_reply = (self.is_replicated || joins) && request.has_open_reply();
         // The size of a reply is known only after its round, so an estimate limits how many requests run at once.
+        let mut expected_bytes = request.command_bytes();
         if self.is_replicated || joins {
             let bytes = self.reply_bytes(&request, has_open_reply, responses);
+            expected_bytes += bytes;
             responses.expect(number, bytes.min(TURN_BYTES), false);
         }
         // The leader's count of this member's subscribers lags, so a member counts the receivers of `PUBLISH` itself.
@@ -425,6 +443,7 @@ impl Handler {
             }
         };
         let mut batch = batch.with_channels(&waiting.channels).within(scope);
+        batch.set_client(client.id);
         if self.is_replicated {
             batch.attach_scripts();
         }
@@ -437,7 +456,7 @@ impl Handler {
         if joins {
             self.rounds.join(Work::Program(Box::new(batch)), completion, has_open_reply);
         } else {
-            self.store.run(Box::new(batch), completion);
+            self.store.run(Box::new(batch), completion.expecting(expected_bytes));
         }
         None
     }

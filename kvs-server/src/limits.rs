@@ -87,7 +87,7 @@ pub const SLOW_QUEUE_JOBS: usize = 1024;
 /// Maximum total size of the keys in one page of the RESP command SCAN, in bytes. The server matches the keys against
 /// the pattern while it encodes the response. Matching takes one step per byte, so this limit bounds its time.
 pub const NUMBERED_PAGE_BYTES: usize = 64 * 1024;
-/// Maximum size of the result of the RESP command KEYS, in bytes. Larger stores need SCAN.
+/// Maximum size of the result of the RESP command KEYS, in bytes. It is that of any reply.
 pub const KEYS_BYTES: usize = kvs_commands::limits::KEYS_BYTES;
 /// Maximum total size of the keys that a connection watches for its next transaction, in bytes. This is enough for one
 /// key of the maximum size.
@@ -126,6 +126,10 @@ pub const UNTAKEN_DEADLINE: Duration = Duration::from_secs(10);
 pub const UNTAKEN_RETRY: Duration = Duration::from_secs(1);
 /// While the memory pool is full, a subscriber that reads nothing for this long is disconnected.
 pub(crate) const STALLED_SUBSCRIBER: Duration = Duration::from_secs(3);
+/// A subscriber's output gets this many bytes of messages at once. They fit into [`CONNECTION_ALLOWANCE_BYTES`].
+pub(crate) const MESSAGE_OUTPUT_BYTES: usize = 8 * 1024;
+/// A write waits at most this long for the eviction of the cache. It then runs, and may be refused.
+pub(crate) const EVICTION_DEADLINE: Duration = Duration::from_secs(10);
 /// An alias of [`UNTAKEN_RETRY`].
 #[doc(hidden)]
 pub const READ_AHEAD_RETRY: Duration = UNTAKEN_RETRY;

@@ -25,7 +25,7 @@ use crate::data_dir::identity::Identity;
 use crate::data_dir::last_failure::LastFailure;
 use crate::error::ServerError;
 use crate::handler::group_log::ReadLog;
-use crate::settings::{ReplicationSettings, Settings};
+use crate::settings::{ReplicationSettings, Settings, cache};
 use crate::shards;
 use crate::stop::{Stop, Urgency};
 
@@ -79,6 +79,9 @@ pub(crate) fn open(
     let (path, began) = (&data_dir.path, Instant::now());
     let (scripts, channels) = (settings.scripts(), Arc::<Channels>::default());
     let (store, replication): (Arc<dyn Store>, _) = match (data_dir.engine, &settings.replication) {
+        (EngineName::Sled, _) if settings.cache.is_some() => {
+            return Err(ServerError::Configuration(cache::NEEDS_KVS.to_owned()));
+        }
         (EngineName::Sled, _) => (open_sled(path, options)?, None),
         (EngineName::Kvs, Some(group)) => {
             let shards = settings.shards.as_ref();
@@ -134,6 +137,7 @@ fn open_member(
     let read_batch: kvs_raft::ReadProgram =
         Arc::new(move |json| match kvs_commands::Batch::from_json(json, Arc::clone(&scripts)) {
             Ok(batch) => Ok(Box::new(batch.with_channels(&channels))),
+            Err(_) if let Some(eviction) = kvs_engine::cache::Evict::from_json(json) => Ok(Box::new(eviction)),
             // A member that has just lost the leadership may forward a step of the sweep.
             Err(error) => Ok(Box::new(kvs_engine::collection::Sweep::from_json(json).ok_or(error)?)),
         });

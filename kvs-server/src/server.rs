@@ -123,6 +123,7 @@ impl Server {
             health: Health::default(),
             addr,
             has_tls: settings.tls.is_some(),
+            evicts: settings.cache.is_some(),
             needs_authentication: settings.needs_authentication(),
             threads: settings.threads,
             data_dir: DataDir { path: data_dir.to_owned(), engine },

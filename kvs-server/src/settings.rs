@@ -1,10 +1,11 @@
 //! Builds and checks the server's `Settings` from the flags, the environment variables and the configuration file.
 
 pub(crate) mod arguments;
+pub(crate) mod cache;
 mod config;
 pub(crate) mod fields;
 pub(crate) mod files;
-mod limits;
+pub(crate) mod limits;
 pub(crate) mod programs;
 pub(crate) mod replication;
 pub(crate) mod shards;
@@ -21,7 +22,8 @@ use kvs_commands::limits::DEFAULT_SCRIPT_TIME;
 use kvs_engine::limits::ProgramLimits;
 use kvs_engine::{Observer, Options, SyncPolicy};
 use kvs_protocol::config::{
-    CLIENT_PORT, LimitsConfig, LogConfig, MemberList, ReplicationConfig, ServerConfig, ShardsConfig, TlsConfig,
+    CLIENT_PORT, CacheConfig, LimitsConfig, LogConfig, MemberList, ReplicationConfig, ServerConfig, ShardsConfig,
+    TlsConfig,
 };
 use kvs_protocol::names::{ClientCertificates, EngineName, PoolStrategy, SyncMode};
 
@@ -91,6 +93,8 @@ pub struct Settings {
     pub replication: Option<ReplicationSettings>,
     /// The shards, if the store serves cluster clients.
     pub shards: Option<ShardsConfig>,
+    /// The keys that may be evicted, if any are named.
+    pub cache: Option<CacheConfig>,
     /// Limits for clients.
     pub limits: Limits,
     /// How the server logs.
@@ -104,10 +108,11 @@ impl Settings {
     /// [`ServerError::Configuration`] names the setting, its bounds and the rejected value.
     pub fn from_config(config: ServerConfig) -> Result<Self, ServerError> {
         let cores = std::thread::available_parallelism().map_or(1, |cores| u32::try_from(cores.get()).unwrap_or(1));
-        let max_value_bytes = config
-            .max_value_bytes
-            .and_then(|bytes| usize::try_from(bytes).ok())
-            .unwrap_or_else(|| limits::default_value_bytes(config.limits.as_ref()));
+        let is_replicated = config.replication.as_ref().is_some_and(|replication| replication.members.is_some());
+        let max_value_bytes =
+            config.max_value_bytes.and_then(|bytes| usize::try_from(bytes).ok()).unwrap_or_else(|| {
+                limits::default_value_bytes(config.limits.as_ref(), programs::memory_limit(), is_replicated)
+            });
         fields::check_bounds(&config, max_value_bytes)?;
         let settings = Self {
             addr: config.addr.unwrap_or_else(|| (Ipv4Addr::LOCALHOST, CLIENT_PORT).into()),
@@ -139,7 +144,12 @@ impl Settings {
             replication: replication_settings(config.replication.unwrap_or_default())
                 .map_err(ServerError::Configuration)?,
             shards: config.shards,
-            limits: limit_settings(&config.limits.unwrap_or_default(), max_value_bytes),
+            cache: config.cache.and_then(cache::named),
+            limits: limit_settings(
+                &config.limits.unwrap_or_default(),
+                max_value_bytes,
+                config.max_value_bytes.is_none(),
+            ),
             log: config.log.unwrap_or_default(),
         };
         if let Some(mistake) = settings.mistake() {
@@ -171,6 +181,10 @@ impl Settings {
         } else if self.replication.is_some() && *sync != SyncMode::Always {
             // With another sync policy, the member could lose acknowledged votes or log entries in a crash.
             Some(format!("replication-members needs sync always, not {sync}"))
+        } else if self.cache.is_some() && self.engine == Some(EngineName::Sled) {
+            Some(cache::NEEDS_KVS.to_owned())
+        } else if let Some(Err(mistake)) = self.cache.as_ref().map(|config| cache::cache_of(config, 0)) {
+            Some(mistake)
         } else {
             shards::check(self.shards.as_ref()?, self.replication.as_ref()).err()
         }
@@ -234,6 +248,7 @@ impl Settings {
                 },
             ),
             shards: self.shards.clone(),
+            cache: self.cache.clone(),
             limits: Some(LimitsConfig {
                 connections: count(limits.connections),
                 pipeline_requests: count(limits.pipeline_requests),
@@ -283,6 +298,7 @@ impl Settings {
         options.compaction_threshold_bytes =
             self.compaction_threshold_bytes.unwrap_or(options.compaction_threshold_bytes);
         options.sled_cache_bytes = self.sled_cache_bytes.unwrap_or(options.sled_cache_bytes);
+        options.cache = self.cache.as_ref().and_then(|config| cache::cache_of(config, programs::memory_limit()).ok());
         options
     }
 }
@@ -307,7 +323,7 @@ mod tests {
         let settings = Settings::from_config(ServerConfig::default()).unwrap();
         assert_eq!(settings.addr.to_string(), "127.0.0.1:4000");
         assert_eq!((settings.pool, settings.sync), (PoolStrategy::default(), SyncMode::Always));
-        assert_eq!(settings.max_value_bytes, 5 * 1024 * 1024);
+        assert!(settings.max_value_bytes >= 5 * 1024 * 1024 && settings.cache.is_none());
         assert!(settings.threads >= 1 && settings.admin_addr.is_none());
     }
 
@@ -347,6 +363,10 @@ mod tests {
             ("store: quickstart", &["store", "quickstart", "NAMESPACE/NAME"]),
             ("dataDir: ''", &["data-dir"]),
             ("adminAddr: 127.0.0.1:4000", &["admin-addr", "127.0.0.1:4000"]),
+            ("cache: {databases: [1, 16]}", &["cache-databases", "0 to 15", "16"]),
+            ("cache: {prefixes: 'a,'}", &["cache-prefixes", "empty"]),
+            ("cache: {prefixes: ['views/*']}", &["cache-prefixes", "views/*"]),
+            ("{engine: sled, cache: {databases: 1}}", &["cache-databases", "sled"]),
             ("tls: {cert: a}", &["tls-cert", "tls-key"]),
             ("{engine: sled, replication: {members: '[::1]:1', self: '[::1]:1'}}", &["replication-members", "sled"]),
             ("replication: {roundTripMs: 1001}", &["replication-round-trip-ms", "1 to 1000"]),

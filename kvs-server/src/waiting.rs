@@ -10,7 +10,9 @@ use std::sync::Arc;
 
 use kvs_commands::{ChannelFigures, Channels};
 use kvs_engine::Kind;
+use kvs_engine::cache::EVICTED_CHANNEL;
 use kvs_engine::feed::{Event, Feed, Listener, Subscriptions};
+use prometheus::IntCounter;
 use tokio::sync::watch;
 
 use waiters::Waiters;
@@ -21,6 +23,7 @@ pub(crate) struct Waiting {
     pub(crate) channels: Arc<Channels>,
     /// Notifies the watchers of each change. The value counts the calls of [`interrupt`](Self::interrupt).
     watchers: watch::Sender<u64>,
+    evicted_keys: IntCounter,
 }
 
 /// The numbers of waiting clients and of their messages.
@@ -33,8 +36,9 @@ pub(crate) struct WaitingFigures {
 
 impl Waiting {
     /// Begins to listen to the feed, if the engine has one.
-    pub(crate) fn new(feed: Option<Arc<Feed>>, channels: Arc<Channels>) -> Arc<Self> {
-        let waiting = Arc::new(Self { waiters: Arc::default(), channels, watchers: watch::Sender::new(0) });
+    pub(crate) fn new(feed: Option<Arc<Feed>>, channels: Arc<Channels>, evicted_keys: IntCounter) -> Arc<Self> {
+        let waiting =
+            Arc::new(Self { waiters: Arc::default(), channels, watchers: watch::Sender::new(0), evicted_keys });
         if let Some(feed) = feed {
             waiting.channels.connect(&feed);
             feed.listen(Arc::clone(&waiting) as Arc<dyn Listener>);
@@ -78,6 +82,9 @@ impl WaitingFigures {
 impl Listener for Waiting {
     fn receive(&self, events: &[Event]) {
         for event in events {
+            if matches!(event, Event::Message { channel, .. } if channel == EVICTED_CHANNEL) {
+                self.evicted_keys.inc();
+            }
             let Event::Change { key, held, .. } = event else { continue };
             let kind = held.as_ref().map(|held| held.kind);
             if let Some(kind @ (Kind::List | Kind::SortedSet | Kind::Stream)) = kind {

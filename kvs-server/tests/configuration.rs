@@ -119,7 +119,7 @@ fn a_reload_applies_dynamic_settings_and_logs_those_that_need_a_restart() {
     let here = tempdir().unwrap();
     let file = here.path().join("kvs.yaml");
     std::fs::write(&file, "log: {level: info}\n").unwrap();
-    let server = Process::start(here.path(), &["--config", "kvs.yaml"]);
+    let server = Process::start(here.path(), &["--config", "kvs.yaml", "--max-value-bytes", "5242880"]);
     let mut before = Wire::connect(server.addr);
     assert_eq!(before.ask(r#"{"ping":{}}"#), r#"{"ok":"pong"}"#);
     let mut reloads = 0;
@@ -169,13 +169,13 @@ fn a_reload_applies_dynamic_settings_and_logs_those_that_need_a_restart() {
 fn a_reload_keeps_the_memory_limit_that_max_value_bytes_needs() {
     let here = tempdir().unwrap();
     let file = here.path().join("kvs.yaml");
-    std::fs::write(&file, "maxValueBytes: 67108864\n").unwrap();
+    std::fs::write(&file, "maxValueBytes: 67000000\n").unwrap();
     let server = Process::start(here.path(), &["--config", "kvs.yaml"]);
     let room = server.metric("kvs_in_flight_limit_bytes");
     std::fs::write(&file, "log: {level: debug}\n").unwrap();
     let logged = |names: &[&str]| support::has_line_with(&server.log(), names);
     until("the new level is in use", || logged(&["INFO", "log.level", "debug"]).then_some(()));
-    assert!(logged(&["WARN", "maxValueBytes", "67108864"]), "{}", server.log());
+    assert!(logged(&["WARN", "maxValueBytes", "67000000"]), "{}", server.log());
     assert_eq!(server.metric("kvs_in_flight_limit_bytes"), room);
     server.stop();
 }

@@ -44,7 +44,7 @@ fn play(server: &Process, blocks: Vec<(usize, Vec<&str>)>, filler: &str, line_en
 #[test]
 fn every_documented_exchange_matches_the_server() {
     let here = tempdir().unwrap();
-    let server = Process::start(here.path(), &[]);
+    let server = Process::start(here.path(), &["--max-value-bytes", &VALUE_BYTES.to_string()]);
     let exchanges = blocks("exchange");
     assert!(exchanges.len() >= 15);
     play(&server, exchanges, "…", "\n");

@@ -9,7 +9,7 @@ use kvs_protocol::limits::{MAX_BATCH_CHANGES, MAX_PAGE_ENTRIES};
 use kvs_protocol::resp::{COMMANDS, MAX_ARGUMENTS, MAX_PATTERN_BYTES};
 use kvs_server::limits::{Limits, MAX_NUMBERED_CURSORS, MAX_PIPELINE_REQUESTS, UNREAD_SHARE};
 use kvs_testing::resp::{Client, error, is_error};
-use support::{FRAME_BYTES, Process, VALUE_BYTES};
+use support::{Process, VALUE_BYTES};
 use tempfile::tempdir;
 
 const DOCUMENT: &str = include_str!("../../docs/redis-compatibility.md");
@@ -86,8 +86,6 @@ fn documented_limits_match_the_code() {
         (MAX_PIPELINE_REQUESTS, "1,024 of a connection"),
         (Limits::for_values(VALUE_BYTES).in_flight_bytes / UNREAD_SHARE, "16,777,216 bytes of responses"),
         (MAX_ARGUMENTS, "1,048,576 words"),
-        (FRAME_BYTES, "31,851,520 bytes in all"),
-        (FRAME_BYTES, "a line of JSON, 31,851,520 bytes"),
     ] {
         assert!(DOCUMENT.contains(what), "{what}");
         let digits: String = what.chars().filter(char::is_ascii_digit).collect();

@@ -277,18 +277,16 @@ fn each_database_is_scanned_counted_and_flushed_alone() {
 }
 
 #[test]
-fn keys_reaches_its_documented_limit() {
+fn keys_has_the_limit_of_any_reply() {
     let server = Embedded::start(MemoryEngine::new(), PoolStrategy::Inline);
     let mut client = Client::connect(server.addr);
-    // Each key takes 64 bytes of the reply.
-    let keys: Vec<String> = (0..KEYS_BYTES / 64).map(|number| format!("{number:057}")).collect();
-    for keys in keys.chunks(MAX_BATCH_CHANGES) {
-        let pairs = keys.iter().flat_map(|key| [key.as_str(), ""]);
-        assert_eq!(client.ask(&["MSET"].into_iter().chain(pairs).collect::<Vec<_>>()), ok());
-    }
-    assert!(matches!(client.ask(&["KEYS", "*"]), Reply::Array(found) if found.len() == keys.len()));
+    // Each key takes 64 KiB of the reply.
+    let key = |number| [format!("{number:09}"), "k".repeat(64 * 1024 - 16)].concat();
+    let count = KEYS_BYTES / (64 * 1024);
+    (0..count).for_each(|number| assert_eq!(client.ask(&["SET", &key(number), ""]), ok()));
+    assert!(matches!(client.ask(&["KEYS", "*"]), Reply::Array(found) if found.len() == count));
     assert_eq!(client.ask(&["SET", "one more", ""]), ok());
-    assert!(is_error(&client.ask(&["KEYS", "*"]), "ERR the matching keys take more than 4194304 bytes"));
+    assert!(is_error(&client.ask(&["KEYS", "*"]), "ERR the matching keys take more than 67108864 bytes"));
     server.stop().unwrap();
 }
 

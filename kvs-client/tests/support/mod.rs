@@ -140,7 +140,7 @@ fn server_program() -> &'static Path {
 /// Starts a server. Also returns a temporary directory, which holds the server's data and the test's files.
 pub fn server() -> (Server, tempfile::TempDir) {
     let directory = tempfile::tempdir().unwrap();
-    (Server::start(&directory.path().join("data")), directory)
+    (Server::start_with(&directory.path().join("data"), &["--max-value-bytes", "5242880"]), directory)
 }
 
 /// A running `kvs-server`, killed when the test ends.

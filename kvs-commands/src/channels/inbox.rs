@@ -1,13 +1,48 @@
 //! `Inbox` passes messages from the threads that commit to the connection of one subscriber. The confirmations of
 //! `SUBSCRIBE` and `UNSUBSCRIBE` take the same way, so they are in order with the messages.
+//!
+//! Invariant: the subscribers of a message share one [`Frame`], and each copies only as much as its socket takes next.
 
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
 use kvs_protocol::resp::Version;
 
-use crate::limits::MAX_LAG_BYTES;
+use crate::limits::{MAX_HELD_MESSAGE_BYTES, MAX_LAG_BYTES};
 use crate::scope::Scope;
+
+/// Replaces [`MAX_LAG_BYTES`] while the messages of all subscribers take twice their limit.
+const SHORT_LAG_BYTES: usize = 256 * 1024;
+/// An empty inbox keeps room for this many frames.
+const KEPT_FRAMES: usize = 64;
+
+/// An array of RESP.
+#[derive(Debug)]
+pub(super) struct Frame {
+    bytes: Vec<u8>,
+    /// The size of all messages that wait in inboxes; `None` for a confirmation.
+    held_bytes: Option<Arc<AtomicUsize>>,
+}
+
+impl Frame {
+    /// A message, which counts in `held_bytes` until its last subscriber has taken it.
+    pub(super) fn of_message(bytes: Vec<u8>, held_bytes: &Arc<AtomicUsize>) -> Arc<Self> {
+        held_bytes.fetch_add(bytes.len(), Ordering::Relaxed);
+        Arc::new(Self { bytes, held_bytes: Some(Arc::clone(held_bytes)) })
+    }
+
+    fn held_bytes(&self) -> usize {
+        self.held_bytes.as_ref().map_or(0, |bytes| bytes.load(Ordering::Relaxed))
+    }
+}
+
+impl Drop for Frame {
+    fn drop(&mut self) {
+        self.held_bytes.as_ref().inspect(|bytes| _ = bytes.fetch_sub(self.bytes.len(), Ordering::Relaxed));
+    }
+}
 
 /// Why a subscriber has lost messages, and must be disconnected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,9 +62,10 @@ pub struct Inbox {
 
 #[derive(Debug, Default)]
 struct State {
-    /// Each frame is an array of RESP. The subscribers of a message share its frame.
-    frames: Vec<Arc<Vec<u8>>>,
-    /// The size of the messages in `frames`, in bytes.
+    frames: VecDeque<Arc<Frame>>,
+    /// The part of the first frame that is in the connection's output, in bytes.
+    written_bytes: usize,
+    /// The size of the rest of the messages in `frames`, in bytes.
     queued_bytes: usize,
     /// The size of the messages that are in the connection's output, in bytes.
     unread_bytes: usize,
@@ -40,16 +76,35 @@ struct State {
 }
 
 impl Inbox {
-    /// Takes the frames, and appends them to the connection's output, of which the client has not read `unread_bytes`.
-    pub fn write(&self, version: Version, unread_bytes: usize, out: &mut Vec<u8>) {
-        let mut state = self.lock();
-        state.unread_bytes = state.unread_bytes.min(unread_bytes) + std::mem::take(&mut state.queued_bytes);
-        let frames = std::mem::take(&mut state.frames);
-        drop(state);
-        for frame in frames {
-            out.push(if version == Version::Three { b'>' } else { b'*' });
-            out.extend_from_slice(&frame[1..]);
+    /// Moves up to `room_bytes` of the frames to the connection's output, of which the client has not read
+    /// `unread_bytes`. That may end inside of a frame, so call it without a limit before any reply is written.
+    pub fn write(&self, version: Version, unread_bytes: usize, mut room_bytes: usize, out: &mut Vec<u8>) {
+        let state = &mut *self.lock();
+        state.unread_bytes = state.unread_bytes.min(unread_bytes);
+        while let Some(frame) = state.frames.front().filter(|_| room_bytes > 0) {
+            let (rest, start) = (&frame.bytes[state.written_bytes..], out.len());
+            let bytes = rest.len().min(room_bytes);
+            out.extend_from_slice(&rest[..bytes]);
+            if state.written_bytes == 0 && version == Version::Three {
+                out[start] = b'>';
+            }
+            if frame.held_bytes.is_some() {
+                (state.queued_bytes, state.unread_bytes) = (state.queued_bytes - bytes, state.unread_bytes + bytes);
+            }
+            (room_bytes, state.written_bytes) = (room_bytes - bytes, state.written_bytes + bytes);
+            if bytes == rest.len() {
+                state.frames.pop_front();
+                state.written_bytes = 0;
+            }
         }
+        if state.frames.is_empty() {
+            state.frames.shrink_to(KEPT_FRAMES);
+        }
+    }
+
+    /// Whether this inbox has messages while those of all subscribers exceed their limit.
+    pub fn holds_scarce_memory(&self) -> bool {
+        self.lock().frames.front().is_some_and(|frame| frame.held_bytes() > MAX_HELD_MESSAGE_BYTES)
     }
 
     /// Why the connection must be closed; `None` if no message is lost.
@@ -72,24 +127,25 @@ impl Inbox {
     }
 
     /// Adds a message, if the subscriber has the scope that it needs.
-    pub(super) fn push_message(&self, frame: &Arc<Vec<u8>>, needed: Scope) {
+    pub(super) fn push_message(&self, frame: &Arc<Frame>, needed: Scope) {
         let mut state = self.lock();
         if !state.scope.covers(needed) {
             return;
         }
-        if state.queued_bytes + state.unread_bytes > MAX_LAG_BYTES {
+        let max_bytes = if frame.held_bytes() > 2 * MAX_HELD_MESSAGE_BYTES { SHORT_LAG_BYTES } else { MAX_LAG_BYTES };
+        if state.queued_bytes + state.unread_bytes > max_bytes {
             state.loss.get_or_insert(Loss::Lag);
         }
         if state.loss.is_none() {
-            state.queued_bytes += frame.len();
-            state.frames.push(Arc::clone(frame));
+            state.queued_bytes += frame.bytes.len();
+            state.frames.push_back(Arc::clone(frame));
         }
         wake(state);
     }
 
     /// Adds a confirmation. The end of its command wakes the connection.
     pub(super) fn push_confirmation(&self, frame: Vec<u8>) {
-        self.lock().frames.push(Arc::new(frame));
+        self.lock().frames.push_back(Arc::new(Frame { bytes: frame, held_bytes: None }));
     }
 
     /// Wakes the connection for confirmations that none of its commands has caused.
@@ -106,7 +162,7 @@ impl Inbox {
     /// Drops all frames.
     pub(super) fn clear(&self) {
         let mut state = self.lock();
-        (state.frames, state.queued_bytes) = (Vec::new(), 0);
+        (state.frames, state.written_bytes, state.queued_bytes) = (VecDeque::new(), 0, 0);
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -118,4 +174,36 @@ fn wake(mut state: MutexGuard<'_, State>) {
     let waker = state.waker.take();
     drop(state);
     waker.into_iter().for_each(Waker::wake);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_message_is_held_once_and_leaves_in_pieces() {
+        let (held_bytes, inboxes) = (Arc::default(), [(); 2].map(|()| Inbox::default()));
+        let frame = Frame::of_message(b"*1\r\n$4\r\nnews\r\n".to_vec(), &held_bytes);
+        inboxes.iter().for_each(|inbox| inbox.push_message(&frame, Scope::NOTHING));
+        drop(frame);
+        for inbox in &inboxes {
+            assert_eq!(held_bytes.load(Ordering::Relaxed), 14);
+            let mut out = Vec::new();
+            inbox.write(Version::Three, 0, 5, &mut out);
+            assert_eq!(out, b">1\r\n$");
+            inbox.write(Version::Three, 5, usize::MAX, &mut out);
+            assert_eq!(out, b">1\r\n$4\r\nnews\r\n");
+        }
+        assert_eq!(held_bytes.load(Ordering::Relaxed), 0);
+    }
+
+    #[test]
+    fn the_subscribers_of_different_channels_share_one_limit() {
+        let (held_bytes, inboxes) = (Arc::default(), [(); 40].map(|()| Inbox::default()));
+        for inbox in inboxes.iter().cycle().take(4 * inboxes.len()) {
+            inbox.push_message(&Frame::of_message(vec![0; 1 << 20], &held_bytes), Scope::NOTHING);
+        }
+        assert!(held_bytes.load(Ordering::Relaxed) <= 2 * MAX_HELD_MESSAGE_BYTES);
+        assert!(inboxes.iter().all(|inbox| inbox.loss() == Some(Loss::Lag) && inbox.holds_scarce_memory()));
+    }
 }

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU16, AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::UNIX_EPOCH;
 
+use kvs_engine::cache::EVICTED_CHANNEL;
 use kvs_engine::feed::{Event, Subscriptions};
 
 /// The channel of a notification on its way to the members. Older members find no subscriber for it.
@@ -162,6 +163,10 @@ impl<'a> Notification<'a> {
     pub(super) fn of_all(events: &'a [Event]) -> Vec<Option<Self>> {
         let mut reported = HashSet::new();
         let of_event = |event: &'a Event| match event {
+            Event::Message { channel, payload: key } if channel == EVICTED_CHANNEL => {
+                reported.insert(&key[..]);
+                Some(Self { class: b'e', event: "evicted", key })
+            }
             Event::Message { channel, payload } => {
                 let notification = Self::decode(payload).filter(|_| channel == CARRIER)?;
                 if matches!(notification.event, "del" | "rename_from" | "move_from" | FLUSHED) {

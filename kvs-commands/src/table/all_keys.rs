@@ -5,7 +5,7 @@ use std::hash::{BuildHasher as _, RandomState};
 
 use kvs_engine::Kind;
 
-use super::collections::{DEFAULT_COUNT, ScanOptions, cursor, everything, page};
+use super::collections::{DEFAULT_COUNT, ELEMENT_BYTES, ScanOptions, cursor, everything, page};
 use crate::args::Args;
 use crate::host::Host;
 use crate::label::Label::{Clear, Count, Scan};
@@ -13,6 +13,9 @@ use crate::limits::KEYS_BYTES;
 use crate::row::Pace::AllKeys;
 use crate::row::{READ, REMOVE, Row, host_row};
 use crate::value::{Failure, OK, Result, Value};
+
+/// What a short key takes in a reply besides its bytes.
+const FRAMING_BYTES: usize = 7;
 
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
@@ -40,16 +43,20 @@ fn scan(host: &dyn Host, mut args: Args) -> Result<Value> {
 
 /// `KEYS pattern`.
 fn keys(host: &dyn Host, mut args: Args) -> Result<Value> {
-    let (mut keys, mut reply_bytes) = (Vec::new(), 0);
+    let (mut keys, mut bytes, limit_bytes) = (Vec::new(), 0, host.reply_memory_bytes());
+    let check = |count: usize, bytes: usize| match bytes + count * ELEMENT_BYTES {
+        _ if bytes + count * FRAMING_BYTES > KEYS_BYTES => Err(KEYS_BYTES),
+        memory_bytes if memory_bytes > limit_bytes => Err(limit_bytes),
+        _ => Ok(()),
+    };
     host.visit_keys(args.database, &args.pattern()?, &mut |key| {
-        reply_bytes += format!("${}\r\n\r\n", key.len()).len() + key.len();
+        bytes += key.len();
         keys.push(Value::Bytes(key));
-        reply_bytes <= KEYS_BYTES
+        check(keys.len(), bytes).is_ok()
     })?;
-    if reply_bytes > KEYS_BYTES {
-        return Err(Failure::too_large(format_args!("the matching keys take more than {KEYS_BYTES} bytes; use SCAN")));
-    }
-    Ok(Value::Array(keys))
+    let too_large =
+        |bytes| Failure::too_large(format_args!("the matching keys take more than {bytes} bytes; use SCAN"));
+    check(keys.len(), bytes).map(|()| Value::Array(keys)).map_err(too_large)
 }
 
 /// `RANDOMKEY`: one of the first keys of a scan.

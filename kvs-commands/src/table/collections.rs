@@ -93,18 +93,16 @@ pub(super) fn sample<T>(
     if len == 0 || count >= 0 && wanted >= len {
         return Ok(read(0..len)?);
     }
-    let (mut picked, mut taken, mut bytes) = (Vec::new(), BTreeSet::new(), 0);
-    for turn in 0..wanted {
-        let rank = if count < 0 {
-            seed.hash_one(turn) % len
-        } else {
-            // Floyd's algorithm: one random number for each element, and every subset is equally likely.
-            let highest = len - wanted + turn;
-            let rank =
-                Some(seed.hash_one(turn) % (highest + 1)).filter(|rank| !taken.contains(rank)).unwrap_or(highest);
-            taken.insert(rank);
-            rank
-        };
+    let mut distinct = BTreeSet::new();
+    // Floyd's algorithm: one random number for each element, and every subset is equally likely.
+    for highest in (len.saturating_sub(wanted)..len).take_while(|_| count > 0) {
+        let rank = Some(seed.hash_one(highest) % (highest + 1)).filter(|rank| !distinct.contains(rank));
+        distinct.insert(rank.unwrap_or(highest));
+    }
+    let repeated = (0..wanted).take_while(|_| count < 0).map(|turn| seed.hash_one(turn) % len);
+    let (mut picked, mut bytes) = (Vec::new(), 0);
+    // In ascending order, each page is read once.
+    for rank in distinct.into_iter().chain(repeated) {
         picked.extend(read(rank..rank + 1)?);
         bytes += ELEMENT_BYTES + picked.last().map_or(0, bytes_of);
         if bytes > MAX_REPLY_BYTES {

@@ -35,11 +35,7 @@ type Entry = (Vec<u8>, Vec<u8>);
 fn hset(draft: &mut Draft, mut args: Args) -> Result<Value> {
     let key = args.key();
     let (pairs, []) = args.rest().as_chunks() else { return Err(Failure::wrong_count(args.command)) };
-    let (mut hash, mut new) = (draft.hash(&key)?, 0);
-    for [field, value] in pairs {
-        new += i64::from(hash.insert(field, value)?);
-    }
-    Ok(Value::Integer(new))
+    Ok(Value::count(draft.hash(&key)?.insert_all(pairs)?))
 }
 
 /// `HSETNX key field value`.
@@ -76,7 +72,7 @@ fn hincrbyfloat(draft: &mut Draft, mut args: Args) -> Result<Value> {
 /// `HDEL key field [field ...]`.
 fn hdel(draft: &mut Draft, mut args: Args) -> Result<Value> {
     let mut hash = draft.hash(&args.key())?;
-    args.map(|field| Ok(i64::from(hash.remove(field)?))).sum::<Result<_>>().map(Value::Integer)
+    Ok(Value::count(hash.remove_all(args.rest())?))
 }
 
 /// `HGET key field`.

@@ -34,14 +34,17 @@ pub(super) const ROWS: &[Row] = &[
         "Returns the indexes of an element."),
 ];
 
-/// How many elements a search reads at once. Even the longest ones stay below the limit of a result.
+/// How many elements a search reads at first. Each further part is twice as long.
 const SEARCH_ELEMENTS: u64 = 32;
 
 /// `LPUSH key element [element ...]` and its variants. They add nothing to a list with fewer than `least` elements.
 fn push_all(draft: &mut Draft, mut args: Args, is_right: bool, least: u64) -> Result<Value> {
     let mut list = draft.list(&args.key())?;
-    if list.len() >= least {
-        args.try_for_each(|element| push(&mut list, element, is_right))?;
+    let elements = args.rest().iter().copied();
+    match is_right {
+        _ if list.len() < least => {}
+        true => list.insert_all(list.len(), elements)?,
+        false => list.insert_all(0, elements.rev())?,
     }
     Ok(Value::count(list.len()))
 }
@@ -78,9 +81,8 @@ fn lrem(draft: &mut Draft, mut args: Args) -> Result<Value> {
     let (key, count) = (args.key(), args.integer()?);
     let mut list = draft.list(&key)?;
     let found = search(&mut list, args.word(), count < 0, u64::MAX, no_limit_if_zero(count.unsigned_abs()))?;
-    // Remove from the right, so that the other indexes stay valid.
-    let found = reversed_if(count >= 0, found);
-    found.iter().try_for_each(|index| list.remove_range(*index..index + 1))?;
+    let found = reversed_if(count < 0, found);
+    list.remove_all(&found)?;
     Ok(Value::count(found.len()))
 }
 
@@ -137,9 +139,11 @@ fn lpos(draft: &mut Draft, mut args: Args) -> Result<Value> {
 
 /// The first `wanted` indexes of an element among the `length` elements at one end, beginning at that end.
 fn search(list: &mut List, element: &[u8], is_from_right: bool, length: u64, wanted: u64) -> Result<Vec<u64>> {
-    let (mut rest, mut found) = (end_ranks(length, list.len(), is_from_right), Vec::new());
+    let (mut rest, mut found, mut elements) =
+        (end_ranks(length, list.len(), is_from_right), Vec::new(), SEARCH_ELEMENTS);
     while !rest.is_empty() && (found.len() as u64) < wanted {
-        let part = end_ranks(SEARCH_ELEMENTS, rest.end - rest.start, is_from_right);
+        let part = end_ranks(elements, rest.end - rest.start, is_from_right);
+        elements = elements.saturating_mul(2);
         let part = rest.start + part.start..rest.start + part.end;
         rest = if is_from_right { rest.start..part.start } else { part.end..rest.end };
         found.extend(reversed_if(is_from_right, list.find(part, element)?));

@@ -1,7 +1,5 @@
 //! Implements the commands of sets, which hold distinct members.
 
-use std::collections::BTreeSet;
-
 use super::collections::{
     ELEMENT_BYTES, NOT_POSITIVE, ScanOptions, cardinality_limit, cursor, page, sample, sample_count,
 };
@@ -43,13 +41,13 @@ type Combine = fn(&mut Draft, &[Key]) -> Result<Vec<Vec<u8>>>;
 /// `SADD key member [member ...]`.
 fn sadd(draft: &mut Draft, mut args: Args) -> Result<Value> {
     let mut set = draft.set(&args.key())?;
-    args.map(|member| Ok(i64::from(set.insert(member)?))).sum::<Result<_>>().map(Value::Integer)
+    Ok(Value::count(set.insert_all(args.rest())?))
 }
 
 /// `SREM key member [member ...]`.
 fn srem(draft: &mut Draft, mut args: Args) -> Result<Value> {
     let mut set = draft.set(&args.key())?;
-    args.map(|member| Ok(i64::from(set.remove(member)?))).sum::<Result<_>>().map(Value::Integer)
+    Ok(Value::count(set.remove_all(args.rest())?))
 }
 
 /// `SMOVE source destination member`.
@@ -77,7 +75,7 @@ fn spop(draft: &mut Draft, mut args: Args) -> Result<Value> {
     };
     let mut set = draft.set(&key)?;
     let mut members = sample(set.len(), count.unwrap_or(1), |ranks| set.range(ranks), Vec::len)?;
-    members.iter().try_for_each(|member| set.remove(member).map(drop))?;
+    set.remove_all(&members)?;
     Ok(if count.is_some() { Value::members(members) } else { Value::bytes_or_nil(members.pop()) })
 }
 
@@ -137,9 +135,7 @@ fn store(draft: &mut Draft, mut args: Args, combine: Combine) -> Result<Value> {
     let destination = args.key();
     let members = combine(draft, &args.keys().collect::<Vec<_>>())?;
     draft.remove(&destination)?;
-    let mut set = draft.set(&destination)?;
-    members.iter().try_for_each(|member| set.insert(member).map(drop))?;
-    Ok(Value::count(members.len()))
+    Ok(Value::count(draft.set(&destination)?.insert_all(&members)?))
 }
 
 /// `SINTERCARD numkeys key [key ...] [LIMIT limit]`.
@@ -166,28 +162,26 @@ fn difference(draft: &mut Draft, keys: &[Key]) -> Result<Vec<Vec<u8>>> {
 }
 
 fn union(draft: &mut Draft, keys: &[Key]) -> Result<Vec<Vec<u8>>> {
-    let (mut all, mut bytes) = (BTreeSet::new(), 0);
-    for key in keys {
-        for member in members(draft, key)? {
-            let member_bytes = ELEMENT_BYTES + member.len();
-            bytes += if all.insert(member) { member_bytes } else { 0 };
-        }
-        if bytes > MAX_REPLY_BYTES {
-            return Err(Failure::reply_too_large());
+    let (mut all, mut distinct) = (Vec::new(), 0);
+    for (index, key) in keys.iter().enumerate() {
+        all.append(&mut members(draft, key)?);
+        // Sorting only when the list has doubled keeps a union of many sets from taking quadratic time.
+        if index > 0 && (all.len() > 2 * distinct || index + 1 == keys.len()) {
+            all.sort_unstable();
+            all.dedup();
+            distinct = all.len();
+            if all.iter().map(|member| ELEMENT_BYTES + member.len()).sum::<usize>() > MAX_REPLY_BYTES {
+                return Err(Failure::reply_too_large());
+            }
         }
     }
-    Ok(all.into_iter().collect())
+    Ok(all)
 }
 
 /// The members that the set in `key` has, or those that it lacks.
 fn filtered(draft: &mut Draft, members: Vec<Vec<u8>>, key: &Key, keeps_contained: bool) -> Result<Vec<Vec<u8>>> {
-    let (mut set, mut kept) = (draft.set(key)?, Vec::new());
-    for member in members {
-        if set.contains(&member)? == keeps_contained {
-            kept.push(member);
-        }
-    }
-    Ok(kept)
+    let are_contained = draft.set(key)?.contains_all(&members)?;
+    Ok(members.into_iter().zip(are_contained).filter(|(_, is)| *is == keeps_contained).map(|(it, _)| it).collect())
 }
 
 pub(super) fn members(draft: &mut Draft, key: &Key) -> Result<Vec<Vec<u8>>> {

@@ -132,9 +132,7 @@ fn look_up(draft: &mut Draft, args: &Args, pattern: &[u8], element: &[u8]) -> Re
 fn store(draft: &mut Draft, key: &Key, values: Vec<Value>) -> Result<Value> {
     draft.remove(key)?;
     let mut list = draft.list(key)?;
-    for value in values {
-        list.insert(list.len(), if let Value::Bytes(bytes) = &value { bytes } else { b"" })?;
-    }
+    list.insert_all(0, values.iter().map(|value| if let Value::Bytes(bytes) = value { &bytes[..] } else { b"" }))?;
     Ok(Value::count(list.len()))
 }
 

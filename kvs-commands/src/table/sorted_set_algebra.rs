@@ -1,6 +1,6 @@
 //! Implements the union, intersection and difference of sorted sets. A plain set counts as one whose scores are all 1.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 
 use kvs_engine::Kind;
 
@@ -96,7 +96,7 @@ fn run(draft: &mut Draft, mut args: Args, operator: Operator) -> Result<(Vec<Sco
     }
     let mut members = combine(draft, sources, operator, aggregate)?;
     // Adding zero turns -0 into 0, which `total_cmp` would tell apart.
-    members.sort_by(|one, other| (one.1 + 0.0).total_cmp(&(other.1 + 0.0)).then_with(|| one.0.cmp(&other.0)));
+    members.sort_unstable_by(|one, other| (one.1 + 0.0).total_cmp(&(other.1 + 0.0)).then_with(|| one.0.cmp(&other.0)));
     Ok((members, with_scores))
 }
 
@@ -127,9 +127,10 @@ fn combine(
         return union(draft, &sources, aggregate);
     }
     sources[1..].iter().try_fold(sources[0].members(draft)?, |members, source| {
-        let mut kept = Vec::new();
-        for (member, score) in members {
-            match (operator, source.score(draft, &member)?) {
+        let (members, scores): (Vec<_>, Vec<_>) = members.into_iter().unzip();
+        let (others, mut kept) = (source.scores(draft, &members)?, Vec::new());
+        for ((member, score), other) in members.into_iter().zip(scores).zip(others) {
+            match (operator, other) {
                 (Intersection, Some(other)) => kept.push((member, aggregate(score, other))),
                 (Difference, None) => kept.push((member, score)),
                 _ => {}
@@ -140,7 +141,7 @@ fn combine(
 }
 
 fn union(draft: &mut Draft, sources: &[Source], aggregate: Aggregate) -> Result<Vec<Scored>> {
-    let (mut all, mut bytes) = (BTreeMap::new(), 0);
+    let (mut all, mut bytes) = (HashMap::new(), 0);
     for source in sources {
         for (member, score) in source.members(draft)? {
             bytes += if all.contains_key(&member) { 0 } else { ELEMENT_BYTES + member.len() };
@@ -163,13 +164,13 @@ impl Source<'_> {
         Ok(members.into_iter().map(|(member, score): Scored| (member, zero_if_nan(score * self.weight))).collect())
     }
 
-    /// The weighted score of a member.
-    fn score(&self, draft: &mut Draft, member: &[u8]) -> Result<Option<f64>> {
-        let score = match self.is_plain {
-            true => draft.set(&self.key)?.contains(member)?.then_some(1.0),
-            false => draft.sorted_set(&self.key)?.score(member)?,
+    /// The weighted scores of distinct members.
+    fn scores(&self, draft: &mut Draft, members: &[Vec<u8>]) -> Result<Vec<Option<f64>>> {
+        let scores = match self.is_plain {
+            true => draft.set(&self.key)?.contains_all(members)?.into_iter().map(|is| is.then_some(1.0)).collect(),
+            false => draft.sorted_set(&self.key)?.scores(members)?,
         };
-        Ok(score.map(|score| score * self.weight))
+        Ok(scores.into_iter().map(|score| score.map(|score| score * self.weight)).collect())
     }
 }
 

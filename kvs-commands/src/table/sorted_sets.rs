@@ -46,7 +46,7 @@ pub(super) const ROWS: &[Row] = &[
 pub(super) type Scored = (Vec<u8>, f64);
 
 /// The options of ZADD.
-#[derive(Default)]
+#[derive(Default, PartialEq)]
 struct Options {
     only_new: bool,
     only_existing: bool,
@@ -60,9 +60,12 @@ struct Options {
 fn zadd(draft: &mut Draft, mut args: Args) -> Result<Value> {
     let key = args.key();
     let options = Options::parse(&mut args)?;
-    let pairs = args.rest().chunks(2).map(|pair| Ok((float(pair[0])?, pair[1]))).collect::<Result<Vec<_>>>()?;
+    let pairs = args.rest().chunks(2).map(|pair| Ok((pair[1], float(pair[0])?))).collect::<Result<Vec<_>>>()?;
     let (mut set, mut counted, mut last) = (draft.sorted_set(&key)?, 0, None);
-    for (number, member) in pairs {
+    if set.len() == 0 && options == Options::default() {
+        return Ok(set.insert_all(&pairs).map(|()| Value::count(set.len()))?);
+    }
+    for (member, number) in pairs {
         let old = set.score(member)?;
         last = options.new_score(old, number)?;
         if let Some(score) = last.filter(|score| Some(*score) != old) {
@@ -232,8 +235,7 @@ fn pop(draft: &mut Draft, key: &Key, is_max: bool, count: u64) -> Result<Vec<Sco
 /// Replaces a key of any type by a sorted set; returns the number of members.
 pub(super) fn store(draft: &mut Draft, key: &Key, members: &[Scored]) -> Result<Value> {
     draft.remove(key)?;
-    let mut set = draft.sorted_set(key)?;
-    members.iter().try_for_each(|(member, score)| set.insert(member, *score))?;
+    draft.sorted_set(key)?.insert_all(members)?;
     Ok(Value::count(members.len()))
 }
 

@@ -12,8 +12,8 @@ use crate::value::{Failure, Result, Value};
 
 /// `XAUTOCLAIM` examines this many pending entries for each that it may claim, as in Redis.
 const ATTEMPTS: u64 = 10;
-/// The number of pending entries that a search reads at once.
-const SEARCH_ENTRIES: u64 = 128;
+/// Finding one pending entry of a consumer costs about as much as passing over this many of its group.
+const ENTRIES_PER_SEARCH: u64 = 16;
 
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
@@ -114,11 +114,11 @@ fn xclaim(draft: &mut Draft, mut args: Args) -> Result<Value> {
     if last_id > group.last_id {
         stream.groups().put(name, Group { last_id, ..group })?;
     }
-    let mut taken = Vec::new();
+    let (mut taken, mut bytes) = (Vec::new(), 0);
     for id in ids {
         let old = stream.groups().pending_entry(name, id)?;
         if let Claimed::Taken(entry) = claim.run(&mut stream, id, old)? {
-            taken.push(entry);
+            taken.push(entry.counted(&mut bytes)?);
         }
     }
     meet(draft, &key, (name, consumer), !taken.is_empty()).map(|()| Value::Array(taken))
@@ -138,7 +138,7 @@ fn xautoclaim(draft: &mut Draft, mut args: Args) -> Result<Value> {
         }
     }
     stream.groups().get(group)?.ok_or_else(|| no_group(&key, group, ""))?;
-    let (mut taken, mut removed, mut next) = (Vec::new(), Vec::new(), 0);
+    let (mut taken, mut removed, mut next, mut bytes) = (Vec::new(), Vec::new(), 0, 0);
     for (attempt, old) in (0..).zip(stream.groups().pending(group, None, first..=u128::MAX, count * ATTEMPTS + 1)?) {
         let id = old.id;
         if attempt == count * ATTEMPTS || (taken.len() + removed.len()) as u64 == count {
@@ -146,7 +146,7 @@ fn xautoclaim(draft: &mut Draft, mut args: Args) -> Result<Value> {
             break;
         }
         match claim.run(&mut stream, id, Some(old))? {
-            Claimed::Taken(entry) => taken.push(entry),
+            Claimed::Taken(entry) => taken.push(entry.counted(&mut bytes)?),
             Claimed::Removed => removed.push(id_value(id)),
             Claimed::Left => {}
         }
@@ -173,17 +173,21 @@ fn xpending(draft: &mut Draft, mut args: Args) -> Result<Value> {
     let mut stream = draft.stream(&key)?;
     stream.groups().get(group)?.ok_or_else(|| no_group(&key, group, ""))?;
     let Some((first, last, count, consumer)) = range else { return summary(&mut stream, group) };
-    let (mut next, mut found, latest) = (Some(first), Vec::new(), latest_delivery(idle, now));
-    while let Some(first) = next.filter(|_| found.len() < count) {
-        let pending = stream.groups().pending(group, consumer, first..=last, SEARCH_ENTRIES)?;
-        next = pending.last().and_then(|pending| pending.id.checked_add(1));
-        let idle = pending.into_iter().filter(|pending| pending.delivered_at <= latest).take(count - found.len());
-        found.extend(idle.map(|Pending { id, consumer, delivered_at, deliveries }| {
-            let idle_ms = Value::count(now.saturating_sub(delivered_at));
-            Value::Array(vec![id_value(id), Value::Bytes(consumer), idle_ms, Value::count(deliveries)])
-        }));
-    }
-    Ok(Value::Array(found))
+    let (mut groups, latest) = (stream.groups(), latest_delivery(idle, now));
+    let own = groups.count_pending(group, consumer)?;
+    let mut found = match consumer {
+        Some(_) if idle <= 0 => groups.pending(group, consumer, first..=last, count as u64)?,
+        Some(_) if own * ENTRIES_PER_SEARCH < groups.count_pending(group, None)? => {
+            groups.pending(group, consumer, first..=last, own)?
+        }
+        _ => groups.idle(group, consumer, first..=last, (latest, count))?,
+    };
+    found.retain(|pending| pending.delivered_at <= latest);
+    let describe = |Pending { id, consumer, delivered_at, deliveries }| {
+        let idle_ms = Value::count(now.saturating_sub(delivered_at));
+        Value::Array(vec![id_value(id), Value::Bytes(consumer), idle_ms, Value::count(deliveries)])
+    };
+    Ok(Value::Array(found.into_iter().take(count).map(describe).collect()))
 }
 
 /// The number of a group's pending entries, the lowest and the highest id, and the number for each consumer.

@@ -12,7 +12,7 @@ use crate::value::{Blocked, Failure, OK, Result, Value};
 
 const KEY: Keys = Keys::at(2, 2, 1);
 /// A read that finds nothing records its consumer's time only after this long, in milliseconds. Each record is a
-/// write, which wakes the other consumers.
+/// write, which wakes a consumer of each group.
 const SEEN_INTERVAL_MS: u64 = 1000;
 
 #[rustfmt::skip]
@@ -110,7 +110,7 @@ fn remove_consumer(draft: &mut Draft, mut args: Args) -> Result<Value> {
 fn xreadgroup(draft: &mut Draft, mut args: Args) -> Result<Value> {
     let ReadOptions { keys, count, timeout, reader, needs_ack } = ReadOptions::parse(&mut args)?;
     let reader @ (name, _) = reader.ok_or_else(|| Failure::invalid("Missing GROUP option for XREADGROUP"))?;
-    let (now, count, mut found) = (draft.now(), count.min(MAX_DELIVERED_ENTRIES), Vec::new());
+    let (now, count, mut found, mut bytes) = (draft.now(), count.min(MAX_DELIVERED_ENTRIES), Vec::new(), 0);
     for (key, id) in keys.iter().zip(args) {
         let mut stream = draft.stream(key)?;
         let group =
@@ -129,13 +129,13 @@ fn xreadgroup(draft: &mut Draft, mut args: Args) -> Result<Value> {
         };
         meet(draft, key, reader, id == b">" && !entries.is_empty())?;
         if id != b">" || !entries.is_empty() {
-            found.push((Value::bytes(key.name()), Value::Array(entries)));
+            found.push((Value::bytes(key.name()), Value::Array(entries).counted(&mut bytes)?));
         }
     }
     Ok(match (found.is_empty(), timeout) {
         (false, _) => Value::ByKey(found),
         (true, None) => Value::NilArray,
-        // An entry goes to one consumer of each group.
+        // An entry goes to one consumer of each group. A member of an older version can only wake them all.
         (true, Some(timeout)) => Blocked { wakes_all: true, ..blocked(&keys, timeout, Value::NilArray) }.into(),
     })
 }
@@ -169,14 +169,14 @@ fn deliver_again(
     now: u64,
 ) -> Result<Vec<Value>> {
     let Some(first) = after.checked_add(1) else { return Ok(Vec::new()) };
-    let pending = stream.groups().pending(group, Some(consumer), first..=u128::MAX, count)?;
+    let (pending, mut bytes) = (stream.groups().pending(group, Some(consumer), first..=u128::MAX, count)?, 0);
     let again = |old: Pending| {
         let Some(found) = entry(stream, old.id)? else {
             return Ok(Value::Array(vec![id_value(old.id), Value::NilArray]));
         };
         let deliveries = old.deliveries.saturating_add(1);
         stream.groups().put_pending(group, &Pending { delivered_at: now, deliveries, ..old })?;
-        Ok(entry_value(found))
+        entry_value(found).counted(&mut bytes)
     };
     pending.into_iter().map(again).collect()
 }

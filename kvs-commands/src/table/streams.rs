@@ -254,7 +254,7 @@ impl<'a> ReadOptions<'a> {
 /// `+` asks for its last entry.
 fn xread(draft: &mut Draft, mut args: Args) -> Result<Value> {
     let (words, ReadOptions { keys, count, timeout, .. }) = (args.rest(), ReadOptions::parse(&mut args)?);
-    let (mut found, mut ids) = (Vec::new(), Vec::new());
+    let (mut found, mut ids, mut bytes) = (Vec::new(), Vec::new(), 0);
     for (key, id) in keys.iter().zip(args) {
         let mut stream = draft.stream(key)?;
         let wants_last = id == b"+";
@@ -262,7 +262,7 @@ fn xread(draft: &mut Draft, mut args: Args) -> Result<Value> {
         let first = if wants_last { stream.len().saturating_sub(1) } else { stream.count_below(id, true)? };
         let ranks = first..stream.len().min(first.saturating_add(count));
         if !ranks.is_empty() {
-            found.push((Value::bytes(key.name()), Value::Array(entries(stream.range(ranks)?))));
+            found.push((Value::bytes(key.name()), Value::Array(entries(stream.range(ranks)?)).counted(&mut bytes)?));
         }
         ids.push(format_id(id));
     }

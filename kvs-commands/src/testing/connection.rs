@@ -75,7 +75,7 @@ impl Connection {
 
     pub(crate) fn write_messages(&self, out: &mut Vec<u8>) {
         if let Some(subscriber) = self.host.client().subscriber() {
-            subscriber.inbox().write(self.host.client().version(), 0, out);
+            subscriber.inbox().write(self.host.client().version(), 0, usize::MAX, out);
         }
     }
 

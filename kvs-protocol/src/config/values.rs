@@ -112,11 +112,15 @@ impl<'de> Visitor<'de> for ListVisitor {
     type Value = Vec<String>;
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("a list of addresses, or a text with commas between them")
+        formatter.write_str("a list, or a text with commas between its items")
     }
 
     fn visit_str<E: Error>(self, text: &str) -> Result<Vec<String>, E> {
         Ok(text.split(',').map(|address| address.trim().to_owned()).collect())
+    }
+
+    fn visit_u64<E: Error>(self, number: u64) -> Result<Vec<String>, E> {
+        Ok(vec![number.to_string()])
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, items: A) -> Result<Vec<String>, A::Error> {

@@ -9,11 +9,12 @@
 //! | 5 | receipts, and results in parts, if a forwarder asks for them; pages of a scan that began on another member |
 //! | 6 | `put` of a stream with consumer groups; the classes of keyspace notifications in `Hello` |
 //! | 7 | raw entries; requests of other shards |
+//! | 8 | forwarded programs name their client |
 
 use kvs_engine::{Error, Kind, database};
 
 /// The level of this member.
-pub(crate) const LEVEL: u32 = 7;
+pub(crate) const LEVEL: u32 = 8;
 /// The level of a member that reports none.
 pub(crate) const FIRST_LEVEL: u32 = 1;
 /// The level from which a leader runs programs.
@@ -24,6 +25,9 @@ pub(crate) const SCAN_LEVEL: u32 = 5;
 
 /// The level that every member of a shard needs.
 pub(crate) const SHARD_LEVEL: u32 = 7;
+
+/// The level from which a leader takes the client of a forwarded program.
+pub(crate) const CLIENT_LEVEL: u32 = 8;
 
 /// A kind of data that only a `put` can store. Its first `put` needs its level from every member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

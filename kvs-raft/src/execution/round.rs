@@ -7,6 +7,7 @@
 use std::cell::LazyCell;
 use std::time::Duration;
 
+use kvs_engine::database::{is_internal, split};
 use kvs_engine::feed::Event;
 use kvs_engine::{Admission, Error, KvsEngine as _, Operation, Outcome, Ran, Result, Work};
 use openraft::async_runtime::watch::WatchReceiver as _;
@@ -25,7 +26,7 @@ use crate::storage::receipts::Issued;
 /// A round takes no further request after this time, so that a slow script does not delay the results before it by the
 /// scripts behind it.
 const MAX_TIME: Duration = Duration::from_millis(50);
-/// The limit of the log, less a margin. Only over 70 MiB of control characters reach it, through their JSON escapes.
+/// The limit of the log, less a margin. Only over 70 MiB of short strings of control characters reach it.
 const MAX_ENTRY_BYTES: usize = kvs_engine::limits::HIGHEST_MAX_PAYLOAD_BYTES - 1024;
 
 /// A round that has run.
@@ -53,7 +54,7 @@ impl Round {
         let admit_key =
             |key: &[u8], kind| Feature::of(key, kind).map_or(Ok(()), |feature| (*may_use[feature as usize]).clone());
         let admit = |request: &Admission<'_>| {
-            if request.needs_space && space.is_err() && !(request.is_upkeep && store.admits_upkeep()) {
+            if space.is_err() && !request.fits_reserve(|| store.used_quarters()) {
                 return space.clone();
             }
             request.keys().try_for_each(|(key, kind)| kind.map_or(Ok(()), |kind| admit_key(key, kind)))?;
@@ -66,6 +67,14 @@ impl Round {
                 None => store.read(key, wants_value),
             },
             list: |database| Ok(store.list_keys(database)?.into_iter().chain(overlay.keys().cloned()).collect()),
+            page: &|database, cursor, count| {
+                // New keys have no place in the order of the store yet, so the first page has them.
+                let is_new = |key: &&Vec<u8>| {
+                    split(key).0 == database && !is_internal(key) && matches!(store.read(key, false), Ok(None))
+                };
+                let new: Vec<_> = overlay.keys().take_while(|_| cursor == 0).filter(is_new).cloned().collect();
+                store.page_of_keys(database, cursor, count).map(|(keys, next)| ([keys, new].concat(), next))
+            },
             may_have_collections: overlay.has_collections() || store.may_have_collections(),
             limits: options.limits,
             now,

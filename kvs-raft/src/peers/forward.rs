@@ -147,7 +147,7 @@ fn encode(batch: &PendingBatch, level: u32, limits: Limits) -> (Vec<u8>, Convers
         }
         let adapted = if level < PROGRAM_LEVEL { old_leader::adapt(work, limits) } else { None };
         let (adapted, conversion) = adapted.unzip();
-        work::encode(adapted.map(Work::Operation).as_ref().unwrap_or(work), &mut line);
+        work::encode(adapted.map(Work::Operation).as_ref().unwrap_or(work), level, &mut line);
         conversions.push(conversion);
     }
     line.extend_from_slice(b"]}\n");
@@ -157,7 +157,8 @@ fn encode(batch: &PendingBatch, level: u32, limits: Limits) -> (Vec<u8>, Convers
 #[cfg(test)]
 mod tests {
     use futures::FutureExt as _;
-    use kvs_engine::{Completion, Operation, Outcome};
+    use kvs_engine::cache::Evict;
+    use kvs_engine::{Completion, Operation, Outcome, Program};
 
     use super::*;
     use crate::base::level::{Feature, LEVEL};
@@ -184,6 +185,46 @@ mod tests {
             let line = |level| String::from_utf8(encode(&batch, level, Limits::default()).0).unwrap();
             assert!(include_str!("../../tests/fixtures/messages-3.jsonl").ends_with(&line(LEVEL)));
             assert_eq!(line(2).trim_end(), r#"{"submit":[{"set":{"key":"k","value":"1"}},{"get":{"key":"k"}}]}"#);
+        });
+    }
+
+    /// An eviction that a client has sent.
+    struct OfClient(Evict);
+
+    impl Program for OfClient {
+        fn keys(&self) -> Option<Vec<std::borrow::Cow<'_, [u8]>>> {
+            self.0.keys()
+        }
+
+        fn is_read_only(&self) -> bool {
+            false
+        }
+
+        fn client(&self) -> Option<u64> {
+            Some(7)
+        }
+
+        fn run(&self, draft: &mut kvs_engine::Draft<'_>) -> kvs_engine::Result<Outcome> {
+            self.0.run(draft)
+        }
+
+        fn to_json(&self) -> Box<serde_json::value::RawValue> {
+            self.0.to_json()
+        }
+
+        fn to_operation(&self) -> (Operation, kvs_engine::Conversion) {
+            self.0.to_operation()
+        }
+    }
+
+    #[test]
+    fn only_a_leader_of_level_8_learns_the_client() {
+        simulate(0, async {
+            let work = Work::Program(Box::new(OfClient(Evict(vec![b"k".into()]))));
+            let batch = queue_of([work]).next_batch().await.unwrap();
+            let line = |level| String::from_utf8(encode(&batch, level, Limits::default()).0).unwrap();
+            assert_eq!(line(8), include_str!("../../tests/fixtures/messages-8.jsonl"));
+            assert_eq!(line(7), line(8).replace(r#","client":7"#, ""));
         });
     }
 

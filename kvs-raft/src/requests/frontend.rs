@@ -105,8 +105,16 @@ impl Frontend {
             Ok(held)
         };
         let list = |database| store.list_keys(database);
-        let view =
-            View { fence, read, list, may_have_collections: true, limits: options.limits, now: options.clock.now() };
+        let page = &|database, cursor, count| store.page_of_keys(database, cursor, count);
+        let view = View {
+            fence,
+            read,
+            list,
+            page,
+            may_have_collections: true,
+            limits: options.limits,
+            now: options.clock.now(),
+        };
         let mut round = view.run([work], |_| Ok(()), |_| false).ok()?;
         let result =
             round.ran.pop().filter(|ran| round.changes.is_empty() && !ran.has_effect && !ran.is_refused)?.result;

@@ -15,6 +15,7 @@ use crate::base::lock::Lock as _;
 use crate::base::tasks::Instant;
 use crate::requests::busy::{BusyGuard, WrittenKeys};
 use crate::requests::outbox::Outbox;
+use crate::requests::turns::{LARGE_BYTES, Turn, Turns};
 use crate::storage::receipts::{Fate, Ticket};
 
 /// Identifies a lane. The requests without a lane share `None`.
@@ -50,6 +51,8 @@ struct Waiter {
     is_charged: bool,
     /// Whether the request has run in the round that is in flight, and has had no effect.
     is_harmless: bool,
+    /// The turn of a large request that has left the queue.
+    turn: Option<Turn>,
 }
 
 /// Where an operation comes from.
@@ -79,10 +82,14 @@ impl Waiter {
         self.lane.is_none() || self.completion.has_memory()
     }
 
+    fn is_large(&self) -> bool {
+        self.completion.expected_bytes() >= LARGE_BYTES
+    }
+
     fn complete(self, result: Result<Outcome>) {
         // Mark the key as idle before completing the operation, because the client may send its next request
         // immediately.
-        drop((self.busy, self.barrier));
+        drop((self.busy, self.barrier, self.turn));
         self.completion.complete(match result {
             Err(Error::OutcomeUnknown) if self.is_harmless || self.work.is_read_only() => Err(Error::NoLeader),
             result => result,
@@ -117,6 +124,7 @@ impl PendingBatch {
             barrier,
             is_charged: false,
             is_harmless: false,
+            turn: None,
         });
     }
 
@@ -133,7 +141,7 @@ impl PendingBatch {
     pub(crate) fn reset(&mut self) {
         self.is_requeued = true;
         for waiter in &mut self.waiters {
-            waiter.is_harmless = false;
+            (waiter.is_harmless, waiter.turn) = (false, None);
             if take(&mut waiter.is_charged) {
                 waiter.completion.refund();
             }
@@ -145,10 +153,22 @@ impl PendingBatch {
         self.waiters.chunk_by(|one, next| one.lane == next.lane).all(|run| run[0].has_memory())
     }
 
-    /// Moves the requests whose lanes have memory into a new batch. `lanes` keeps the first answer of each lane, so that
-    /// no request passes an earlier one of its lane.
-    pub(crate) fn split_off_runnable(&mut self, lanes: &mut BTreeMap<LaneId, bool>) -> Option<Self> {
-        let may_run = |waiter: &mut Waiter| *lanes.entry(waiter.lane).or_insert_with(|| waiter.has_memory());
+    /// Whether a request needs a turn.
+    pub(crate) fn has_large(&self) -> bool {
+        self.waiters.iter().any(Waiter::is_large)
+    }
+
+    /// Moves the requests into a new batch whose lanes have memory, and that get a turn if they need one. `lanes` says
+    /// whether each lane may go on, so that no request passes an earlier one of its lane.
+    pub(super) fn split_off_runnable(&mut self, lanes: &mut BTreeMap<LaneId, bool>, turns: &Turns) -> Option<Self> {
+        let may_run = |waiter: &mut Waiter| {
+            let may_run = lanes.entry(waiter.lane).or_insert_with(|| waiter.has_memory());
+            if *may_run && waiter.is_large() {
+                waiter.turn = turns.take(waiter.completion.expected_bytes());
+                *may_run = waiter.turn.is_some();
+            }
+            *may_run
+        };
         let waiters: Vec<_> = self.waiters.extract_if(.., may_run).collect();
         self.is_requeued |= !waiters.is_empty();
         (!waiters.is_empty()).then_some(Self { waiters, ..*self })

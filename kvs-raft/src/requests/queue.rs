@@ -6,7 +6,7 @@
 //! until a majority has confirmed the leader.
 //!
 //! Invariant: the requests of a lane leave the queue in the order of their arrival. They stay in it while the lane
-//! has no memory for their results.
+//! has no memory for their results, and behind a large request that waits for its [turn](super::turns).
 
 use std::collections::{BTreeMap, VecDeque};
 use std::mem::take;
@@ -23,8 +23,9 @@ use crate::base::tasks::{Instant, timeout};
 use crate::base::timing::allowance;
 use crate::requests::busy::BusyKeys;
 use crate::requests::pending::{Origin, PendingBatch, SentBatch};
+use crate::requests::turns::Turns;
 
-/// How often the requests that wait for memory are checked again.
+/// How often the requests that wait for memory or for a turn are checked again.
 const MEMORY_CHECK: Duration = Duration::from_millis(2);
 
 /// The result of a read that bypassed the log and used the leader's store. The client must not get the result until a
@@ -50,16 +51,17 @@ struct State {
     timeouts_from: Option<Instant>,
     next_number: u64,
     is_closed: bool,
+    turns: Turns,
 }
 
 impl State {
-    /// The first requests whose lanes have memory for results.
+    /// The first requests that need not wait.
     fn take_runnable(&mut self) -> Option<PendingBatch> {
-        if self.batches.front()?.has_memory() {
+        if self.batches.front().is_none_or(|front| front.has_memory() && !front.has_large()) {
             return self.batches.pop_front();
         }
         let mut lanes = BTreeMap::new();
-        let runnable = self.batches.iter_mut().find_map(|batch| batch.split_off_runnable(&mut lanes));
+        let runnable = self.batches.iter_mut().find_map(|batch| batch.split_off_runnable(&mut lanes, &self.turns));
         self.batches.retain(|batch| !batch.is_empty());
         runnable
     }

@@ -5,11 +5,14 @@ use std::cell::Cell;
 use std::io;
 use std::sync::Arc;
 
-use kvs_engine::{Admission, Draft, Error, Held, KnownSource, Limits, Listed, Program, Result, Round, Work};
+use kvs_engine::{
+    Admission, Draft, Error, Held, KeyPage, KnownSource, Limits, Listed, Paged, Program, Result, Round, Work,
+};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use crate::base::keys;
+use crate::base::level::CLIENT_LEVEL;
 use crate::ownership::fence::Fence;
 use crate::panics;
 
@@ -23,6 +26,9 @@ pub type ReadProgram = Arc<dyn Fn(&RawValue) -> std::result::Result<Box<dyn Prog
 struct Tagged<'a> {
     #[serde(borrow)]
     program: &'a RawValue,
+    /// See [`Program::client`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    client: Option<u64>,
 }
 
 /// The keys and the time on which a round runs.
@@ -30,6 +36,7 @@ pub(crate) struct View<'f, R, L> {
     pub(crate) fence: &'f Fence,
     pub(crate) read: R,
     pub(crate) list: L,
+    pub(crate) page: &'f dyn Fn(u8, u64, usize) -> Result<KeyPage>,
     pub(crate) may_have_collections: bool,
     pub(crate) limits: Limits,
     pub(crate) now: u64,
@@ -46,7 +53,7 @@ impl<R: FnMut(&[u8], bool) -> Result<Option<Held>>, L: Fn(u8) -> Result<Vec<Vec<
         admit: impl Fn(&Admission<'_>) -> Result<()>,
         is_late: impl Fn(&Work) -> bool,
     ) -> Result<Round> {
-        let Self { fence, mut read, list, may_have_collections, limits, now } = self;
+        let Self { fence, mut read, list, page, may_have_collections, limits, now } = self;
         // A program may turn an error into an ordinary reply, so damage is recorded here.
         let mut damage = None;
         // For the same reason, this records that the running request has read a key of another shard.
@@ -63,22 +70,28 @@ impl<R: FnMut(&[u8], bool) -> Result<Option<Held>>, L: Fn(u8) -> Result<Vec<Vec<
         };
         let is_listed = |key: &Vec<u8>| keys::check_key(key).is_ok() && fence.admits(key);
         let list = |database| Ok(list(database)?.into_iter().filter(is_listed).collect());
+        let page = |database, cursor, count| {
+            page(database, cursor, count).map(|(keys, next)| (keys.into_iter().filter(is_listed).collect(), next))
+        };
         let admit = |request: &Admission<'_>| {
             request.keys().try_for_each(|(key, _)| keys::check_key(key))?;
             refusal.take().map_or_else(|| fence.check_changes(request), Err).and_then(|()| admit(request))
         };
-        let mut source = Listed::new(KnownSource { read, may_have_collections }, list);
+        let mut source = Paged { source: Listed::new(KnownSource { read, may_have_collections }, list), page };
         let round = panics::catch(|| Round::run(Draft::new(&mut source, limits, now), works, admit, is_late));
         drop(source);
         damage.map_or(round, Err)
     }
 }
 
-/// Appends the JSON in which a member forwards the work.
-pub(crate) fn encode(work: &Work, to: &mut Vec<u8>) {
+/// Appends the JSON in which a member forwards the work to a leader of `level`.
+pub(crate) fn encode(work: &Work, level: u32, to: &mut Vec<u8>) {
     let written = match work {
         Work::Operation(operation) => serde_json::to_writer(to, operation),
-        Work::Program(program) => serde_json::to_writer(to, &Tagged { program: &program.to_json() }),
+        Work::Program(program) => {
+            let client = program.client().filter(|_| level >= CLIENT_LEVEL);
+            serde_json::to_writer(to, &Tagged { program: &program.to_json(), client })
+        }
     };
     written.expect("keys, values and numbers can be written as JSON");
 }
@@ -96,7 +109,11 @@ pub(crate) fn decode(text: &RawValue, read_program: &ReadProgram) -> serde_json:
     if !is_program(text) {
         return serde_json::from_str(text.get()).map(|operation| Ok(Work::Operation(operation)));
     }
-    let Tagged { program } = serde_json::from_str(text.get())?;
+    let Tagged { program, client } = serde_json::from_str(text.get())?;
     let unreadable = |cause| Error::io("reading a forwarded command", io::Error::other(cause));
-    Ok(panics::catch(|| read_program(program)).and_then(|read| read.map(Work::Program).map_err(unreadable)))
+    let work = |mut program: Box<dyn Program>| {
+        client.into_iter().for_each(|client| program.set_client(client));
+        Work::Program(program)
+    };
+    Ok(panics::catch(|| read_program(program)).and_then(|read| read.map(work).map_err(unreadable)))
 }

@@ -22,6 +22,8 @@ pub(crate) struct AdminState {
     pub(crate) health: Health,
     pub(crate) addr: SocketAddr,
     pub(crate) has_tls: bool,
+    /// Whether the settings name a cache.
+    pub(crate) evicts: bool,
     pub(crate) needs_authentication: bool,
     pub(crate) threads: u32,
     pub(crate) data_dir: DataDir,
@@ -86,6 +88,7 @@ impl AdminState {
             commit: commit().map(str::to_owned),
             state: state.to_owned(),
             addr: Some(self.addr),
+            evicts: self.evicts.then_some(true),
             tls: self.has_tls,
             authentication: self.needs_authentication,
             engine: self.metrics.labels.engine.into_str().to_owned(),

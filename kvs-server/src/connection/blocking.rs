@@ -17,7 +17,7 @@ use kvs_protocol::ErrorCode;
 use super::pipeline::Pipeline;
 use crate::responses::pending::PendingRequest;
 use crate::responses::reply::Reply;
-use crate::waiting::waiters::{Ticket, Waiter, Waiters};
+use crate::waiting::waiters::{Line, Ticket, Waiter, Waiters};
 
 /// A blocking command, from when it is read until it has its response.
 pub(super) struct Blocking {
@@ -55,7 +55,11 @@ impl Blocking {
         }
         let registration = self.registration.get_or_insert_with(|| {
             client.set_blocked(true);
-            let waiter = waiters.add(client.number, self.ticket, keys, self.command.awaited_kind(), wakes_all);
+            let line = match self.command.consumer_group() {
+                None if wakes_all => Line::Readers,
+                group => Line::Takers(group.map(Arc::from).unwrap_or_default()),
+            };
+            let waiter = waiters.add(client.number, self.ticket, keys, self.command.awaited_kind(), line);
             let deadline = timeout.and_then(|timeout| request.received.checked_add(timeout));
             Registration { waiter, client: Arc::clone(client), deadline, otherwise }
         });

@@ -29,8 +29,6 @@ pub(super) struct Buffers {
     pub(super) blocking: Option<Box<Blocking>>,
     pub(super) writer: ResponseWriter,
     pub(super) memory: MemoryReservation,
-    /// Whether the messages of a subscriber stay in its inbox, where subscribers share them, until there is memory.
-    pub(super) are_messages_held: bool,
 }
 
 impl Buffers {
@@ -39,7 +37,6 @@ impl Buffers {
             reader: RequestReader::new(client.limits.frame_bytes),
             pipeline: Pipeline::new(responses),
             blocking: None,
-            are_messages_held: false,
             writer: ResponseWriter::new(Arc::clone(&client), now),
             memory: MemoryReservation::new(Arc::clone(&client.shared.memory)),
             client,

@@ -76,10 +76,10 @@ impl Deadlines {
         let deadline = has_deadline.then(|| self.next(intake, buffers).0);
         // The write deadline depends on how full the memory pool is. A change of the pool does not wake this
         // connection, so the connection polls the pool.
-        let depends_on_pool = is_unread && (buffers.memory.is_beyond_allowance() || buffers.is_memory_short());
+        let depends_on_pool = is_unread
+            && (buffers.memory.is_beyond_allowance() || buffers.is_memory_short() || buffers.subscriber().is_some());
         let check_pool_at = depends_on_pool.then(|| clock::now() + UNTAKEN_RETRY);
-        let waits_for_memory = intake.starved_since().is_some() || buffers.are_messages_held;
-        let retry_read_at = waits_for_memory.then(|| clock::now() + IN_FLIGHT_RETRY);
+        let retry_read_at = intake.starved_since().map(|_| clock::now() + IN_FLIGHT_RETRY);
         let unblock_at = buffers.blocking.as_ref().and_then(|blocking| blocking.deadline());
         // Reset the timer only if the new deadline is earlier. A reset for each request would cost more than an
         // occasional early wake-up.

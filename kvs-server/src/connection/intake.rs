@@ -195,6 +195,9 @@ impl Intake {
     }
 
     fn decode(&mut self, buffers: &mut Buffers, now: Instant) -> bool {
+        if buffers.reader.has_input() {
+            buffers.reader.set_disk_full(self.client.shared.handler.is_disk_full());
+        }
         // Requests that have already arrived still run after the client closes its side, and during a shutdown.
         while matches!(self.close_reason, None | Some(CloseReason::Client | CloseReason::Drain)) {
             if !buffers.may_accept_request() {

@@ -93,8 +93,8 @@ impl Job {
         self.current = None;
     }
 
-    /// Ends the job after `read`, which is for its next requests. The thread that waits has the lowest priority, so it
-    /// must not run requests: other clients would wait for their locks.
+    /// Ends the job after `read`, which is for its next requests. The thread that waits does not run them, because
+    /// other reads of its batch would wait meanwhile.
     pub(super) fn end_after(mut self, read: Box<dyn DiskRead>) {
         if !self.is_inline {
             self.handler.commit();

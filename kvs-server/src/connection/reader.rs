@@ -130,6 +130,11 @@ impl RequestReader {
         }
     }
 
+    /// See [`Session::set_disk_full`].
+    pub(super) fn set_disk_full(&mut self, is_disk_full: bool) {
+        self.resp.iter_mut().for_each(|resp| resp.1.set_disk_full(is_disk_full));
+    }
+
     /// See [`Session::leading_gets`]; `None` unless the connection uses RESP.
     pub(super) fn leading_gets(&self) -> Option<impl Iterator<Item = (&[u8], usize)>> {
         self.resp.as_deref().map(|(_, session)| session.leading_gets(self.frames.pending()))

@@ -22,7 +22,7 @@ use super::client::Client;
 use super::intake::Intake;
 use super::stalled_reader::address;
 use crate::close_reason::CloseReason;
-use crate::limits::{SMALL_SHARE_BYTES, STALLED_SUBSCRIBER};
+use crate::limits::{MESSAGE_OUTPUT_BYTES, SMALL_SHARE_BYTES, STALLED_SUBSCRIBER};
 use crate::responses::pending::PendingRequest;
 
 /// Continues the waits before the connection runs its requests. Returns the reason if it must be closed at once.
@@ -52,12 +52,12 @@ pub(super) fn resume(
     Some(CloseReason::Lagged)
 }
 
-/// Whether a subscriber has stopped reading, and holds memory of a full pool.
+/// Whether a subscriber has stopped reading, and holds memory that others need.
 fn blocks_others(buffers: &Buffers, now: Instant) -> bool {
     let output = &buffers.writer.output;
-    buffers.memory.pool().is_full()
-        && output.unread().len() > SMALL_SHARE_BYTES
-        && output.unread_since().is_some_and(|since| now.duration_since(since) >= STALLED_SUBSCRIBER)
+    output.unread_since().is_some_and(|since| now.duration_since(since) >= STALLED_SUBSCRIBER)
+        && (buffers.memory.pool().is_full() && output.unread().len() > SMALL_SHARE_BYTES
+            || buffers.subscriber().is_some_and(|subscriber| subscriber.inbox().holds_scarce_memory()))
 }
 
 /// Updates the waits after the connection has written its responses. `blocked` is a request that has found nothing.
@@ -84,7 +84,7 @@ pub(super) fn update(
         ended.abandon(&mut buffers.pipeline);
         buffers.reader.discard();
     }
-    write_messages(buffers);
+    write_messages(intake, buffers);
     if is_closing && buffers.pipeline.is_empty() && !buffers.reader.has_input() {
         buffers.subscriber().inspect(|subscriber| subscriber.clear());
     }
@@ -101,17 +101,13 @@ pub(super) fn update(
 }
 
 /// Moves the messages of a subscriber to its output.
-pub(super) fn write_messages(buffers: &mut Buffers) {
-    // The inbox also has the confirmations of subscriptions, which must precede the replies to later commands.
-    let only_listens = || buffers.pipeline.is_empty() && !buffers.reader.has_input();
-    buffers.are_messages_held =
-        buffers.subscriber().is_some() && !buffers.memory.pool().admits_reply(0) && only_listens();
+pub(super) fn write_messages(intake: &Intake, buffers: &mut Buffers) {
     if let Some(client) = buffers.pipeline.responses.resp_client.get()
         && let Some(subscriber) = client.subscriber()
-        && may_write_messages(buffers)
     {
+        let room_bytes = room_for_messages(intake, buffers);
         let output = &mut buffers.writer.output;
-        subscriber.inbox().write(client.version(), output.unread().len(), output.tail());
+        subscriber.inbox().write(client.version(), output.unread().len(), room_bytes, output.tail());
     }
 }
 
@@ -122,14 +118,20 @@ pub(super) fn poll(context: &mut Context<'_>, intake: &mut Intake, buffers: &mut
         return Poll::Ready(());
     }
     let is_woken = buffers.blocking.as_ref().is_some_and(|blocking| blocking.poll(context).is_ready())
-        || buffers.subscriber().is_some_and(|it| it.inbox().poll(context, may_write_messages(buffers)).is_ready());
+        || buffers
+            .subscriber()
+            .is_some_and(|it| it.inbox().poll(context, room_for_messages(intake, buffers) > 0).is_ready());
     if is_woken { Poll::Ready(()) } else { Poll::Pending }
 }
 
-fn may_write_messages(buffers: &Buffers) -> bool {
-    !buffers.are_messages_held
-        && (buffers.blocking.is_some() || !buffers.pipeline.ends_with_barrier())
-        && buffers.writer.is_between_replies()
+/// How many bytes of messages the output takes now. Before a reply or the end of the connection, it takes all.
+fn room_for_messages(intake: &Intake, buffers: &Buffers) -> usize {
+    let Buffers { pipeline, reader, writer, blocking, .. } = buffers;
+    if blocking.is_none() && pipeline.ends_with_barrier() || !writer.is_between_replies() {
+        return 0;
+    }
+    let only_listens = pipeline.is_empty() && !reader.has_input() && intake.close_reason().is_none();
+    if only_listens { MESSAGE_OUTPUT_BYTES.saturating_sub(writer.output.unread().len()) } else { usize::MAX }
 }
 
 /// Whether the client has closed its side, even if the connection has not read that far.

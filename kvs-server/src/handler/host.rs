@@ -75,6 +75,10 @@ impl Host for ConnectionHost<'_> {
         self.all_keys.visit(database, pattern.prefix(), MAX_PAGE_KEYS, visit_page)
     }
 
+    fn reply_memory_bytes(&self) -> usize {
+        self.scripts.program_limits().result_bytes
+    }
+
     fn count(&self, database: u8) -> Result<u64, WireError> {
         self.all_keys.count(database)
     }

@@ -1,7 +1,8 @@
 //! Sweeps the trash, which frees the pages of large collections after their removal.
 //!
 //! Invariant: while the trash grows, each step takes twice as many records as the one before, without a pause. Otherwise,
-//! the sweep pauses after each step for as long as the step took, so clients get at least half of the time.
+//! the sweep pauses after each step for as long as the step took, so clients get at least half of the time. A step waits
+//! for each of its parts, so a client's request queues behind at most one.
 
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
@@ -15,9 +16,11 @@ use crate::shared::Shared;
 
 /// The interval of the checks while there is no trash.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// The range of the number of trash records in one step. They share an fsync, and each frees at most 256 pages.
+/// The range of the number of trash records in one step. Each frees at most 256 pages.
 const MIN_STEP_RECORDS: usize = 64;
 const MAX_STEP_RECORDS: usize = 2048;
+/// The number of parts of a full step. The records of a part share an fsync.
+const PARTS: usize = 16;
 
 /// What a step reports.
 enum Report {
@@ -39,8 +42,7 @@ pub(super) async fn run(shared: &Shared, store: Weak<dyn Store>) {
         let (handler, store) = (Arc::downgrade(&shared.handler), store.clone());
         shared.handler.spawn_slow(move || {
             let may_sweep = || handler.upgrade().is_some_and(|handler| handler.server_info().may_write());
-            if let Some(Err(error)) = store.upgrade().map(|store| begin_step(&*store, step_records, may_sweep, &sender))
-            {
+            if let Some(Err(error)) = store.upgrade().map(|store| run_step(&*store, step_records, may_sweep, &sender)) {
                 drop(sender.send(Err(error)));
             }
         });
@@ -66,17 +68,26 @@ pub(super) async fn run(shared: &Shared, store: Weak<dyn Store>) {
     }
 }
 
-/// Begins to sweep up to `records` trash records.
-fn begin_step(store: &dyn Store, records: usize, may_sweep: impl Fn() -> bool, reports: &Reports) -> Result<(), Error> {
+/// Sweeps up to `records` trash records.
+fn run_step(store: &dyn Store, records: usize, may_sweep: impl Fn() -> bool, reports: &Reports) -> Result<(), Error> {
     let backlog = store.trash_records()?;
     // A send fails only after the task was aborted.
     drop(reports.send(Ok(Report::Backlog(backlog))));
     if backlog > 0 && may_sweep() {
-        for (key, reports) in store.trash(records)?.into_iter().zip(std::iter::repeat(reports.clone())) {
-            let completion = Completion::call(move |result| drop(reports.send(result.map(|_| Report::Swept))));
-            store.run(Box::new(Sweep(key)), completion);
+        for part in store.trash(records)?.chunks(records / PARTS) {
+            let (sender, results) = std::sync::mpsc::channel();
+            for (key, sender) in part.iter().zip(std::iter::repeat(sender)) {
+                store.run(Box::new(Sweep(key.clone())), Completion::call(move |result| drop(sender.send(result))));
+            }
+            store.kick();
+            for result in results {
+                // The damage of one record must not keep the others from being swept, but without a leader none can be.
+                if let Err(error @ (Error::NoLeader | Error::OutcomeUnknown | Error::Closed)) = result {
+                    return Err(error);
+                }
+                drop(reports.send(result.map(|_| Report::Swept)));
+            }
         }
-        store.kick();
     }
     Ok(())
 }

@@ -181,6 +181,9 @@ catalogue! {
         "Does the space of removed collections return?");
     EXPIRED_KEYS = counter("kvs_expired_keys_total", Count, &[],
         "Keys that were removed because they had expired.", "How many keys expire?");
+    EVICTED_KEYS = counter("kvs_evicted_keys_total", Count, &[],
+        "Keys of the cache that were removed because the volume or the memory ran short. Every member counts each key.",
+        "Is the cache larger than the store?");
     ENGINE_LOG_BYTES = gauge("kvs_engine_log_bytes", Bytes, &["kind"],
         "Bytes of the log, by kind: live (current values) or dead (reclaimable by compaction).",
         "How much of the log is current data?");

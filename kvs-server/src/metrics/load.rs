@@ -37,7 +37,7 @@ pub(crate) fn redis_stats(metrics: &Metrics) -> [(&'static str, u64); 9] {
         ("total_net_output_bytes", metrics.sent_bytes.get()),
         ("total_error_replies", refused + failed),
         ("expired_keys", metrics.engine.expired_keys.get()),
-        ("evicted_keys", 0),
+        ("evicted_keys", metrics.engine.evicted_keys.get()),
         ("keyspace_hits", reads.hits),
         ("keyspace_misses", reads.misses),
     ]

@@ -24,6 +24,7 @@ use crate::settings::Settings;
 use crate::settings::arguments::Arguments;
 use crate::settings::fields::{FIELDS, flat};
 use crate::settings::files::WatchedFiles;
+use crate::settings::limits::default_in_flight_bytes;
 use crate::shards;
 use crate::shared::Shared;
 use crate::tls::Tls;
@@ -164,8 +165,11 @@ fn apply(mut new: Settings, current: &mut Settings, shared: &Shared, shard: Opti
     logging::set_level(&new.log);
     // The default of `limits.inFlightBytes` depends on `maxValueBytes`, which only a restart can change. So the default
     // is computed from the current `maxValueBytes`.
-    if new.limits.in_flight_bytes == Limits::for_values(new.max_value_bytes).in_flight_bytes {
-        new.limits.in_flight_bytes = Limits::for_values(current.max_value_bytes).in_flight_bytes;
+    let defaults =
+        |it: &Settings| [true, false].map(|is_default| default_in_flight_bytes(it.max_value_bytes, is_default));
+    if let Some(kind) = defaults(&new).iter().position(|bytes| *bytes == new.limits.in_flight_bytes) {
+        let (own, bytes) = (defaults(current), current.limits.in_flight_bytes);
+        new.limits.in_flight_bytes = if own.contains(&bytes) { bytes } else { own[kind] };
     }
     let (before, after) = (flat(&current.to_config()), flat(&new.to_config()));
     // The other shards can't be reached without their secret, which is read only at the start.

@@ -11,8 +11,8 @@ use kvs_protocol::limits::HIGHEST_MAX_VALUE_BYTES;
 use kvs_protocol::shards::MAX_SHARDS;
 use serde_yaml::Value;
 
+use super::limits::least_frame_bytes;
 use crate::error::ServerError;
-use crate::limits::Limits;
 use crate::pool::MAX_THREADS;
 
 /// The maximum value of most deadline settings. Their minimum is 100 ms, because a busy server would disconnect healthy
@@ -72,7 +72,7 @@ pub const FIELDS: &[Field] = &[
         "67108864",
         "page cache of the engine sled, 1048576 to 1099511627776 bytes",
     ).within(1 << 20, 1 << 40),
-    fixed("maxValueBytes", "BYTES", "5242880", "maximum size of a value in bytes, up to 67108864. A limits.inFlightBytes below 31 MiB lowers the default").within(1, HIGHEST_MAX_VALUE_BYTES as u64),
+    fixed("maxValueBytes", "BYTES", "a sixteenth of the memory limit, in a group a thirty-second; 5 to 64 MiB", "maximum size of a value in bytes, up to 67108864. A low limits.inFlightBytes lowers the default").within(1, HIGHEST_MAX_VALUE_BYTES as u64),
     fixed(
         "maxChangeBytes",
         "BYTES",
@@ -178,6 +178,8 @@ pub const FIELDS: &[Field] = &[
         "the address at which a client has arrived",
         "without shards.groups: address to which cluster clients are sent, such as that of a load balancer for the members",
     ),
+    fixed("cache.databases", "N,...", "none", "databases whose keys are evicted when the volume or the memory runs short, separated by commas"),
+    fixed("cache.prefixes", "TEXT,...", "none", "prefixes of the keys that are evicted in any database, separated by commas"),
     fixed("limits.connections", "N", "10000", "maximum number of client connections; further clients wait in the listen backlog").within(1, 1 << 20),
     reloads("limits.pipelineRequests", "N", "1024", "maximum number of pending requests per connection").within(1, 1 << 20),
     reloads(
@@ -195,7 +197,7 @@ pub const FIELDS: &[Field] = &[
     reloads(
         "limits.inFlightBytes",
         "BYTES",
-        "67108864, or more if two of the largest frames need it",
+        "67108864, or more if the largest values need it",
         "memory for large requests and responses of all connections, in bytes; beyond it, Redis commands wait, and JSON requests \
          fail with the error busy. One connection can hold a quarter of it in unread responses",
     ).within(1, 1 << 40),
@@ -289,7 +291,7 @@ pub(super) fn check_bounds(config: &ServerConfig, max_value_bytes: usize) -> Res
         if field.path == "limits.inFlightBytes" {
             // The largest request must fit into `limits.inFlightBytes`. `maxValueBytes` comes earlier in `FIELDS`, so
             // this loop has already validated `max_value_bytes`.
-            min = Limits::for_values(max_value_bytes).frame_bytes as u64;
+            min = least_frame_bytes(max_value_bytes) as u64;
         }
         if !(min..=max).contains(&number) {
             let name = field.argument().replace('_', "-");
@@ -313,7 +315,7 @@ pub(crate) fn flat(config: &ServerConfig) -> BTreeMap<&'static str, String> {
 #[cfg(test)]
 mod tests {
     use clap::CommandFactory as _;
-    use kvs_protocol::config::{LimitsConfig, MemberList, ShardsConfig, TlsConfig};
+    use kvs_protocol::config::{CacheConfig, LimitsConfig, MemberList, ShardsConfig, TlsConfig};
 
     use super::*;
     use crate::CommandLine;
@@ -348,6 +350,10 @@ mod tests {
                 secret_file: Some("example".into()),
                 address: Some("example:1".into()),
             }),
+            cache: Some(CacheConfig {
+                databases: Some(MemberList(vec!["1".into()])),
+                prefixes: Some(MemberList(vec!["a".into()])),
+            }),
             limits: Some(LimitsConfig::default()),
             ..ServerConfig::default()
         };
@@ -380,7 +386,7 @@ mod tests {
         let usual = flat(&Settings::from_config(ServerConfig::default()).unwrap().to_config());
         for field in FIELDS {
             if let Some(found) = usual.get(field.path)
-                && !["threads", "maxChangeBytes"].contains(&field.path)
+                && !["threads", "maxValueBytes", "maxChangeBytes", "limits.inFlightBytes"].contains(&field.path)
             {
                 assert_eq!(field.usual.split(',').next().unwrap(), found, "{}", field.path);
             }

@@ -2,12 +2,13 @@
 //! the command succeeds.
 //!
 //! Invariants:
-//! * a change wakes the key's oldest waiter, and all waiters that take nothing away;
+//! * a change wakes the oldest waiter of each of the key's [lines](Line), and all waiters that take nothing away;
 //! * a waiter that leaves with an unused wake-up, or after a try that it was woken for, wakes the next one;
 //! * a change between a command's first try and its registration wakes a waiter too.
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{BuildHasher as _, RandomState};
+use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::task::{Context, Poll};
@@ -34,8 +35,17 @@ pub(crate) struct Waiters {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Ticket(u64);
 
-/// The place of a waiter in a queue: the awaited type, whether all such waiters wake together, and the ticket.
-type Place = (u8, bool, Ticket);
+/// The waiters of a key that compete for the same elements.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Line {
+    /// Those that take elements: the consumers of the group with this name, or all that pop.
+    Takers(Arc<[u8]>),
+    /// Those that take nothing away, and so wake together.
+    Readers,
+}
+
+/// The place of a waiter in a queue: the awaited type, the line, and the ticket.
+type Place = (u8, Line, Ticket);
 
 struct State {
     queues: HashMap<Vec<u8>, BTreeMap<Place, Arc<Signal>>>,
@@ -78,17 +88,17 @@ impl Waiters {
         ticket: Ticket,
         keys: Vec<Vec<u8>>,
         kind: Kind,
-        wakes_all: bool,
+        line: Line,
     ) -> Waiter {
-        let (signal, place) = (Arc::<Signal>::default(), (kind as u8, wakes_all, ticket));
+        let (signal, place) = (Arc::<Signal>::default(), (kind as u8, line, ticket));
         let mut state = self.lock();
         self.consumers.fetch_add(usize::from(kind == Kind::Stream), Ordering::SeqCst);
         state.clients.insert(client, Arc::clone(&signal));
         for key in &keys {
-            state.queues.entry(key.clone()).or_default().insert(place, Arc::clone(&signal));
-            match (state.changed_at[self.slot_of(key)] >= ticket, wakes_all) {
-                (true, true) => signal.wake(),
-                (true, false) => state.wake_oldest(key, kind),
+            state.queues.entry(key.clone()).or_default().insert(place.clone(), Arc::clone(&signal));
+            match (state.changed_at[self.slot_of(key)] >= ticket, &place.1) {
+                (true, Line::Readers) => signal.wake(),
+                (true, Line::Takers(_)) => state.wake_oldest(key, &place),
                 (false, _) => {}
             }
         }
@@ -100,8 +110,14 @@ impl Waiters {
         let slot = self.slot_of(key);
         let mut state = self.lock();
         state.changed_at[slot] = self.now();
-        state.wake_oldest(key, kind);
-        state.queue(key, kind, true).for_each(Signal::wake);
+        let Some(queue) = state.queues.get(key) else { return };
+        let mut after = (kind as u8, Line::Takers(Arc::default()), Ticket(0));
+        while let Some(((found, line, ticket), signal)) = queue.range((Excluded(&after), Unbounded)).next()
+            && *found == kind as u8
+        {
+            signal.wake();
+            after = (*found, line.clone(), if *line == Line::Readers { *ticket } else { Ticket(u64::MAX) });
+        }
     }
 
     /// Reports that a key holds no stream. Its consumers must get their error.
@@ -148,14 +164,10 @@ impl Default for State {
 }
 
 impl State {
-    /// Some of a key's waiters, oldest first.
-    fn queue(&self, key: &[u8], kind: Kind, wakes_all: bool) -> impl Iterator<Item = &Signal> {
-        let places = (kind as u8, wakes_all, Ticket(0))..=(kind as u8, wakes_all, Ticket(u64::MAX));
-        self.queues.get(key).map(|queue| queue.range(places)).into_iter().flatten().map(|(_, signal)| &**signal)
-    }
-
-    fn wake_oldest(&self, key: &[u8], kind: Kind) {
-        self.queue(key, kind, false).take(1).for_each(Signal::wake);
+    /// Wakes the oldest waiter in the line of a place.
+    fn wake_oldest(&self, key: &[u8], (kind, line, _): &Place) {
+        let places = (*kind, line.clone(), Ticket(0))..=(*kind, line.clone(), Ticket(u64::MAX));
+        self.queues.get(key).and_then(|queue| queue.range(places).next()).inspect(|(_, signal)| signal.wake());
     }
 }
 
@@ -196,14 +208,15 @@ impl Drop for Waiter {
         let mut state = self.waiters.lock();
         state.clients.remove(&self.client);
         self.waiters.consumers.fetch_sub(usize::from(self.kind == Kind::Stream), Ordering::SeqCst);
-        let wakes_next = self.has_turn || self.signal.is_woken.load(Ordering::SeqCst);
+        let wakes_next =
+            self.place.1 != Line::Readers && (self.has_turn || self.signal.is_woken.load(Ordering::SeqCst));
         for key in &self.keys {
             let Some(queue) = state.queues.get_mut(key) else { continue };
             queue.remove(&self.place);
             if queue.is_empty() {
                 state.queues.remove(key);
             } else if wakes_next {
-                state.wake_oldest(key, self.kind);
+                state.wake_oldest(key, &self.place);
             }
         }
     }
@@ -214,7 +227,21 @@ mod tests {
     use super::*;
 
     fn wait_for(waiters: &Arc<Waiters>, ticket: Ticket, kind: Kind) -> Waiter {
-        waiters.add(ticket.0, ticket, vec![b"key".to_vec()], kind, kind == Kind::Stream)
+        waiters.add(ticket.0, ticket, vec![b"key".to_vec()], kind, Line::Takers(Arc::default()))
+    }
+
+    #[test]
+    fn an_entry_wakes_all_readers_and_one_consumer_of_each_group() {
+        let (waiters, group) = (Arc::<Waiters>::default(), |name: &str| Line::Takers(name.as_bytes().into()));
+        let mut all = [group("a"), Line::Readers, group("b"), group("a"), Line::Readers, group("b")].map(|line| {
+            let ticket = waiters.ticket();
+            waiters.add(ticket.0, ticket, vec![b"key".to_vec()], Kind::Stream, line)
+        });
+        waiters.wake(b"key", Kind::Stream);
+        assert_eq!(all.each_mut().map(Waiter::take_turn), [true, true, true, false, true, false]);
+        let [first, _, _, mut second, _, mut other] = all;
+        drop(first);
+        assert!(second.take_turn() && !other.take_turn());
     }
 
     #[test]

@@ -13,6 +13,7 @@ mod large_requests;
 mod latency;
 mod members;
 mod native;
+mod neighbours;
 mod network;
 mod partitions;
 mod pipelines;

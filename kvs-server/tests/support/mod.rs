@@ -21,7 +21,7 @@ use rustix::process::{Pid, Signal, kill_process};
 
 pub use kvs_testing::{ServerProcess as Process, TIMEOUT as PATIENCE, http_get, is_full, say, try_http_get, until};
 
-/// The longest value and the longest line that a server accepts by default.
+/// The longest value and the longest line that a server with little memory accepts by default.
 pub const VALUE_BYTES: usize = 5 * 1024 * 1024;
 pub const FRAME_BYTES: usize = kvs_protocol::limits::max_frame_bytes(kvs_protocol::limits::MAX_KEY_BYTES, VALUE_BYTES);
 
@@ -90,7 +90,11 @@ impl Embedded {
     pub fn start_with(engine: impl KvsEngine, config: ServerConfig) -> Self {
         let free = Some(([127, 0, 0, 1], 0).into());
         let data_dir = config.data_dir.clone().unwrap_or_else(|| "of-a-test".into());
-        let settings = Settings::from_config(ServerConfig { addr: free, admin_addr: free, ..config }).unwrap();
+        // The default depends on the memory of the machine, unless the test has limited that of requests.
+        let has_memory_limit = config.limits.as_ref().is_some_and(|limits| limits.in_flight_bytes.is_some());
+        let max_value_bytes = config.max_value_bytes.or((!has_memory_limit).then_some(VALUE_BYTES as u64));
+        let config = ServerConfig { addr: free, admin_addr: free, max_value_bytes, ..config };
+        let settings = Settings::from_config(config).unwrap();
         let server = Server::bind(settings, EngineName::Kvs, &data_dir).unwrap();
         let (addr, admin_addr, stop) = (server.addr(), server.admin_addr().unwrap(), Stop::default());
         let asked = stop.clone();

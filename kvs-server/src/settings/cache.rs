@@ -1,0 +1,66 @@
+//! Checks the settings that name the cache, and converts them for the engine.
+
+use kvs_engine::cache::Cache;
+use kvs_protocol::config::{CacheConfig, MemberList};
+use kvs_protocol::limits::DATABASES;
+
+/// The index may take `1 / INDEX_SHARE` of the memory limit. Requests, replication and the page cache need the rest.
+const INDEX_SHARE: u64 = 3;
+/// The memory of one key in the index, in bytes.
+const KEY_BYTES: u64 = 16;
+
+/// The refusal of a cache with the engine `sled`.
+pub(crate) const NEEDS_KVS: &str = "cache-databases and cache-prefixes need the engine kvs, not sled";
+
+/// The cache of a server with this memory limit.
+///
+/// # Errors
+/// A message that names the invalid setting.
+pub(super) fn cache_of(config: &CacheConfig, memory_bytes: usize) -> Result<Cache, String> {
+    let database = |text: &String| {
+        let number = text.parse().ok().filter(|number| *number < DATABASES);
+        number.ok_or_else(|| format!("cache-databases must have numbers from 0 to {}, not '{text}'", DATABASES - 1))
+    };
+    let prefix = |text: &String| match text.as_bytes() {
+        [] => Err("cache-prefixes has an empty prefix, which would match every key; remove it".to_owned()),
+        [.., b'*'] => Err(format!("cache-prefixes takes prefixes, not patterns; remove the * from '{text}'")),
+        bytes => Ok(bytes.to_vec()),
+    };
+    Ok(Cache {
+        databases: items(config.databases.as_ref()).map(database).collect::<Result<_, _>>()?,
+        prefixes: items(config.prefixes.as_ref()).map(prefix).collect::<Result<_, _>>()?,
+        max_keys: Some(memory_bytes as u64 / INDEX_SHARE / KEY_BYTES),
+        replicate: None,
+    })
+}
+
+/// The settings without their empty lists; `None` if they name no key.
+pub(super) fn named(CacheConfig { databases, prefixes }: CacheConfig) -> Option<CacheConfig> {
+    // An empty list has the same text as one empty item.
+    let filled = |list: Option<MemberList>| list.filter(|list| !list.0.join(",").is_empty());
+    Some(CacheConfig { databases: filled(databases), prefixes: filled(prefixes) })
+        .filter(|it| *it != CacheConfig::default())
+}
+
+fn items(list: Option<&MemberList>) -> impl Iterator<Item = &String> {
+    list.into_iter().flat_map(|list| &list.0)
+}
+
+#[cfg(test)]
+mod tests {
+    use kvs_engine::Options;
+    use kvs_protocol::config::ServerConfig;
+
+    use crate::settings::Settings;
+
+    #[test]
+    fn the_cache_is_named_by_lists_or_by_texts() {
+        let cache = |text| {
+            let settings = Settings::from_config(ServerConfig::from_yaml(text).unwrap()).unwrap();
+            settings.engine_options(Options::default().observer).cache.map(|it| (it.databases, it.prefixes.concat()))
+        };
+        assert_eq!(cache("cache: {databases: [1, 15], prefixes: [':1:', a]}"), Some((vec![1, 15], b":1:a".to_vec())));
+        assert_eq!(cache("cache: {databases: 1, prefixes: 'a, b'}"), Some((vec![1], b"ab".to_vec())));
+        assert_eq!([cache("{}"), cache("cache: {databases: [], prefixes: ''}")], [None, None]);
+    }
+}

@@ -1,0 +1,172 @@
+//! Tests a queue that shares its store with a cache, with broadcasts and with large requests.
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
+
+use kvs_torture::{FileSystem, LoopMount};
+
+use crate::replication::group::{MEMBERS, Members, poll};
+use crate::replication::stores::{follower, store_of};
+use crate::support::Process;
+use kvs_testing::resp::Reply::{self, Array, Bulk, Number};
+use kvs_testing::resp::{Client, bulk, command, is_error, ok};
+
+const JOBS: usize = 100;
+/// As in Sidekiq, the client pushes the job in a second request.
+const TAKE_DUE: &str = "local job = redis.call('ZRANGE', 'schedule', 0, 0)[1] if job then redis.call('ZREM', 'schedule', job) end return job";
+
+/// Starts a store whose members have volumes of this size.
+fn on_volumes(count: usize, mebibytes: u64, arguments: &[&'static str]) -> (Members, Vec<LoopMount>) {
+    let disks: Vec<_> = (0..count).map(|_| LoopMount::new(FileSystem::Ext4Ordered, mebibytes).unwrap()).collect();
+    let timing: &[&str] = if count == 1 { &[] } else { &["--replication-round-trip-ms", "500"] };
+    let members = store_of(count, &[timing, arguments].concat());
+    for (number, disk) in disks.iter().enumerate() {
+        std::fs::create_dir(disk.directory().join("data")).unwrap();
+        std::os::unix::fs::symlink(disk.directory().join("data"), members.data(number)).unwrap();
+    }
+    members.start_all();
+    (members, disks)
+}
+
+fn text(reply: &Reply) -> String {
+    if let Bulk(bytes) = reply { String::from_utf8(bytes.clone()).unwrap() } else { panic!("{reply:?}") }
+}
+
+#[test]
+#[ignore = "needs root, to mount file systems"]
+fn workers_start_and_put_their_jobs_back_on_a_volume_that_others_keep_full() {
+    for (count, mebibytes) in [(1, 64), (MEMBERS, 128)] {
+        let (members, disks) = on_volumes(count, mebibytes, &[]);
+        let connect = || Client::connect(members.addrs[follower(&members)]);
+        let (mut cache, mut producer, page) = (connect(), connect(), "x".repeat(200_000));
+        for job in 0..JOBS {
+            assert_eq!(producer.ask(&["ZADD", "schedule", "1", &format!("reminder {job}")]), Number(1));
+            assert!(matches!(producer.ask(&["LPUSH", "mail", &format!("mail {job}")]), Number(_)));
+        }
+        let mut pages = 0..;
+        let mut fill = || {
+            while cache.ask(&["SET", &format!("page:{}", pages.next().unwrap()), &page]) == ok() {}
+            let refusal = std::iter::repeat_with(|| producer.ask(&["LPUSH", "reports", &page]))
+                .find(|reply| !matches!(reply, Number(_)));
+            assert!(is_error(&refusal.unwrap(), "MISCONF"));
+        };
+        fill();
+        let mut pool = [connect(), connect()];
+        assert_eq!(pool[0].ask(&["SADD", "workers", "web-1"]), Number(1));
+        poll("a worker starts", || (pool[0].ask(&["SET", "worker:web-1:started", "now"]) == ok()).then_some(()));
+        for turn in 0..JOBS {
+            fill();
+            let due = text(&pool[0].ask(&["EVAL", TAKE_DUE, "0"]));
+            assert!(matches!(pool[0].ask(&["LPUSH", "default", &due]), Number(_)), "{due}");
+            // Another connection of the pool files the retry.
+            let failed = text(&pool[turn % 2].ask(&["RPOP", "mail"]));
+            assert_eq!(pool[1 - turn % 2].ask(&["ZADD", "retry", "9", &failed]), Number(1), "{failed}");
+        }
+
+        // A worker that writes more than it takes is stopped before it could lose a job.
+        let refusal = loop {
+            match pool[0].ask(&["RPOP", "default"]) {
+                Bulk(job) => {
+                    let grown = [&job, page.as_bytes()].concat();
+                    assert!(matches!(pool[0].ask(&[&b"LPUSH"[..], b"failed", &grown]), Number(_)));
+                }
+                reply => break reply,
+            }
+        };
+        assert!(is_error(&refusal, "MISCONF"), "{refusal:?}");
+        let length =
+            |client: &mut Client, key| if let Number(length) = client.ask(&["LLEN", key]) { length } else { 0 };
+        assert_eq!(length(&mut pool[0], "default") + length(&mut pool[0], "failed"), i64::try_from(JOBS).unwrap());
+        drop((members, disks));
+    }
+}
+
+#[test]
+#[ignore = "needs root, to mount file systems"]
+fn a_named_cache_is_evicted_before_any_write_is_refused() {
+    for (count, mebibytes) in [(1, 96), (MEMBERS, 192)] {
+        let (members, disks) = on_volumes(count, mebibytes, &["--cache-databases", "1", "--cache-prefixes", "page:"]);
+        let connect = || Client::connect(members.addrs[follower(&members)]);
+        let (mut client, mut apart, mut subscriber) = (connect(), connect(), connect());
+        assert_eq!(
+            [apart.ask(&["SELECT", "1"]), client.ask(&["CONFIG", "SET", "notify-keyspace-events", "Eeg"])],
+            [ok(), ok()]
+        );
+        subscriber.ask(&["PSUBSCRIBE", "__keyevent@0__:*"]);
+        let (page, turns) = ("x".repeat(400_000), 300);
+        for turn in 0..turns {
+            assert_eq!(client.ask(&["SET", &format!("page:{turn}"), &page]), ok(), "{turn}");
+            assert_eq!(apart.ask(&["HSET", &turn.to_string(), "body", &page]), Number(1), "{turn}");
+            assert_eq!(client.ask(&["SET", &format!("session:{turn}"), "ann"]), ok());
+            assert_eq!(client.ask(&["LPUSH", "jobs", "job"]), Number(turn + 1));
+        }
+        assert!((0..turns).all(|turn| client.ask(&["GET", &format!("session:{turn}")]) == bulk("ann")));
+        let last = (turns - 1).to_string();
+        assert_eq!([client.ask(&["EXISTS", "page:0"]), apart.ask(&["EXISTS", "0"])], [Number(0), Number(0)]);
+        assert_eq!(
+            [client.ask(&["EXISTS", &format!("page:{last}")]), apart.ask(&["EXISTS", &last])],
+            [Number(1), Number(1)]
+        );
+        let Some(Array(event)) = subscriber.reply() else { panic!("no event") };
+        assert_eq!(event[2..], [bulk("__keyevent@0__:evicted"), bulk("page:0")]);
+        assert!(!text(&client.ask(&["INFO", "stats"])).contains("evicted_keys:0"));
+        assert!((0..count).all(|number| members.with(number, |server| server.metric("kvs_evicted_keys_total")) > 0.0));
+        drop((members, disks));
+    }
+}
+
+fn peak_kib(server: &Process) -> u64 {
+    let status = std::fs::read_to_string(format!("/proc/{}/status", server.pid())).unwrap();
+    status.split_once("VmHWM:").unwrap().1.split_whitespace().next().unwrap().parse().unwrap()
+}
+
+#[test]
+fn a_broadcast_is_held_once() {
+    let directory = tempfile::tempdir().unwrap();
+    let server = Process::start(directory.path(), &[]);
+    let mut subscribers: Vec<_> = (0..60).map(|_| Client::connect(server.addr)).collect();
+    subscribers.iter_mut().for_each(|subscriber| drop(subscriber.ask(&["SUBSCRIBE", "news"])));
+    let (message, before_kib) = ("m".repeat(1_000_000), peak_kib(&server));
+    assert_eq!(Client::connect(server.addr).ask(&["PUBLISH", "news", &message]), Number(60));
+    // The reply must not land inside of the message.
+    subscribers[0].send(command(&["PING"]));
+    for subscriber in &mut subscribers {
+        assert!(matches!(subscriber.reply(), Some(Array(words)) if words[2] == bulk(&message)));
+    }
+    assert_eq!(subscribers[0].reply(), Some(Array(vec![bulk("pong"), bulk("")])));
+    assert!(peak_kib(&server) - before_kib < 30_000);
+}
+
+#[test]
+fn the_limit_of_a_reply_holds_for_all_streams_and_entries_together() {
+    let directory = tempfile::tempdir().unwrap();
+    let server = Process::start(directory.path(), &[]);
+    let mut client = Client::connect(server.addr);
+    assert_eq!(client.ask(&["XADD", "s", "1-1", "f", &"x".repeat(6_000_000)]), bulk("1-1"));
+    assert_eq!(client.ask(&["XGROUP", "CREATE", "s", "g", "0"]), ok());
+    assert!(matches!(client.ask(&["XREADGROUP", "GROUP", "g", "c", "STREAMS", "s", ">"]), Array(_)));
+    let streams = [&["STREAMS"][..], &["s"; 12], &["0"; 12]].concat();
+    for words in [
+        [&["XREAD"][..], &streams].concat(),
+        [&["XREADGROUP", "GROUP", "g", "c"][..], &streams].concat(),
+        [&["XCLAIM", "s", "g", "c", "0"][..], &["1-1"; 12]].concat(),
+    ] {
+        assert!(matches!(client.ask(&words), Reply::Error(text) if text.contains("67108864")), "{}", words[0]);
+    }
+}
+
+#[test]
+fn a_script_scans_page_by_page() {
+    let directory = tempfile::tempdir().unwrap();
+    let server = Process::start(directory.path(), &[]);
+    let mut client = Client::connect(server.addr);
+    assert_eq!(client.ask(&["EVAL", "for n = 1, 2500 do redis.call('SET', n, n) end return 1", "0"]), Number(1));
+    let mut page = |cursor: &str| {
+        let script = "local page = redis.call('SCAN', ARGV[1]) return {page[1], #page[2]}";
+        let Array(page) = client.ask(&["EVAL", script, "0", cursor]) else { panic!("no page") };
+        (text(&page[0]), page[1].clone())
+    };
+    let (second, first_keys) = page("0");
+    let (third, second_keys) = page(&second);
+    assert_eq!((first_keys, second_keys, page(&third)), (Number(1000), Number(1000), ("0".to_owned(), Number(500))));
+    // The cursor of another index begins the scan again.
+    assert_eq!(page(&(third.parse::<u64>().unwrap() ^ 1 << 45).to_string()).0, second);
+}
