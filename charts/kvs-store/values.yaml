@@ -55,6 +55,8 @@ monitoring: {}
 logging: {}
 # Archive for a restore to any second: {target: {objectStorage: {bucket: shop, credentialsSecretRef: {name: s3-keys}}}, keep: 7d}.
 archive: {}
+# Keys that are evicted when the volume or the memory runs short: {databases: [1], prefixes: ["cache:"]}.
+cache: {}
 # These fields have no default here: maxValueBytes, maxChangeBytes, maxScriptMs, allowFlush, shards,
 # userIds (Fixed|Platform), readyWhenHibernated,
 # image, imagePullPolicy, imagePullSecrets, desiredState (Running|Hibernated),

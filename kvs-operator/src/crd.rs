@@ -10,6 +10,7 @@ mod archive;
 mod auth;
 mod backup;
 mod bootstrap;
+mod cache;
 mod common_metadata;
 mod definition;
 mod disruption;
@@ -47,6 +48,7 @@ pub use archive::Archive;
 pub use auth::{Auth, AuthMode, SecretKeyRef};
 pub use backup::{BackupTarget, BackupVolume, KvsBackup, KvsBackupSpec, KvsBackupStatus, StoreRef};
 pub use bootstrap::{BackupDirectory, BackupRef, Bootstrap};
+pub use cache::Cache;
 pub use common_metadata::CommonMetadata;
 pub use definition::definitions_yaml;
 pub use disruption::{Disruption, DisruptionBudget};
@@ -138,6 +140,9 @@ pub use values_schema::store_values_schema;
         .message("engineConfig.cacheCapacity may be set only when engine is sled; kvs leaves its cache to the system")
 )]
 #[x_kube(
+    validation = Rule::new("!has(self.cache) || self.engine == 'kvs'").message("cache may be set only when engine is kvs")
+)]
+#[x_kube(
     validation = Rule::new("!has(self.bootstrap) || self.engine == 'kvs'")
         .message("bootstrap may be set only when engine is kvs; sled has no backup")
 )]
@@ -183,7 +188,8 @@ pub struct KvsStoreSpec {
     #[serde(default)]
     pub thread_pool: ThreadPool,
 
-    /// Maximum size of a value, up to 64Mi. Defaults to 5Mi. A change restarts the server.
+    /// Maximum size of a value, up to 64Mi. Defaults to a sixteenth of the memory limit, or a thirty-second with several
+    /// replicas, and to at least 5Mi. A change restarts the server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "limits::max_value_bytes_schema")]
     pub max_value_bytes: Option<Quantity>,
@@ -203,6 +209,11 @@ pub struct KvsStoreSpec {
     /// ignore it. A change restarts the server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allow_flush: Option<bool>,
+
+    /// The keys that are evicted, roughly the oldest first, when the volume or the memory runs short. No other key is
+    /// ever evicted. Needs the engine kvs. Servers of version 0.4.0 and older ignore it. A change restarts the server.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cache: Option<Cache>,
 
     /// Number of shards, 1 to 32, for clients of Redis Cluster. Each shard has `replicas` members and a part of the
     /// keys. Setting the field restarts the servers once; changing the number moves keys while the store serves.

@@ -186,13 +186,17 @@ fn members_avoid_each_other_in_addition_to_the_users_affinity() {
 #[test]
 fn the_limits_of_a_request_reach_the_server_as_variables() {
     let set = stateful_set(
-        &valid(&store_with("{maxChangeBytes: 32Mi, maxScriptMs: 9000, allowFlush: false}")),
+        &valid(&store_with(
+            "{maxChangeBytes: 32Mi, maxScriptMs: 9000, allowFlush: false, cache: {databases: [1, 2], prefixes: [':1:', $(a)]}}",
+        )),
         &Observed::default(),
     );
     let variables = serde_json::json!([
         {"name": "KVS_MAX_CHANGE_BYTES", "value": "33554432"},
         {"name": "KVS_MAX_SCRIPT_MS", "value": "9000"},
         {"name": "KVS_ALLOW_FLUSH", "value": "false"},
+        {"name": "KVS_CACHE_DATABASES", "value": "1,2"},
+        {"name": "KVS_CACHE_PREFIXES", "value": ":1:,$$(a)"},
     ]);
     assert_eq!(serde_json::json!(set.spec.unwrap().template)["spec"]["containers"][0]["env"], variables);
 }

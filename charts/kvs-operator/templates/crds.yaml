@@ -397,6 +397,30 @@ spec:
                   rule: '!has(self.fromStore) || has(self.until) || (has(self.newest) && self.newest)'
                 - message: bootstrap.until reads an archive in persistentVolumeClaim or objectStorage; remove backupRef and newest
                   rule: '!has(self.until) || !has(self.backupRef) && !(has(self.newest) && self.newest)'
+              cache:
+                description: |-
+                  The keys that are evicted, roughly the oldest first, when the volume or the memory runs short. No other key is
+                  ever evicted. Needs the engine kvs. Servers of version 0.4.0 and older ignore it. A change restarts the server.
+                properties:
+                  databases:
+                    description: The databases, 0 to 15, whose keys are all cache.
+                    items:
+                      format: int32
+                      maximum: 15
+                      minimum: 0
+                      type: integer
+                    maxItems: 16
+                    type: array
+                  prefixes:
+                    description: The prefixes of the keys that are cache, in any database. A prefix has no comma, no white space and no final *.
+                    items:
+                      maxLength: 256
+                      minLength: 1
+                      pattern: ^[^,\s]*[^,\s*]$
+                      type: string
+                    maxItems: 64
+                    type: array
+                type: object
               commonMetadata:
                 description: Labels and annotations of all objects that the operator creates for the store. A change restarts the server.
                 properties:
@@ -642,7 +666,9 @@ spec:
                 minimum: 100
                 type: integer
               maxValueBytes:
-                description: Maximum size of a value, up to 64Mi. Defaults to 5Mi. A change restarts the server.
+                description: |-
+                  Maximum size of a value, up to 64Mi. Defaults to a sixteenth of the memory limit, or a thirty-second with several
+                  replicas, and to at least 5Mi. A change restarts the server.
                 maxLength: 20
                 x-kubernetes-int-or-string: true
                 x-kubernetes-validations:
@@ -1140,8 +1166,8 @@ spec:
                 properties:
                   growUpTo:
                     description: |-
-                      If set, the volumes grow by half whenever one of them is 80% full, up to this size. Their storage class must
-                      allow volume expansion.
+                      If set, the volumes grow by half whenever one of them is 80% full, up to this size. With a cache, they grow
+                      when two thirds are used, before any key is evicted. Their storage class must allow volume expansion.
                     maxLength: 20
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
@@ -1294,6 +1320,8 @@ spec:
               rule: '!has(self.engineConfig) || !has(self.engineConfig.compactionThreshold) || self.engine == ''kvs'''
             - message: engineConfig.cacheCapacity may be set only when engine is sled; kvs leaves its cache to the system
               rule: '!has(self.engineConfig) || !has(self.engineConfig.cacheCapacity) || self.engine == ''sled'''
+            - message: cache may be set only when engine is kvs
+              rule: '!has(self.cache) || self.engine == ''kvs'''
             - message: bootstrap may be set only when engine is kvs; sled has no backup
               rule: '!has(self.bootstrap) || self.engine == ''kvs'''
             - message: archive may be set only when engine is kvs and engineConfig.syncPolicy.mode is always, because it copies the Raft log

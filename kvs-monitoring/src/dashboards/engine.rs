@@ -133,6 +133,21 @@ const PANELS: &[Panel] = &[
         "How many keys does each store have?",
     ),
     lines(
+        "Evicted and expired keys",
+        Rate,
+        &[
+            (
+                "max by (namespace, kvsstore) (rate(kvs_evicted_keys_total{S}[R]))",
+                "evicted: {{namespace}}/{{kvsstore}}",
+            ),
+            (
+                "max by (namespace, kvsstore) (rate(kvs_expired_keys_total{S}[R]))",
+                "expired: {{namespace}}/{{kvsstore}}",
+            ),
+        ],
+        "Does the cache lose its keys before they expire?",
+    ),
+    lines(
         "Memory of the index",
         Bytes,
         &[("sum by (namespace, pod) (kvs_engine_index_memory_bytes{S})", "{{namespace}}/{{pod}}")],

@@ -16,8 +16,8 @@ pub struct Storage {
     #[schemars(schema_with = "size_schema")]
     pub size: String,
 
-    /// If set, the volumes grow by half whenever one of them is 80% full, up to this size. Their storage class must
-    /// allow volume expansion.
+    /// If set, the volumes grow by half whenever one of them is 80% full, up to this size. With a cache, they grow
+    /// when two thirds are used, before any key is evicted. Their storage class must allow volume expansion.
     #[serde(default, deserialize_with = "values::optional_quantity", skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "grow_up_to_schema")]
     pub grow_up_to: Option<String>,

@@ -13,13 +13,21 @@ use crate::quantity::Amount;
 
 /// A volume grows when less than this part of it is free: a fifth.
 const FREE_PART: u64 = 5;
+/// A server evicts its cache below a quarter, or on a small volume below an eighth and 48 MiB. Its volume grows before
+/// that: below a third, or below an eighth and this many bytes.
+const CACHE_MARGIN_BYTES: u64 = 64 * MIB;
 const MIB: u64 = 1 << 20;
 const GIB: u64 = 1 << 30;
 
 /// The size that a volume should grow to, in bytes; `None` if it has enough room.
-pub(super) fn wanted_bytes(volume: Volume, refuses_writes: bool) -> Option<u64> {
-    let is_short = refuses_writes || volume.available_bytes < volume.capacity_bytes / FREE_PART;
-    is_short.then(|| volume.capacity_bytes.saturating_add(volume.capacity_bytes / 2))
+pub(super) fn wanted_bytes(volume: Volume, refuses_writes: bool, evicts: bool) -> Option<u64> {
+    let Volume { capacity_bytes, available_bytes } = volume;
+    let least_bytes = match evicts {
+        true => (capacity_bytes / 3).max(capacity_bytes / 8 + CACHE_MARGIN_BYTES),
+        false => capacity_bytes / FREE_PART,
+    };
+    let is_short = refuses_writes || available_bytes < least_bytes;
+    is_short.then(|| capacity_bytes.saturating_add(capacity_bytes / 2))
 }
 
 /// Returns `store` with the size that its volumes should have now. `wanted_bytes` is the largest size that a member
@@ -65,7 +73,7 @@ mod tests {
         let claims: Vec<_> = claims.iter().map(|size| claim(size).unwrap()).collect();
         let bytes = |gib: f64| Amount::parse(&format!("{gib:.3}Gi")).unwrap().ceiling();
         let volume = Volume { capacity_bytes: bytes(capacity), available_bytes: bytes(capacity - used) };
-        next_size(store, &claims, wanted_bytes(volume, false)).spec.storage.size
+        next_size(store, &claims, wanted_bytes(volume, false, false)).spec.storage.size
     }
 
     #[test]
@@ -98,6 +106,16 @@ mod tests {
 
     #[test]
     fn a_server_that_refuses_writes_asks_for_more_whatever_is_free() {
-        assert_eq!(wanted_bytes(Volume { capacity_bytes: 100, available_bytes: 30 }, true), Some(150));
+        assert_eq!(wanted_bytes(Volume { capacity_bytes: 100, available_bytes: 30 }, true, false), Some(150));
+    }
+
+    #[test]
+    fn a_volume_grows_before_its_cache_is_evicted() {
+        let grows = |capacity_bytes, available_bytes| {
+            [false, true]
+                .map(|evicts| wanted_bytes(Volume { capacity_bytes, available_bytes }, false, evicts).is_some())
+        };
+        assert_eq!([grows(10 * GIB, 3 * GIB), grows(256 * MIB, 90 * MIB)], [[false, true]; 2]);
+        assert_eq!(grows(10 * GIB, 4 * GIB), [false; 2]);
     }
 }

@@ -139,7 +139,8 @@ impl Member {
         let view = status.and_then(|status| status.replication.clone()).map(|report| View::new(report, has_keys));
         self.responds = status.is_some();
         let before = std::mem::replace(&mut self.view, view);
-        let wanted_bytes = status.and_then(|status| growth::wanted_bytes(status.volume?, status.read_only?));
+        let wanted_bytes = status
+            .and_then(|status| growth::wanted_bytes(status.volume?, status.read_only?, status.evicts == Some(true)));
         let wants_other_size = std::mem::replace(&mut self.wanted_bytes, wanted_bytes) != wanted_bytes;
         let shards = status.and_then(|status| status.shards.clone());
         let shards = shards.map(|it| ShardsReport { copied_records: None, cross_slot_requests: BTreeMap::new(), ..it });

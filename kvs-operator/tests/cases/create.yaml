@@ -112,6 +112,11 @@
   reject: auth must have either tokenSecretRef or generateToken
 - {title: one shard, spec: {shards: 1}, accept: true}
 - {title: the most shards, spec: {shards: 32, replicas: 3, desiredState: Hibernated}, accept: true}
+- {title: a cache, spec: {cache: {databases: [1, 15], prefixes: ["cache:", ":1:"]}}, accept: true}
+- {title: a cache in database 16, spec: {cache: {databases: [16]}}, reject: databases, by: schema}
+- {title: an empty prefix of a cache, spec: {cache: {prefixes: [""]}}, reject: prefixes, by: schema}
+- {title: a pattern as a prefix, spec: {cache: {prefixes: ["cache:*"]}}, reject: prefixes, by: schema}
+- {title: a cache in sled, spec: {engine: sled, cache: {databases: [1]}}, reject: cache may be set only when engine is kvs}
 - {title: too many shards, spec: {shards: 33}, reject: shards, by: schema}
 - {title: no shards, spec: {shards: 0}, reject: shards, by: schema}
 - {title: shards of sled, spec: {shards: 1, engine: sled}, reject: shards may be set only when engine is kvs}

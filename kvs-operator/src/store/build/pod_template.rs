@@ -145,7 +145,7 @@ fn round_trip(store: &ValidStore) -> Option<EnvVar> {
     Some(EnvVar { name, value: Some(milliseconds.to_string()), value_from: None })
 }
 
-/// The limits of a Redis request. They are environment variables for the same reason as the [`round_trip`].
+/// The limits of a Redis request, and the cache. They are environment variables for the same reason as the [`round_trip`].
 fn request_limits(store: &ValidStore) -> impl Iterator<Item = EnvVar> {
     let change_bytes =
         store.spec.max_change_bytes.as_ref().and_then(|bytes| Amount::parse(&bytes.0).ok()).map(Amount::ceiling);
@@ -153,7 +153,19 @@ fn request_limits(store: &ValidStore) -> impl Iterator<Item = EnvVar> {
     let numbers = [("KVS_MAX_CHANGE_BYTES", change_bytes), ("KVS_MAX_SCRIPT_MS", script_ms)];
     let numbers = numbers.into_iter().filter_map(|(name, value)| Some((name, value?.to_string())));
     let flush = store.spec.allow_flush.map(|is_allowed| ("KVS_ALLOW_FLUSH", is_allowed.to_string()));
-    numbers.chain(flush).map(|(name, value)| EnvVar { name: name.to_owned(), value: Some(value), value_from: None })
+    let cache = store.spec.cache.clone().unwrap_or_default();
+    let databases: Vec<_> = cache.databases.iter().map(i32::to_string).collect();
+    // Kubernetes would replace `$(NAME)` in a value.
+    let cache = [
+        ("KVS_CACHE_DATABASES", databases.join(",")),
+        ("KVS_CACHE_PREFIXES", cache.prefixes.join(",").replace('$', "$$")),
+    ];
+    let cache = cache.into_iter().filter(|(_, list)| !list.is_empty());
+    numbers.chain(flush).chain(cache).map(|(name, value)| EnvVar {
+        name: name.to_owned(),
+        value: Some(value),
+        value_from: None,
+    })
 }
 
 /// The environment variable with which the members look each other up by short names, if their addresses are too long.
