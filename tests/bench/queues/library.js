@@ -9,7 +9,7 @@ const { openSync } = require("node:fs");
 const { createInterface } = require("node:readline");
 
 const { PYTHON, DIRECTORY } = process.env;
-const PROGRAMS = { BullMQ: ["node", "bullmq_jobs.js"], Celery: [PYTHON, "celery_jobs.py"], dramatiq: [PYTHON, "dramatiq_jobs.py"] };
+const PROGRAMS = { BullMQ: ["node", "bullmq_jobs.js"], Celery: [PYTHON, "celery_jobs.py"], dramatiq: [PYTHON, "dramatiq_jobs.py"], Sidekiq: ["ruby", "sidekiq_jobs.rb"] };
 
 class Library {
   acknowledged = new Set();

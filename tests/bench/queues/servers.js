@@ -1,4 +1,4 @@
-// Starts and kills the servers of queue.js and soak.js: three members, or Valkey with a replica and three Sentinels.
+// Starts and kills the servers of queue.js, soak.js and neighbours.js: three members, or Valkey with a replica and three Sentinels.
 // The environment variables SERVER and VALKEY name the programs, and DIRECTORY holds their data.
 "use strict";
 
@@ -59,6 +59,7 @@ class AnyMember extends Redis.AbstractConnector {
 const group = {
   name: "three members",
   ports: [4301, 4302, 4303],
+  flags: [],
   connection: { Connector: AnyMember },
   // Celery's address of the broker, for its process with this number. It tries the next member after a lost connection.
   broker: (number) => [0, 1, 2].map((step) => `redis://${HOST}:${group.ports[(number + step) % 3]}`).join(";"),
@@ -70,7 +71,7 @@ const group = {
   start(port) {
     const addresses = ["--addr", `${HOST}:${port}`, "--admin-addr", `${HOST}:${port + 2000}`];
     const members = ["--replication-members", this.ports.map(this.peer), "--replication-self", this.peer(port)];
-    start(port, SERVER, ["--data-dir", "data", ...addresses, ...members]);
+    start(port, SERVER, ["--data-dir", "data", ...addresses, ...members, ...this.flags]);
   },
   // The port of the leader, if all members are ready.
   async leaderOfAll() {
