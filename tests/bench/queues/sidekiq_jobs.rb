@@ -1,6 +1,7 @@
 # frozen_string_literal: true
 
 # A producer or a worker of Sidekiq; see library.js. A third of the jobs is scheduled, and a third needs a retry.
+require "set"
 require "sidekiq"
 
 Redis.silence_deprecations = true
