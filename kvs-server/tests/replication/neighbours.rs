@@ -13,6 +13,11 @@ const JOBS: usize = 100;
 /// As in Sidekiq, the client pushes the job in a second request.
 const TAKE_DUE: &str = "local job = redis.call('ZRANGE', 'schedule', 0, 0)[1] if job then redis.call('ZREM', 'schedule', job) end return job";
 
+/// The members and the MiB of each volume: one server, and in the long versions also a group, which needs twice the space.
+fn stores(mebibytes: u64) -> impl Iterator<Item = (usize, u64)> {
+    [(1, mebibytes), (MEMBERS, 2 * mebibytes)].into_iter().take(kvs_testing::sized(1, 2, 2))
+}
+
 /// Starts a store whose members have volumes of this size.
 fn on_volumes(count: usize, mebibytes: u64, arguments: &[&'static str]) -> (Members, Vec<LoopMount>) {
     let disks: Vec<_> = (0..count).map(|_| LoopMount::new(FileSystem::Ext4Ordered, mebibytes).unwrap()).collect();
@@ -33,7 +38,7 @@ fn text(reply: &Reply) -> String {
 #[test]
 #[ignore = "needs root, to mount file systems"]
 fn workers_start_and_put_their_jobs_back_on_a_volume_that_others_keep_full() {
-    for (count, mebibytes) in [(1, 64), (MEMBERS, 128)] {
+    for (count, mebibytes) in stores(64) {
         let (members, disks) = on_volumes(count, mebibytes, &[]);
         let connect = || Client::connect(members.addrs[follower(&members)]);
         let (mut cache, mut producer, page) = (connect(), connect(), "x".repeat(200_000));
@@ -82,7 +87,7 @@ fn workers_start_and_put_their_jobs_back_on_a_volume_that_others_keep_full() {
 #[test]
 #[ignore = "needs root, to mount file systems"]
 fn a_named_cache_is_evicted_before_any_write_is_refused() {
-    for (count, mebibytes) in [(1, 96), (MEMBERS, 192)] {
+    for (count, mebibytes) in stores(96) {
         let (members, disks) = on_volumes(count, mebibytes, &["--cache-databases", "1", "--cache-prefixes", "page:"]);
         let connect = || Client::connect(members.addrs[follower(&members)]);
         let (mut client, mut apart, mut subscriber) = (connect(), connect(), connect());
