@@ -170,6 +170,11 @@ impl<W: Waiter> Log<W> {
         self.supply.retired().iter().try_for_each(|oldest| self.seal_oldest(oldest))
     }
 
+    /// The segment that takes the appends.
+    pub(crate) fn active(&self) -> Arc<Segment> {
+        self.commit.active().segment
+    }
+
     /// Seals the active segment and all earlier ones, so that a compaction can rewrite them. The active segment stays
     /// unsealed if it is empty or if there is no space for the next segment.
     pub(crate) fn seal_active(&self) {

@@ -4,7 +4,7 @@
 //! Each turn evicts the cache of at most one segment, and compacts one step. It evicts nothing if compaction alone can
 //! free the missing space cheaply.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::time::{Duration, Instant};
 
 use super::compaction::Compactor;
@@ -17,13 +17,20 @@ use crate::kind::Kind;
 use crate::log::segments::segment::Segment;
 use crate::round::Work;
 use crate::sync::Arc;
+use crate::sync::atomic::Ordering;
 
 /// Compaction alone is cheap for a segment of which at least this percentage is reclaimable.
 const CHEAP_PERCENT: u64 = 25;
 /// How long the evictor waits for the sweep to free the pages of evicted collections.
 const SWEEP_TIME: Duration = Duration::from_secs(2);
+/// Replaces `SWEEP_TIME` when nothing else is left to evict.
+const LAST_SWEEP_TIME: Duration = Duration::from_secs(30);
 /// The pause of a turn that waits for the sweep.
 const SWEEP_CHECK: Duration = Duration::from_millis(20);
+/// One turn evicts `1 / BUSY_SHARE` of the collections in the active segment, because each may be large.
+const BUSY_SHARE: usize = 4;
+/// An active segment without such collections is searched again when it has grown by `1 / SEARCHES` of its size.
+const SEARCHES: u64 = 4;
 
 pub(super) struct Evictor<'a> {
     headroom: &'a Headroom,
@@ -32,11 +39,20 @@ pub(super) struct Evictor<'a> {
     /// For each segment that was searched, the sequence of its oldest key of the cache; `u64::MAX` if it has none.
     oldest: HashMap<u64, u64>,
     collections_evicted_at: Option<Instant>,
+    /// The id and the filled part of the active segment when it had nothing to evict.
+    searched_in_vain: Option<(u64, u64)>,
 }
 
 impl<'a> Evictor<'a> {
     pub(super) fn new(headroom: &'a Headroom, remover: &'a ExpiryRemover, compactor: &'a Compactor) -> Self {
-        Self { headroom, remover, compactor, oldest: HashMap::new(), collections_evicted_at: None }
+        Self {
+            headroom,
+            remover,
+            compactor,
+            oldest: HashMap::new(),
+            collections_evicted_at: None,
+            searched_in_vain: None,
+        }
     }
 
     /// Takes one turn if space or memory is short. Wakes the background thread for the next one.
@@ -59,14 +75,18 @@ impl<'a> Evictor<'a> {
     fn free(&mut self, missing_bytes: u64) -> Result<bool> {
         let has_garbage = self.compactor.reclaimable_bytes(CHEAP_PERCENT) >= missing_bytes;
         let needs_eviction = !has_garbage || self.headroom.has_excess_keys();
-        let has_evicted = needs_eviction && (self.awaits_sweep()? || self.evict_oldest()?);
+        let has_evicted = needs_eviction
+            && (self.awaits_sweep(SWEEP_TIME)?
+                || self.evict_oldest()?
+                || self.evict_busy()?
+                || self.awaits_sweep(LAST_SWEEP_TIME)?);
         let has_compacted = missing_bytes > 0 && self.compactor.free_space()?;
         Ok(has_evicted || has_garbage && has_compacted)
     }
 
     /// Whether evicted collections still hold their pages. Evicting more meanwhile could empty the whole cache.
-    fn awaits_sweep(&self) -> Result<bool> {
-        let is_recent = self.collections_evicted_at.is_some_and(|at| at.elapsed() < SWEEP_TIME);
+    fn awaits_sweep(&self, longest: Duration) -> Result<bool> {
+        let is_recent = self.collections_evicted_at.is_some_and(|at| at.elapsed() < longest);
         if is_recent && self.remover.reader.index.entries_in(TRASH_SPACE) > 0 {
             return self.remover.background.pause(SWEEP_CHECK).map(|()| true);
         }
@@ -102,18 +122,48 @@ impl<'a> Evictor<'a> {
             self.oldest.insert(segment.id, oldest);
             // A compaction mixes old and new records, so the search may show that another segment has older keys.
             if !keys.is_empty() && segments.get(1).is_none_or(|next| oldest <= self.age_of(next)) {
-                self.headroom.set_freeing(true);
-                keys.chunks(KEYS_AT_ONCE).try_for_each(|keys| self.evict(Evict(keys.to_vec())))?;
+                self.evict_all(&keys, has_collections)?;
                 self.oldest.insert(segment.id, u64::MAX);
-                self.collections_evicted_at = has_collections.then(Instant::now);
                 return Ok(true);
             }
         }
     }
 
+    /// Evicts some of the collections that were changed in the active segment, and returns whether there were any. The head
+    /// of a growing collection always lies there, while its pages fill the sealed segments.
+    fn evict_busy(&mut self) -> Result<bool> {
+        let (reader, _running) = (&self.remover.reader, self.remover.background.begin_job());
+        let active = reader.log.active();
+        let place = Some((active.id, active.written.load(Ordering::Relaxed) * SEARCHES / self.headroom.segment_bytes));
+        if place == self.searched_in_vain {
+            return Ok(false);
+        }
+        let (mut seen, mut keys) = (HashSet::new(), Vec::new());
+        self.remover.each_part(&active, |part, _, _| {
+            let key = &part.key[..];
+            let is_new = part.element.kind != Kind::String && self.headroom.cache.has(key) && seen.insert(key.to_vec());
+            if is_new && reader.find(reader.index.hash(key), key, false)?.held.is_some() {
+                keys.push(key.to_vec());
+            }
+            Ok(())
+        })?;
+        if keys.is_empty() {
+            self.searched_in_vain = place;
+            return Ok(false);
+        }
+        self.evict_all(&keys[..keys.len().div_ceil(BUSY_SHARE)], true).map(|()| true)
+    }
+
     /// A lower bound for the sequences of a segment's keys of the cache.
     fn age_of(&self, segment: &Arc<Segment>) -> u64 {
         self.oldest.get(&segment.id).copied().or(segment.sealed.get().map(|sealed| sealed.first)).unwrap_or(u64::MAX)
+    }
+
+    fn evict_all(&mut self, keys: &[Vec<u8>], has_collections: bool) -> Result<()> {
+        self.headroom.set_freeing(true);
+        keys.chunks(KEYS_AT_ONCE).try_for_each(|keys| self.evict(Evict(keys.to_vec())))?;
+        self.collections_evicted_at = has_collections.then(Instant::now);
+        Ok(())
     }
 
     fn evict(&self, keys: Evict) -> Result<()> {

@@ -135,6 +135,18 @@ impl ExpiryRemover {
         is_wanted: impl Fn(&Part<'_>) -> bool,
         mut visit: impl FnMut(Part<'_>, u64) -> Result<()>,
     ) -> Result<u64> {
+        self.each_part(segment, |part, offset, sequence| {
+            let is_live = || self.reader.index.entry_at(segment.slot(), offset, &part.key).is_some();
+            if is_wanted(&part) && is_live() { visit(part, sequence) } else { Ok(()) }
+        })
+    }
+
+    /// Like [`search`](Self::search), for all records that set a key, live or not. `visit` also gets their offset.
+    pub(super) fn each_part(
+        &self,
+        segment: &Segment,
+        mut visit: impl FnMut(Part<'_>, u64, u64) -> Result<()>,
+    ) -> Result<u64> {
         let end = segment.written.load(Ordering::Acquire);
         let mut lines = Lines::all(&self.reader.log, segment);
         while lines.position().offset < end {
@@ -145,11 +157,8 @@ impl ExpiryRemover {
                 continue;
             }
             for part in record::parts(line.payload).map_err(|error| corrupt(error.to_string()))?.0 {
-                if is_wanted(&part)
-                    && part.sets()
-                    && self.reader.index.entry_at(segment.slot(), offset, &part.key).is_some()
-                {
-                    visit(part, line.sequence)?;
+                if part.sets() {
+                    visit(part, offset, line.sequence)?;
                 }
             }
         }

@@ -31,7 +31,7 @@ pub(super) struct Headroom {
     pub(super) cache: Cache,
     storage: Arc<dyn Storage>,
     usage: Arc<Usage>,
-    segment_bytes: u64,
+    pub(super) segment_bytes: u64,
     /// The bytes that were appended since the last measurement.
     unmeasured_bytes: AtomicU64,
     /// The whole steps that are free above the reserve.

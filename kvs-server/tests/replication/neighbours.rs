@@ -112,6 +112,10 @@ fn a_named_cache_is_evicted_before_any_write_is_refused() {
         );
         let Some(Array(event)) = subscriber.reply() else { panic!("no event") };
         assert_eq!(event[2..], [bulk("__keyevent@0__:evicted"), bulk("page:0")]);
+        // The head of a growing collection never gets old.
+        for turn in 0..turns {
+            assert_eq!(client.ask(&["HSET", "page:all", &turn.to_string(), &page]), Number(1), "{turn}");
+        }
         assert!(!text(&client.ask(&["INFO", "stats"])).contains("evicted_keys:0"));
         assert!((0..count).all(|number| members.with(number, |server| server.metric("kvs_evicted_keys_total")) > 0.0));
         drop((members, disks));
