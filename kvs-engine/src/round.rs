@@ -22,8 +22,9 @@ use crate::program::{Program, run_within_limits};
 
 /// A round takes no further request when its changes, events and results have this many bytes.
 const MAX_BYTES: usize = 256 * 1024;
-/// On a full disk, only a worker may store a longer string. Such strings are what a cache consists of.
-const MAX_SHORT_STRING_BYTES: usize = 4 * 1024;
+/// On a full disk, only a worker may store a longer string. Such strings are what a cache consists of, and a client
+/// that connects for each request always has credit.
+const MAX_SHORT_STRING_BYTES: usize = 512;
 
 /// One request of a client.
 pub enum Work {
@@ -280,6 +281,6 @@ mod tests {
         let (take, worker) = ((false, false, true), (false, false, false));
         assert_eq!([stranger, on_credit, take, worker].map(|it| quarters(it, Kind::List, 9_000)), [1, 2, 3, 5]);
         assert_eq!([stranger, on_credit, worker].map(|it| quarters(it, Kind::String, 10)), [0, 2, 5]);
-        assert_eq!([stranger, on_credit, worker].map(|it| quarters(it, Kind::String, 9_000)), [0, 0, 5]);
+        assert_eq!([stranger, on_credit, worker].map(|it| quarters(it, Kind::String, 600)), [0, 0, 5]);
     }
 }
