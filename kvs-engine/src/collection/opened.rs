@@ -14,7 +14,7 @@ use crate::head::entry::{Entry, Item};
 use crate::kind::Kind;
 use crate::limits::check;
 
-/// The limit for the elements that one call returns, in bytes.
+/// The limit for the elements that one call returns, in bytes. The first element always fits.
 const MAX_RESULT_BYTES: usize = 64 * 1024 * 1024;
 /// The bytes that each element adds to a result beside its contents, so that empty elements count too.
 const ELEMENT_BYTES: usize = 6;
@@ -86,7 +86,9 @@ impl<'a, 's> Opened<'a, 's> {
         self.tree(order).visit(ranks, &mut |pages, entry| {
             let entry = Entry { value: entry.value.filter(|_| wants_values), ..entry };
             bytes = bytes.saturating_add(result_bytes(entry));
-            check("result", bytes, MAX_RESULT_BYTES.max(pages.draft.limits().value_bytes * 2 + ELEMENT_BYTES))?;
+            if !elements.is_empty() {
+                check("result", bytes, MAX_RESULT_BYTES)?;
+            }
             pages.draft.count_result(result_bytes(entry) + entry.items().count() * ITEM_MEMORY_BYTES)?;
             elements.push(convert(pages, entry)?);
             Ok(true)
