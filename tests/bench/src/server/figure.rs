@@ -161,12 +161,11 @@ pub fn with_cost<T>(
     metrics: &mut Metrics,
     work: impl FnOnce() -> Result<(T, u64)>,
 ) -> Result<T> {
-    let watched = server.watched();
-    let before = watched.cpu_time()?;
+    let before = server.cpu_time()?;
     let (done, operations) = work()?;
-    let spent = watched.cpu_time()?.saturating_sub(before);
+    let spent = server.cpu_time()?.saturating_sub(before);
     metrics.insert(format!("{prefix}cpu_us"), spent.as_secs_f64() * 1e6 / operations.max(1) as f64);
-    metrics.insert(format!("{prefix}resident_mib"), mebibytes(watched.resident_bytes()?));
+    metrics.insert(format!("{prefix}resident_mib"), mebibytes(server.watched().resident_bytes()?));
     Ok(done)
 }
 

@@ -25,8 +25,10 @@ pub fn all() -> Vec<Box<dyn Figure>> {
     all.push(Box::new(readers_beside_writers::ReadersBesideWriters { slow_disk: false }));
     all.push(Box::new(scrapes::Scrapes));
     all.extend(boxed(Commands::of_other_keys()));
-    all.push(Box::new(bullmq::BullMq::new(false)));
-    all.push(Box::new(bullmq::BullMq::new(true)));
+    for is_replicated in [false, true] {
+        all.push(Box::new(bullmq::BullMq::new(false, is_replicated)));
+        all.push(Box::new(bullmq::BullMq::new(true, is_replicated)));
+    }
     all.push(Box::new(restart::Restart));
     all.push(Box::new(readers_beside_writers::ReadersBesideWriters { slow_disk: true }));
     all.push(Box::new(rewrite::Rewrite));

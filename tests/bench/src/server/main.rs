@@ -9,6 +9,7 @@
 mod contestant;
 mod figure;
 mod figures;
+mod group;
 mod redis_benchmark;
 mod running;
 mod shim;

@@ -31,7 +31,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// Options for starting a server.
 #[derive(Debug, Clone, Default)]
 pub struct Options {
-    /// Additional flags for our server.
+    /// Additional flags.
     pub flags: Vec<String>,
     /// A library for `LD_PRELOAD`.
     pub preload: Option<PathBuf>,
@@ -51,6 +51,8 @@ pub struct Running {
     pub directory: PathBuf,
     pub options: Options,
     pub group: Option<ControlGroup>,
+    /// The other members or the replicas, whose CPU time counts too.
+    pub followers: Vec<Self>,
     child: Child,
 }
 
@@ -61,7 +63,8 @@ impl Running {
         let (addr, admin) = (free_address()?, free_address()?);
         let group = options.in_a_group.then(|| ControlGroup::new("kvs-bench", options.memory_bytes)).transpose()?;
         let child = launch(programs, contestant, directory, &options, [addr, admin], group.as_ref())?;
-        let mut running = Self { contestant, addr, admin, directory: directory.to_owned(), options, group, child };
+        let (directory, followers) = (directory.to_owned(), Vec::new());
+        let mut running = Self { contestant, addr, admin, directory, options, group, followers, child };
         running.wait_until(|running| {
             let (wire, ping) = contestant.ping();
             matches!(ask::ask(running.addr, wire, ping), Ok(Reply::Done | Reply::Value))
@@ -76,6 +79,11 @@ impl Running {
 
     pub fn watched(&self) -> Watched {
         Watched { pid: self.child.id() }
+    }
+
+    /// The CPU time of the server and its followers.
+    pub fn cpu_time(&self) -> Result<Duration> {
+        Ok(self.watched().cpu_time()? + self.followers.iter().map(Self::cpu_time).sum::<Result<Duration>>()?)
     }
 
     /// Sets the keys with the numbers `from..to`.
@@ -215,7 +223,7 @@ fn launch(
     match contestant {
         Contestant::Ours => {
             command.args(["--addr", &addr.to_string(), "--admin-addr", &admin.to_string(), "--log-level", "warn"]);
-            command.arg("--data-dir").arg(directory.join("data")).args(&options.flags);
+            command.arg("--data-dir").arg(directory.join("data"));
         }
         Contestant::Redis | Contestant::RedisEverysec | Contestant::Valkey => {
             let sync = if contestant == Contestant::RedisEverysec { "everysec" } else { "always" };
@@ -239,6 +247,7 @@ fn launch(
             command.arg("--dir").arg(directory);
         }
     }
+    command.args(&options.flags);
     for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("KVS_")) {
         command.env_remove(name);
     }
@@ -267,6 +276,6 @@ fn cores() -> usize {
 }
 
 /// A loopback address with a free port.
-fn free_address() -> Result<SocketAddr> {
+pub fn free_address() -> Result<SocketAddr> {
     Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?)
 }

@@ -15,6 +15,7 @@ use kvs_bench::row::{Better, Row};
 
 use crate::contestant::Contestant;
 use crate::figure::{Bench, Figure, byte_rows, names, with_cost_and_bytes};
+use crate::group;
 use crate::running::{Options, Running};
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/queues/bullmq_rate.js");
@@ -26,17 +27,22 @@ const SECONDS: f64 = 8.0;
 
 pub struct BullMq {
     has_backlog: bool,
+    /// Whether each contestant is a [group] of three servers.
+    is_replicated: bool,
     /// Each server with its client, started on first use. The client ends first.
     started: RefCell<BTreeMap<Contestant, (Client, Running)>>,
 }
 
 impl BullMq {
-    pub const fn new(has_backlog: bool) -> Self {
-        Self { has_backlog, started: RefCell::new(BTreeMap::new()) }
+    pub const fn new(has_backlog: bool, is_replicated: bool) -> Self {
+        Self { has_backlog, is_replicated, started: RefCell::new(BTreeMap::new()) }
     }
 
     fn start(&self, bench: &Bench, contestant: Contestant) -> Result<(Client, Running)> {
-        let server = bench.fresh(contestant, &self.name(), Options::default())?;
+        let server = match self.is_replicated {
+            true => group::start(bench, contestant, &self.name())?,
+            false => bench.fresh(contestant, &self.name(), Options::default())?,
+        };
         let backlog = if self.has_backlog { bench.scale.count(BACKLOG_JOBS) } else { 0 };
         let client = Client::start(server.addr.port(), backlog, bench.scale.count(WARM_UP_JOBS))?;
         server.wait_for_compaction()?;
@@ -46,7 +52,8 @@ impl BullMq {
 
 impl Figure for BullMq {
     fn name(&self) -> String {
-        if self.has_backlog { "bullmq-backlog" } else { "bullmq" }.to_owned()
+        let parts = [(true, "bullmq"), (self.is_replicated, "-three"), (self.has_backlog, "-backlog")];
+        parts.into_iter().filter_map(|(is_part, part)| is_part.then_some(part)).collect()
     }
 
     fn contestants(&self) -> Vec<&'static str> {
@@ -82,9 +89,10 @@ impl Figure for BullMq {
     fn rows(&self) -> Vec<Row> {
         let of_concurrency = |concurrency| {
             let name = format!("{}-{concurrency}", self.name());
-            let [logged, written] = byte_rows(&name, "KB/job");
             let rate = Row::new(&name, "jobs/s", "rate", Better::Higher);
-            [rate, logged, written].map(|row| row.of_part(&format!("{concurrency}.")))
+            let cpu = Row::new(&format!("{name}-cpu"), "µs/job", "cpu_us", Better::Lower);
+            let bytes = byte_rows(&name, "KB/job").into_iter().filter(|_| !self.is_replicated);
+            [rate, cpu].into_iter().chain(bytes).map(move |row| row.of_part(&format!("{concurrency}.")))
         };
         CONCURRENCIES.into_iter().flat_map(of_concurrency).collect()
     }

@@ -59,7 +59,9 @@ impl Commands {
 
     /// The figures that leave expiry times or collections behind. They run last on the shared servers.
     pub fn of_other_keys() -> Vec<Self> {
-        let large = |name, commands| Self { range: Some(ELEMENTS), fills: true, ..Self::new(name, 40_000, commands) };
+        // A journal reaches its full size after about 80,000 requests, or 50,000 of one client.
+        let large = |name, commands| Self { range: Some(ELEMENTS), fills: true, ..Self::new(name, 200_000, commands) };
+        let alone = |name, commands| Self { clients: 1, requests: 40_000, ..large(name, commands) };
         let queue: &[&[&str]] = &[&["lpush", "list:__rand_int__", VALUE], &["rpop", "list:__rand_int__"]];
         vec![
             Self {
@@ -71,6 +73,9 @@ impl Commands {
             large("large-list-64", &[&["lpush", "list", VALUE]]),
             large("large-hash-64", &[&["hset", "hash", "field:__rand_int__", NEW_VALUE]]),
             large("large-sorted-set-64", &[&["zadd", "ranking", RANDOM, "member:__rand_int__"]]),
+            alone("large-list-1", &[&["lpush", "list-1", VALUE]]),
+            alone("large-hash-1", &[&["hset", "hash-1", "field:__rand_int__", NEW_VALUE]]),
+            alone("large-sorted-set-1", &[&["zadd", "ranking-1", RANDOM, "member:__rand_int__"]]),
         ]
     }
 
