@@ -1,6 +1,7 @@
 //! Implements hashes, sets, lists, sorted sets and streams on a [`Draft`](crate::Draft). All five types use one counted
 //! B+tree. Its root is in the collection's head, which is the value of its key; all other nodes are hidden keys, called
-//! pages. So the engines store, replicate and back up collections like strings.
+//! pages. A busy collection logs patches of its pages in a journal, whose records are hidden keys too. So the engines store,
+//! replicate and back up collections like strings.
 //!
 //! `open` returns an empty collection for a missing key. Each change is written to the draft at once. Ranges are ranks,
 //! counted from 0.
@@ -25,6 +26,7 @@ mod opened;
 mod order;
 mod pages;
 mod records;
+mod retire;
 mod set;
 mod sorted_set;
 mod stream;
@@ -40,6 +42,7 @@ pub use hash::Hash;
 pub use inspect::{estimate_bytes, hash_seed};
 pub use keys::{copy, rename};
 pub use list::List;
+pub use retire::Retire;
 pub use set::Set;
 pub use sorted_set::SortedSet;
 pub use stream::Stream;

@@ -12,28 +12,37 @@ mod changes;
 mod content;
 mod decimal;
 mod operations;
+mod seal;
 mod source;
+mod trees;
 
 use std::collections::BTreeMap;
 use std::hash::Hasher as _;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use siphasher::sip::SipHasher13;
 
 use changes::Changes;
 pub(crate) use content::{Collection, Content, ContentChange};
 pub use decimal::sum as decimal_sum;
+pub use seal::CacheUpdate;
+pub(crate) use seal::Sealed;
 pub use source::{Change, Held, KeyPage, KnownSource, Listed, Paged, Source};
 pub(crate) use source::{check_listed, collect_listed};
+use trees::Trees;
+pub use trees::Writing;
 
 use crate::database::{is_internal, split};
 use crate::error::{Error, Result};
 use crate::head::node::Node;
-use crate::head::{disposal_of, parse_head};
+use crate::head::{Head, page_key, parse_head, parse_page, without_journal};
 use crate::kind::{Kind, WRONG_TYPE};
 use crate::limits::{Limits, ProgramLimits, check};
+use crate::node_cache::NodeCache;
+use crate::sync::Lock as _;
 
-/// The maximum number of unchanged heads and nodes that stay parsed. It holds the upper levels of a round's trees.
+/// The maximum number of unchanged heads that stay parsed.
 const MAX_PARSED: usize = 512;
 
 /// What an engine must store for a draft.
@@ -71,8 +80,11 @@ pub struct ChangedKey {
 pub struct Draft<'a> {
     source: &'a mut dyn Source,
     changes: Changes,
-    /// Heads and nodes as the source has them.
-    parsed: BTreeMap<Vec<u8>, Content>,
+    /// Heads as the source has them.
+    parsed: BTreeMap<Vec<u8>, Rc<Collection>>,
+    trees: Trees,
+    /// The collections whose journals are to be retired.
+    idle: Vec<(Vec<u8>, Held)>,
     request: Request,
     may_use_reserve: bool,
     /// Whether the draft puts the pages of the collections that it removes into the trash.
@@ -93,6 +105,8 @@ pub(crate) struct Request {
     pub(crate) is_upkeep: bool,
     pub(crate) hands_out: bool,
     message_bytes: usize,
+    /// See [`Draft::retire_journal`].
+    idle: Option<(Vec<u8>, Held)>,
     /// Why the changes must not be stored.
     failure: Option<Error>,
     limits: ProgramLimits,
@@ -119,12 +133,19 @@ impl<'a> Draft<'a> {
             source,
             changes: Changes::default(),
             parsed: BTreeMap::new(),
+            trees: Trees::default(),
+            idle: Vec::new(),
             request: Request::default(),
             may_use_reserve: false,
             adds_trash: true,
             limits,
             now,
         }
+    }
+
+    /// Makes the draft use the cache of its store. Call it before the first read.
+    pub(crate) fn share(&mut self, cache: &Arc<NodeCache>, writing: Writing) {
+        (self.trees.cache, self.trees.writing) = (Arc::clone(cache).into(), writing);
     }
 
     /// Makes the draft repeat the effects of another draft. These effects already include their trash.
@@ -247,26 +268,72 @@ impl<'a> Draft<'a> {
 
     /// The collection of a key, which must have this type; `None` if the key is missing.
     pub(crate) fn collection(&mut self, key: &[u8], kind: Kind) -> Result<Option<Rc<Collection>>> {
-        let parse = |Held { value, expires_at, kind: found }: Held| match found == kind {
-            true => Ok(Content::Collection(Rc::new(Collection { head: parse_head(&value)?, kind, expires_at }))),
+        let parse = |held: &Held| match held.kind == kind {
+            true => Ok(Rc::new(Collection { head: parse_head(&held.value)?, kind, expires_at: held.expires_at })),
             false => Err(WRONG_TYPE),
         };
-        match self.read_parsed(key, parse)? {
-            None => Ok(None),
-            Some(Content::Collection(collection)) if collection.kind == kind => Ok(Some(collection)),
-            Some(_) => Err(WRONG_TYPE),
-        }
+        let collection = match self.changes.get(key) {
+            Some(None) => return Ok(None),
+            Some(Some(Content::Collection(collection))) => Rc::clone(collection),
+            Some(Some(Content::Text(held))) => parse(held)?,
+            Some(Some(Content::Page(_))) => return Err(WRONG_TYPE),
+            None if let Some(collection) = self.parsed.get(key) => Rc::clone(collection),
+            None => {
+                let Some(collection) = self.get(key)?.as_ref().map(parse).transpose()? else { return Ok(None) };
+                if self.parsed.len() >= MAX_PARSED {
+                    self.parsed.clear();
+                }
+                self.parsed.insert(key.to_vec(), Rc::clone(&collection));
+                collection
+            }
+        };
+        if collection.kind == kind { Ok(Some(collection)) } else { Err(WRONG_TYPE) }
+    }
+
+    /// Prepares for reading the [nodes](Self::node) of the collection with this key.
+    pub(crate) fn open_tree(&mut self, key: &[u8], head: &Head) -> Result<()> {
+        let opened = self.trees.open(self.source, key, head, self.now);
+        opened.inspect_err(|error| self.request.failure = Some(error.clone()))
     }
 
     /// The node in a page; `None` if the page is missing.
-    pub(crate) fn node(&mut self, key: &[u8], parse: impl FnOnce(&[u8]) -> Result<Node>) -> Result<Option<Rc<Node>>> {
-        let content = self.read_parsed(key, |held| parse(&held.value).map(|node| Content::Page(Rc::new(node))))?;
-        Ok(if let Some(Content::Page(node)) = content { Some(node) } else { None })
+    pub(crate) fn node(&mut self, id: u128, page: u64) -> Result<Option<Arc<Node>>> {
+        match self.changes.get(&page_key(id, page)) {
+            Some(None) => Ok(None),
+            Some(Some(Content::Page(node))) => Ok(Some(Arc::clone(node))),
+            Some(Some(other)) => parse_page(&other.to_held(true).value, id, page).map(|node| Some(Arc::new(node))),
+            None => self.trees.node(self.source, id, page).inspect_err(|it| self.request.failure = Some(it.clone())),
+        }
     }
 
-    /// Whether a page is known to hold this node. Reads nothing.
-    pub(crate) fn has_node(&self, key: &[u8], node: &Node) -> bool {
-        matches!(self.known(key), Some(Content::Page(known)) if **known == *node)
+    /// Whether a page of a collection may have a chain after this draft.
+    pub(crate) fn may_have_chains(&self, id: u128) -> bool {
+        self.trees.open.get(&id).is_some_and(|open| open.may_patch || !open.version.journal.is_empty())
+    }
+
+    /// The pages that have a chain in the source.
+    pub(crate) fn pages_with_chains(&self, id: u128) -> Vec<u64> {
+        self.trees.open.get(&id).map_or_else(Vec::new, |open| open.cached.locked().journal().pages().collect())
+    }
+
+    /// Ends the chains of these pages, if the draft stores their trash record.
+    pub(crate) fn end_chains(&mut self, id: u128, trash_key: Vec<u8>, pages: Vec<u64>) {
+        if let Some(open) = self.trees.open.get_mut(&id) {
+            open.trashed.insert(trash_key, pages);
+        }
+    }
+
+    /// Frees the journal and all pages of a head whose key the caller removes.
+    pub(crate) fn dispose(&mut self, head: &Head) {
+        self.disposal(head).for_each(|(key, content)| self.changes.set(key, content));
+    }
+
+    /// Makes the draft retire the oldest records in the journal of a key, unless it changes the key.
+    pub(crate) fn retire_journal(&mut self, key: &[u8]) -> Result<()> {
+        let Some(held) = self.get(key)?.filter(|held| held.kind != Kind::String) else { return Ok(()) };
+        self.open_tree(key, &parse_head(&held.value)?)?;
+        (self.request.idle, self.request.needs_space) = (Some((key.to_vec(), held)), true);
+        Ok(())
     }
 
     /// Removes a key of any type; returns whether it existed.
@@ -364,16 +431,18 @@ impl<'a> Draft<'a> {
         self.changes.begin_request();
         self.may_use_reserve = false;
         let result = work(self);
-        let request = std::mem::take(&mut self.request);
+        let mut request = std::mem::take(&mut self.request);
+        let idle = request.idle.take();
         let admitted = result.and_then(|result| {
             request.check()?;
             let changes = self.changes.of_request();
             admit(&request, &changes).map(|()| (result, request, changes))
         });
         if admitted.is_ok() {
-            self.changes.keep_request()
+            self.idle.extend(idle);
+            self.changes.keep_request();
         } else {
-            self.changes.roll_back_request()
+            self.changes.roll_back_request();
         }
         admitted
     }
@@ -389,32 +458,22 @@ impl<'a> Draft<'a> {
     /// The draft has changes or messages, but a read failed or the changes were too large.
     pub fn finish(mut self) -> Result<Effects> {
         self.request.check()?;
-        let Request { is_changed, expired, messages, needs_space, is_upkeep, .. } = std::mem::take(&mut self.request);
-        Ok(Effects { changes: self.into_changes(), is_changed, expired, messages, needs_space, is_upkeep })
+        let Request { is_changed, expired, messages, needs_space, is_upkeep, idle, .. } =
+            std::mem::take(&mut self.request);
+        self.idle.extend(idle);
+        let Sealed { changes, update, .. } = self.seal();
+        update.commit();
+        Ok(Effects { changes, is_changed, expired, messages, needs_space, is_upkeep })
     }
 
-    /// Encodes the changes, in ascending key order.
-    pub(crate) fn into_changes(self) -> Vec<Change> {
-        self.changes.into_sorted().map(|(key, content)| (key, content.map(Content::into_held))).collect()
+    /// Whether a read has failed only because the draft [writes nothing](Writing::Nothing).
+    pub(crate) fn has_missed(&self) -> bool {
+        self.trees.has_missed
     }
 
-    /// The content of a key, if it needs no read.
-    fn known(&self, key: &[u8]) -> Option<&Content> {
-        self.changes.get(key).map_or_else(|| self.parsed.get(key), Option::as_ref)
-    }
-
-    fn read_parsed(&mut self, key: &[u8], parse: impl FnOnce(Held) -> Result<Content>) -> Result<Option<Content>> {
-        match self.known(key) {
-            Some(Content::Text(held)) => return parse(Held::clone(held)).map(Some),
-            Some(content) => return Ok(Some(content.clone())),
-            None => {}
-        }
-        let Some(content) = self.get(key)?.map(parse).transpose()? else { return Ok(None) };
-        if self.parsed.len() >= MAX_PARSED {
-            self.parsed.clear();
-        }
-        self.parsed.insert(key.to_vec(), content.clone());
-        Ok(Some(content))
+    /// Ends the draft of a round.
+    pub(crate) fn seal(self) -> Sealed {
+        seal::seal(self.trees, self.source, self.changes.into_sorted(), self.idle, self.now)
     }
 
     fn read(&mut self, key: &[u8], wants_value: bool) -> Result<Option<Held>> {
@@ -427,8 +486,8 @@ impl<'a> Draft<'a> {
             Some(held) if held.kind != Kind::String && !wants_value => self.read(key, true),
             Some(held) => {
                 self.request.expired.push(key.to_vec());
-                let disposal = self.disposal(&held);
-                disposal.for_each(|(key, content)| self.changes.set_for_request(key, content));
+                let disposal = self.removed_head(&held).map(|head| self.disposal(&head));
+                disposal.into_iter().flatten().for_each(|(key, content)| self.changes.set_for_request(key, content));
                 self.changes.set_for_request(key.to_vec(), None);
                 Ok(None)
             }
@@ -465,13 +524,20 @@ impl<'a> Draft<'a> {
     }
 
     fn discard(&mut self, old: &Held) {
-        self.disposal(old).for_each(|(key, content)| self.changes.set(key, content));
+        self.removed_head(old).inspect(|head| self.dispose(head));
     }
 
-    /// The changes that free the pages of a collection, or put them into the trash. A string has none.
-    fn disposal(&self, old: &Held) -> impl Iterator<Item = ContentChange> + use<> {
-        let changes = if self.adds_trash && old.kind != Kind::String { disposal_of(&old.value) } else { Vec::new() };
-        changes.into_iter().map(|(key, value)| (key, value.map(|value| Held::new(value, None).into())))
+    /// The head whose pages the draft must free with a value. A damaged head has none; `repair` removes its pages.
+    fn removed_head(&self, old: &Held) -> Option<Head> {
+        (self.adds_trash && old.kind != Kind::String).then(|| Head::parse(&old.value))?
+    }
+
+    /// The changes that free the pages and the journal of a collection, or put them into the trash.
+    fn disposal(&self, head: &Head) -> impl Iterator<Item = ContentChange> + use<> {
+        if head.id != 0 {
+            self.trees.forget(head.id);
+        }
+        head.disposal().into_iter().map(|(key, value)| (key, value.map(|value| Held::new(value, None).into())))
     }
 }
 
@@ -506,7 +572,7 @@ impl Source for Draft<'_> {
 pub fn version_of(held: Option<&Held>) -> u64 {
     let Some(Held { value, expires_at, kind }) = held else { return 0 };
     let mut hasher = SipHasher13::new();
-    hasher.write(value);
+    hasher.write(if *kind == Kind::String { value } else { without_journal(value) });
     hasher.write_u64(expires_at.unwrap_or(u64::MAX));
     // The version of a string is part of replicated logs, so it can't include the type.
     if *kind != Kind::String {

@@ -296,6 +296,12 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
         self.trash(MAX_PAGE_KEYS).map(|keys| keys.len() as u64)
     }
 
+    /// The keys for which [`Retire`](crate::collection::Retire) should run before the next call.
+    #[doc(hidden)]
+    fn idle_collections(&self) -> Vec<Vec<u8>> {
+        Vec::new()
+    }
+
     /// The durable changes and messages of the store; `None` if the engine does not report them.
     #[doc(hidden)]
     fn feed(&self) -> Option<Arc<Feed>> {

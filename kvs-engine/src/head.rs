@@ -2,13 +2,14 @@
 //! holds the roots of the collection's trees, so a small collection needs no other key. FORMAT.md describes the text.
 //!
 //! Invariants:
-//! * a collection keeps its id once it has one, and never uses a page number twice;
+//! * a collection keeps its id once it has one, and never uses the number of a page or of a journal record twice;
 //! * each page has one owner: an entry in a head, in another page, or in a trash record.
 
 pub(crate) mod entry;
 pub(crate) mod node;
 
-use std::rc::Rc;
+use std::ops::Range;
+use std::sync::Arc;
 
 use self::entry::{Entry, Parser, write_number};
 use self::node::Node;
@@ -18,13 +19,17 @@ use crate::error::{Error, Result};
 /// Room for the fields before the roots, in bytes.
 const FIELDS_BYTES: usize = 96;
 
-/// A removal frees up to this many pages itself, so that jobs and sessions never reach the trash.
+/// What precedes the number in the key of a journal record.
+const JOURNAL: &[u8] = b"log/";
+
+/// A removal frees up to this many pages and as many journal records itself, so that jobs and sessions never reach
+/// the trash.
 const MAX_PAGES_FREED_AT_ONCE: usize = 16;
 
-/// The value of a collection's key. A trash record is a head too, whose root holds the entries to free.
+/// The value of a collection's key. A trash record is a head too, whose root or journal is to be freed.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Head {
-    /// The number of changes, so that a change in a page also changes the head.
+    /// Differs after each change, so that a change in a page also changes the head.
     pub(crate) revision: u64,
     /// The random part of the keys of the pages; 0 until the collection needs a page.
     pub(crate) id: u128,
@@ -33,7 +38,9 @@ pub(crate) struct Head {
     pub(crate) last_id: u128,
     /// The second root has the scores of a sorted set, or the consumer groups of a stream. The copies of a head share a
     /// root until it changes.
-    pub(crate) roots: [Rc<Node>; 2],
+    pub(crate) roots: [Arc<Node>; 2],
+    /// The numbers of the records in the journal; `0..0` until the collection has had one.
+    pub(crate) journal: Range<u64>,
 }
 
 impl Head {
@@ -51,8 +58,50 @@ impl Head {
             label => parse_stream_id(label)?,
         };
         let first = Node::parse(&mut parser)?;
-        let second = if parser.0.is_empty() { Node::default() } else { Node::parse(&mut parser)? };
-        parser.0.is_empty().then_some(Self { revision, id, next_page, last_id, roots: [first, second].map(Rc::new) })
+        let second =
+            if parser.0.first().is_some_and(u8::is_ascii_digit) { Node::parse(&mut parser)? } else { Node::default() };
+        let mut journal = 0..0;
+        if parser.skip(b'+') {
+            journal = parser.number().filter(|_| parser.skip(b'-'))?..parser.number()?;
+        }
+        let is_sound = parser.0.is_empty() && journal.start <= journal.end;
+        is_sound.then(|| Self { revision, id, next_page, last_id, roots: [first, second].map(Arc::new), journal })
+    }
+
+    /// Whether a tree has nodes in pages.
+    pub(crate) fn has_nodes(&self) -> bool {
+        self.roots.iter().any(|root| !root.is_leaf())
+    }
+
+    /// The changes that free the journal: removals of a few records, or else a trash record with its value.
+    pub(crate) fn journal_disposal(&self) -> Vec<(Vec<u8>, Option<Vec<u8>>)> {
+        match self.journal.end - self.journal.start <= MAX_PAGES_FREED_AT_ONCE as u64 {
+            true => self.journal.clone().map(|number| (journal_key(self.id, number), None)).collect(),
+            false => self.journal_trash().map(|(key, value)| (key, Some(value))).into_iter().collect(),
+        }
+    }
+
+    /// The trash record for the journal; `None` if that is empty.
+    pub(crate) fn journal_trash(&self) -> Option<(Vec<u8>, Vec<u8>)> {
+        let Self { id, journal, .. } = self;
+        let value = || Self { id: *id, journal: journal.clone(), ..Self::default() }.to_text();
+        (!journal.is_empty()).then(|| (numbered_key(TRASH, *id, JOURNAL, journal.start), value()))
+    }
+
+    /// The changes that free the pages and the journal of a removed head.
+    pub(crate) fn disposal(&self) -> Vec<(Vec<u8>, Option<Vec<u8>>)> {
+        let pages = || self.roots.iter().flat_map(|root| root.entries()).flat_map(Entry::owned_pages);
+        let mut changes = self.journal_disposal();
+        if !self.has_nodes() && pages().count() <= MAX_PAGES_FREED_AT_ONCE {
+            changes.extend(pages().map(|page| (page_key(self.id, page), None)));
+        } else {
+            changes.extend(self.tree_trash().map(|(key, value)| (key, Some(value))));
+        }
+        changes
+    }
+
+    fn tree_trash(&self) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
+        self.roots.iter().filter_map(|root| trash_record(self.id, self.next_page, Arc::clone(root)))
     }
 
     /// About the length of the text, in bytes.
@@ -61,7 +110,7 @@ impl Head {
     }
 
     pub(crate) fn to_text(&self) -> Vec<u8> {
-        let Self { revision, id, next_page, last_id, roots: [first, second] } = self;
+        let Self { revision, id, next_page, last_id, roots: [first, second], journal } = self;
         let mut text = Vec::with_capacity(FIELDS_BYTES + self.bytes());
         write_number(*revision, &mut text);
         text.push(b',');
@@ -79,12 +128,30 @@ impl Head {
         if !second.is_empty() {
             second.write(&mut text);
         }
+        if journal.end > 0 {
+            for (mark, number) in [(b'+', journal.start), (b'-', journal.end)] {
+                text.push(mark);
+                write_number(number, &mut text);
+            }
+        }
         text
     }
 }
 
 pub(crate) fn parse_head(text: &[u8]) -> Result<Head> {
     Head::parse(text).ok_or_else(|| Error::corrupt("collection", "the head is damaged"))
+}
+
+/// The error for a collection whose pages or journal are damaged.
+pub(crate) fn damaged(id: u128, reason: &str) -> Error {
+    Error::corrupt(format!("collection {id:032x}"), reason)
+}
+
+/// The node in the text of a page.
+pub(crate) fn parse_page(text: &[u8], id: u128, page: u64) -> Result<Node> {
+    let mut parser = Parser(text);
+    let node = Node::parse(&mut parser).filter(|_| parser.0.is_empty());
+    node.ok_or_else(|| damaged(id, &format!("page {page} is not a node")))
 }
 
 /// Whether the head of a stream has consumer groups. Most heads need no parsing, because a second root follows a `]`.
@@ -98,34 +165,45 @@ pub fn has_groups(head: &[u8]) -> bool {
 /// none; `repair` removes its pages.
 #[must_use]
 pub fn trash_of(value_of_head: &[u8]) -> Vec<(Vec<u8>, Vec<u8>)> {
-    let Head { id, next_page, roots, .. } = Head::parse(value_of_head).unwrap_or_default();
-    roots.into_iter().filter_map(|root| trash_record(id, next_page, root)).collect()
+    let head = Head::parse(value_of_head).unwrap_or_default();
+    head.tree_trash().chain(head.journal_trash()).collect()
 }
 
-/// The changes that free all pages of a removed head: removals of a few pages, or else trash records with their values.
-/// A damaged head has none; `repair` removes its pages.
-pub(crate) fn disposal_of(value_of_head: &[u8]) -> Vec<(Vec<u8>, Option<Vec<u8>>)> {
-    let Head { id, next_page, roots, .. } = Head::parse(value_of_head).unwrap_or_default();
-    let pages = || roots.iter().flat_map(|root| root.entries()).flat_map(Entry::owned_pages);
-    if roots.iter().all(|root| root.is_leaf()) && pages().count() <= MAX_PAGES_FREED_AT_ONCE {
-        return pages().map(|page| (page_key(id, page), None)).collect();
-    }
-    roots
-        .into_iter()
-        .filter_map(|root| trash_record(id, next_page, root))
-        .map(|(key, value)| (key, Some(value)))
-        .collect()
+/// Whether the collection of a head has ever had a journal.
+#[must_use]
+pub fn has_journal(head: &[u8]) -> bool {
+    without_journal(head).len() < head.len()
+}
+
+/// The text of a head without the numbers of its journal, which change without a change of the elements.
+pub(crate) fn without_journal(head: &[u8]) -> &[u8] {
+    let digits = head.iter().rev().take_while(|byte| byte.is_ascii_digit() || **byte == b'-').count();
+    head[..head.len() - digits].strip_suffix(b"+").unwrap_or(head)
 }
 
 /// The trash record for the pages of a node's entries; `None` if they have no pages. The key is unique, because it
 /// names one of these pages.
-pub(crate) fn trash_record(id: u128, next_page: u64, node: Rc<Node>) -> Option<(Vec<u8>, Vec<u8>)> {
-    let key = numbered_key(TRASH, id, node.first_page()?);
-    Some((key, Head { id, next_page, roots: [node, Rc::default()], ..Head::default() }.to_text()))
+pub(crate) fn trash_record(id: u128, next_page: u64, node: Arc<Node>) -> Option<(Vec<u8>, Vec<u8>)> {
+    let key = numbered_key(TRASH, id, b"", node.first_page()?);
+    Some((key, Head { id, next_page, roots: [node, Arc::default()], ..Head::default() }.to_text()))
 }
 
 pub(crate) fn page_key(id: u128, page: u64) -> Vec<u8> {
-    numbered_key(PAGES, id, page)
+    numbered_key(PAGES, id, b"", page)
+}
+
+pub(crate) fn journal_key(id: u128, number: u64) -> Vec<u8> {
+    numbered_key(PAGES, id, JOURNAL, number)
+}
+
+/// The range of keys with all pages of a collection, and without its journal.
+pub(crate) fn page_key_range(id: u128) -> Range<Vec<u8>> {
+    page_key(id, 0)..numbered_key(PAGES, id, b":", 0)
+}
+
+/// The number at the end of a page's key.
+pub(crate) fn page_number(key: &[u8]) -> Option<u64> {
+    Parser(key.rsplit(|byte| *byte == b'/').next()?).number()
 }
 
 /// The text of a stream's id: `<milliseconds>-<sequence>`.
@@ -143,11 +221,12 @@ pub(crate) fn parse_hex(digits: &[u8]) -> Option<u128> {
     digits.iter().try_fold(0, add).filter(|_| (1..=32).contains(&digits.len()))
 }
 
-fn numbered_key(prefix: &[u8], id: u128, page: u64) -> Vec<u8> {
+fn numbered_key(prefix: &[u8], id: u128, infix: &[u8], page: u64) -> Vec<u8> {
     let mut key = Vec::with_capacity(64);
     key.extend_from_slice(prefix);
     write_id(id, &mut key);
     key.push(b'/');
+    key.extend_from_slice(infix);
     write_number(page, &mut key);
     key
 }

@@ -50,6 +50,7 @@ mod error;
 pub mod feed;
 #[doc(hidden)]
 pub mod head;
+mod journal;
 mod kind;
 mod kvs;
 pub mod limits;
@@ -58,6 +59,7 @@ mod log_throttle;
 mod memory;
 #[doc(hidden)]
 pub mod moving;
+mod node_cache;
 mod operation;
 mod options;
 mod ownership;
@@ -86,7 +88,8 @@ pub use clock::Clock;
 pub use completion::{Complete, Completion};
 #[doc(hidden)]
 pub use draft::{
-    Change, ChangedKey, Draft, Effects, Held, KeyPage, KnownSource, Listed, Paged, Source, decimal_sum, version_of,
+    CacheUpdate, Change, ChangedKey, Draft, Effects, Held, KeyPage, KnownSource, Listed, Paged, Source, Writing,
+    decimal_sum, version_of,
 };
 pub use engine::{DiskRead, Entries, KeyIterator, KvsEngine, PlainSet};
 pub use error::{Error, Result};

@@ -74,6 +74,12 @@ pub struct Options {
     /// The keys that the engine `kvs` may evict; by default none.
     #[doc(hidden)]
     pub cache: Option<Cache>,
+    /// The memory for the parsed pages and the journals of large collections, in bytes; by default 128 MiB.
+    #[doc(hidden)]
+    pub node_cache_bytes: Option<usize>,
+    /// Whether busy collections log patches instead of whole pages, which needs format 9; by default they do.
+    #[doc(hidden)]
+    pub journals: Option<bool>,
 }
 
 /// See [`Options::remove_expired`].
@@ -94,6 +100,8 @@ impl Default for Options {
             clock: Clock::default(),
             remove_expired: None,
             cache: None,
+            node_cache_bytes: None,
+            journals: None,
         }
     }
 }

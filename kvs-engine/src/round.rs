@@ -12,7 +12,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use crate::draft::{Change, Content, ContentChange, Draft, Request};
+use crate::draft::{CacheUpdate, Change, Content, ContentChange, Draft, Request, Sealed};
 use crate::error::{Error, Result};
 use crate::feed::Event;
 use crate::head::has_groups;
@@ -124,6 +124,12 @@ pub struct Round {
     pub changes: Vec<Change>,
     /// The changes of the clients' keys, and the messages.
     pub history: History,
+    /// The keys among the changes that have no event, because only their journal has changed.
+    pub silent_keys: Vec<Vec<u8>>,
+    /// What the cache must learn if the round is kept.
+    pub cache_update: CacheUpdate,
+    /// Whether the results are void, because a draft that [writes nothing](crate::Writing::Nothing) lacked a journal.
+    pub has_missed: bool,
     /// The payload of a request's panic.
     pub(crate) panic: Option<Box<dyn Any + Send>>,
 }
@@ -163,7 +169,11 @@ impl Round {
                 break;
             }
         }
-        Self { ran, changes: draft.into_changes(), history, panic }
+        let has_missed = draft.has_missed();
+        let Sealed { changes, heads, update: cache_update } = draft.seal();
+        let silent_keys =
+            heads.into_iter().filter_map(|(key, head)| (!history.amend(&key, head)).then_some(key)).collect();
+        Self { ran, changes, history, silent_keys, cache_update, has_missed, panic }
     }
 }
 
@@ -213,6 +223,15 @@ impl History {
             self.push(Step::Change { key, content, has_expired });
         }
         messages.into_iter().for_each(|(channel, payload)| self.push(Step::Message { channel, payload }));
+    }
+
+    /// Gives the last change of a key the head that is stored. Returns `false` if no request has changed the key.
+    fn amend(&mut self, key: &[u8], head: Content) -> bool {
+        let last = self.steps.iter_mut().flatten().rev().find_map(|step| match step {
+            Step::Change { key: changed, content, .. } if changed == key => Some(content),
+            _ => None,
+        });
+        last.map(|content| *content = Some(head)).is_some()
     }
 
     /// Drops the last change of a key, if the next step only changes the elements of the same collection again.

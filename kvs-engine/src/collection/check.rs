@@ -14,22 +14,26 @@ use crate::draft::{Draft, Held, Source};
 use crate::error::Result;
 use crate::head::entry::{Entry, Item};
 use crate::head::node::Node;
-use crate::head::{Head, parse_head};
+use crate::head::{Head, journal_key, parse_head};
 use crate::kind::Kind;
 use crate::limits::Limits;
 
-/// Checks a head and its trees, and calls `visit` with the key of each page. A string must be a trash record.
+/// Checks a head and its trees, and calls `visit` with the key of each page and journal record. A string must be a
+/// trash record.
 ///
 /// # Errors
 /// [`Error::Corruption`](crate::Error::Corruption) if a page is missing or damaged, and the errors of the source.
 pub fn page_keys(source: &mut dyn Source, held: &Held, visit: &mut dyn FnMut(&[u8])) -> Result<()> {
     let head = parse_head(&held.value)?;
     let mut draft = Draft::new(source, Limits::default(), 0);
-    let mut walk = Walk { pages: Pages::new(&mut draft, &head), seen: HashSet::new(), visit };
     if held.kind == Kind::String {
-        return head.roots.iter().try_for_each(|root| walk.node(root, None, &mut |_, _, _| Ok(())));
+        let mut walk = Walk { pages: Pages::of_trash(&mut draft, &head), seen: HashSet::new(), visit };
+        head.roots.iter().try_for_each(|root| walk.node(root, None, &mut |_, _, _| Ok(())))?;
+        return walk.journal(&head);
     }
-    check_collection(&mut walk, &head, held.kind)
+    let mut walk = Walk { pages: Pages::open(&mut draft, b"", &head)?, seen: HashSet::new(), visit };
+    check_collection(&mut walk, &head, held.kind)?;
+    walk.journal(&head)
 }
 
 fn check_collection(walk: &mut Walk<'_, '_, '_>, head: &Head, kind: Kind) -> Result<()> {
@@ -98,6 +102,18 @@ struct Walk<'a, 's, 'v> {
 }
 
 impl Walk<'_, '_, '_> {
+    /// Checks the journal, after the trees.
+    fn journal(&mut self, head: &Head) -> Result<()> {
+        if let Some(page) = self.pages.draft.pages_with_chains(head.id).into_iter().find(|it| !self.seen.contains(it)) {
+            return Err(self.pages.damaged_page(page, "has patches, but no owner"));
+        }
+        for key in head.journal.clone().map(|number| journal_key(head.id, number)) {
+            self.pages.draft.peek(&key)?.ok_or_else(|| self.pages.damaged("a record of the journal is missing"))?;
+            (self.visit)(&key);
+        }
+        Ok(())
+    }
+
     /// Checks a subtree. Trash has no order, and the pages that its entries share may be freed already.
     fn node(&mut self, node: &Node, order: Option<Order>, check: &mut ElementCheck<'_>) -> Result<()> {
         for (index, entry) in node.entries().enumerate() {
@@ -111,7 +127,7 @@ impl Walk<'_, '_, '_> {
                 self.element(entry, order.is_none(), check)?;
                 continue;
             }
-            let (page, child) = self.pages.take_child(node, index)?;
+            let (page, child) = self.pages.child(node, index)?;
             if order.is_some_and(|order| order.separator(&child) != Entry { child: None, ..entry }) {
                 return Err(self.pages.damaged_page(page, "does not begin as its parent says"));
             }

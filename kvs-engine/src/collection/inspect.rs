@@ -19,7 +19,7 @@ pub fn estimate_bytes(draft: &mut Draft<'_>, key: &[u8], max_leaves: usize) -> R
         return Ok(Some(held.value.len() as u64));
     }
     let head = parse_head(&held.value)?;
-    let mut pages = Pages::new(draft, &head);
+    let mut pages = Pages::open(draft, key, &head)?;
     // The second tree of a sorted set repeats the elements of the first.
     let roots = &head.roots[..if held.kind == Kind::Stream { 2 } else { 1 }];
     roots.iter().map(|root| bytes_below(&mut pages, root, max_leaves.max(1))).sum::<Result<_>>().map(Some)

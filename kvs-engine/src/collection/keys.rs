@@ -1,9 +1,9 @@
 //! Renames and copies keys of any type.
 
 use super::pages::{Pages, copied_id};
-use crate::draft::{Draft, Held};
+use crate::draft::{Content, Draft, Held};
 use crate::error::{Error, Result};
-use crate::head::entry::Entry;
+use crate::head::entry::{Entry, Item};
 use crate::head::node::Node;
 use crate::head::{page_key, parse_head};
 use crate::kind::Kind;
@@ -33,8 +33,8 @@ pub fn copy(draft: &mut Draft<'_>, from: &[u8], to: &[u8]) -> Result<()> {
     if held.kind != Kind::String {
         let mut head = parse_head(&held.value)?;
         if head.id != 0 {
-            let mut pages = Pages::new(draft, &head);
-            head.id = copied_id(head.id);
+            let mut pages = Pages::open(draft, from, &head)?;
+            (head.id, head.journal) = (copied_id(head.id), 0..0);
             head.roots.iter().try_for_each(|root| copy_pages(&mut pages, root, head.id))?;
             held.value = head.to_text();
         }
@@ -44,13 +44,14 @@ pub fn copy(draft: &mut Draft<'_>, from: &[u8], to: &[u8]) -> Result<()> {
 
 /// Copies all pages below a node to the same numbers of another id.
 fn copy_pages(pages: &mut Pages<'_, '_>, node: &Node, new_id: u128) -> Result<()> {
-    for page in node.entries().flat_map(Entry::owned_pages) {
+    for page in node.entries().flat_map(Entry::items).filter_map(Item::owned_page) {
         let copied = Held::new(pages.read(page)?, None);
         pages.draft.put_head(page_key(new_id, page), Some(copied))?;
     }
     for index in (0..node.len()).filter(|_| !node.is_leaf()) {
-        let (_, child) = pages.child(node, index)?;
+        let (page, child) = pages.child(node, index)?;
         copy_pages(pages, &child, new_id)?;
+        pages.draft.put_content(page_key(new_id, page), Some(Content::Page(child)))?;
     }
     Ok(())
 }

@@ -6,7 +6,7 @@
 //! collection keeps the key of its hash function, so a cursor stays valid when the form changes.
 
 use std::collections::HashMap;
-use std::rc::Rc;
+use std::sync::Arc;
 
 use super::opened::{Opened, result_bytes};
 use super::order::Order;
@@ -207,7 +207,7 @@ impl<'t, 'a, 's> Names<'t, 'a, 's> {
         }
         elements.sort_unstable_by(|left, right| (&left.0, &left.1).cmp(&(&right.0, &right.1)));
         let sorted = elements.iter().map(|(label, _, entry)| Entry { label: label.as_bytes(), ..*entry });
-        **root = Rc::new(Node::new(0, sorted));
+        **root = Arc::new(Node::new(0, sorted));
         Ok(())
     }
 
@@ -217,7 +217,7 @@ impl<'t, 'a, 's> Names<'t, 'a, 's> {
         if root.is_leaf() && !is_small(root) && root.first_page().is_none() {
             let mut entries: Vec<_> = root.entries().map(|entry| Entry { label: b"", ..entry }).collect();
             entries.sort_by_cached_key(|entry| integer(entry.name?.inline()?));
-            *root = Rc::new(Node::new(0, entries));
+            *root = Arc::new(Node::new(0, entries));
         }
     }
 }

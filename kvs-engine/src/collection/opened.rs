@@ -2,12 +2,11 @@
 //! back.
 
 use std::ops::Range;
-use std::rc::Rc;
 
 use super::order::Order;
 use super::pages::Pages;
 use super::tree::Tree;
-use crate::draft::{Collection, Content, Draft};
+use crate::draft::{Collection, Draft};
 use crate::error::Result;
 use crate::head::Head;
 use crate::head::entry::{Entry, Item};
@@ -39,7 +38,7 @@ impl<'a, 's> Opened<'a, 's> {
             None => (Head::default(), None, false),
             Some(collection) => (collection.head.clone(), collection.expires_at, true),
         };
-        Ok(Self { pages: Pages::new(draft, &head), head, key: key.to_vec(), kind, expires_at, exists })
+        Ok(Self { pages: Pages::open(draft, key, &head)?, head, key: key.to_vec(), kind, expires_at, exists })
     }
 
     pub(super) fn exists(&self) -> bool {
@@ -108,11 +107,13 @@ impl<'a, 's> Opened<'a, 's> {
 
     /// Writes the head after a change. Removes the key of an empty collection, unless it is a stream.
     pub(super) fn save(&mut self) -> Result<()> {
-        self.head.revision += 1;
         self.pages.update(&mut self.head);
         self.exists = self.len() > 0 || self.kind == Kind::Stream;
         let collection = || Collection { head: self.head.clone(), kind: self.kind, expires_at: self.expires_at };
-        let content = self.exists.then(|| Content::Collection(Rc::new(collection())));
+        let content = self.exists.then(|| collection().into());
+        if !self.exists {
+            self.pages.dispose(&mut self.head);
+        }
         self.pages.draft.put_content(self.key.clone(), content)
     }
 }

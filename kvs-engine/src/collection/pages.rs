@@ -1,38 +1,61 @@
 //! Defines `Pages`, which reads, writes and frees the pages of one collection. A page holds a node, or one long item.
 //!
 //! Invariant: a loaded node is one level below its parent and has the count that the parent names. So a walk through
-//! damaged pages ends, and each rank of the parent exists in the child.
+//! damaged pages ends, and each rank of the parent exists in the child. The trash has only images, whose counts may be
+//! outdated.
 
 use std::borrow::Cow;
 use std::hash::{BuildHasher as _, Hasher as _, RandomState};
-use std::rc::Rc;
+use std::sync::Arc;
 
 use siphasher::sip::SipHasher13;
 
 use crate::draft::{Content, Draft, Held};
 use crate::error::{Error, Result};
-use crate::head::entry::{Child, Item, Parser};
+use crate::head::entry::{Child, Item};
 use crate::head::node::Node;
-use crate::head::{Head, page_key, trash_record};
+use crate::head::{Head, damaged, page_key, parse_page, trash_record};
 
 /// The longest name or value inside a node, in bytes. A longer one has a page of its own.
 pub(super) const MAX_INLINE_BYTES: usize = 512;
+/// A command walks the same few paths several times, so this many nodes are remembered.
+const MAX_RECENT_NODES: usize = 16;
 
 /// The pages of one collection in a draft.
 pub(super) struct Pages<'a, 's> {
     pub(super) draft: &'a mut Draft<'s>,
     id: u128,
     next_page: u64,
+    is_trash: bool,
+    /// Some pages, with their nodes as the draft has them.
+    recent: Vec<(u64, Arc<Node>)>,
 }
 
 impl<'a, 's> Pages<'a, 's> {
-    pub(super) fn new(draft: &'a mut Draft<'s>, head: &Head) -> Self {
-        Self { draft, id: head.id, next_page: head.next_page }
+    pub(super) fn open(draft: &'a mut Draft<'s>, key: &[u8], head: &Head) -> Result<Self> {
+        draft.open_tree(key, head)?;
+        Ok(Self { is_trash: false, ..Self::of_trash(draft, head) })
     }
 
-    /// Records the id and the next page number in the head.
+    pub(super) fn of_trash(draft: &'a mut Draft<'s>, record: &Head) -> Self {
+        Self { draft, id: record.id, next_page: record.next_page, is_trash: true, recent: Vec::new() }
+    }
+
+    /// Records a change in the head. With nodes in pages, its revision becomes a random number of 17 digits. So a cache
+    /// can tell it from the change of another leader.
     pub(super) fn update(&self, head: &mut Head) {
+        const LOWEST: u64 = 10u64.pow(16);
+        head.revision = if head.has_nodes() { LOWEST + random() % (9 * LOWEST) } else { head.revision + 1 };
         (head.id, head.next_page) = (self.id, self.next_page);
+    }
+
+    /// Frees the journal of a collection that has become empty. If the caller fills it again, it gets a new id.
+    pub(super) fn dispose(&mut self, head: &mut Head) {
+        if self.id != 0 {
+            self.draft.dispose(head);
+            self.recent.clear();
+            (self.id, self.next_page, *head) = (0, 0, Head { revision: head.revision, ..Head::default() });
+        }
     }
 
     /// Gives the collection an id, unless it has one.
@@ -56,17 +79,15 @@ impl<'a, 's> Pages<'a, 's> {
     }
 
     /// The page number and the node of a branch's child.
-    pub(super) fn child(&mut self, branch: &Node, index: usize) -> Result<(u64, Rc<Node>)> {
+    pub(super) fn child(&mut self, branch: &Node, index: usize) -> Result<(u64, Arc<Node>)> {
         let Child { count, page } = branch.entry(index).child.expect("each entry of a branch has a child");
-        let (id, key) = (self.id, self.key(page));
-        let parse = |text: &[u8]| {
-            let mut parser = Parser(text);
-            let node = Node::parse(&mut parser).filter(|_| parser.0.is_empty());
-            node.ok_or_else(|| damaged(id, &format!("page {page} is not a node")))
+        let node = match self.is_trash {
+            true => Some(Arc::new(parse_page(&self.read(page)?, self.id, page)?)),
+            false if page < self.next_page => self.node(page)?,
+            false => None,
         };
-        let node = if page < self.next_page { self.draft.node(&key, parse)? } else { None };
         let node = node.ok_or_else(|| self.damaged_page(page, "is missing"))?;
-        if node.height() + 1 != branch.height() || node.count() != count {
+        if node.height() + 1 != branch.height() || node.count() != count && !self.is_trash {
             return Err(self.damaged_page(page, "does not match its parent"));
         }
         Ok((page, node))
@@ -75,16 +96,26 @@ impl<'a, 's> Pages<'a, 's> {
     /// Like [`child`](Self::child), for a caller that rewrites or frees the page.
     pub(super) fn take_child(&mut self, branch: &Node, index: usize) -> Result<(u64, Node)> {
         let (page, node) = self.child(branch, index)?;
-        Ok((page, Rc::unwrap_or_clone(node)))
+        Ok((page, Arc::unwrap_or_clone(node)))
     }
 
-    /// Stores a node, unless the page holds it already, as a branch does when only a value below it has changed.
     pub(super) fn write_node(&mut self, page: u64, node: Node) -> Result<()> {
-        let key = self.key(page);
-        if self.draft.has_node(&key, &node) {
-            return Ok(());
+        let node = Arc::new(node);
+        self.remember(page, Some(&node));
+        self.draft.put_content(self.key(page), Some(Content::Page(node)))
+    }
+
+    fn node(&mut self, page: u64) -> Result<Option<Arc<Node>>> {
+        if let Some((_, node)) = self.recent.iter().find(|(known, _)| *known == page) {
+            return Ok(Some(Arc::clone(node)));
         }
-        self.draft.put_content(key, Some(Content::Page(Rc::new(node))))
+        self.draft.node(self.id, page).inspect(|node| self.remember(page, node.as_ref()))
+    }
+
+    fn remember(&mut self, page: u64, node: Option<&Arc<Node>>) {
+        let is_full = self.recent.len() >= MAX_RECENT_NODES;
+        self.recent.retain(|(known, _)| *known != page && !is_full);
+        self.recent.extend(node.map(|node| (page, Arc::clone(node))));
     }
 
     /// The item for a name or a value. Writes long bytes to a new page.
@@ -114,13 +145,33 @@ impl<'a, 's> Pages<'a, 's> {
     }
 
     pub(super) fn free(&mut self, page: u64) -> Result<()> {
+        self.remember(page, None);
         self.draft.put_head(self.key(page), None)
     }
 
     /// Leaves the pages of a node's entries, and all pages below them, to the sweeper.
     pub(super) fn trash(&mut self, node: Node) -> Result<()> {
-        let Some((key, value)) = trash_record(self.id, self.next_page, Rc::new(node)) else { return Ok(()) };
+        if node.is_empty() {
+            return Ok(());
+        }
+        let node = Arc::new(node);
+        let Some((key, value)) = trash_record(self.id, self.next_page, Arc::clone(&node)) else { return Ok(()) };
+        if !self.is_trash && self.draft.may_have_chains(self.id) {
+            let mut pages = Vec::new();
+            self.find_nodes_below(&node, &mut pages)?;
+            self.draft.end_chains(self.id, key.clone(), pages);
+        }
         self.draft.put_head(key, Some(Held::new(value, None)))
+    }
+
+    /// Reads the branches below a branch, but no leaf.
+    fn find_nodes_below(&mut self, branch: &Node, pages: &mut Vec<u64>) -> Result<()> {
+        pages.extend(branch.entries().filter_map(|entry| entry.child).map(|child| child.page));
+        for index in (0..branch.len()).filter(|_| branch.height() > 1) {
+            let (_, child) = self.child(branch, index)?;
+            self.find_nodes_below(&child, pages)?;
+        }
+        Ok(())
     }
 
     pub(super) fn key(&self, page: u64) -> Vec<u8> {
@@ -143,10 +194,6 @@ impl<'a, 's> Pages<'a, 's> {
     pub(super) fn damaged_page(&self, page: u64, reason: &str) -> Error {
         self.damaged(&format!("page {page} {reason}"))
     }
-}
-
-fn damaged(id: u128, reason: &str) -> Error {
-    Error::corrupt(format!("collection {id:032x}"), reason)
 }
 
 /// A new id with the same upper half, so that the hashes of names stay valid in a copy.

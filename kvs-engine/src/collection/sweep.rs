@@ -1,19 +1,19 @@
-//! Defines `Sweep`, the program that frees the pages of removed collections and subtrees.
+//! Defines `Sweep`, the program that frees the pages and journals of removed collections and subtrees.
 //!
 //! Invariant: only its trash record leads to such a page, so a sweep needs only the lock of that record.
 
 use std::borrow::Cow;
-use std::rc::Rc;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 
 use super::pages::Pages;
 use crate::database::TRASH;
-use crate::draft::Draft;
+use crate::draft::{Draft, Held};
 use crate::error::{Error, Result};
 use crate::head::node::Node;
-use crate::head::parse_head;
+use crate::head::{journal_key, parse_head};
 use crate::moving::mark_key;
 use crate::operation::{Operation, Outcome};
 use crate::program::{Conversion, Program};
@@ -45,14 +45,20 @@ impl Sweep {
     fn sweep(&self, draft: &mut Draft<'_>) -> Result<()> {
         let record = if self.0.starts_with(TRASH) { draft.get(&self.0)? } else { None };
         let Some(record) = record else { return Ok(()) };
-        let head = parse_head(&record.value)?;
+        let mut head = parse_head(&record.value)?;
         if draft.peek(&mark_key(head.id))?.is_some() {
             return Ok(());
         }
         draft.put_head(self.0.clone(), None)?;
-        let mut pages = Pages::new(draft, &head);
+        for number in head.journal.by_ref().take(MAX_FREED_PAGES) {
+            draft.put_head(journal_key(head.id, number), None)?;
+        }
+        if let Some((key, rest)) = head.journal_trash() {
+            draft.put_head(key, Some(Held::new(rest, None)))?;
+        }
+        let mut pages = Pages::of_trash(draft, &head);
         // The nodes on the path to the next entry. Their own pages are already freed.
-        let mut path: Vec<Node> = head.roots.map(Rc::unwrap_or_clone).into();
+        let mut path: Vec<Node> = head.roots.map(Arc::unwrap_or_clone).into();
         let mut freed = 0;
         while let Some(node) = path.last_mut().filter(|_| freed + MAX_PAGES_OF_ENTRY <= MAX_FREED_PAGES) {
             let Some(index) = node.len().checked_sub(1).filter(|_| node.first_page().is_some()) else {

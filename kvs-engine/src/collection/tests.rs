@@ -4,6 +4,7 @@ mod bulk;
 mod costs;
 mod damage;
 mod groups;
+mod journals;
 mod models;
 mod store;
 

@@ -9,17 +9,19 @@
 use std::cmp::Ordering;
 use std::mem;
 use std::ops::Range;
-use std::rc::Rc;
+use std::sync::Arc;
 
 use super::order::Order;
 use super::pages::Pages;
 use crate::error::Result;
 use crate::head::entry::{Child, Entry};
-use crate::head::node::Node;
+use crate::head::node::{Node, Place};
 
-/// A node with more bytes is split. Each change writes whole nodes to the log, so they are small.
+/// A node with more bytes is split. A change may write whole nodes to the log, so they are small.
 pub(super) const MAX_NODE_BYTES: usize = 2048;
-/// A changed node with fewer bytes is merged with a neighbor.
+/// A branch with more bytes moves from the head to a page, because each change writes the whole head.
+const MAX_ROOT_BRANCH_BYTES: usize = 256;
+/// A changed node with fewer bytes is merged with a neighbor, unless it is at an end of a list or a stream.
 const MIN_NODE_BYTES: usize = 512;
 /// Many elements are inserted in runs of this size. Halving a run gives leaves that are three quarters full.
 const RUN_BYTES: usize = 12 * MAX_NODE_BYTES;
@@ -42,7 +44,7 @@ pub(super) type Visitor<'v, 'a, 's> = dyn FnMut(&mut Pages<'a, 's>, Entry<'_>) -
 /// One tree of an open collection.
 pub(super) struct Tree<'t, 'a, 's> {
     pub(super) pages: &'t mut Pages<'a, 's>,
-    pub(super) root: &'t mut Rc<Node>,
+    pub(super) root: &'t mut Arc<Node>,
     pub(super) order: Order,
 }
 
@@ -117,25 +119,37 @@ impl<'a, 's> Tree<'_, 'a, 's> {
 
     /// Removes the elements at these ranks, which must exist and ascend. Visits each node once.
     pub(super) fn remove_all(&mut self, ranks: &[u64]) -> Result<()> {
-        self.edit(|editor, root| editor.remove_all(root, ranks, 0))
+        self.edit(Place::Anywhere, |editor, root| editor.remove_all(root, ranks, 0))
     }
 
     fn splice(&mut self, ranks: Range<u64>, new: &Node) -> Result<()> {
         let ranks = within(&ranks, &(0..self.root.count()));
-        self.edit(|editor, root| editor.splice(root, ranks, new))
+        let place = match self.order {
+            Order::Position | Order::StreamId if ranks.end == self.root.count() => Place::Back,
+            Order::Position | Order::StreamId if ranks.start == 0 => Place::Front,
+            _ => Place::Anywhere,
+        };
+        self.edit(place, |editor, root| editor.splice(root, ranks, new))
     }
 
     /// Changes the tree, and then splits or lowers its root.
-    fn edit(&mut self, change: impl FnOnce(&mut Editor<'_, 'a, 's>, &mut Node) -> Result<()>) -> Result<()> {
-        let (mut editor, root) = (Editor { pages: self.pages, order: self.order }, Rc::make_mut(self.root));
+    fn edit(
+        &mut self,
+        place: Place,
+        change: impl FnOnce(&mut Editor<'_, 'a, 's>, &mut Node) -> Result<()>,
+    ) -> Result<()> {
+        let (mut editor, root) = (Editor { pages: self.pages, order: self.order, place }, Arc::make_mut(self.root));
         change(&mut editor, root)?;
-        while root.bytes() > MAX_NODE_BYTES && root.len() > 1 {
+        while root.bytes() > if root.is_leaf() { MAX_NODE_BYTES } else { MAX_ROOT_BRANCH_BYTES } && root.len() > 1 {
             *root = editor.write(mem::take(root), Vec::new())?;
         }
         while !root.is_leaf() && root.len() == 1 {
-            let (page, child) = self.pages.take_child(root, 0)?;
+            let (page, child) = self.pages.child(root, 0)?;
+            if !child.is_leaf() && child.len() > 1 && child.bytes() > MAX_ROOT_BRANCH_BYTES / 2 {
+                break;
+            }
             self.pages.free(page)?;
-            *root = child;
+            *root = Arc::unwrap_or_clone(child);
         }
         if root.is_empty() {
             *root = Node::default();
@@ -197,6 +211,7 @@ impl Search<'_, '_, '_> {
 struct Editor<'t, 'a, 's> {
     pages: &'t mut Pages<'a, 's>,
     order: Order,
+    place: Place,
 }
 
 impl Editor<'_, '_, '_> {
@@ -272,7 +287,7 @@ impl Editor<'_, '_, '_> {
         mut kept: Node,
         mut pages: Vec<u64>,
     ) -> Result<()> {
-        if !kept.is_empty() && kept.bytes() < MIN_NODE_BYTES {
+        if !kept.is_empty() && kept.bytes() < MIN_NODE_BYTES && self.place == Place::Anywhere {
             pages.extend(self.merge_neighbor(branch, &mut indexes, &mut kept)?);
         }
         branch.splice(indexes, &self.write(kept, pages)?);
@@ -298,9 +313,11 @@ impl Editor<'_, '_, '_> {
     /// Writes a node to as many pages as it needs, and returns a branch over them. Reuses or frees `old_pages`.
     fn write(&mut self, node: Node, mut old_pages: Vec<u64>) -> Result<Node> {
         let (mut branch, mut parts) = (Node::new(node.height() + 1, None), Vec::new());
-        node.into_parts(MAX_NODE_BYTES, &mut parts);
-        for part in parts {
-            let page = old_pages.pop().unwrap_or_else(|| self.pages.allocate());
+        node.into_parts(MAX_NODE_BYTES, self.place, &mut parts);
+        // The part with the old entries keeps their page, which then needs at most a patch.
+        let first_old = if self.place == Place::Front { parts.len().saturating_sub(old_pages.len()) } else { 0 };
+        for (index, part) in parts.into_iter().enumerate() {
+            let page = old_pages.pop_if(|_| index >= first_old).unwrap_or_else(|| self.pages.allocate());
             branch.push(Entry { child: Some(Child { count: part.count(), page }), ..self.order.separator(&part) });
             self.pages.write_node(page, part)?;
         }

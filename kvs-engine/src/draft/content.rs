@@ -2,6 +2,7 @@
 //! Contents are shared and never change, so a draft keeps an earlier one without a copy.
 
 use std::rc::Rc;
+use std::sync::Arc;
 
 use super::source::Held;
 use crate::head::Head;
@@ -12,7 +13,7 @@ use crate::kind::Kind;
 pub(crate) type ContentChange = (Vec<u8>, Option<Content>);
 
 /// The content of a collection's key.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Collection {
     pub(crate) head: Head,
     pub(crate) kind: Kind,
@@ -23,7 +24,7 @@ pub(crate) struct Collection {
 pub(crate) enum Content {
     Text(Rc<Held>),
     Collection(Rc<Collection>),
-    Page(Rc<Node>),
+    Page(Arc<Node>),
 }
 
 impl Content {
@@ -52,6 +53,16 @@ impl Content {
         }
     }
 
+    /// The parsed head; `None` for a string, a page and a damaged head.
+    pub(crate) fn to_collection(&self) -> Option<Rc<Collection>> {
+        match self {
+            Self::Collection(collection) => Some(Rc::clone(collection)),
+            Self::Text(held) if held.kind != Kind::String => Head::parse(&held.value)
+                .map(|head| Rc::new(Collection { head, kind: held.kind, expires_at: held.expires_at })),
+            Self::Text(_) | Self::Page(_) => None,
+        }
+    }
+
     /// The content as the store has it, without the value unless `wants_value` is set.
     pub(crate) fn to_held(&self, wants_value: bool) -> Held {
         let mut value = Vec::new();
@@ -73,5 +84,11 @@ impl Content {
 impl From<Held> for Content {
     fn from(held: Held) -> Self {
         Self::Text(Rc::new(held))
+    }
+}
+
+impl From<Collection> for Content {
+    fn from(collection: Collection) -> Self {
+        Self::Collection(Rc::new(collection))
     }
 }

@@ -17,6 +17,16 @@ const MAX_COUNT: u64 = 1 << 59;
 /// The spare room of a copy, in bytes and in entries. A node is copied to be changed, and most changes add one entry.
 const SPARE_BYTES: usize = 256;
 const SPARE_ENTRIES: usize = 2;
+/// The memory of a cached node beside its text and its ends.
+const CACHED_BYTES: usize = 160;
+
+/// Where a tree is changed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Place {
+    Front,
+    Back,
+    Anywhere,
+}
 
 /// The sums over an entry and all entries before it.
 #[derive(Debug, Clone, Copy, Default)]
@@ -102,6 +112,26 @@ impl Node {
         self.text.len()
     }
 
+    /// The memory that the node takes in a cache.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        CACHED_BYTES + self.text.capacity() + self.ends.capacity() * size_of::<End>()
+    }
+
+    /// Where the text of an entry begins.
+    pub(crate) fn offset(&self, index: usize) -> usize {
+        self.start(index).bytes
+    }
+
+    /// The text of some entries.
+    pub(crate) fn text(&self, indexes: Range<usize>) -> &[u8] {
+        &self.text[self.offset(indexes.start)..self.offset(indexes.end)]
+    }
+
+    /// The number of entries that end at or before an offset.
+    pub(crate) fn entries_before(&self, offset: usize) -> usize {
+        self.ends.partition_point(|end| end.bytes <= offset)
+    }
+
     /// The number of elements in the subtree.
     pub(crate) fn count(&self) -> u64 {
         self.start(self.len()).count
@@ -170,16 +200,25 @@ impl Node {
         let start = self.start(index);
         let moved = |end: End| End { bytes: end.bytes - start.bytes, count: end.count - start.count };
         let ends = self.ends.drain(index..).map(moved).collect();
-        Self { height: self.height, text: self.text.split_off(start.bytes), ends }
+        let text = self.text.split_off(start.bytes);
+        // A cache would keep the room of the whole node for its first part.
+        self.text.shrink_to_fit();
+        self.ends.shrink_to_fit();
+        Self { height: self.height, text, ends }
     }
 
-    /// Halves the node until each part has at most `max_bytes` or one entry. An empty node has no parts.
-    pub(crate) fn into_parts(mut self, max_bytes: usize, parts: &mut Vec<Self>) {
+    /// Splits the node until each part has at most `max_bytes` or one entry. An empty node has no parts. If it grows at
+    /// one end, the parts towards the other end are full.
+    pub(crate) fn into_parts(mut self, max_bytes: usize, place: Place, parts: &mut Vec<Self>) {
         if self.bytes() > max_bytes && self.len() > 1 {
-            let middle = self.ends.partition_point(|end| end.bytes <= self.bytes() / 2);
-            let right = self.split_off(middle.max(1));
-            self.into_parts(max_bytes, parts);
-            right.into_parts(max_bytes, parts);
+            let index = match place {
+                Place::Front => self.entries_before(self.bytes() - max_bytes - 1) + 1,
+                Place::Back => self.entries_before(max_bytes),
+                Place::Anywhere => self.entries_before(self.bytes() / 2),
+            };
+            let right = self.split_off(index.clamp(1, self.len() - 1));
+            self.into_parts(max_bytes, place, parts);
+            right.into_parts(max_bytes, place, parts);
         } else if !self.is_empty() {
             parts.push(self);
         }

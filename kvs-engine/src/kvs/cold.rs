@@ -96,6 +96,11 @@ impl ColdRecords {
     }
 }
 
+/// Brings the cold records of these keys into memory.
+pub(super) fn read_side_by_side(reader: &Reader, keys: &[Vec<u8>]) {
+    Records(keys.iter().filter_map(|key| cold_record(reader, key)).collect()).run();
+}
+
 /// The cold records of one call.
 struct Records(Vec<(Arc<Segment>, Location)>);
 

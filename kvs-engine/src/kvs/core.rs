@@ -10,7 +10,7 @@ use super::background::Background;
 use super::checkpoint::Start;
 use super::checkpoint::checkpointer::Checkpointer;
 use super::checkpoint::scheduler::CheckpointScheduler;
-use super::cold::ColdRecords;
+use super::cold::{self, ColdRecords};
 use super::compaction::Compactor;
 use super::compaction_trigger::backlog_bytes;
 use super::eviction::Evictor;
@@ -27,6 +27,7 @@ use crate::completion::Completion;
 use crate::error::{Error, Result};
 use crate::log::segments::missing::missing_files;
 use crate::log::segments::segment::Segment;
+use crate::node_cache::{DEFAULT_BYTES, NodeCache};
 use crate::operation::{Action, Expected, Expiry, Operation, Outcome};
 use crate::options::Options;
 use crate::round::Work;
@@ -89,7 +90,11 @@ impl Core {
             #[cfg(test)]
             fault: false.into(),
         });
+        let ahead = reader.clone();
+        let read_ahead = Box::new(move |keys: &[Vec<u8>]| cold::read_side_by_side(&ahead, keys));
         let updater = Updater {
+            nodes: StdArc::new(NodeCache::new(options.node_cache_bytes.unwrap_or(DEFAULT_BYTES), read_ahead)),
+            has_journals: options.journals != Some(false),
             writer: Arc::clone(&writer),
             limits: options.limits,
             observer: options.observer.clone(),

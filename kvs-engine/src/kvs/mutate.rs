@@ -26,9 +26,11 @@ use super::usage::Usage;
 use crate::completion::Completion;
 use crate::error::{Error, Result};
 use crate::feed::Feed;
-use crate::head::has_groups;
+use crate::head::{has_groups, has_journal};
 use crate::kind::Kind;
-use crate::log::format::{COLLECTIONS_VERSION, DATABASES_VERSION, EXPIRY_VERSION, GROUPS_VERSION, SHARDS_VERSION};
+use crate::log::format::{
+    COLLECTIONS_VERSION, DATABASES_VERSION, EXPIRY_VERSION, GROUPS_VERSION, JOURNAL_VERSION, SHARDS_VERSION,
+};
 use crate::log::space::Purpose;
 use crate::moving::SHARD_KEY;
 use crate::operation::{Mutation, Outcome};
@@ -120,6 +122,7 @@ impl Writer {
     pub(super) fn raise_version_for(&self, write: Write<'_>) -> Result<()> {
         let version = match space_of(write.key) {
             _ if write.value.is_none() => return Ok(()),
+            _ if write.kind != Kind::String && write.value.is_some_and(has_journal) => JOURNAL_VERSION,
             _ if write.kind == Kind::Stream && write.value.is_some_and(has_groups) => GROUPS_VERSION,
             space if space >= PAGE_SPACE || write.kind != Kind::String => COLLECTIONS_VERSION,
             1.. => DATABASES_VERSION,

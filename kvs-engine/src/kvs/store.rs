@@ -18,7 +18,7 @@ use super::{open, prefetch, sample, scan, sets, show};
 use crate::completion::Completion;
 use crate::database::DatabaseStats;
 use crate::directory::{existing, existing_or_new};
-use crate::draft::{Draft, Effects, Held, KeyPage};
+use crate::draft::{Draft, Effects, Held, KeyPage, Writing};
 use crate::engine::{DiskRead, KeyIterator, KvsEngine, PlainSet};
 use crate::error::{Error, Result};
 use crate::feed::Feed;
@@ -270,6 +270,13 @@ impl KvStore {
         reader.find(reader.index.hash(key), key, wants_value).map(|found| found.held)
     }
 
+    /// Lets a new draft use this store's cache of collections. It writes patches only if the store's options and its
+    /// disk allow that too. Drafts that write must run one at a time for each collection.
+    #[doc(hidden)]
+    pub fn share_cache(&self, draft: &mut Draft<'_>, writing: Writing) {
+        self.core().updater.share_cache(draft, writing);
+    }
+
     /// Lists the keys of a database for a [`Draft`]; see [`Source::visit_keys`](crate::Source::visit_keys).
     ///
     /// # Errors
@@ -471,7 +478,10 @@ impl KvsEngine for KvStore {
 
     fn rehearse(&self, request: &dyn Fn(&mut Draft<'_>)) -> Option<Box<dyn DiskRead>> {
         let core = self.core();
-        core.cold.rehearse(&core.reader, core.updater.limits, request)
+        core.cold.rehearse(&core.reader, core.updater.limits, &|draft| {
+            self.share_cache(draft, Writing::Nothing);
+            request(draft);
+        })
     }
 
     fn show_values(&self, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) {
@@ -525,6 +535,10 @@ impl KvsEngine for KvStore {
 
     fn trash_records(&self) -> Result<u64> {
         Ok(self.core().reader.index.entries_in(TRASH_SPACE))
+    }
+
+    fn idle_collections(&self) -> Vec<Vec<u8>> {
+        self.core().updater.nodes.idle(self.core().reader.clock.now())
     }
 
     fn feed(&self) -> Option<StdArc<Feed>> {

@@ -19,11 +19,12 @@ use super::response::{PendingResponse, respond_when_visible};
 use super::scan::{list_keys, page_of_keys};
 use crate::announce::announce;
 use crate::completion::Completion;
-use crate::draft::{Change, Draft, Effects, KnownSource, Listed, Paged};
+use crate::draft::{Change, Draft, Effects, KnownSource, Listed, Paged, Writing};
 use crate::error::{Error, Result};
 use crate::feed::Event;
 use crate::limits::Limits;
 use crate::log::commit::run_callback;
+use crate::node_cache::NodeCache;
 use crate::operation::Outcome;
 use crate::round::{Admission, Ran, Round, Work};
 use crate::stats::{Observer, observe};
@@ -44,6 +45,9 @@ pub(super) struct Updater {
     pub(super) writer: Arc<Writer>,
     pub(super) limits: Limits,
     pub(super) observer: StdArc<dyn Observer>,
+    pub(super) nodes: StdArc<NodeCache>,
+    /// See [`Options::journals`](crate::Options::journals).
+    pub(super) has_journals: bool,
     /// Whether the store was opened read-only. A read-only store treats expired keys as missing, but does not remove
     /// them.
     pub(super) is_read_only: bool,
@@ -76,6 +80,12 @@ impl Updater {
         Ok((results, effects))
     }
 
+    /// See [`KvStore::share_cache`](crate::KvStore::share_cache).
+    pub(super) fn share_cache(&self, draft: &mut Draft<'_>, writing: Writing) {
+        let may_patch = self.has_journals && !self.writer.reader.log.space.is_read_only();
+        draft.share(&self.nodes, if writing == Writing::Patches && !may_patch { Writing::Images } else { writing });
+    }
+
     fn run_first(&self, waiting: &mut Waiting, count: usize, passes_panic: bool) {
         let Writer { reader, feed, key_locks, .. } = &*self.writer;
         let works = || waiting.iter().take(count).map(|(work, _)| work);
@@ -94,8 +104,9 @@ impl Updater {
         };
         let is_late = |_: &Work| began.is_some_and(|began| began.elapsed() >= MAX_ROUND_TIME);
         // The time is read under the locks, so the requests on a key have ascending times.
-        let Round { ran, changes, history, panic } =
-            self.with_draft(&mut lookups, self.limits, reader.clock.now(), |draft| {
+        let Round { ran, changes, history, cache_update, panic, .. } =
+            self.with_draft(&mut lookups, self.limits, reader.clock.now(), |mut draft| {
+                self.share_cache(&mut draft, Writing::Patches);
                 Round::run(draft, works(), admit, is_late)
             });
         if let Some(payload) = panic.filter(|_| passes_panic) {
@@ -115,7 +126,7 @@ impl Updater {
             PendingResponse { completion, result, requests: count as u64 }
         };
         match self.write(&changes, is_changed, uses_ballast, expired, &mut lookups, || response(true)) {
-            Ok(true) => {}
+            Ok(true) => cache_update.commit(),
             Ok(false) => {
                 let (PendingResponse { completion, result, .. }, sequence) = (response(false), lookups.sequence);
                 drop(locks);

@@ -26,8 +26,10 @@ pub(crate) const COLLECTIONS_VERSION: u32 = 6;
 pub(crate) const GROUPS_VERSION: u32 = 7;
 /// The format version of a log that belongs to a shard. An older server would serve the keys of other shards.
 pub(crate) const SHARDS_VERSION: u32 = 8;
+/// The format version of a log in which a collection has had a journal.
+pub(crate) const JOURNAL_VERSION: u32 = 9;
 /// The newest format version that this program reads.
-pub(crate) const NEWEST_VERSION: u32 = SHARDS_VERSION;
+pub(crate) const NEWEST_VERSION: u32 = JOURNAL_VERSION;
 /// The oldest format version that this program reads. The program upgrades an older directory to [`FORMAT_VERSION`]
 /// when it next writes the manifest.
 pub(crate) const OLDEST_VERSION: u32 = 1;

@@ -92,7 +92,7 @@ fn operations_on_a_thousand_elements_touch_few_pages() {
     for (kind, steps) in STEPS {
         for (reads, bytes) in costs(steps, 1000) {
             let (reads, bytes) = (reads / SAMPLES as usize, bytes / SAMPLES as usize);
-            assert!(reads <= 4 && bytes <= 8 * 1024, "{kind}: {reads} reads, {bytes} bytes");
+            assert!(reads <= 5 && bytes <= 8 * 1024, "{kind}: {reads} reads, {bytes} bytes");
         }
     }
 }

@@ -5,10 +5,13 @@ use std::fmt::Debug;
 use std::ops::Range;
 
 use super::store::{KEY, Store};
-use crate::collection::{Hash, List, Set, SortedSet, Stream, copy, rename};
-use crate::draft::Draft;
-use crate::error::Result;
+use crate::collection::{Hash, List, Retire, Set, SortedSet, Stream, copy, rename};
+use crate::draft::{Draft, Writing};
+use crate::error::{Error, Result};
 use crate::head::Head;
+use crate::program::Program as _;
+
+const UNDONE: Error = Error::WrongValue { reason: "undone" };
 
 /// Chooses positions and elements.
 struct Random(kvs_testing::Random);
@@ -68,24 +71,62 @@ trait Model: Default + Clone + PartialEq + Debug {
     fn compare_all(&self, draft: &mut Draft<'_>) -> Result<()>;
 }
 
-fn grow_and_shrink<M: Model>(seed: u64) {
+/// Runs a few steps on one draft, and undoes some of them.
+fn round<M: Model>(model: &mut M, draft: &mut Draft<'_>, random: &mut Random, is_growing: bool) -> Result<()> {
+    for _ in 0..[1, 1, 1, 4][random.below(4)] {
+        if random.below(16) == 0 {
+            let undone = draft.atomically(|draft| model.clone().step(draft, random, false).and(Err::<(), _>(UNDONE)));
+            assert_eq!(undone, Err(UNDONE));
+        }
+        model.step(draft, random, is_growing)?;
+    }
+    Ok(())
+}
+
+/// Now and then loses the cache, retires the journal, or changes between patches and images.
+fn disturb(store: &mut Store, random: &mut Random, cache_bytes: usize) {
+    match random.below(200) {
+        0..3 => store.restart(cache_bytes),
+        3 => store.writing = Writing::Images,
+        4..30 => store.writing = Writing::Patches,
+        30 => drop(store.run(|draft| Retire { key: KEY.to_vec() }.run(draft))),
+        31 if store.keys.contains_key(KEY) => {
+            store.run(|draft| rename(draft, KEY, b"other"));
+            store.run(|draft| rename(draft, b"other", KEY));
+        }
+        _ => {}
+    }
+}
+
+/// The height of the first tree, without a root that has only one child.
+fn full_height(head: &Head) -> u64 {
+    head.roots[0].height().saturating_sub((head.roots[0].len() == 1).into())
+}
+
+/// With the size of a cache, the store writes patches.
+fn grow_and_shrink<M: Model>(seed: u64, cache_bytes: Option<usize>) {
     let (mut store, mut model, mut random) = (Store::default(), M::default(), Random(kvs_testing::Random::new(seed)));
-    let mut height = 0;
+    let (mut height, mut had_journal) = (0, false);
+    cache_bytes.into_iter().for_each(|bytes| store.restart(bytes));
     for (goal, goal_height) in [(15, 0), (0, 0), (600, 2), (0, 0), (60, 0)] {
         let is_growing = goal > 0;
         let mut steps = 0;
         while if is_growing { model.size() < goal || height < goal_height } else { model.size() > 0 } {
             let (head, size) = (store.keys.get(KEY).cloned(), model.size());
-            store.run(|draft| model.step(draft, &mut random, is_growing));
+            store.run(|draft| round(&mut model, draft, &mut random, is_growing));
             assert!(size == model.size() || head.as_ref() != store.keys.get(KEY));
-            height = height.max(head.map_or(0, |held| Head::parse(&held.value).unwrap().roots[0].height()));
+            let head = head.map(|held| Head::parse(&held.value).unwrap()).unwrap_or_default();
+            (height, had_journal) = (height.max(full_height(&head)), had_journal || head.journal.start > 0);
+            cache_bytes.into_iter().for_each(|bytes| disturb(&mut store, &mut random, bytes));
             steps += 1;
             assert!(steps < 50_000, "the collection does not reach its size and height");
-            if model.size() > 0 && steps % (model.size() / 100 * 60 + 10) == 0 {
-                store.run(|draft| copy(draft, KEY, b"copy").and_then(|()| rename(draft, b"copy", KEY)));
-                store.run(|draft| model.compare_all(draft));
-                store.check();
+            if model.size() > 0 && steps % (model.size() / 100 * 20 + 10) == 0 {
+                if random.below(3) == 0 {
+                    store.run(|draft| copy(draft, KEY, b"copy").and_then(|()| rename(draft, b"copy", KEY)));
+                }
                 assert!(store.sweep() <= 256);
+                store.uncached().run(|draft| model.compare_all(draft));
+                store.check();
             }
         }
         store.run(|draft| model.compare_all(draft));
@@ -93,7 +134,7 @@ fn grow_and_shrink<M: Model>(seed: u64) {
     }
     store.run(|draft| draft.remove(KEY));
     store.sweep();
-    assert_eq!(store.keys.len(), 0);
+    assert_eq!((store.keys.len(), had_journal), (0, cache_bytes.is_some()));
 }
 
 type HashModel = BTreeMap<Vec<u8>, Vec<u8>>;
@@ -278,7 +319,7 @@ impl Model for StreamModel {
     }
 }
 
-const TYPES: [fn(u64); 6] = [
+const TYPES: [fn(u64, Option<usize>); 6] = [
     grow_and_shrink::<HashModel>,
     grow_and_shrink::<SetModel>,
     grow_and_shrink::<ListModel>,
@@ -287,15 +328,28 @@ const TYPES: [fn(u64); 6] = [
     grow_and_shrink::<StreamModel>,
 ];
 
+/// No shared cache, one for a few nodes and records, and one for all.
+const CACHES: [Option<usize>; 3] = [None, Some(24 * 1024), Some(16 << 20)];
+
 #[test]
 fn each_type_behaves_like_its_model() {
-    TYPES.iter().for_each(|run| run(0));
+    TYPES.iter().for_each(|run| run(0, CACHES[0]));
+}
+
+#[test]
+fn each_type_behaves_like_its_model_with_a_tiny_cache() {
+    TYPES.iter().for_each(|run| run(0, CACHES[1]));
+}
+
+#[test]
+fn each_type_behaves_like_its_model_with_a_long_journal() {
+    TYPES.iter().for_each(|run| run(0, CACHES[2]));
 }
 
 #[test]
 #[ignore = "slow; make test-long SUITE=slow runs it"]
 fn each_type_behaves_like_its_model_with_many_seeds() {
-    for seed in 1..=20 {
-        TYPES.iter().for_each(|run| run(seed));
+    for (seed, cache_bytes) in (1..=21).zip(CACHES.into_iter().cycle()) {
+        TYPES.iter().for_each(|run| run(seed, cache_bytes));
     }
 }

@@ -1,13 +1,15 @@
 //! Defines `Store`, a map of keys that runs drafts and counts their reads and writes.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use crate::collection::{Sweep, page_keys};
 use crate::database::{PAGES, TRASH};
-use crate::draft::{Draft, Held};
+use crate::draft::{Draft, Held, Writing};
 use crate::error::Result;
 use crate::kind::Kind;
 use crate::limits::Limits;
+use crate::node_cache::NodeCache;
 use crate::program::Program as _;
 
 pub(super) const KEY: &[u8] = b"key";
@@ -19,9 +21,27 @@ pub(super) struct Store {
     pub(super) reads: usize,
     /// The size of the keys and values that were written.
     pub(super) written_bytes: usize,
+    /// The cache that all drafts share, if any.
+    pub(super) cache: Option<Arc<NodeCache>>,
+    pub(super) writing: Writing,
 }
 
 impl Store {
+    /// Begins to write patches, with an empty cache of this size.
+    pub(super) fn restart(&mut self, cache_bytes: usize) {
+        (self.cache, self.writing) = (Some(Arc::new(NodeCache::new(cache_bytes, Box::new(|_| {})))), Writing::Patches);
+    }
+
+    /// The same keys, for drafts that share no cache.
+    pub(super) fn uncached(&self) -> Self {
+        Self { keys: self.keys.clone(), ..Self::default() }
+    }
+
+    /// The keys of the records of all journals.
+    pub(super) fn journal(&self) -> Vec<Vec<u8>> {
+        self.under(PAGES).into_iter().filter(|key| key.windows(5).any(|part| part == b"/log/")).collect()
+    }
+
     pub(super) fn run<T>(&mut self, work: impl FnOnce(&mut Draft<'_>) -> Result<T>) -> T {
         self.try_run(work).unwrap()
     }
@@ -33,6 +53,7 @@ impl Store {
             Ok(self.keys.get(key).map(|held| held.copy(wants_value)))
         };
         let mut draft = Draft::new(&mut source, Limits::default(), 1);
+        self.cache.iter().for_each(|cache| draft.share(cache, self.writing));
         let result = work(&mut draft)?;
         for (key, held) in draft.finish()?.changes {
             self.written_bytes += key.len() + held.as_ref().map_or(0, |held| held.value.len());

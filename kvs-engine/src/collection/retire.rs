@@ -1,0 +1,52 @@
+//! Defines `Retire`, the program that replaces the journal of an idle collection by images. So only busy collections
+//! have a journal, and the others are read without loading one.
+
+use std::borrow::Cow;
+
+use serde::{Deserialize, Serialize};
+use serde_json::value::{RawValue, to_raw_value};
+
+use crate::draft::Draft;
+use crate::error::Result;
+use crate::operation::{Operation, Outcome};
+use crate::program::{Conversion, Program};
+
+/// Retires the oldest records in the journal of this stored key. It changes no element, and makes no event.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Retire {
+    /// The key of the collection.
+    #[serde(rename = "retire", with = "crate::text")]
+    pub key: Vec<u8>,
+}
+
+impl Retire {
+    /// The inverse of [`Program::to_json`]; `None` for another program.
+    #[must_use]
+    pub fn from_json(json: &RawValue) -> Option<Self> {
+        serde_json::from_str(json.get()).ok()
+    }
+}
+
+impl Program for Retire {
+    fn keys(&self) -> Option<Vec<Cow<'_, [u8]>>> {
+        Some(vec![Cow::Borrowed(&self.key)])
+    }
+
+    fn is_read_only(&self) -> bool {
+        false
+    }
+
+    fn run(&self, draft: &mut Draft<'_>) -> Result<Outcome> {
+        draft.retire_journal(&self.key).map(|()| Outcome::Done)
+    }
+
+    fn to_json(&self) -> Box<RawValue> {
+        to_raw_value(self).expect("a key can be serialized")
+    }
+
+    /// An engine or a leader without programs has no journals, so this does nothing.
+    fn to_operation(&self) -> (Operation, Conversion) {
+        (Operation::Batch(Vec::new()), Box::new(|result| result))
+    }
+}

@@ -1,0 +1,104 @@
+//! Finds the patches that turn one version of a node into the next.
+//!
+//! Invariant: a patch never changes which pages a node owns. So the sweep can free a tree by its images alone.
+
+use std::ops::Range;
+
+use super::write_patch;
+use crate::head::entry::Entry;
+use crate::head::node::Node;
+
+/// After this many removed and added entries without an equal pair, one patch covers the rest of the node.
+const MAX_DISTANCE: usize = 8;
+
+/// Appends the patches from `old` to `new`; none if they are equal. Returns `false` if `new` needs an image.
+pub(crate) fn diff(old: &Node, new: &Node, patches: &mut Vec<u8>) -> bool {
+    let (mut from, mut to) = (0, 0);
+    loop {
+        let equal_bytes = common_start(old.text(from..old.len()), new.text(to..new.len()));
+        let equal = old.entries_before(old.offset(from) + equal_bytes) - from;
+        (from, to) = (from + equal, to + equal);
+        if (from, to) == (old.len(), new.len()) {
+            return old.height() == new.height();
+        }
+        let (removed, added) = until_equal(old, from, new, to);
+        if !owned_pages(old, removed.clone()).eq(owned_pages(new, added.clone())) {
+            return false;
+        }
+        write_difference(old.text(removed.clone()), new.text(added.clone()), new.offset(to), patches);
+        (from, to) = (removed.end, added.end);
+    }
+}
+
+/// The fewest entries of both nodes after which the next ones are equal.
+fn until_equal(old: &Node, from: usize, new: &Node, to: usize) -> (Range<usize>, Range<usize>) {
+    let is_equal = |&(left, right): &(usize, usize)| {
+        left < old.len() && right < new.len() && old.text(left..left + 1) == new.text(right..right + 1)
+    };
+    let mut pairs = (1..=MAX_DISTANCE).flat_map(|sum| (0..=sum).map(move |part| (from + part, to + sum - part)));
+    let (left, right) = pairs.find(is_equal).unwrap_or((old.len(), new.len()));
+    (from..left, to..right)
+}
+
+fn owned_pages(node: &Node, indexes: Range<usize>) -> impl Iterator<Item = u64> {
+    indexes.map(|index| node.entry(index)).flat_map(Entry::owned_pages)
+}
+
+/// Leaves out the equal bytes at both ends. It cuts no character of UTF-8, so that the record stays text.
+fn write_difference(old: &[u8], new: &[u8], offset: usize, patches: &mut Vec<u8>) {
+    let may_cut = |at: usize| new.get(at).is_none_or(|byte| byte & 0xc0 != 0x80);
+    let start = (0..=common_start(old, new)).rfind(|at| may_cut(*at)).unwrap_or(0);
+    let equal = old[start..].iter().rev().zip(new[start..].iter().rev()).take_while(|(one, other)| one == other);
+    let kept = (0..=equal.count()).rfind(|kept| may_cut(new.len() - kept)).unwrap_or(0);
+    write_patch(offset + start, old.len() - start - kept, &new[start..new.len() - kept], patches);
+}
+
+/// The number of equal bytes at the start.
+fn common_start(one: &[u8], other: &[u8]) -> usize {
+    let chunks = one.as_chunks::<32>().0.iter().zip(other.as_chunks::<32>().0);
+    let start = 32 * chunks.take_while(|(one, other)| one == other).count();
+    start + one[start..].iter().zip(&other[start..]).take_while(|(one, other)| one == other).count()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::head::entry::{Item, Parser};
+    use crate::journal::{Journal, write_part};
+
+    fn patches_of(old: &str, new: &str) -> Option<String> {
+        let ([old, new], mut patches) = ([old, new].map(|text| Node::parse(&mut Parser(text.as_bytes()))), Vec::new());
+        diff(&old.unwrap(), &new.unwrap(), &mut patches).then(|| String::from_utf8(patches).unwrap())
+    }
+
+    #[test]
+    fn a_patch_has_only_the_changed_characters_and_no_new_page() {
+        assert_eq!(patches_of("1[10/1;20/2;30/3;]", "1[11/1;20/2;9/3;]").unwrap(), ",1,1,1:1,10,2,1:9");
+        assert_eq!(patches_of("0[2:é;]", "0[2:è;]").unwrap(), ",2,2,2:è");
+        assert_eq!(patches_of("0[1:a;]", "0[1:a;]").unwrap(), "");
+        assert_eq!(patches_of("1[10/1;]", "1[10/1;1/2;]"), None);
+        assert_eq!(patches_of("0[1:a;600@1;]", "0[1:a;]"), None);
+    }
+
+    #[test]
+    fn patches_turn_any_leaf_into_any_other() {
+        let (mut random, words) = (fastrand::Rng::with_seed(1), ["", "a", "aa", "é", "1:a;", "è;", &"long".repeat(20)]);
+        for _ in 0..5000 {
+            let mut leaf = || {
+                let word = |_| Entry::element(b"", Item::Inline(words[random.usize(..words.len())].as_bytes()), None);
+                let entries: Vec<_> = (0..20).map(word).collect();
+                Node::new(0, entries.into_iter().take(random.usize(..20)))
+            };
+            let (old, new, mut journal) = (leaf(), leaf(), Journal::default());
+            let [mut patches, mut record, mut text, mut expected] = Default::default();
+            assert!(diff(&old, &new, &mut patches));
+            write_part(0, Some(old.text(0..old.len())), &patches, &mut record);
+            journal.push(&record).unwrap();
+            old.write(&mut text);
+            new.write(&mut expected);
+            journal.chain(0).inspect(|chain| chain.apply(&mut text).unwrap());
+            assert_eq!(text, expected);
+            assert!(str::from_utf8(&record).is_ok());
+        }
+    }
+}
