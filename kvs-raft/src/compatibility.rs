@@ -14,6 +14,7 @@ use crate::base::level::LEVEL;
 use crate::execution::collect::{Changes, batch_of};
 use crate::ownership::record::Record;
 use crate::peers::{Request, Response};
+use crate::storage::element::Element;
 use crate::storage::entry;
 use crate::storage::local_state::{METADATA_FILE, Metadata};
 use crate::storage::proposal::Proposal;
@@ -114,6 +115,18 @@ fn only_a_stream_with_consumer_groups_needs_level_6() {
         let changes = Changes::from([(b"a".into(), head.clone())]);
         check_entry(line, (vec![change(b"a".into(), head)], changes), false, Some(level));
     }
+}
+
+#[test]
+fn a_head_with_a_journal_needs_level_8_and_a_retired_one_makes_no_event() {
+    let lines: Vec<&str> = include_str!("../tests/fixtures/entries-8.jsonl").lines().collect();
+    let head = Some(Held::of_kind(Kind::List, b"1,7,1,,1[9/0;]+3-5".into(), None));
+    let changes = Changes::from([(b"a".into(), head.clone())]);
+    check_entry(lines[0], (vec![change(b"a".into(), head.clone())], changes), false, Some(8));
+    let EntryPayload::Normal(proposal) = entry::decode(7, lines[1].as_bytes()).unwrap().payload else { panic!() };
+    let batch = proposal.batch().unwrap();
+    assert_eq!((batch.level(), batch.operations[0].is_silent()), (Some(8), true));
+    assert_eq!(batch.operations, [Element::retired(b"a".into(), head)]);
 }
 
 #[test]

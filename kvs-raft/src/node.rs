@@ -126,6 +126,16 @@ impl Node {
         }
     }
 
+    /// The lowest level among the members, unless the group has used the level `wanted`: then no older member can take
+    /// part. A missing member counts with the level that it has reported last; `None` if it has reported none.
+    pub(crate) fn group_level(&self, wanted: u32) -> Option<u32> {
+        if self.frontend.leadership.used_level() >= wanted {
+            return Some(wanted);
+        }
+        let metrics = self.raft.metrics().borrow_watched().clone();
+        Self::lowest_level(&metrics, |address| self.network.last_level(address))
+    }
+
     /// The lowest level of all voters and learners; `None` if `level_at` does not know the address of one.
     pub(crate) fn lowest_level(metrics: &RaftMetrics<Types>, level_at: impl Fn(&str) -> Option<u32>) -> Option<u32> {
         let mut others = metrics.membership_config.membership().nodes().filter(|(member, _)| **member != metrics.id);

@@ -368,6 +368,12 @@ impl KvsEngine for ReplicatedStore {
         self.read(KvStore::trash_records)
     }
 
+    fn idle_collections(&self) -> Vec<Vec<u8>> {
+        let Frontend { store, leadership, .. } = &*self.shared.frontend;
+        // A former leader only frees its cache.
+        Some(store.get().idle_collections()).filter(|_| leadership.leader_term().is_some()).unwrap_or_default()
+    }
+
     fn feed(&self) -> Option<Arc<Feed>> {
         Some(Arc::clone(&self.shared.frontend.store.feed))
     }

@@ -93,7 +93,12 @@ fn describe(page: &mut Page, index: u64, line: &[u8]) -> serde_json::Result<()> 
         page.marks.push(Mark { index, at: page.at, event: Event::Flush(serde_json::from_slice(&flush.payload)?) });
     }
     // The record of a shard is the last operation of its entry.
-    let last = batch.operations.last().filter(|_| batch.raw).map(|last| Element::decode(last)).transpose()?;
+    let last = batch
+        .operations
+        .last()
+        .filter(|_| batch.raw)
+        .map(|last| serde_json::from_str::<Element>(last.get()))
+        .transpose()?;
     if let Some((SHARD_KEY, Some(held))) = last.as_ref().and_then(Element::to_change) {
         let event = Event::Slots(serde_json::from_slice::<Record>(&held.value)?.slots);
         if page.marks.last().is_none_or(|before| before.event != event) {

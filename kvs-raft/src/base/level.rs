@@ -9,7 +9,7 @@
 //! | 5 | receipts, and results in parts, if a forwarder asks for them; pages of a scan that began on another member |
 //! | 6 | `put` of a stream with consumer groups; the classes of keyspace notifications in `Hello` |
 //! | 7 | raw entries; requests of other shards |
-//! | 8 | forwarded programs name their client |
+//! | 8 | forwarded programs name their client; `put` of a collection with a journal |
 
 use kvs_engine::{Error, Kind, database};
 
@@ -25,6 +25,9 @@ pub(crate) const SCAN_LEVEL: u32 = 5;
 
 /// The level that every member of a shard needs.
 pub(crate) const SHARD_LEVEL: u32 = 7;
+
+/// The level that every member needs before a collection gets a journal.
+pub(crate) const JOURNAL_LEVEL: u32 = 8;
 
 /// The level from which a leader takes the client of a forwarded program.
 pub(crate) const CLIENT_LEVEL: u32 = 8;

@@ -106,7 +106,7 @@ impl Proposer {
 
     /// Proposes the entry of a round. Returns the batch as the error if openraft refuses the entry.
     async fn append(&mut self, term: u64, batch: PendingBatch, round: Round) -> std::result::Result<(), PendingBatch> {
-        let (node, Round { results, changes, proposal, .. }) = (&*self.node, round);
+        let (node, Round { results, changes, cache_update, proposal, .. }) = (&*self.node, round);
         let Some(proposal) = proposal else {
             // A deposed leader may have refused for a reason that its successor does not have.
             if node.frontend.leadership.leader_term() != Some(term) {
@@ -151,6 +151,7 @@ impl Proposer {
             return batch.map_or(Ok(()), Err);
         }
         self.overlay.push(changes, bytes, is_applied);
+        cache_update.commit();
         Ok(())
     }
 }

@@ -9,17 +9,17 @@ use std::time::Duration;
 
 use kvs_engine::database::{is_internal, split};
 use kvs_engine::feed::Event;
-use kvs_engine::{Admission, Error, KvsEngine as _, Operation, Outcome, Ran, Result, Work};
-use openraft::async_runtime::watch::WatchReceiver as _;
+use kvs_engine::{Admission, CacheUpdate, Error, KvsEngine as _, Operation, Outcome, Ran, Result, Work, Writing};
 
 use crate::base::keys::POSITION_KEY;
-use crate::base::level::Feature;
+use crate::base::level::{Feature, JOURNAL_LEVEL};
 use crate::base::platform;
 use crate::execution::collect::{Changes, batch_of};
 use crate::execution::overlay::Overlay;
 use crate::node::Node;
 use crate::requests::pending::PendingBatch;
 use crate::requests::work::View;
+use crate::storage::element::Element;
 use crate::storage::proposal::Proposal;
 use crate::storage::receipts::Issued;
 
@@ -37,6 +37,7 @@ pub(crate) struct Round {
     /// For each of these requests, whether it has changed a key or has published a message.
     pub(crate) have_effects: Vec<bool>,
     pub(crate) changes: Changes,
+    pub(crate) cache_update: CacheUpdate,
     /// `None` if every request was refused. Refused writes must not use up the reserved space of a full disk.
     pub(crate) proposal: Option<Proposal>,
 }
@@ -60,7 +61,10 @@ impl Round {
             request.keys().try_for_each(|(key, kind)| kind.map_or(Ok(()), |kind| admit_key(key, kind)))?;
             if request.has_groups() { (*may_use[Feature::Groups as usize]).clone() } else { Ok(()) }
         };
+        let has_programs = || batch.requests().any(|work| matches!(work, Work::Program(_)));
+        let may_patch = space.is_ok() && has_programs() && node.group_level(JOURNAL_LEVEL) >= Some(JOURNAL_LEVEL);
         let view = View {
+            cache: (&store, if may_patch { Writing::Patches } else { Writing::Images }),
             fence: &node.frontend.store.fence(),
             read: |key: &[u8], wants_value| match overlay.get(key) {
                 Some(changed) => Ok(changed.as_ref().map(|held| held.copy(wants_value))),
@@ -96,13 +100,17 @@ impl Round {
         let receipts = receipts.into_messages().map(|(channel, payload)| Event::Message { channel, payload });
         let (events, changes) = (round.history.into_events().chain(receipts), Changes::from_iter(round.changes));
         let reads_position = results.iter().any(Option::is_none);
-        let proposal = Proposal::new(batch_of(events, &changes, now, options.limits.value_bytes, reads_position));
+        let mut entry = batch_of(events, &changes, now, options.limits.value_bytes, reads_position);
+        entry
+            .operations
+            .extend(round.silent_keys.iter().map(|key| Element::retired(key.clone(), changes[key].clone())));
+        let proposal = Proposal::new(entry);
         if let bytes @ MAX_ENTRY_BYTES.. = proposal.bytes() {
             results.fill(Some(Err(Error::TooLarge { what: "log entry", bytes, limit_bytes: MAX_ENTRY_BYTES })));
             refusals = results.len();
         }
         let proposal = (refusals < results.len()).then_some(proposal);
-        Ok(Self { results, have_effects, changes, proposal })
+        Ok(Self { results, have_effects, changes, cache_update: round.cache_update, proposal })
     }
 
     /// Whether the entry of the round would have no change and no message.
@@ -111,14 +119,9 @@ impl Round {
     }
 }
 
-/// Checks that the group may use a feature. A missing member counts with the level that it has reported last. Once the
-/// group has used the feature, no older member can take part.
+/// Checks that the group may use a feature.
 fn check_levels(node: &Node, feature: Feature) -> Result<()> {
-    if node.frontend.leadership.used_level() >= feature.level() {
-        return Ok(());
-    }
-    let metrics = node.raft.metrics().borrow_watched().clone();
-    let refusal = match Node::lowest_level(&metrics, |address| node.network.last_level(address)) {
+    let refusal = match node.group_level(feature.level()) {
         Some(level) if level >= feature.level() => return Ok(()),
         Some(_) => feature.old_member(),
         None => feature.silent_member(),

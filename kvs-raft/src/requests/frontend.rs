@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use kvs_engine::log::FramedLog;
-use kvs_engine::{Completion, Error, KvsEngine as _, Operation, Outcome, Result, Work};
+use kvs_engine::{Completion, Error, KvsEngine as _, Operation, Outcome, Result, Work, Writing};
 use tokio::sync::Notify;
 
 use crate::base::keys::POSITION_KEY;
@@ -94,7 +94,7 @@ impl Frontend {
 
     /// Runs a read-only program on the store. Returns `None` if the program needs a round:
     /// * one of its keys has expired by the end. Only a round can remove that key, and its pages may be gone already;
-    /// * it has an effect, such as a message;
+    /// * it has an effect, such as a message, or the cache lacks the journal of its collection;
     /// * it has met damage, which may only be a page that a newer leader has changed;
     /// * it has met a key of another shard, or the slots of this shard may have changed.
     fn run_directly(&self, work: &Work, fence: &Fence) -> Option<Result<Outcome>> {
@@ -108,6 +108,7 @@ impl Frontend {
         let page = &|database, cursor, count| store.page_of_keys(database, cursor, count);
         let view = View {
             fence,
+            cache: (&store, Writing::Nothing),
             read,
             list,
             page,
@@ -115,7 +116,7 @@ impl Frontend {
             limits: options.limits,
             now: options.clock.now(),
         };
-        let mut round = view.run([work], |_| Ok(()), |_| false).ok()?;
+        let mut round = view.run([work], |_| Ok(()), |_| false).ok().filter(|round| !round.has_missed)?;
         let result =
             round.ran.pop().filter(|ran| round.changes.is_empty() && !ran.has_effect && !ran.is_refused)?.result;
         if !fence.is_same(&self.store.fence()) {

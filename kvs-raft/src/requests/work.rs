@@ -6,7 +6,8 @@ use std::io;
 use std::sync::Arc;
 
 use kvs_engine::{
-    Admission, Draft, Error, Held, KeyPage, KnownSource, Limits, Listed, Paged, Program, Result, Round, Work,
+    Admission, Draft, Error, Held, KeyPage, KnownSource, KvStore, Limits, Listed, Paged, Program, Result, Round, Work,
+    Writing,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -34,6 +35,8 @@ struct Tagged<'a> {
 /// The keys and the time on which a round runs.
 pub(crate) struct View<'f, R, L> {
     pub(crate) fence: &'f Fence,
+    /// The store whose cache the round uses, and how it writes pages.
+    pub(crate) cache: (&'f KvStore, Writing),
     pub(crate) read: R,
     pub(crate) list: L,
     pub(crate) page: &'f dyn Fn(u8, u64, usize) -> Result<KeyPage>,
@@ -53,7 +56,7 @@ impl<R: FnMut(&[u8], bool) -> Result<Option<Held>>, L: Fn(u8) -> Result<Vec<Vec<
         admit: impl Fn(&Admission<'_>) -> Result<()>,
         is_late: impl Fn(&Work) -> bool,
     ) -> Result<Round> {
-        let Self { fence, mut read, list, page, may_have_collections, limits, now } = self;
+        let Self { fence, cache: (store, writing), mut read, list, page, may_have_collections, limits, now } = self;
         // A program may turn an error into an ordinary reply, so damage is recorded here.
         let mut damage = None;
         // For the same reason, this records that the running request has read a key of another shard.
@@ -78,7 +81,9 @@ impl<R: FnMut(&[u8], bool) -> Result<Option<Held>>, L: Fn(u8) -> Result<Vec<Vec<
             refusal.take().map_or_else(|| fence.check_changes(request), Err).and_then(|()| admit(request))
         };
         let mut source = Paged { source: Listed::new(KnownSource { read, may_have_collections }, list), page };
-        let round = panics::catch(|| Round::run(Draft::new(&mut source, limits, now), works, admit, is_late));
+        let mut draft = Draft::new(&mut source, limits, now);
+        store.share_cache(&mut draft, writing);
+        let round = panics::catch(|| Round::run(draft, works, admit, is_late));
         drop(source);
         damage.map_or(round, Err)
     }

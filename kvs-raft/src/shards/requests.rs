@@ -8,7 +8,7 @@ use openraft::Instant as _;
 use openraft::async_runtime::watch::WatchReceiver as _;
 
 use super::leader::{Failure, Leader, Result};
-use crate::base::level::SHARD_LEVEL;
+use crate::base::level::{JOURNAL_LEVEL, SHARD_LEVEL};
 use crate::base::platform::{self, random};
 use crate::base::tasks::Instant;
 use crate::node::Node;
@@ -143,6 +143,11 @@ async fn import(leader: &Leader, id: u64, plan: Move) -> Result<()> {
 
 async fn store_batch(leader: &Leader, id: u64, number: u64, is_last: bool, keys: Proposal) -> Result<()> {
     let keys = platform::compute(move || keys.batch()).await.map_err(|error| Failure::Rejected(error.to_string()))?;
+    if keys.level() >= Some(JOURNAL_LEVEL) && leader.node.group_level(JOURNAL_LEVEL) < Some(JOURNAL_LEVEL) {
+        return rejected(
+            "a member runs a version without journals, or does not respond; upgrade and start all members",
+        );
+    }
     let decide = |record: Option<Record>, entry: &mut Vec<_>| {
         let mut record = record.ok_or_else(Failure::not_leader)?;
         match &mut record.step {

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use std::cell::Cell;
 use std::time::Duration;
 
-use kvs_engine::collection::{List, Sweep, rename};
+use kvs_engine::collection::{List, Retire, Sweep, rename};
 use kvs_engine::{Conversion, Draft, Error, Held, Operation, Outcome, Program, Result};
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
@@ -40,7 +40,9 @@ pub(crate) enum Script {
     Publish(i64),
     /// Frees the pages of a key in the trash.
     Sweep(String),
-    /// Appends this number to a list, in an element that needs a page. Returns the length.
+    /// Retires the journal of a key.
+    Retire(String),
+    /// Appends this number to a list, in an [`element`]. Returns the length.
     Enqueue(String, i64),
     /// Removes the first element of such a list, and returns its number; 0 if the list is empty.
     Dequeue(String),
@@ -79,9 +81,14 @@ fn pop(draft: &mut Draft<'_>, key: &str) -> Result<i64> {
     list.remove_range(first).map(|()| bytes.try_into().unwrap())
 }
 
+/// Every fourth element needs a page. A few of the others fill a node, and get into the journal.
+fn element(number: u64) -> Vec<u8> {
+    format!("{number:0$}", if number % 4 == 1 { 600 } else { 300 }).into()
+}
+
 fn enqueue(draft: &mut Draft<'_>, key: &str, number: i64) -> Result<i64> {
     let mut list = List::open(draft, key.as_bytes())?;
-    list.insert(list.len(), format!("{number:600}").as_bytes())?;
+    list.insert(list.len(), &element(number.unsigned_abs()))?;
     Ok(list.len().cast_signed())
 }
 
@@ -104,7 +111,7 @@ impl Program for Script {
             Self::Read(key) | Self::Write(key, _) | Self::Push(key, _) | Self::Pop(key) | Self::Sweep(key) => {
                 vec![key.as_str()]
             }
-            Self::Enqueue(key, _) | Self::Dequeue(key) => vec![key.as_str()],
+            Self::Enqueue(key, _) | Self::Dequeue(key) | Self::Retire(key) => vec![key.as_str()],
             Self::Rename(from, to) => vec![from.as_str(), to.as_str()],
             Self::Publish(_) => Vec::new(),
             Self::Slow(_) | Self::Panic | Self::Step(_) => return None,
@@ -134,6 +141,7 @@ impl Program for Script {
                 Ok(0)
             }
             Self::Sweep(key) => Sweep(key.clone().into()).run(draft).map(|_| 0),
+            Self::Retire(key) => Retire { key: key.clone().into() }.run(draft).map(|_| 0),
             Self::Enqueue(key, number) => enqueue(draft, key, *number),
             Self::Dequeue(key) => dequeue(draft, key),
             Self::Rename(from, to) => rename(draft, from.as_bytes(), to.as_bytes()).map(|()| 0),

@@ -8,6 +8,7 @@ use futures::future::{join, join_all};
 use kvs_engine::collection::List;
 use kvs_engine::database::{PAGES, TRASH};
 use kvs_engine::feed::{Event, Feed, Listener, Subscriptions};
+use kvs_engine::head::has_journal;
 use kvs_engine::{
     Action, Draft, Error, Expected, Expiry, ExpiryCondition, KvsEngine as _, Limits, Operation, Outcome, WRONG_TYPE,
 };
@@ -155,6 +156,41 @@ fn the_first_collection_needs_only_a_majority_and_a_snapshot_carries_its_pages()
             List::open(&mut draft, b"list").unwrap().range(0..2).unwrap().concat().len(),
             2 * usize::from(ELEMENT_BYTES)
         );
+    });
+}
+
+#[test]
+fn a_journal_survives_changes_of_the_leader_and_retires_without_an_event() {
+    with_group(3, 3, async |servers, first| {
+        let enqueue = |machine, element| servers.run(machine, Script::Enqueue("list".to_owned(), element));
+        let head = |machine| servers.node(machine).unwrap().frontend.store.get().read(b"list", true).unwrap().unwrap();
+        let (mut leader, mut length, mut has_led_again) = (first, 0, false);
+        sleep(ms(500)).await;
+        while !has_led_again {
+            for _ in 0..20 {
+                length += 1;
+                assert_eq!(enqueue(leader, length).await, number(length));
+            }
+            has_led_again = leader == first && length > 20;
+            // The cache of the leader gets an element that the group never commits.
+            isolate(leader);
+            assert!(matches!(enqueue(leader, 9_000).await, Some(Err(_))));
+            platform::cut(BTreeSet::new());
+            servers.wait_until_stable().await;
+            leader = servers.leader().unwrap();
+            has_led_again |= length >= 200;
+        }
+        servers.compare_stores().await;
+        let (before, recorders) = (head(leader), [0, 1, 2].map(|machine| record(servers, machine)));
+        assert_eq!(servers.run(leader, Script::Retire("list".to_owned())).await, number(0));
+        servers.compare_stores().await;
+        assert!(has_journal(&before.value) && head(leader) != before);
+        assert_eq!([0, 1, 2].map(head), [leader; 3].map(head));
+        assert_eq!(recorders.map(|recorder| recorder.0.locked().len()), [0; 3]);
+        for element in 1..=length {
+            assert_eq!(servers.run(first, Script::Dequeue("list".to_owned())).await, number(element));
+        }
+        assert_eq!(servers.run(first, pop()).await, number(0));
     });
 }
 

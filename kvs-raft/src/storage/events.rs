@@ -3,11 +3,10 @@
 //! Invariant: the events depend only on the entry and on the entries before it. So all members report the same changes
 //! at the same positions.
 
-use kvs_engine::database::is_internal;
 use kvs_engine::feed::{Event, Feed};
-use kvs_engine::{Effects, Operation, Outcome, Result};
+use kvs_engine::{Effects, Outcome, Result};
 
-use crate::base::keys::{POSITION_KEY, RESERVED_PREFIX};
+use crate::base::keys::RESERVED_PREFIX;
 use crate::storage::element::Element;
 use crate::storage::proposal::{Batch, Message};
 
@@ -24,11 +23,11 @@ impl Announced {
     /// Takes the messages out of a batch that is applied at the time `now`.
     pub(crate) fn of(batch: &mut Batch<Element>, now: u64) -> Self {
         let event_of = |(index, element): (usize, &Element)| match element {
-            Element::Operation(Operation::Get { key }) if key == POSITION_KEY => Some(None),
+            element if element.is_silent() => Some(None),
             element => element.to_change().map(|(key, held)| {
                 let held = held.filter(|held| held.expires_at.is_none_or(|at| at > now));
                 let has_expired = batch.expired.binary_search(&index).is_ok();
-                (!is_internal(key)).then(|| Event::Change { key: key.to_vec(), held, has_expired })
+                Some(Event::Change { key: key.to_vec(), held, has_expired })
             }),
         };
         let changes =

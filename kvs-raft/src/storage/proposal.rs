@@ -65,14 +65,6 @@ pub(crate) struct Message {
     pub(crate) payload: Vec<u8>,
 }
 
-impl<O> Batch<O> {
-    fn convert(self, convert: impl FnMut(O) -> serde_json::Result<Element>) -> serde_json::Result<Batch<Element>> {
-        let Self { at, max_value_bytes, operations, expired, messages, raw } = self;
-        let operations = operations.into_iter().map(convert).collect::<serde_json::Result<_>>()?;
-        Ok(Batch { at, max_value_bytes, operations, expired, messages, raw })
-    }
-}
-
 impl Batch<Element> {
     /// A [raw](Self::raw) batch, which stores or removes these keys.
     pub(crate) fn raw(changes: impl IntoIterator<Item = Change>) -> Self {
@@ -106,15 +98,7 @@ impl Proposal {
             return (deferred.read)()?.batch();
         }
         let decoded = self.decoded.locked().take();
-        Ok(decoded.map_or_else(|| self.decode(), Ok)?)
-    }
-
-    fn decode(&self) -> serde_json::Result<Batch<Element>> {
-        match serde_json::from_str::<Batch<_>>(self.text.get()) {
-            // An entry that has only operations needs only one pass.
-            Ok(batch) => batch.convert(|operation| Ok(Element::Operation(operation))),
-            Err(_) => serde_json::from_str::<Batch<_>>(self.text.get())?.convert(Element::decode),
-        }
+        Ok(decoded.map_or_else(|| serde_json::from_str(self.text.get()), Ok)?)
     }
 
     /// Decodes the batch in advance.

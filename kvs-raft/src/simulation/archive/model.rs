@@ -71,7 +71,7 @@ fn lease(step: u64) -> Vec<u8> {
     format!("lease {step}").into()
 }
 
-/// A few of these elements fill a page.
+/// A few of these elements fill a page, so the queue has a journal. Every fourth needs a page of its own.
 fn element(step: u64) -> Vec<u8> {
-    format!("{step:600}").into()
+    format!("{step:0$}", if step % 4 == 1 { 600 } else { 400 }).into()
 }

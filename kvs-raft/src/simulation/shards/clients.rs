@@ -14,7 +14,7 @@ use crate::simulation::chance::{random_below, wait_up_to};
 use kvs_testing::history::{Action, Event, is_explained};
 
 const QUEUES: usize = 6;
-/// The queues start with this many elements, so that they have several levels of pages.
+/// The queues start with this many elements, so that they have several levels of pages, and journals.
 const BACKLOG: i64 = 40;
 const IDLE_KEYS: usize = 60;
 const LARGE_LISTS: usize = 6;
@@ -62,8 +62,9 @@ impl Clients {
     pub(super) async fn run(&self, store: &Store) {
         let counters = join_all((0..2).map(|_| self.repeat(100, async || self.count(store, None).await)));
         let queues = join_all((0..QUEUES).map(|queue| {
-            self.repeat(400, async move || match random_below(2) {
-                0 => self.push(store, queue).await,
+            self.repeat(400, async move || match random_below(21) {
+                0 => store.execute(|| program(&Script::Retire(format!("queue {queue}")))).await.is_some(),
+                1..=10 => self.push(store, queue).await,
                 _ => self.pop(store, queue).await.is_some(),
             })
         }));
