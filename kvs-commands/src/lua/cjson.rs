@@ -29,7 +29,7 @@ fn encode(call: &Call<'_>) -> Result<MultiValue> {
 
 fn decode(call: &Call<'_>) -> Result<MultiValue> {
     expect_one_argument(call)?;
-    call.returns(decoder::decode(call.lua, call.guard, Settings::of(call.lua), &call.bytes(1)?)?)
+    call.decoding(|input| call.returns(decoder::decode(call.lua, call.guard, Settings::of(call.lua), input)?))
 }
 
 fn expect_one_argument(call: &Call<'_>) -> Result<()> {

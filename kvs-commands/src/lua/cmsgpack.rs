@@ -26,7 +26,10 @@ fn pack(call: &Call<'_>) -> Result<MultiValue> {
 /// Returns the next offset, or -1 at the end, and up to `limit` values. If `limit` and `offset` are 0, it returns all
 /// values and no offset.
 fn unpack(call: &Call<'_>, limit: i64, offset: i64) -> Result<MultiValue> {
-    let input = call.bytes(1)?;
+    call.decoding(|input| unpack_from(call, input, limit, offset))
+}
+
+fn unpack_from(call: &Call<'_>, input: &[u8], limit: i64, offset: i64) -> Result<MultiValue> {
     let (Ok(count), Ok(start)) = (usize::try_from(limit), usize::try_from(offset)) else {
         return Err(Error::runtime(format!("Invalid request to unpack with offset of {offset} and limit of {limit}.")));
     };

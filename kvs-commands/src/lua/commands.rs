@@ -4,7 +4,7 @@
 use mlua::{BorrowedBytes, IntoLua, Lua, MultiValue, Result, Table, Value as LuaValue};
 
 use super::errors::Failures;
-use super::limits::Guard;
+use super::limits::{Guard, MAX_SMALL_BYTES, creating};
 use super::numbers;
 use super::redis::{self, tagged};
 use crate::encoding::format_double;
@@ -43,6 +43,23 @@ fn word_of(number: f64) -> String {
     if whole as f64 == number && whole.unsigned_abs() <= 1 << 62 { whole.to_string() } else { format_double(number) }
 }
 
+/// Whether a reply has strings or tables, and few bytes of them.
+fn is_small(reply: &Value) -> bool {
+    let bytes_of = |value: &Value| match value {
+        Value::Bytes(bytes) => size_of::<Value>() + bytes.len(),
+        Value::Status(_) | Value::Nil | Value::Integer(_) | Value::Double(_) => size_of::<Value>(),
+        _ => MAX_SMALL_BYTES,
+    };
+    match reply {
+        Value::Array(items) | Value::Set(items) => items.iter().map(bytes_of).sum::<usize>() < MAX_SMALL_BYTES,
+        Value::Map(pairs) | Value::Pairs(pairs) => {
+            pairs.iter().map(|(name, value)| bytes_of(name) + bytes_of(value)).sum::<usize>() < MAX_SMALL_BYTES
+        }
+        Value::Nil | Value::Integer(_) => false,
+        other => bytes_of(other) < MAX_SMALL_BYTES,
+    }
+}
+
 impl Commands<'_> {
     /// Returns the reply, and whether it is an error.
     pub(super) fn run(&mut self, lua: &Lua, arguments: MultiValue) -> Result<(LuaValue, bool)> {
@@ -62,8 +79,9 @@ impl Commands<'_> {
             }
         };
         let failed = matches!(reply, Value::Error(_));
-        let reply = if redis::uses_resp3(lua) { self.resp3(lua, reply) } else { self.resp2(lua, reply) };
-        Ok((reply?, failed))
+        self.guard.check()?;
+        let convert = if redis::uses_resp3(lua) { Self::resp3 } else { Self::resp2 };
+        Ok((creating(lua, is_small(&reply), || convert(self, lua, reply))?, failed))
     }
 
     fn resp2(&mut self, lua: &Lua, reply: Value) -> Result<LuaValue> {
@@ -120,7 +138,7 @@ impl Commands<'_> {
     ) -> Result<LuaValue> {
         let table = lua.create_table_with_capacity(items.len(), 0)?;
         for (index, item) in (1..).zip(items) {
-            self.guard.check()?;
+            self.guard.step()?;
             table.raw_seti(index, convert(self, lua, item)?)?;
         }
         Ok(LuaValue::Table(table))
@@ -129,7 +147,7 @@ impl Commands<'_> {
     fn map(&mut self, lua: &Lua, pairs: impl IntoIterator<Item = (Value, Value)>) -> Result<Table> {
         let table = lua.create_table()?;
         for (name, value) in pairs {
-            self.guard.check()?;
+            self.guard.step()?;
             table.raw_set(self.resp3(lua, name)?, self.resp3(lua, value)?)?;
         }
         Ok(table)

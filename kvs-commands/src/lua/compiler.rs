@@ -11,6 +11,14 @@ const MAX_SOURCE_BYTES: usize = 256 << 10;
 /// The compiler recurses up to 1,000 levels deep, which overflows the stack of an ordinary thread.
 const STACK_BYTES: usize = 32 << 20;
 
+/// The globals that a script must look up each time. Luau would otherwise remember the first two, and call its own
+/// built-in functions for the others, which the prelude replaces, leaves out or has only in part.
+const LOOKED_UP: &str = "KEYS ARGV tostring unpack pcall xpcall typeof rawlen math table bit32 buffer vector integer";
+
+fn compiler() -> Compiler {
+    Compiler::new().set_mutable_globals(LOOKED_UP.split(' '))
+}
+
 pub(super) fn check_size(source: &[u8]) -> Result<(), Failure> {
     if source.len() > MAX_SOURCE_BYTES {
         return Err(Failure::too_large(format_args!("the script exceeds the limit of {MAX_SOURCE_BYTES} bytes")));
@@ -28,7 +36,7 @@ pub(super) fn compile(source: &[u8]) -> Result<Result<Vec<u8>, String>, Failure>
     }
     let compiled = std::thread::scope(|scope| {
         let builder = std::thread::Builder::new().name("lua-compiler".to_owned()).stack_size(STACK_BYTES);
-        let thread = builder.spawn_scoped(scope, || Compiler::new().compile(source)).map_err(|error| Failure {
+        let thread = builder.spawn_scoped(scope, || compiler().compile(source)).map_err(|error| Failure {
             code: ErrorCode::Busy,
             text: format!("ERR cannot start a thread to compile the script; try again: {error}"),
         })?;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use mlua::{BorrowedBytes, Error, IntoLuaMulti, Lua, MultiValue, Result, Table, Value as LuaValue};
 
-use super::limits::Guard;
+use super::limits::{Guard, MAX_SMALL_BYTES, creating};
 use super::numbers::{self, LUA_DIGITS};
 
 /// The functions of a library, by name.
@@ -66,6 +66,12 @@ impl Call<'_> {
             (_, Some(number)) => Ok(self.lua.create_string(numbers::format(number, LUA_DIGITS))?.as_bytes()),
             _ => Err(self.wrong_type(position, "string")),
         }
+    }
+
+    /// Runs a function that turns the string in the first argument into Lua values.
+    pub(super) fn decoding(&self, decode: impl FnOnce(&[u8]) -> Result<MultiValue>) -> Result<MultiValue> {
+        let input = self.bytes(1)?;
+        creating(self.lua, input.len() < MAX_SMALL_BYTES, || decode(&input))
     }
 
     pub(super) fn bad_argument(&self, position: usize, reason: &str) -> Error {

@@ -4,8 +4,10 @@
 //! of a pattern, so `pcall` can't keep the script alive.
 
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
+
+use mlua::Lua;
 
 use crate::value::Failure;
 
@@ -15,6 +17,10 @@ pub(super) const MAX_MEMORY_BYTES: usize = 64 << 20;
 pub(super) const MAX_CODEC_DEPTH: usize = 128;
 /// The values that a codec returns at once, as in Redis.
 pub(super) const MAX_RESULTS: usize = 8000;
+/// Reading the clock takes longer than most steps of a script, so only one of this many steps reads it.
+const STEPS_PER_CHECK: u32 = 16;
+/// Lua values from this many bytes of input take at most a few MiB.
+pub(super) const MAX_SMALL_BYTES: usize = 16 * 1024;
 
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Limit {
@@ -33,12 +39,14 @@ pub(super) struct Guard {
     created: Instant,
     /// Nanoseconds after `created`.
     deadline_ns: AtomicU64,
+    steps: AtomicU32,
     exceeded: OnceLock<Failure>,
 }
 
 impl Guard {
     pub(super) fn new(time_limit: Duration) -> Self {
-        Self { time_limit, created: Instant::now(), deadline_ns: AtomicU64::new(u64::MAX), exceeded: OnceLock::new() }
+        let (deadline_ns, steps) = (AtomicU64::new(u64::MAX), AtomicU32::new(0));
+        Self { time_limit, created: Instant::now(), deadline_ns, steps, exceeded: OnceLock::new() }
     }
 
     /// Starts the time of a script.
@@ -57,6 +65,13 @@ impl Guard {
         Ok(())
     }
 
+    /// Like [`check`](Self::check), for a short step. It may notice the end of the time a few steps later.
+    pub(super) fn step(&self) -> mlua::Result<()> {
+        let steps = self.steps.load(Relaxed).wrapping_add(1);
+        self.steps.store(steps, Relaxed);
+        if steps.is_multiple_of(STEPS_PER_CHECK) || self.exceeded.get().is_some() { self.check() } else { Ok(()) }
+    }
+
     /// Fails if the script may not hold `bytes` outside of the Lua heap.
     pub(super) fn check_size(&self, bytes: usize) -> mlua::Result<()> {
         if bytes > MAX_MEMORY_BYTES { Err(self.exceed(Limit::Memory)) } else { Ok(()) }
@@ -69,9 +84,9 @@ impl Guard {
         Ok(())
     }
 
-    /// Like [`check`](Self::check), and also fails if a codec may not go to this depth.
+    /// Like [`step`](Self::step), and also fails if a codec may not go to this depth.
     pub(super) fn check_depth(&self, depth: usize) -> mlua::Result<()> {
-        if depth > MAX_CODEC_DEPTH { Err(self.exceed(Limit::Nesting)) } else { self.check() }
+        if depth > MAX_CODEC_DEPTH { Err(self.exceed(Limit::Nesting)) } else { self.step() }
     }
 
     /// Records `failure` unless the script has failed before, and returns an error that unwinds the script.
@@ -98,4 +113,18 @@ impl Guard {
         };
         self.abort(Failure::too_large(format_args!("the script exceeded the {limit}{advice}")))
     }
+}
+
+/// Runs `work`, which creates Lua values. Under a memory limit, mlua makes a protected call for each of them. So the
+/// limit is lifted for work that `is_small`, unless the script has reached the limit.
+pub(super) fn creating<T>(lua: &Lua, is_small: bool, work: impl FnOnce() -> mlua::Result<T>) -> mlua::Result<T> {
+    if !is_small {
+        return work();
+    }
+    let limit_bytes = lua.set_memory_limit(0)?;
+    if lua.used_memory() >= limit_bytes {
+        lua.set_memory_limit(limit_bytes)?;
+    }
+    let result = work();
+    lua.set_memory_limit(limit_bytes).and(result)
 }

@@ -60,8 +60,10 @@ impl State {
         }
         native.raw_set("null", LuaValue::NULL)?;
         let runner = lua.load(include_str!("prelude.lua")).set_name("=prelude").call(native)?;
+        // The globals are frozen, so Luau may resolve them when it loads a script, and call built-in functions directly.
+        lua.globals().set_safeenv(true);
         let watched = Arc::clone(&guard);
-        lua.set_interrupt(move |_| watched.check().map(|()| VmState::Continue));
+        lua.set_interrupt(move |_| watched.step().map(|()| VmState::Continue));
         Ok(Self { globals: lua.globals(), lua, guard, runner, functions: HashMap::new() })
     }
 

@@ -147,6 +147,22 @@ fn the_globals_are_the_listed_ones() {
     ]);
 }
 
+/// Luau's compiler turns such calls into instructions that don't look at the globals.
+#[test]
+fn no_built_in_function_of_luau_passes_the_globals() {
+    let missing = "typeof(1) rawlen({}) bit32.band(1,1) vector.create(1,2,3) math.round(1.5) table.unpack({1})";
+    for call in missing.split(' ') {
+        assert!(show(&run(&format!("local result = {call} return result")).unwrap()).starts_with("-ERR"), "{call}");
+    }
+    expect(&[("local text = tostring(1 / 3) return text", "0.33333333333333")]);
+    let scripts = Scripts::default();
+    let script = scripts.load(b"return KEYS[1] .. ARGV[1]").unwrap();
+    for word in ["a", "b"] {
+        let words = [word.as_bytes()];
+        assert_eq!(scripts.run(&script, &words, &words, &mut command), Ok(bytes(&word.repeat(2))));
+    }
+}
+
 #[test]
 fn every_shared_table_is_read_only() {
     let source = "
@@ -252,6 +268,9 @@ fn large_and_deep_scripts_end_at_their_limit_and_the_next_one_runs() {
         &shared("pcall(cmsgpack.pack, t)"),
         &shared("pcall(struct.pack, 'sssssss', unpack(t))"),
         "local s = ('x'):rep(4e7) pcall(redis.call, 'echo', s, 1)",
+        // The script itself allocates nothing in its second loop.
+        "local s, t = ('x'):rep(15e3), {} for i = 1, 1e4 do t[i] = 1 end \
+         for i = 1, 1e4 do t[i] = redis.call('echo', s, i) end",
     ];
     expect_limit(&scripts, "memory limit of 64 MiB", &large);
     let deep = [
