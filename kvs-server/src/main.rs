@@ -1,6 +1,8 @@
 //! Starts the program `kvs-server`: parses the arguments, starts the log, adjusts the resource limits of the process,
 //! runs the server or a command, and sets the exit code. If the server fails, writes the termination log.
 
+mod allocator;
+
 use std::fs::{File, Permissions};
 use std::io;
 use std::os::fd::AsFd as _;
@@ -53,7 +55,7 @@ fn serve(arguments: Arguments) -> ExitCode {
         raise_limit();
         keep_secrets_out_of_core_dumps(&settings);
         if memory_limit() <= SMALL_MEMORY_BYTES {
-            return_large_buffers();
+            allocator::return_large_buffers();
         }
         run(settings, source, &Stop::default())
     });
@@ -63,24 +65,6 @@ fn serve(arguments: Arguments) -> ExitCode {
         error.write_termination_log(&path);
     }
     ExitCode::from(error.exit_code())
-}
-
-/// Makes the allocator return large buffers to the kernel when they are freed. By default, glibc raises its thresholds
-/// to the largest buffer so far, and then each thread keeps tens of MiB.
-fn return_large_buffers() {
-    #[cfg(all(target_os = "linux", target_env = "gnu"))]
-    #[expect(unsafe_code, reason = "no crate has a safe wrapper for this function of glibc")]
-    {
-        use std::ffi::c_int;
-        const M_TRIM_THRESHOLD: c_int = -1;
-        const M_MMAP_THRESHOLD: c_int = -3;
-        // SAFETY: the declaration and the constants match <malloc.h>, and the function checks its arguments.
-        unsafe extern "C" {
-            safe fn mallopt(parameter: c_int, value: c_int) -> c_int;
-        }
-        mallopt(M_MMAP_THRESHOLD, 256 << 10);
-        mallopt(M_TRIM_THRESHOLD, 2 << 20);
-    }
 }
 
 fn run_command(command: Command) -> ExitCode {
