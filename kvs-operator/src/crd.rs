@@ -210,6 +210,11 @@ pub struct KvsStoreSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allow_flush: Option<bool>,
 
+    /// If false, busy collections log whole pages. That is slower, but a server of version 0.4.0 can still open the
+    /// data. Set it before an upgrade from that version, if you may go back. A change restarts the server.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub journals: Option<bool>,
+
     /// The keys that are evicted, roughly the oldest first, when the volume or the memory runs short. No other key is
     /// ever evicted. Needs the engine kvs. Servers of version 0.4.0 and older ignore it. A change restarts the server.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -66,6 +66,9 @@ pub struct ServerConfig {
     /// Maximum time of a script in milliseconds, 100 to 60,000; default 5,000.
     #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
     pub max_script_ms: Option<u64>,
+    /// Whether busy collections log patches instead of whole pages; default true. Version 0.4.0 can't open such data.
+    #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
+    pub journals: Option<bool>,
     /// `namespace/name` of the store that this server belongs to. The server saves this name in the data directory, and
     /// refuses to start with the data directory of another store.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -1,6 +1,7 @@
-//! Runs the periodic work of a server: the sweep of the trash, and the care for the clients of a member that has lost its
-//! group. Also deletes the data that a restore has replaced.
+//! Runs the periodic work of a server: the sweep of the trash, the retiring of idle journals, and the care for the
+//! clients of a member that has lost its group. Also deletes the data that a restore has replaced.
 
+mod journals;
 mod sweep;
 
 use std::path::PathBuf;
@@ -19,7 +20,12 @@ const CHECKS_PER_DISMISSAL: u32 = 5;
 
 /// Runs until the task is aborted.
 pub(crate) async fn run(shared: Arc<Shared>, store: Weak<dyn Store>, data_dir: PathBuf) {
-    tokio::join!(sweep::run(&shared, store.clone()), watch_group(&shared), delete_replaced(&shared, store, data_dir));
+    tokio::join!(
+        sweep::run(&shared, store.clone()),
+        journals::run(&shared, store.clone()),
+        watch_group(&shared),
+        delete_replaced(&shared, store, data_dir)
+    );
 }
 
 /// Waits until this server serves, and then deletes what `restore --replace` has left beside the data directory.

@@ -77,6 +77,8 @@ pub struct Settings {
     pub max_change_bytes: Option<u64>,
     /// Maximum time of a script, in milliseconds; `None` is 5,000.
     pub max_script_ms: Option<u64>,
+    /// Whether busy collections log patches instead of whole pages; `None` is true.
+    pub journals: Option<bool>,
     /// `namespace/name` of the `KvsStore` that this server belongs to.
     pub store: Option<String>,
     /// The file in which the server records why it exited with an error.
@@ -132,6 +134,7 @@ impl Settings {
             max_value_bytes,
             max_change_bytes: config.max_change_bytes,
             max_script_ms: config.max_script_ms,
+            journals: config.journals,
             // If `store` is set, the server runs in a pod, and the operator restricts access to the pod's address. So
             // unauthenticated clients are allowed by default. The operator cannot set `allowUnauthenticated`
             // explicitly, because older servers reject unknown settings.
@@ -223,6 +226,7 @@ impl Settings {
             max_value_bytes: count(self.max_value_bytes),
             max_change_bytes: count(self.program_limits().change_bytes),
             max_script_ms: time_ms(self.script_time()),
+            journals: Some(self.journals != Some(false)),
             store: self.store.clone(),
             termination_log: self.termination_log.as_ref().map(name),
             allow_unauthenticated: Some(self.allow_unauthenticated),
@@ -298,6 +302,8 @@ impl Settings {
         options.compaction_threshold_bytes =
             self.compaction_threshold_bytes.unwrap_or(options.compaction_threshold_bytes);
         options.sled_cache_bytes = self.sled_cache_bytes.unwrap_or(options.sled_cache_bytes);
+        options.journals = self.journals;
+        options.node_cache_bytes = Some(programs::node_cache_bytes(programs::memory_limit()));
         options.cache = self.cache.as_ref().and_then(|config| cache::cache_of(config, programs::memory_limit()).ok());
         options
     }

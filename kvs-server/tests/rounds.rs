@@ -1,6 +1,8 @@
 //! Writes that wait for a round on a single server, on real sockets.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
+use std::path::Path;
+
 use kvs_protocol::names::PoolStrategy;
 
 use crate::support::{Process, until};
@@ -84,4 +86,32 @@ fn writes_that_wait_for_memory_run_when_their_client_reads() {
     until("a script has run", || (other.ask(&["GET", "runs"]) != bulk("10")).then_some(()));
     (0..SCRIPTS).for_each(|_| assert!(client.reply() == Some(bulk("x".repeat(1_000_000)))));
     assert_eq!(other.ask(&["GET", "runs"]), bulk((10 + SCRIPTS).to_string()));
+}
+
+/// The numbers of the journal in the last head that a store has logged.
+fn last_journal(directory: &Path) -> Option<(u64, u64)> {
+    let log = std::fs::read(directory.join("00000001.log")).unwrap();
+    let (first, end) = String::from_utf8_lossy(&log)
+        .rsplit_once("]+")?
+        .1
+        .split_once('"')?
+        .0
+        .split_once('-')
+        .map(|(first, end)| (first.parse().ok(), end.parse().ok()))?;
+    first.zip(end)
+}
+
+#[test]
+fn an_idle_journal_is_retired_without_ending_a_watch() {
+    let directory = tempfile::tempdir().unwrap();
+    let server = Process::start(directory.path(), &["--data-dir", "data"]);
+    let (client, data) = (&mut Client::connect(server.addr), directory.path().join("data"));
+    for number in 1..=60 {
+        assert_eq!(client.ask(&["RPUSH", "list", &format!("{number:100}")]), Number(number));
+    }
+    assert_eq!(client.ask(&["WATCH", "list"]), ok());
+    assert!(last_journal(&data).is_some_and(|(first, end)| first < end));
+    until("the journal is retired", || last_journal(&data).filter(|(first, end)| first == end));
+    let replies = pipeline(client, &["MULTI", "RPOP list", "EXEC"].map(str::to_owned));
+    assert_eq!(replies[2], Array(vec![bulk(format!("{:100}", 60))]));
 }

@@ -1,4 +1,4 @@
-//! Derives the limits of a Redis request from the memory limit of the server's cgroup.
+//! Derives the limits of a Redis request, and the size of the cache of collections, from the memory limit of the server's cgroup.
 
 use std::fs::read_to_string;
 use std::path::Path;
@@ -7,6 +7,8 @@ use kvs_engine::limits::{MAX_BATCH_BYTES, ProgramLimits};
 
 /// The default of `maxChangeBytes` with enough memory.
 const AMPLE_CHANGE_BYTES: usize = 64 * 1024 * 1024;
+/// The size of the cache of collections with enough memory.
+const AMPLE_NODE_CACHE_BYTES: usize = 128 * 1024 * 1024;
 
 /// A single server holds about 4 copies of a request's changes, and a leader 8 to 10. Both hold fewer of a reply.
 pub(super) fn limits(change_bytes: Option<u64>, memory_bytes: usize, is_replicated: bool) -> ProgramLimits {
@@ -14,6 +16,10 @@ pub(super) fn limits(change_bytes: Option<u64>, memory_bytes: usize, is_replicat
     let change_bytes =
         change_bytes.and_then(|bytes| usize::try_from(bytes).ok()).unwrap_or(share.min(AMPLE_CHANGE_BYTES));
     ProgramLimits { change_bytes, result_bytes: 2 * share.max(change_bytes) }
+}
+
+pub(super) fn node_cache_bytes(memory_bytes: usize) -> usize {
+    (memory_bytes / 8).min(AMPLE_NODE_CACHE_BYTES)
 }
 
 /// The lowest memory limit of this process's cgroup and its parents, in bytes; very high if there is none.

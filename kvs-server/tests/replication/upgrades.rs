@@ -136,3 +136,47 @@ fn an_upgrade_must_reach_every_member_before_another_database_accepts_keys() {
     assert_eq!(in_database_1(&members, old, &["GET", "key"]), Reply::Nil);
     write_to_database_1(&members);
 }
+
+/// Changes all 300 fields of a hash, one by one, and checks them through each member.
+fn keep_hash_busy(members: &Members, value: &str) {
+    let fields = (0..300).map(|field| format!("field {field}"));
+    let mut client = Client::connect(members.addrs[0]);
+    for field in fields {
+        if error(&client.ask(&["HSET", "hash", &field, value])).is_some() {
+            command(members, 0, &["HSET", "hash", &field, value]);
+        }
+    }
+    for number in 0..members.addrs.len() {
+        assert_eq!(command(members, number, &["HVALS", "hash"]), Reply::Array(vec![bulk(value); 300]));
+    }
+}
+
+#[test]
+#[ignore = "slow; make test-long SUITE=upgrades runs it"]
+fn a_busy_collection_gets_a_journal_only_when_no_member_must_go_back() {
+    let previous = previous_program();
+    let mut members = start(&previous, None);
+    let versions = |members: &Members| -> Vec<bool> {
+        let manifest = |number| std::fs::read_to_string(members.data(number).join("MANIFEST")).unwrap();
+        (0..MEMBERS).map(|number| manifest(number).contains(r#""version":9"#)).collect()
+    };
+    keep_hash_busy(&members, "before the upgrade");
+    restart(&mut members, server_program(), [0, 1]);
+    // Another member leads after the restart of the old one.
+    restart(&mut members, previous.clone(), [2]);
+    keep_hash_busy(&members, "beside an old member");
+
+    members.arguments = vec!["--journals", "false"];
+    restart(&mut members, server_program(), 0..MEMBERS);
+    keep_hash_busy(&members, "without journals");
+    members.arguments.clear();
+    restart(&mut members, previous, 0..MEMBERS);
+    keep_hash_busy(&members, "after the way back");
+    assert_eq!(versions(&members), [false; MEMBERS]);
+
+    restart(&mut members, server_program(), 0..MEMBERS);
+    keep_hash_busy(&members, "with a journal");
+    assert!(versions(&members).contains(&true));
+    restart(&mut members, server_program(), 0..MEMBERS);
+    keep_hash_busy(&members, "after a restart");
+}

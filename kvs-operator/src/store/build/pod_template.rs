@@ -152,7 +152,8 @@ fn request_limits(store: &ValidStore) -> impl Iterator<Item = EnvVar> {
     let script_ms = store.spec.max_script_ms.and_then(|time| u64::try_from(time).ok());
     let numbers = [("KVS_MAX_CHANGE_BYTES", change_bytes), ("KVS_MAX_SCRIPT_MS", script_ms)];
     let numbers = numbers.into_iter().filter_map(|(name, value)| Some((name, value?.to_string())));
-    let flush = store.spec.allow_flush.map(|is_allowed| ("KVS_ALLOW_FLUSH", is_allowed.to_string()));
+    let switches = [("KVS_ALLOW_FLUSH", store.spec.allow_flush), ("KVS_JOURNALS", store.spec.journals)];
+    let switches = switches.into_iter().filter_map(|(name, value)| Some((name, value?.to_string())));
     let cache = store.spec.cache.clone().unwrap_or_default();
     let databases: Vec<_> = cache.databases.iter().map(i32::to_string).collect();
     // Kubernetes would replace `$(NAME)` in a value.
@@ -161,7 +162,7 @@ fn request_limits(store: &ValidStore) -> impl Iterator<Item = EnvVar> {
         ("KVS_CACHE_PREFIXES", cache.prefixes.join(",").replace('$', "$$")),
     ];
     let cache = cache.into_iter().filter(|(_, list)| !list.is_empty());
-    numbers.chain(flush).chain(cache).map(|(name, value)| EnvVar {
+    numbers.chain(switches).chain(cache).map(|(name, value)| EnvVar {
         name: name.to_owned(),
         value: Some(value),
         value_from: None,
