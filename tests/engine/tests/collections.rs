@@ -18,7 +18,7 @@ use crate::contract::programs::run;
 use crate::format::fixture::manifest_of;
 use crate::support::{Random, content_of, open_with, tiny, used_bytes, wait_until};
 
-fn version(disk: &MemoryStorage) -> u64 {
+pub(crate) fn version(disk: &MemoryStorage) -> u64 {
     manifest_of(&disk.after_kill())["version"].as_u64().unwrap()
 }
 
@@ -27,14 +27,14 @@ fn kinds_of(report: &Report) -> Vec<FindingKind> {
 }
 
 /// Repairs a closed store, and checks that the copy has no finding. Returns the lost keys and the copy.
-fn repair(disk: &MemoryStorage) -> (Vec<KeyLoss>, KvStore) {
+pub(crate) fn repair(disk: &MemoryStorage) -> (Vec<KeyLoss>, KvStore) {
     let (plan, copy) = (plan_storage(Arc::new(disk.clone())).unwrap(), MemoryStorage::new());
     assert_eq!(plan.save_into_storage(Arc::new(copy.clone())).unwrap().keys, plan.saved_keys);
     assert_eq!(verify_storage(&copy).unwrap().findings, []);
     (plan.losses.iter().flat_map(|loss| loss.keys.clone()).collect(), open_with(&copy, &tiny()).unwrap())
 }
 
-fn missing(key: &str) -> KeyLoss {
+pub(crate) fn missing(key: &str) -> KeyLoss {
     KeyLoss { key: key.to_owned(), was_removal: false, then: Then::Missing }
 }
 

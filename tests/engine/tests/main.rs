@@ -13,6 +13,7 @@ mod format;
 mod framed_log;
 mod full_disk;
 mod io_faults;
+mod journals;
 mod kvs_batches;
 mod kvs_checkpoint;
 mod kvs_numbers;

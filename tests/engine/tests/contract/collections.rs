@@ -44,6 +44,14 @@ pub(crate) fn fill(engine: &impl KvsEngine, key: &[u8], kind: Kind, count: u32) 
         .unwrap();
 }
 
+/// Like [`fill`], but adds the last elements one by one, so that the engine `kvs` logs them in a journal.
+pub(crate) fn fill_busily(engine: &impl KvsEngine, key: &[u8], kind: Kind, count: u32) {
+    fill(engine, key, kind, count - 12);
+    for (number, key) in (count - 12..count).map(|number| (number, key.to_vec())) {
+        run(engine, move |draft| add(draft, &key, kind, number).map(|()| Outcome::Done)).unwrap();
+    }
+}
+
 /// The type and the elements that [`fill`] stores, in the form of [`contents_of`].
 pub(crate) fn filled(kind: Kind, count: u32) -> Value {
     let element = |number| match kind {

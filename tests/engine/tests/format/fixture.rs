@@ -23,7 +23,7 @@ use kvs_engine::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::contract::collections::{KINDS, contents_of, expire, fill, fill_with_group, filled};
+use crate::contract::collections::{KINDS, contents_of, expire, fill, fill_busily, fill_with_group, filled};
 use crate::format::log;
 
 /// How long to wait for the store's background threads.
@@ -165,7 +165,7 @@ pub(crate) fn write() -> (MemoryStorage, Contents) {
 }
 
 /// Like [`write()`], for a shard in the middle of an import: with a record, and with a marked page that has no head yet.
-pub(crate) fn write_shard() -> (MemoryStorage, Contents) {
+fn write_shard() -> (MemoryStorage, Contents) {
     let (disk, mut contents) = write();
     let store = KvStore::open_storage(Arc::new(disk.clone()), options()).expect("a store opens after a crash");
     let plan = r#"{"epoch":2,"source":0,"target":1,"slots":"0"}"#;
@@ -180,6 +180,19 @@ pub(crate) fn write_shard() -> (MemoryStorage, Contents) {
         .apply_steps(steps.into(), 0, Limits::default())
         .and_then(|_| store.flush())
         .expect("the directory is in memory");
+    (disk.after_kill(), contents)
+}
+
+/// Like [`write_shard`], with a journal for each type of collection.
+pub(crate) fn write_journals() -> (MemoryStorage, Contents) {
+    let (disk, mut contents) = write_shard();
+    let store = KvStore::open_storage(Arc::new(disk.clone()), options()).expect("a store opens after a crash");
+    for kind in KINDS {
+        let (key, elements) = (format!("busy {}", kind.name()), filled(kind, 160).to_string());
+        fill_busily(&store, key.as_bytes(), kind, 160);
+        contents.insert(key.into(), Held { is_collection: true, ..Held::new(elements.as_bytes()) });
+    }
+    store.compact().expect("the directory is in memory");
     (disk.after_kill(), contents)
 }
 
@@ -298,8 +311,8 @@ fn write_the_fixture() {
     } else {
         let (mut disk, mut contents) = if is("backup-") {
             write_backup()
-        } else if is("format-8") {
-            write_shard()
+        } else if is("format-") {
+            write_journals()
         } else {
             write()
         };

@@ -72,9 +72,39 @@ def group_part(name, value):
     return {"group": group, "consumer": words[2], "id": entry, "deliveredAtMs": int(words[0]), "deliveries": int(words[1])}
 
 
+def read_chains(records):
+    """Maps each page to its patches as (offset, removed bytes, added bytes)."""
+    chains = {}
+    for text in records:
+        while text:
+            part, patches = re.match(rb"(\d+)(#[0-9a-f]{8})?", text), []
+            text = text[part.end():]
+            while patch := re.match(rb",(\d+),(\d+),(\d+):", text):
+                end = patch.end() + int(patch[3])
+                patches, text = patches + [(int(patch[1]), int(patch[2]), text[patch.end():end])], text[end:]
+            text = text[1:]
+            if not patches:
+                chains.pop(part[1], None)
+            elif part[2]:
+                chains[part[1]] = patches
+            elif part[1] in chains:
+                chains[part[1]] += patches
+    return chains
+
+
+def patched(image, patches):
+    for offset, removed, added in patches:
+        start = image.index(b"[") + 1 + offset
+        image = image[:start] + added + image[start + removed:]
+    return image
+
+
 def contents_of(kind, head, keys):
     _, collection, _, _, roots = head.split(b",", 4)
-    page = lambda number: keys[b"\0kvs/page/" + collection + b"/" + number][1]
+    roots, start, end = re.fullmatch(rb"(.*\])(?:\+(\d+)-(\d+))?", roots, re.DOTALL).groups(b"0")
+    stored = lambda name: keys[b"\0kvs/page/" + collection + b"/" + name][1]
+    chains = read_chains(stored(b"log/%d" % number) for number in range(int(start), int(end)))
+    page = lambda number: patched(stored(number), chains.get(number, []))
     first, rest = read_node(roots, page)
     second = read_node(rest, page)[0] if rest else []
     groups = [group_part(*items) for _, items in second if kind == "stream" and not items[0].startswith(b"taken ")]

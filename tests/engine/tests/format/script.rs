@@ -9,8 +9,8 @@ use std::sync::Arc;
 use kvs_engine::storage::MemoryStorage;
 use kvs_engine::{KvStore, KvsEngine as _};
 
-use crate::format::fixture;
-use crate::format::upgrade::directory_of;
+use crate::format::fixture::{self, from_lines};
+use crate::format::upgrade::{directory_of, lines_of};
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/format/verify.py");
 
@@ -63,11 +63,18 @@ fn write_to_disk() -> (tempfile::TempDir, fixture::Contents) {
 #[ignore = "needs Python"]
 fn an_independent_reader_finds_the_elements_of_all_collections() {
     let (written, contents) = write_to_disk();
-    let collections = contents.into_iter().filter(|(_, held)| held.is_collection).map(|(key, held)| {
-        (String::from_utf8(key).expect("text"), serde_json::from_slice::<serde_json::Value>(&held.value).expect("JSON"))
-    });
-    let expected: serde_json::Value = collections.collect();
-    for directory in [written.path(), &directory_of("format-7")] {
+    let old = contents.clone();
+    let of_journals = from_lines(&lines_of("format-9"));
+    for (directory, contents) in
+        [(written.path(), contents), (&directory_of("format-7"), old), (&directory_of("format-9"), of_journals)]
+    {
+        let collections = contents.into_iter().filter(|(_, held)| held.is_collection).map(|(key, held)| {
+            (
+                String::from_utf8(key).expect("text"),
+                serde_json::from_slice::<serde_json::Value>(&held.value).expect("JSON"),
+            )
+        });
+        let expected: serde_json::Value = collections.collect();
         let output = python(&[READ_COLLECTIONS, directory.to_str().expect("text")]);
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         assert_eq!(serde_json::from_slice::<serde_json::Value>(&output.stdout).expect("JSON"), expected);

@@ -8,8 +8,10 @@ use kvs_engine::moving::SHARD_KEY;
 use kvs_engine::verify::verify;
 use kvs_engine::{Kind, KvStore, KvsEngine as _};
 
-use crate::contract::collections::{MANY, contents_of, fill, fill_with_group, filled, sweep};
-use crate::format::fixture::{Held, content_of, differences, from_lines, options, parts_of, write_backup, write_shard};
+use crate::contract::collections::{MANY, contents_of, fill, fill_busily, fill_with_group, filled, sweep};
+use crate::format::fixture::{
+    Held, content_of, differences, from_lines, options, parts_of, write_backup, write_journals,
+};
 use crate::format::log;
 
 /// The store fixtures, each with the version of its manifest.
@@ -26,6 +28,7 @@ const FORMATS: &[(&str, u32)] = &[
     ("format-7", 7),
     ("format-8", 8),
     ("release-0f4df981", 8),
+    ("format-9", 9),
 ];
 
 pub(crate) fn directory_of(format: &str) -> PathBuf {
@@ -49,7 +52,7 @@ const BACKUPS: &[(&str, u32)] = &[("backup-1", 1)];
 const LOGS: &[(&str, u32)] = &[("log-3", 3)];
 
 /// Reads the expected contents of a fixture from its `.jsonl` file.
-fn lines_of(format: &str) -> String {
+pub(crate) fn lines_of(format: &str) -> String {
     std::fs::read_to_string(directory_of(&format!("{format}.jsonl"))).expect("text")
 }
 
@@ -121,13 +124,30 @@ fn every_format_migrates_at_its_first_consumer_group() {
 
 #[test]
 fn every_format_migrates_at_the_record_of_a_shard() {
-    for (format, _) in FORMATS {
+    for (format, version) in FORMATS {
         let (copy, mut contents) = (copy_of(format), from_lines(&lines_of(format)));
         let store = KvStore::open_with(copy.path(), options()).expect("an old format opens");
         store.set(SHARD_KEY, "{}").and_then(|()| store.close()).expect("the store accepts writes");
         let manifest = std::fs::read_to_string(copy.path().join("MANIFEST")).expect("text");
-        assert!(manifest.contains(r#""version":8,"#), "{format}: {manifest}");
+        assert!(manifest.contains(&format!(r#""version":{},"#, version.max(&8))), "{format}: {manifest}");
         contents.insert(SHARD_KEY.to_vec(), Held::new(b"{}"));
+        let again = KvStore::open_with(copy.path(), options()).expect("the store reopens");
+        assert_eq!(differences(&again, &contents), Vec::<String>::new(), "{format}");
+    }
+}
+
+#[test]
+fn every_format_migrates_at_its_first_journal() {
+    for (format, _) in FORMATS {
+        let (copy, mut contents) = (copy_of(format), from_lines(&lines_of(format)));
+        let store = KvStore::open_with(copy.path(), options()).expect("an old format opens");
+        fill_busily(&store, b"new hash", Kind::Hash, MANY);
+        store.close().expect("the store closes");
+        let manifest = std::fs::read_to_string(copy.path().join("MANIFEST")).expect("text");
+        assert!(manifest.contains(r#""version":9,"#), "{format}: {manifest}");
+        assert_eq!(verify(copy.path()).expect("the store is closed").findings, [], "{format}");
+        let elements = filled(Kind::Hash, MANY).to_string();
+        contents.insert(b"new hash".to_vec(), Held { is_collection: true, ..Held::new(elements.as_bytes()) });
         let again = KvStore::open_with(copy.path(), options()).expect("the store reopens");
         assert_eq!(differences(&again, &contents), Vec::<String>::new(), "{format}");
     }
@@ -216,7 +236,7 @@ fn every_standalone_log_version_opens_with_all_its_entries() {
 /// Fails if the file format changed without a version bump, or if a version has no fixture.
 #[test]
 fn current_format_versions_have_fixtures() {
-    let ((store, _), (backup, _), (log, _)) = (write_shard(), write_backup(), log::write());
+    let ((store, _), (backup, _), (log, _)) = (write_journals(), write_backup(), log::write());
     for (disk, name, fixtures) in [
         (&store, "MANIFEST", FORMATS),
         (&store, "CHECKPOINT", CHECKPOINTS),
