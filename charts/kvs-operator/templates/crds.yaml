@@ -540,6 +540,11 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+              journals:
+                description: |-
+                  If false, busy collections log whole pages. That is slower, but a server of version 0.4.0 can still open the
+                  data. Set it before an upgrade from that version, if you may go back. A change restarts the server.
+                type: boolean
               limits:
                 description: Limits for clients. Unset fields have the server's defaults. A change restarts the server.
                 properties:
