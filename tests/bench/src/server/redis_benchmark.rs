@@ -11,7 +11,7 @@ use kvs_load::keys::VALUE_BYTES;
 pub const RANDOM: &str = "__rand_int__";
 /// In a command, this word stands for a value of [`VALUE_BYTES`].
 pub const VALUE: &str = "__value__";
-/// Like [`VALUE`], but the value ends with a random number, so that each request changes the stored value.
+/// Like [`VALUE`], but the value consists of random numbers, so that each request changes nearly all stored bytes.
 pub const NEW_VALUE: &str = "__new_value__";
 
 /// The parameters of a run.
@@ -30,7 +30,7 @@ pub struct Run {
 fn with_value(word: &str) -> String {
     match word {
         VALUE => "x".repeat(VALUE_BYTES),
-        NEW_VALUE => format!("{RANDOM:x>VALUE_BYTES$}"),
+        NEW_VALUE => format!("{:x>VALUE_BYTES$}", RANDOM.repeat(VALUE_BYTES / RANDOM.len())),
         _ => word.to_owned(),
     }
 }
