@@ -12,7 +12,6 @@
 //!
 //! Only `kvs-server` uses this crate, so its items may change in any release.
 
-#![forbid(unsafe_code)]
 #![allow(elided_lifetimes_in_paths, reason = "every command takes a `Draft` and `Args`, and keeps neither")]
 
 mod args;

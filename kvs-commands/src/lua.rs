@@ -22,6 +22,7 @@ mod random;
 mod redis;
 mod reply;
 mod script;
+mod stack;
 mod state;
 mod structs;
 #[cfg(test)]

@@ -37,11 +37,18 @@ pub fn check_cjson(input: &[u8]) -> bool {
     check(code, &[input])
 }
 
-/// Checks `cmsgpack`, and returns whether the input is valid.
+/// Checks `cmsgpack`, and returns whether the input is valid. The decoded values also become arguments of commands.
 pub fn check_cmsgpack(input: &[u8]) -> bool {
     let code = "
         local valid, value = accepted(pcall(cmsgpack.unpack, ARGV[1]))
         if not valid then return false end
+        local words = type(value) == 'table' and value or {value}
+        for version = 2, 3 do
+          redis.setresp(version)
+          local reply = coroutine.wrap(redis.pcall)(ARGV[1], unpack(words, 1, math.min(#words, 100)))
+          assert(reply.err or reply[1] == ARGV[1] and #reply == math.min(#words, 100) + 1)
+          accepted(pcall(redis.call, value, unpack(reply)))
+        end
         local unpacked, again = accepted(pcall(cmsgpack.unpack, cmsgpack.pack(value)))
         -- A table that is a key becomes nil if it is too deep.
         assert(unpacked and same(value, again, 0) or again == 'table index is nil')
@@ -70,7 +77,7 @@ pub fn check_struct(input: &[u8]) -> bool {
 fn check(code: &str, args: &[&[u8]]) -> bool {
     static SCRIPTS: LazyLock<Scripts> = LazyLock::new(|| Scripts::with_time_limit(Duration::from_secs(100)));
     let script = SCRIPTS.load([HELPERS, code].concat().as_bytes()).expect("the check compiles");
-    match SCRIPTS.run(&script, &[], args, &mut |_| Value::Nil) {
+    match SCRIPTS.run(&script, &[], args, &mut |words| Value::strings(words.iter().copied())) {
         Ok(Value::Integer(1)) => true,
         Ok(Value::Nil) => false,
         other => {

@@ -125,17 +125,7 @@ local redis = native.redis
 redis.LOG_DEBUG, redis.LOG_VERBOSE, redis.LOG_NOTICE, redis.LOG_WARNING = 0, 1, 2, 3
 redis.REPL_NONE, redis.REPL_AOF, redis.REPL_SLAVE, redis.REPL_REPLICA, redis.REPL_ALL = 0, 1, 2, 2, 3
 redis.REDIS_VERSION, redis.REDIS_VERSION_NUM = "7.0.0", 0x070000
-
--- Runs a command for the current script. Returns the reply, and whether it is an error.
-local command
-
-function redis.call(...)
-  local reply, failed = command(...)
-  if failed then error(reply) end
-  return reply
-end
-
-function redis.pcall(...) return (command(...)) end
+redis.call, redis.pcall = native.call, native.pcall
 
 -- The globals
 
@@ -175,8 +165,8 @@ local function locate(thrown)
 end
 
 -- Returns whether the script succeeded, its result or its error, and the line of the error.
-return function(script, run_command)
-  command, line = run_command, 0
+return function(script)
+  line = 0
   local succeeded, result = xpcall(script, locate)
   return succeeded, result, line
 end

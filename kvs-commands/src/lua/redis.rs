@@ -1,4 +1,4 @@
-//! The helper functions of the library `redis`. Its constants, `call` and `pcall` are in prelude.lua.
+//! The helper functions of the library `redis`. Its constants are in prelude.lua, and `call` in commands.rs.
 
 use kvs_engine::LogThrottle;
 use mlua::{Error, Lua, MultiValue, Result, Table, Value as LuaValue};
@@ -33,7 +33,7 @@ pub(super) fn reset(lua: &Lua) {
 }
 
 /// A table with one field, such as `{ok = "OK"}`.
-pub(super) fn tagged(lua: &Lua, tag: &str, value: impl mlua::IntoLua) -> Result<Table> {
+fn tagged(lua: &Lua, tag: &str, value: impl mlua::IntoLua) -> Result<Table> {
     let table = lua.create_table_with_capacity(0, 1)?;
     table.raw_set(tag, value)?;
     Ok(table)

@@ -15,7 +15,7 @@ use super::library::{self, Call, Functions};
 use super::limits::{Guard, Limit, MAX_MEMORY_BYTES};
 use super::reply::Converter;
 use super::script::Script;
-use super::{bit, cjson, cmsgpack, compiler, random, redis, structs};
+use super::{bit, cjson, cmsgpack, compiler, random, redis, stack, structs};
 use crate::value::{Failure, Value};
 
 /// A state with a larger heap is replaced. This frees the garbage, and bounds the functions of past scripts.
@@ -57,6 +57,9 @@ impl State {
             ("struct", structs::FUNCTIONS),
         ] {
             native.raw_set(name, library::create(&lua, &guard, functions)?)?;
+        }
+        for (name, function) in ["call", "pcall"].into_iter().zip(stack::functions(&lua)?) {
+            native.raw_set(name, function)?;
         }
         native.raw_set("null", LuaValue::NULL)?;
         let runner = lua.load(include_str!("prelude.lua")).set_name("=prelude").call(native)?;
@@ -121,12 +124,10 @@ impl State {
         call: &mut dyn FnMut(&[&[u8]]) -> Value,
     ) -> mlua::Result<Value> {
         let mut failures = Failures::default();
-        let mut commands = Commands { guard: &self.guard, call, failures: &mut failures };
-        let (succeeded, result, line): (bool, LuaValue, u32) = self.lua.scope(|scope| {
-            let command = scope.create_function_mut(|lua, arguments| commands.run(lua, arguments))?;
-            self.lua.set_memory_limit(max_bytes)?;
-            self.runner.call((function, command))
-        })?;
+        let mut commands = Commands { lua: &self.lua, guard: &self.guard, call, failures: &mut failures };
+        self.lua.set_memory_limit(max_bytes)?;
+        let (succeeded, result, line): (bool, LuaValue, u32) =
+            stack::serve(&mut commands, || self.runner.call(function))?;
         if succeeded {
             return Converter::new(&self.guard, &failures, redis::uses_resp3(&self.lua)).convert(&result, 0);
         }

@@ -124,7 +124,7 @@ impl Run {
 
     /// The first page of all keys. Leaves out the values of collections, which contain random ids.
     fn content(&self) -> Vec<(kvs_engine::Entry, Kind)> {
-        let (page, kinds) = self.store.engine.scan_all_kinds(&Scan::default()).expect("memory can be read");
+        let (page, kinds) = self.store.engine.scan_kinds(None, &Scan::default()).expect("memory can be read");
         let mut content: Vec<_> = page.entries.into_iter().zip(kinds).collect();
         content.iter_mut().filter(|(_, kind)| *kind != Kind::String).for_each(|(entry, _)| entry.value = None);
         content

@@ -47,7 +47,7 @@ impl Store {
     fn keys(&self, database: u8, prefix: &[u8]) -> Vec<(Vec<u8>, Kind)> {
         let (mut keys, mut scan) = (Vec::new(), Scan { prefix: prefix.to_vec(), values: false, ..Scan::default() });
         loop {
-            let (page, kinds) = self.engine.scan_kinds(database, &scan).expect("memory can be read");
+            let (page, kinds) = self.engine.scan_kinds(Some(database), &scan).expect("memory can be read");
             keys.extend(page.entries.into_iter().map(|entry| entry.key).zip(kinds));
             match page.next {
                 None => return keys,

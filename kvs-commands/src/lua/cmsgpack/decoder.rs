@@ -1,37 +1,38 @@
 //! Reads MessagePack. As in Redis, the types bin and ext are errors. No length in the input reserves memory.
 
-use mlua::{Error, Lua, Result, Value as LuaValue};
+use mlua::{Error, Result};
 
 use crate::lua::limits::Guard;
+use crate::lua::stack::Stack;
 
 pub(super) struct Decoder<'a> {
-    lua: &'a Lua,
     guard: &'a Guard,
     rest: &'a [u8],
 }
 
 impl<'a> Decoder<'a> {
-    pub(super) fn new(lua: &'a Lua, guard: &'a Guard, input: &'a [u8]) -> Self {
-        Self { lua, guard, rest: input }
+    pub(super) fn new(guard: &'a Guard, input: &'a [u8]) -> Self {
+        Self { guard, rest: input }
     }
 
     pub(super) fn remaining(&self) -> usize {
         self.rest.len()
     }
 
-    pub(super) fn value(&mut self, depth: usize) -> Result<LuaValue> {
+    /// Pushes the next value.
+    pub(super) fn value(&mut self, stack: &mut Stack, depth: usize) -> Result<()> {
         self.guard.check_depth(depth)?;
         let [marker] = self.fixed()?;
         match marker {
-            0xc0 => Ok(LuaValue::Nil),
-            0xc2 | 0xc3 => Ok(LuaValue::Boolean(marker == 0xc3)),
-            0xa0..=0xbf => self.string(usize::from(marker & 31)),
-            0xd9..=0xdb => self.length(1 << (marker - 0xd9)).and_then(|length| self.string(length)),
-            0x90..=0x9f => self.array(usize::from(marker & 15), depth),
-            0xdc | 0xdd => self.length(2 << (marker - 0xdc)).and_then(|length| self.array(length, depth)),
-            0x80..=0x8f => self.map(usize::from(marker & 15), depth),
-            0xde | 0xdf => self.length(2 << (marker - 0xde)).and_then(|length| self.map(length, depth)),
-            _ => self.number(marker).map(LuaValue::Number),
+            0xc0 => stack.nil(),
+            0xc2 | 0xc3 => stack.boolean(marker == 0xc3),
+            0xa0..=0xbf => stack.bytes(self.take(usize::from(marker & 31))?),
+            0xd9..=0xdb => self.length(1 << (marker - 0xd9)).and_then(|length| stack.bytes(self.take(length)?)),
+            0x90..=0x9f => self.array(stack, usize::from(marker & 15), depth),
+            0xdc | 0xdd => self.length(2 << (marker - 0xdc)).and_then(|length| self.array(stack, length, depth)),
+            0x80..=0x8f => self.map(stack, usize::from(marker & 15), depth),
+            0xde | 0xdf => self.length(2 << (marker - 0xde)).and_then(|length| self.map(stack, length, depth)),
+            _ => stack.number(self.number(marker)?),
         }
     }
 
@@ -50,24 +51,18 @@ impl<'a> Decoder<'a> {
         })
     }
 
-    fn string(&mut self, length: usize) -> Result<LuaValue> {
-        self.lua.create_string(self.take(length)?).map(LuaValue::String)
+    fn array(&mut self, stack: &mut Stack, length: usize, depth: usize) -> Result<()> {
+        stack.table(0)?;
+        (1..=length).try_for_each(|index| self.value(stack, depth + 1).and_then(|()| stack.set_item(index)))
     }
 
-    fn array(&mut self, length: usize, depth: usize) -> Result<LuaValue> {
-        let table = self.lua.create_table()?;
-        for index in 1..=length {
-            table.raw_set(index, self.value(depth + 1)?)?;
-        }
-        Ok(LuaValue::Table(table))
-    }
-
-    fn map(&mut self, length: usize, depth: usize) -> Result<LuaValue> {
-        let table = self.lua.create_table()?;
-        for _ in 0..length {
-            table.raw_set(self.value(depth + 1)?, self.value(depth + 1)?)?;
-        }
-        Ok(LuaValue::Table(table))
+    fn map(&mut self, stack: &mut Stack, length: usize, depth: usize) -> Result<()> {
+        stack.table(0)?;
+        (0..length).try_for_each(|_| {
+            self.value(stack, depth + 1)?;
+            self.value(stack, depth + 1)?;
+            stack.set_pair()
+        })
     }
 
     /// Reads an unsigned number of up to 4 bytes.
