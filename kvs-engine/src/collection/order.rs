@@ -58,6 +58,10 @@ pub(super) fn score_label(score: f64) -> String {
 }
 
 pub(super) fn parse_score(label: &[u8]) -> Option<f64> {
+    // Most scores are times or priorities. A double holds 15 digits exactly.
+    if (1..=15).contains(&label.len()) && label.iter().all(u8::is_ascii_digit) {
+        return Some(label.iter().fold(0u64, |number, digit| number * 10 + u64::from(digit - b'0')) as f64);
+    }
     str::from_utf8(label).ok()?.parse().ok().filter(|score: &f64| !score.is_nan())
 }
 

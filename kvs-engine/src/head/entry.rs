@@ -194,8 +194,10 @@ impl<'a> Parser<'a> {
 
 /// Appends a decimal number, without the cost of `std::fmt`.
 pub(crate) fn write_number(number: u64, text: &mut Vec<u8>) {
-    if number >= 10 {
-        write_number(number / 10, text);
+    let (mut digits, mut start, mut rest) = ([0; 20], 20, number);
+    while rest > 0 || start == digits.len() {
+        start -= 1;
+        (digits[start], rest) = (b'0' + (rest % 10) as u8, rest / 10);
     }
-    text.push(b'0' + (number % 10) as u8);
+    text.extend_from_slice(&digits[start..]);
 }
