@@ -29,7 +29,7 @@ pub struct Flags {
     #[arg(long, default_value_t = 3)]
     pub rounds: u32,
     /// Throughput: the duration of one measurement
-    #[arg(long, default_value_t = 3)]
+    #[arg(long, default_value_t = 8)]
     pub seconds: u64,
     /// Throughput: discard a measurement during which the machine was busier than this, in percent
     #[arg(long, default_value_t = 90.0)]

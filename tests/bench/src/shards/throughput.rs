@@ -19,8 +19,8 @@ const SHARDS: [usize; 3] = [1, 2, 4];
 /// The connections to each shard, and the requests in the pipeline of each.
 const CONNECTIONS: usize = 16;
 const DEPTH: usize = 32;
-/// The number of keys in the hot slot.
-const HOT_KEYS: usize = 100;
+/// The number of keys in the hot slot. A round logs each key once, so they must far outnumber the requests in flight.
+const HOT_KEYS: usize = 5000;
 
 struct Workload {
     name: &'static str,
