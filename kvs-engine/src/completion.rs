@@ -4,6 +4,7 @@
 //! [`Error::Closed`], so that no caller waits forever.
 
 use crate::error::{Error, Result};
+use crate::lanes::Lane;
 use crate::operation::Outcome;
 use crate::sync::{Arc, Condvar, Lock as _, Mutex, PoisonError};
 
@@ -18,10 +19,9 @@ pub trait Complete: Send + Sync + 'static {
     /// not call the engine.
     fn complete(&self, token: u64, result: Result<Outcome>);
 
-    /// The *lane* of the operations, if they must take effect in their order, as those of a connection. An engine holds
-    /// a clone for each operation that later ones must not pass.
+    /// The lane of the operations, if they must take effect in their order, as those of a connection.
     #[doc(hidden)]
-    fn lane(&self) -> Option<&Arc<()>> {
+    fn lane(&self) -> Option<&Lane> {
         None
     }
 
@@ -82,7 +82,7 @@ impl Completion {
     /// See [`Complete::lane`].
     #[doc(hidden)]
     #[must_use]
-    pub fn lane(&self) -> Option<&Arc<()>> {
+    pub fn lane(&self) -> Option<&Lane> {
         self.sink.as_ref()?.lane()
     }
 

@@ -81,7 +81,7 @@ pub fn for_each_line<E: From<Error>>(
 ) -> std::result::Result<u64, E> {
     let (mut keys, mut line) = (0, Vec::new());
     while keys < max_keys {
-        let (page, kinds) = engine.scan_all_kinds(&scan)?;
+        let (page, kinds) = engine.scan_kinds(None, &scan)?;
         for (entry, kind) in page.entries.iter().zip(kinds).filter(|(entry, _)| is_wanted(&entry.key)) {
             if keys == max_keys {
                 break;

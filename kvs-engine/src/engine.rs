@@ -27,7 +27,7 @@ use crate::limits::{CLEAR_BATCH_KEYS, MAX_PAGE_BYTES, MAX_PAGE_KEYS};
 use crate::operation::{Action, Condition, Expected, Expiry, Mutation, Operation, Outcome};
 use crate::program::Program;
 use crate::round::Work;
-use crate::scan::{Entry, Page, Scan};
+use crate::scan::{Entry, Page, Scan, TypedPage};
 use crate::stats::Stats;
 use crate::storage::Storage;
 
@@ -86,6 +86,8 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     /// The engine's name in the setting `--engine`.
     const NAME: &'static str;
 
+    // Every engine implements these methods.
+
     /// Applies an operation. The result is passed to `completion` once it is durable, which may happen before this
     /// method returns. Errors go to the completion too, including [`Error::TooLarge`](crate::Error::TooLarge) and
     /// [`Error::KeyNotFound`](crate::Error::KeyNotFound).
@@ -103,56 +105,42 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     /// ```
     fn submit(&self, operation: Operation, completion: Completion);
 
+    /// Reads one page of entries; see [`Scan`] for the guarantees of a whole scan. Blocks until everything in the page
+    /// is durable. A scan with values lists only strings; a scan without values also lists collections.
+    ///
+    /// # Errors
+    /// [`Error::WrongCursor`](crate::Error::WrongCursor), [`Error::TooLarge`](crate::Error::TooLarge) if the requested
+    /// page is larger than the limits, [`Error::Corruption`](crate::Error::Corruption) if the scan reads a damaged
+    /// record, [`Error::Poisoned`](crate::Error::Poisoned), [`Error::Closed`](crate::Error::Closed) and I/O errors.
+    fn scan(&self, scan: &Scan) -> Result<Page>;
+
+    /// Current statistics.
+    fn stats(&self) -> Stats;
+
+    /// Makes everything that was submitted before this call durable, regardless of the sync policy.
+    ///
+    /// # Errors
+    /// [`Error::Poisoned`](crate::Error::Poisoned) if the fsync failed.
+    fn flush(&self) -> Result<()>;
+
+    /// Finishes all submitted operations, makes them durable and closes the store. Later operations return
+    /// [`Error::Closed`](crate::Error::Closed). Calling it again is not an error.
+    ///
+    /// # Errors
+    /// [`Error::Poisoned`](crate::Error::Poisoned) if the last fsync failed.
+    fn close(&self) -> Result<()>;
+
+    /// The error that stopped the engine from acknowledging operations, if any. The library never ends the process; the
+    /// server exits when this method returns an error.
+    fn fatal(&self) -> Option<Error>;
+
+    // These have defaults.
+
     /// Works like [`submit`](Self::submit), but is meant for callers that send many operations in a row. The engine may
     /// keep their changes in memory until [`kick`](Self::kick), so that they share one write and one fsync. Call `kick`
     /// after the last operation.
     fn enqueue(&self, operation: Operation, completion: Completion) {
         self.submit(operation, completion);
-    }
-
-    /// Enqueues the first of `sets`, as many as need no copy. The caller enqueues the others as operations. If the engine
-    /// has taken any, it calls `completion_for` once with their number, and completes the result when all are durable.
-    #[doc(hidden)]
-    fn enqueue_sets(&self, sets: &[PlainSet<'_>], completion_for: &mut dyn FnMut(usize) -> Completion) {
-        let _ = (sets, completion_for);
-    }
-
-    /// Runs a program as one atomic step, in order with the operations of this thread. Call [`kick`](Self::kick)
-    /// afterwards, as after [`enqueue`](Self::enqueue).
-    #[doc(hidden)]
-    fn run(&self, program: Box<dyn Program>, completion: Completion) {
-        let (operation, convert) = program.to_operation();
-        self.enqueue(operation, Completion::call(move |result| completion.complete(convert(result))));
-    }
-
-    /// Whether only the reserve of the disk is left. The call is cheap.
-    #[doc(hidden)]
-    fn is_full(&self) -> bool {
-        false
-    }
-
-    /// Whether a write of these keys should wait, because the [cache](crate::cache) grows faster than it is evicted.
-    #[doc(hidden)]
-    fn awaits_eviction(&self, keys: &mut KeyIterator<'_>) -> bool {
-        let _ = keys;
-        false
-    }
-
-    /// Whether requests gain from waiting for others, to [run as one round](Self::run_round).
-    #[doc(hidden)]
-    fn has_rounds(&self) -> bool {
-        false
-    }
-
-    /// Runs the first of the waiting requests, at least one, and removes them from the queue. Call
-    /// [`kick`](Self::kick) afterwards.
-    #[doc(hidden)]
-    fn run_round(&self, waiting: &mut VecDeque<(Work, Completion)>) {
-        match waiting.pop_front() {
-            Some((Work::Operation(operation), completion)) => self.enqueue(operation, completion),
-            Some((Work::Program(program), completion)) => self.run(program, completion),
-            None => {}
-        }
     }
 
     /// Makes the engine write and fsync the [enqueued](Self::enqueue) operations. Does not wait for the fsync.
@@ -163,23 +151,6 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     /// engine may ignore the call.
     fn prefetch(&self, keys: &[&[u8]]) {
         let _ = keys;
-    }
-
-    /// The read that requests for these keys would wait for; `None` if their records are probably in memory. Run it on
-    /// a thread that may wait, before the requests. This never changes a result.
-    #[doc(hidden)]
-    fn disk_read_for(&self, keys: &mut KeyIterator<'_>) -> Option<Box<dyn DiskRead>> {
-        let _ = keys;
-        None
-    }
-
-    /// Like [`disk_read_for`](Self::disk_read_for), for the next page of a collection that `request` would wait for.
-    /// Ask again after the read. `request` may be called with a draft that is discarded. The draft holds no locks, and
-    /// its reads may fail.
-    #[doc(hidden)]
-    fn rehearse(&self, request: &dyn Fn(&mut Draft<'_>)) -> Option<Box<dyn DiskRead>> {
-        let _ = request;
-        None
     }
 
     /// Passes the value of each key to `show`, in order, until `show` returns `false`. A missing key is passed as
@@ -228,15 +199,6 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
         Err(Error::NotSupported { engine: Self::NAME, what: "version", instead: "use Expected::Value" })
     }
 
-    /// Reads one page of entries; see [`Scan`] for the guarantees of a whole scan. Blocks until everything in the page
-    /// is durable. A scan with values lists only strings; a scan without values also lists collections.
-    ///
-    /// # Errors
-    /// [`Error::WrongCursor`](crate::Error::WrongCursor), [`Error::TooLarge`](crate::Error::TooLarge) if the requested
-    /// page is larger than the limits, [`Error::Corruption`](crate::Error::Corruption) if the scan reads a damaged
-    /// record, [`Error::Poisoned`](crate::Error::Poisoned), [`Error::Closed`](crate::Error::Closed) and I/O errors.
-    fn scan(&self, scan: &Scan) -> Result<Page>;
-
     /// The number of keys. Blocks until the writes of all counted keys are durable. An engine that keeps no count scans
     /// the whole store.
     ///
@@ -245,90 +207,6 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     fn count(&self) -> Result<u64> {
         let scan = Scan { values: false, max_keys: MAX_PAGE_KEYS, max_bytes: MAX_PAGE_BYTES, ..Scan::default() };
         Entries::new(self.clone(), scan).try_fold(0, |keys, entry| entry.map(|_| keys + 1))
-    }
-
-    /// Like [`scan`](Self::scan), for the keys of one [database](crate::database). The prefix and the entries have the
-    /// keys as that database's clients see them.
-    ///
-    /// # Errors
-    /// As [`scan`](Self::scan).
-    #[doc(hidden)]
-    fn scan_database(&self, database: u8, scan: &Scan) -> Result<Page> {
-        Ok(self.scan(&scan.in_database(database))?.of_database(database))
-    }
-
-    /// Like [`scan_database`](Self::scan_database), but always lists collections, without a value. Also returns the
-    /// type of each entry.
-    ///
-    /// # Errors
-    /// As [`scan`](Self::scan).
-    #[doc(hidden)]
-    fn scan_kinds(&self, database: u8, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
-        self.scan_database(database, scan).map(Page::of_strings)
-    }
-
-    /// Like [`scan_kinds`](Self::scan_kinds), for the stored keys of all databases.
-    ///
-    /// # Errors
-    /// As [`scan`](Self::scan).
-    #[doc(hidden)]
-    fn scan_all_kinds(&self, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
-        self.scan(scan).map(Page::of_strings)
-    }
-
-    /// Up to `max` keys of the [trash](crate::database::TRASH), from this process alone. The result is empty only if
-    /// the trash is, and that case is cheap.
-    ///
-    /// # Errors
-    /// As [`scan`](Self::scan).
-    #[doc(hidden)]
-    fn trash(&self, max: usize) -> Result<Vec<Vec<u8>>> {
-        let _ = max;
-        Ok(Vec::new())
-    }
-
-    /// The number of [trash](Self::trash) records. An engine that must read them may stop counting at 10,000.
-    ///
-    /// # Errors
-    /// As [`trash`](Self::trash).
-    #[doc(hidden)]
-    fn trash_records(&self) -> Result<u64> {
-        self.trash(MAX_PAGE_KEYS).map(|keys| keys.len() as u64)
-    }
-
-    /// The keys for which [`Retire`](crate::collection::Retire) should run before the next call.
-    #[doc(hidden)]
-    fn idle_collections(&self) -> Vec<Vec<u8>> {
-        Vec::new()
-    }
-
-    /// The durable changes and messages of the store; `None` if the engine does not report them.
-    #[doc(hidden)]
-    fn feed(&self) -> Option<Arc<Feed>> {
-        None
-    }
-
-    /// Like [`count`](Self::count), for the keys of one [database](crate::database).
-    ///
-    /// # Errors
-    /// As [`scan`](Self::scan).
-    #[doc(hidden)]
-    fn count_database(&self, database: u8) -> Result<u64> {
-        let mut scan = Scan { values: false, max_keys: MAX_PAGE_KEYS, max_bytes: MAX_PAGE_BYTES, ..Scan::default() };
-        let mut keys = 0;
-        loop {
-            let Page { entries, next } = self.scan_database(database, &scan)?;
-            keys += entries.len() as u64;
-            let Some(next) = next else { return Ok(keys) };
-            scan.after = Some(next);
-        }
-    }
-
-    /// The statistics of each [database](crate::database) that has keys, from this process alone and without waiting
-    /// for an fsync or a leader. `None` if the engine would have to read all keys.
-    #[doc(hidden)]
-    fn database_stats(&self) -> Option<Vec<DatabaseStats>> {
-        None
     }
 
     /// Removes all keys. Under every sync policy, the removal is durable when this method returns.
@@ -367,9 +245,6 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
         })
     }
 
-    /// Current statistics.
-    fn stats(&self) -> Stats;
-
     /// Returns the files of the open store that another program has removed, replaced or truncated. The store needs
     /// these files to open again. The call blocks while the file system is unresponsive. An engine without this check
     /// returns an empty list. After [`close`](Self::close), the call returns the files that were missing when the store
@@ -381,23 +256,6 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     fn missing_files(&self) -> Result<Vec<PathBuf>> {
         Ok(Vec::new())
     }
-
-    /// Makes everything that was submitted before this call durable, regardless of the sync policy.
-    ///
-    /// # Errors
-    /// [`Error::Poisoned`](crate::Error::Poisoned) if the fsync failed.
-    fn flush(&self) -> Result<()>;
-
-    /// Finishes all submitted operations, makes them durable and closes the store. Later operations return
-    /// [`Error::Closed`](crate::Error::Closed). Calling it again is not an error.
-    ///
-    /// # Errors
-    /// [`Error::Poisoned`](crate::Error::Poisoned) if the last fsync failed.
-    fn close(&self) -> Result<()>;
-
-    /// The error that stopped the engine from acknowledging operations, if any. The library never ends the process; the
-    /// server exits when this method returns an error.
-    fn fatal(&self) -> Option<Error>;
 
     /// Applies one operation and blocks until its result is durable.
     ///
@@ -541,6 +399,148 @@ pub trait KvsEngine: Clone + Send + Sync + 'static {
     /// none. After any other error, none of the mutations took effect.
     fn write_batch(&self, mutations: Vec<Mutation>) -> Result<()> {
         self.execute(Operation::Batch(mutations)).map(|_| ())
+    }
+
+    // Only the server uses these.
+
+    /// Enqueues the first of `sets`, as many as need no copy. The caller enqueues the others as operations. If the engine
+    /// has taken any, it calls `completion_for` once with their number, and completes the result when all are durable.
+    #[doc(hidden)]
+    fn enqueue_sets(&self, sets: &[PlainSet<'_>], completion_for: &mut dyn FnMut(usize) -> Completion) {
+        let _ = (sets, completion_for);
+    }
+
+    /// Runs a program as one atomic step, in order with the operations of this thread. Call [`kick`](Self::kick)
+    /// afterwards, as after [`enqueue`](Self::enqueue).
+    #[doc(hidden)]
+    fn run(&self, program: Box<dyn Program>, completion: Completion) {
+        let (operation, convert) = program.to_operation();
+        self.enqueue(operation, Completion::call(move |result| completion.complete(convert(result))));
+    }
+
+    /// Whether only the reserve of the disk is left. The call is cheap.
+    #[doc(hidden)]
+    fn is_full(&self) -> bool {
+        false
+    }
+
+    /// Whether a write of these keys should wait, because the [cache](crate::cache) grows faster than it is evicted.
+    #[doc(hidden)]
+    fn awaits_eviction(&self, keys: &mut KeyIterator<'_>) -> bool {
+        let _ = keys;
+        false
+    }
+
+    /// Whether requests gain from waiting for others, to [run as one round](Self::run_round).
+    #[doc(hidden)]
+    fn has_rounds(&self) -> bool {
+        false
+    }
+
+    /// Runs the first of the waiting requests, at least one, and removes them from the queue. Call
+    /// [`kick`](Self::kick) afterwards.
+    #[doc(hidden)]
+    fn run_round(&self, waiting: &mut VecDeque<(Work, Completion)>) {
+        match waiting.pop_front() {
+            Some((Work::Operation(operation), completion)) => self.enqueue(operation, completion),
+            Some((Work::Program(program), completion)) => self.run(program, completion),
+            None => {}
+        }
+    }
+
+    /// The read that requests for these keys would wait for; `None` if their records are probably in memory. Run it on
+    /// a thread that may wait, before the requests. This never changes a result.
+    #[doc(hidden)]
+    fn disk_read_for(&self, keys: &mut KeyIterator<'_>) -> Option<Box<dyn DiskRead>> {
+        let _ = keys;
+        None
+    }
+
+    /// Like [`disk_read_for`](Self::disk_read_for), for the next page of a collection that `request` would wait for.
+    /// Ask again after the read. `request` may be called with a draft that is discarded. The draft holds no locks, and
+    /// its reads may fail.
+    #[doc(hidden)]
+    fn rehearse(&self, request: &dyn Fn(&mut Draft<'_>)) -> Option<Box<dyn DiskRead>> {
+        let _ = request;
+        None
+    }
+
+    /// Like [`scan`](Self::scan), but always lists collections, without a value, and also returns the type of each
+    /// entry. With a [database](crate::database), the prefix and the entries have the keys as its clients see them.
+    ///
+    /// # Errors
+    /// As [`scan`](Self::scan).
+    #[doc(hidden)]
+    fn scan_kinds(&self, database: Option<u8>, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
+        Ok(TypedPage::of_strings(self.scan(&scan.within(database))?).of_database(database))
+    }
+
+    /// Up to `max` keys of the [trash](crate::database::TRASH), from this process alone. The result is empty only if
+    /// the trash is, and that case is cheap.
+    ///
+    /// # Errors
+    /// As [`scan`](Self::scan).
+    #[doc(hidden)]
+    fn trash(&self, max: usize) -> Result<Vec<Vec<u8>>> {
+        let _ = max;
+        Ok(Vec::new())
+    }
+
+    /// The number of [trash](Self::trash) records. An engine that must read them may stop counting at 10,000.
+    ///
+    /// # Errors
+    /// As [`trash`](Self::trash).
+    #[doc(hidden)]
+    fn trash_records(&self) -> Result<u64> {
+        self.trash(MAX_PAGE_KEYS).map(|keys| keys.len() as u64)
+    }
+
+    /// The keys for which [`Retire`](crate::collection::Retire) should run before the next call.
+    #[doc(hidden)]
+    fn idle_collections(&self) -> Vec<Vec<u8>> {
+        Vec::new()
+    }
+
+    /// The durable changes and messages of the store; `None` if the engine does not report them.
+    #[doc(hidden)]
+    fn feed(&self) -> Option<Arc<Feed>> {
+        None
+    }
+
+    /// Like [`count`](Self::count), for the keys of one [database](crate::database).
+    ///
+    /// # Errors
+    /// As [`scan`](Self::scan).
+    #[doc(hidden)]
+    fn count_database(&self, database: u8) -> Result<u64> {
+        let mut scan = Scan { values: false, max_keys: MAX_PAGE_KEYS, max_bytes: MAX_PAGE_BYTES, ..Scan::default() };
+        let mut keys = 0;
+        loop {
+            let Page { entries, next } = self.scan_kinds(Some(database), &scan)?.0;
+            keys += entries.len() as u64;
+            let Some(next) = next else { return Ok(keys) };
+            scan.after = Some(next);
+        }
+    }
+
+    /// The statistics of each [database](crate::database) that has keys, from this process alone and without waiting
+    /// for an fsync or a leader. `None` if the engine would have to read all keys.
+    #[doc(hidden)]
+    fn database_stats(&self) -> Option<Vec<DatabaseStats>> {
+        None
+    }
+
+    /// Calls `confirmed` when [`show_confirmed`](Self::show_confirmed) may serve the gets that began before this call,
+    /// or with `false` if it may not. Only the leader of a group confirms.
+    #[doc(hidden)]
+    fn confirm(&self, confirmed: Box<dyn FnOnce(bool) + Send>) {
+        confirmed(false);
+    }
+
+    /// Like [`show_values`](Self::show_values). On a member of a group, the gets must be [confirmed](Self::confirm).
+    #[doc(hidden)]
+    fn show_confirmed(&self, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) {
+        self.show_values(keys, show);
     }
 }
 }

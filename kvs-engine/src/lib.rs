@@ -53,6 +53,8 @@ pub mod head;
 mod journal;
 mod kind;
 mod kvs;
+#[doc(hidden)]
+pub mod lanes;
 pub mod limits;
 pub mod log;
 mod log_throttle;

@@ -159,12 +159,8 @@ impl KvsEngine for MemoryEngine {
         Ok(self.typed_page(scan)?.into_page(scan))
     }
 
-    fn scan_kinds(&self, database: u8, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
-        Ok(self.typed_page(&scan.in_database(database))?.of_database(database))
-    }
-
-    fn scan_all_kinds(&self, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
-        self.typed_page(scan).map(TypedPage::with_kinds)
+    fn scan_kinds(&self, database: Option<u8>, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
+        Ok(self.typed_page(&scan.within(database))?.of_database(database))
     }
 
     fn trash(&self, max: usize) -> Result<Vec<Vec<u8>>> {

@@ -71,20 +71,6 @@ pub struct Page {
     pub next: Option<Cursor>,
 }
 
-impl Page {
-    /// Adds the types to a page that has only strings.
-    pub(crate) fn of_strings(self) -> (Self, Vec<Kind>) {
-        let kinds = vec![Kind::String; self.entries.len()];
-        (self, kinds)
-    }
-
-    /// Keeps the entries of one database, and removes the database's prefix from their keys.
-    pub(crate) fn of_database(self, database: u8) -> Self {
-        let entries = self.entries.into_iter().map(|entry| (entry, Kind::String)).collect();
-        TypedPage { entries, next: self.next }.of_database(database).0
-    }
-}
-
 /// A page as an engine reads it: with the type of each key. A collection has no value here.
 pub(crate) struct TypedPage {
     pub(crate) entries: Vec<(Entry, Kind)>,
@@ -92,6 +78,10 @@ pub(crate) struct TypedPage {
 }
 
 impl TypedPage {
+    pub(crate) fn of_strings(Page { entries, next }: Page) -> Self {
+        Self { entries: entries.into_iter().map(|entry| (entry, Kind::String)).collect(), next }
+    }
+
     /// The result of [`KvsEngine::scan`](crate::KvsEngine::scan).
     pub(crate) fn into_page(self, scan: &Scan) -> Page {
         let entries = self.entries.into_iter().filter(|(_, kind)| !scan.values || *kind == Kind::String);
@@ -99,15 +89,12 @@ impl TypedPage {
     }
 
     /// The result of [`KvsEngine::scan_kinds`](crate::KvsEngine::scan_kinds).
-    pub(crate) fn of_database(mut self, database: u8) -> (Page, Vec<Kind>) {
-        let prefix_bytes = stored_key(database, b"").len();
-        self.entries.retain(|(entry, _)| split(&entry.key).0 == database);
-        self.entries.iter_mut().for_each(|(entry, _)| drop(entry.key.drain(..prefix_bytes)));
-        self.with_kinds()
-    }
-
-    /// The result of [`KvsEngine::scan_all_kinds`](crate::KvsEngine::scan_all_kinds).
-    pub(crate) fn with_kinds(self) -> (Page, Vec<Kind>) {
+    pub(crate) fn of_database(mut self, database: Option<u8>) -> (Page, Vec<Kind>) {
+        if let Some(database) = database {
+            let prefix_bytes = stored_key(database, b"").len();
+            self.entries.retain(|(entry, _)| split(&entry.key).0 == database);
+            self.entries.iter_mut().for_each(|(entry, _)| drop(entry.key.drain(..prefix_bytes)));
+        }
         let (entries, kinds) = self.entries.into_iter().unzip();
         (Page { entries, next: self.next }, kinds)
     }
@@ -214,9 +201,9 @@ impl FromStr for Cursor {
 }
 
 impl Scan {
-    /// The scan of the stored keys that covers this scan of one database.
-    pub(crate) fn in_database(&self, database: u8) -> Self {
-        Self { prefix: stored_key(database, &self.prefix).into_owned(), ..self.clone() }
+    /// The scan of the stored keys that covers this scan of one database, or of all.
+    pub(crate) fn within(&self, database: Option<u8>) -> Self {
+        Self { prefix: stored_key(database.unwrap_or(0), &self.prefix).into_owned(), ..self.clone() }
     }
 
     /// Checks `max_keys` and `max_bytes` against their limits; returns the cursor in `after`.

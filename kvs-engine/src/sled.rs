@@ -183,16 +183,8 @@ impl KvsEngine for SledEngine {
         Ok(self.inner.scan(scan, false)?.into_page(scan))
     }
 
-    fn scan_database(&self, database: u8, scan: &Scan) -> Result<Page> {
-        Ok(self.inner.scan(&scan.in_database(database), database == 0)?.into_page(scan).of_database(database))
-    }
-
-    fn scan_kinds(&self, database: u8, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
-        Ok(self.inner.scan(&scan.in_database(database), database == 0)?.of_database(database))
-    }
-
-    fn scan_all_kinds(&self, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
-        self.inner.scan(scan, false).map(TypedPage::with_kinds)
+    fn scan_kinds(&self, database: Option<u8>, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
+        Ok(self.inner.scan(&scan.within(database), database == Some(0))?.of_database(database))
     }
 
     fn trash(&self, max: usize) -> Result<Vec<Vec<u8>>> {

@@ -316,6 +316,14 @@ impl KvsEngine for ReplicatedStore {
         self.shared.frontend.store.get().rehearse(request)
     }
 
+    fn confirm(&self, confirmed: Box<dyn FnOnce(bool) + Send>) {
+        self.shared.frontend.confirm_reads(confirmed);
+    }
+
+    fn show_confirmed(&self, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) {
+        self.shared.frontend.show_confirmed(keys, show);
+    }
+
     fn value_bytes_at_most(&self, key: &[u8]) -> usize {
         self.shared.frontend.store.get().value_bytes_at_most(key)
     }
@@ -337,23 +345,16 @@ impl KvsEngine for ReplicatedStore {
         self.read(|store| Ok(store.count()?.saturating_sub(store.group_keys())))
     }
 
-    fn scan_database(&self, database: u8, scan: &Scan) -> Result<Page> {
-        let (Page { entries, next }, kinds) = self.scan_kinds(database, scan)?;
-        let entries = entries.into_iter().zip(kinds).filter(|(_, kind)| !scan.values || *kind == Kind::String);
-        Ok(Page { entries: entries.map(|(entry, _)| entry).collect(), next })
-    }
-
-    fn scan_kinds(&self, database: u8, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
-        let (page, fence) = self.scan_with(|| match self.read(|store| store.scan_kinds(database, scan)) {
-            Err(Error::WrongCursor) => self.scan_elsewhere(database, scan),
-            page => page,
-        })?;
-        Ok(retain(page, |key| is_served(&fence, &stored_key(database, key))))
-    }
-
-    fn scan_all_kinds(&self, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
-        let (page, fence) = self.scan_with(|| self.read(|store| store.scan_all_kinds(scan)))?;
-        Ok(retain(page, |key| is_served(&fence, key)))
+    fn scan_kinds(&self, database: Option<u8>, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
+        let (page, fence) =
+            self.scan_with(|| match (self.read(|store| store.scan_kinds(database, scan)), database) {
+                (Err(Error::WrongCursor), Some(database)) => self.scan_elsewhere(database, scan),
+                (page, _) => page,
+            })?;
+        Ok(retain(page, |key| match database {
+            Some(database) => is_served(&fence, &stored_key(database, key)),
+            None => is_served(&fence, key),
+        }))
     }
 
     /// Only the leader reports its trash, so that the members don't all sweep the same pages.

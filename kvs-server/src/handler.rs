@@ -190,11 +190,16 @@ impl Handler {
         self.disk.hold(held, read);
     }
 
+    /// Asks whether the gets that have arrived on a member may use [`show_values`](Self::show_values).
+    pub(crate) fn confirm(&self, confirmed: impl FnOnce(bool) + Send + 'static) {
+        self.store.confirm(Box::new(confirmed));
+    }
+
     /// Reads values that are already durable; see [`KvsEngine::show_values`](kvs_engine::KvsEngine::show_values). The
-    /// caller authorizes the gets.
+    /// caller authorizes the gets, and has them [confirmed](Self::confirm) on a member.
     pub(crate) fn show_values(&self, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) {
         self.commit_if_due(Instant::now);
-        self.store.show_values(keys, &mut |value| {
+        self.store.show_confirmed(keys, &mut |value| {
             let continues = show(value);
             // A round can't run here, inside of the engine.
             if write_coalescer::is_due(Instant::now) {

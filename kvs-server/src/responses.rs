@@ -18,12 +18,12 @@ pub(crate) mod watched;
 
 use std::collections::VecDeque;
 use std::mem::replace;
-use std::sync::atomic::{Ordering, fence};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::task::{Wake, Waker};
 use std::time::Instant;
 
 use futures::task::AtomicWaker;
+use kvs_engine::lanes::Lane;
 use kvs_engine::{Complete, Completion, Error, Outcome};
 use kvs_protocol::WireError;
 
@@ -52,7 +52,7 @@ pub(crate) struct ResponseQueue {
     max_value_bytes: usize,
     commit_groups: Arc<CommitGroups>,
     pool: Arc<MemoryPool>,
-    lane: Arc<()>,
+    lane: Lane,
     /// Wakes the connection while it is idle.
     connection: AtomicWaker,
     pub(crate) activity: ClientActivity,
@@ -111,7 +111,7 @@ impl ResponseQueue {
             max_value_bytes: output_bytes.min(TURN_BYTES),
             commit_groups,
             pool,
-            lane: Arc::default(),
+            lane: Lane::default(),
             connection: AtomicWaker::default(),
             activity: ClientActivity::default(),
             watched: Watched::default(),
@@ -226,10 +226,7 @@ impl ResponseQueue {
     /// The number of the connection's writes that wait for a round, or whose round is running.
     #[inline]
     pub(crate) fn waiting_writes(&self) -> usize {
-        let count = Arc::strong_count(&self.lane) - 1;
-        // A write releases the lane after it has run, so later requests must see its effect.
-        fence(Ordering::Acquire);
-        count
+        self.lane.barriers()
     }
 
     /// Drops all replies, because the connection has ended. Its queued requests may wait for their memory.
@@ -367,7 +364,7 @@ impl Complete for ResponseQueue {
         self.finish_after(number, reply, self.commit_groups.times());
     }
 
-    fn lane(&self) -> Option<&Arc<()>> {
+    fn lane(&self) -> Option<&Lane> {
         Some(&self.lane)
     }
 

@@ -251,7 +251,7 @@ impl KvStore {
     pub fn scan_stored(&self, scan: &Scan, is_internal: bool) -> Result<(Page, Vec<Kind>)> {
         self.core().background.check_open()?;
         let spaces = if is_internal { PAGE_SPACE..TRASH_SPACE + 1 } else { 0..PAGE_SPACE };
-        scan::scan(&self.core().reader, None, scan, spaces).map(TypedPage::with_kinds)
+        scan::scan(&self.core().reader, None, scan, spaces).map(|page| page.of_database(None))
     }
 
     /// Searches all segments for expired keys again, because earlier removals were refused.
@@ -512,18 +512,9 @@ impl KvsEngine for KvStore {
         Ok(self.scan_spaces(scan, 0..PAGE_SPACE)?.into_page(scan))
     }
 
-    fn scan_database(&self, database: u8, scan: &Scan) -> Result<Page> {
-        let page = self.scan_spaces(&scan.in_database(database), database.into()..usize::from(database) + 1)?;
-        Ok(page.into_page(scan).of_database(database))
-    }
-
-    fn scan_kinds(&self, database: u8, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
-        let page = self.scan_spaces(&scan.in_database(database), database.into()..usize::from(database) + 1)?;
-        Ok(page.of_database(database))
-    }
-
-    fn scan_all_kinds(&self, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
-        self.scan_spaces(scan, 0..PAGE_SPACE).map(TypedPage::with_kinds)
+    fn scan_kinds(&self, database: Option<u8>, scan: &Scan) -> Result<(Page, Vec<Kind>)> {
+        let spaces = database.map_or(0..PAGE_SPACE, |database| database.into()..usize::from(database) + 1);
+        Ok(self.scan_spaces(&scan.within(database), spaces)?.of_database(database))
     }
 
     fn trash(&self, max: usize) -> Result<Vec<Vec<u8>>> {

@@ -1,7 +1,7 @@
 //! Takes the requests of clients from the queue. The leader runs them in rounds, and another member forwards them to the
 //! leader. Also fails the requests that wait too long.
 //!
-//! Invariant: operations take effect in the order of the queue, through every change of leader. So a batch leaves only
+//! Invariant: the operations of a lane take effect in their order, through every change of leader. So a batch leaves only
 //! when no earlier batch can return to the queue, or reach the log by another way:
 //! * a new leader waits until its forwarded batches have ended;
 //! * the leader waits until openraft has appended or refused a batch, before it takes the next one;
@@ -34,14 +34,20 @@ pub(crate) async fn dispatch(node: &Arc<Node>) {
     // Since when no batch could be sent.
     let mut blocked_since: Option<Instant> = None;
     while let Some(batch) = queue.next_batch().await {
-        let Err(batch) = send(node, &mut proposer, &mut forwarder, batch).await else {
+        let Err(mut batch) = send(node, &mut proposer, &mut forwarder, batch).await else {
             blocked_since = None;
             continue;
         };
-        let waiting_since = batch.created_at.max(*blocked_since.get_or_insert_with(Instant::now));
+        let blocked_since = *blocked_since.get_or_insert_with(Instant::now);
         // Requests wait behind large writes for as long as these may take.
         let ahead_bytes = if let Leader::Local { .. } = node.leader() { proposer.unapplied_bytes() } else { 0 };
-        if waiting_since.elapsed() > patience + allowance(ahead_bytes) || node.local().failure().is_some() {
+        let is_overdue = |arrived: &Instant| {
+            blocked_since.max(*arrived).elapsed() > patience + allowance(ahead_bytes)
+                || node.local().failure().is_some()
+        };
+        let overdue = batch.arrivals().take_while(is_overdue).count();
+        if overdue > 0 {
+            queue.requeue_after(&mut batch, overdue);
             queue.refuse(batch);
         } else {
             queue.requeue(batch);

@@ -54,6 +54,7 @@ impl Proposer {
             Ok(round) if ownership.must_wait(round.results.iter().flatten()) => Err(batch),
             Ok(round) => {
                 self.node.frontend.queue.requeue_after(&mut batch, round.results.len());
+                batch.last_lane().filter(|_| round.is_slow).inspect(|lane| self.node.frontend.queue.put_last(*lane));
                 batch.record_round(&round.results, &round.have_effects);
                 if self.needs_entry(term, &batch, &round) {
                     return self.append(term, batch, round).await;

@@ -40,6 +40,8 @@ pub(crate) struct Round {
     pub(crate) cache_update: CacheUpdate,
     /// `None` if every request was refused. Refused writes must not use up the reserved space of a full disk.
     pub(crate) proposal: Option<Proposal>,
+    /// Whether the round has used up its time.
+    pub(crate) is_slow: bool,
 }
 
 impl Round {
@@ -110,7 +112,14 @@ impl Round {
             refusals = results.len();
         }
         let proposal = (refusals < results.len()).then_some(proposal);
-        Ok(Self { results, have_effects, changes, cache_update: round.cache_update, proposal })
+        Ok(Self {
+            results,
+            have_effects,
+            changes,
+            cache_update: round.cache_update,
+            proposal,
+            is_slow: elapsed() >= MAX_TIME,
+        })
     }
 
     /// Whether the entry of the round would have no change and no message.

@@ -45,6 +45,10 @@ impl BusyKeys {
         self.counts(counters).try_fold(0, add)
     }
 
+    pub(crate) fn is_idle(&self, key: &[u8]) -> bool {
+        self.write_count_if_idle(&Counters::One(counter_of(key))).is_some()
+    }
+
     /// A number that changes with each write of one of these keys.
     pub(crate) fn write_count(&self, counters: &Counters) -> u64 {
         self.counts(counters).map(|count| count >> 32).sum()

@@ -7,7 +7,7 @@ use kvs_engine::log::FramedLog;
 use kvs_engine::{Completion, Error, KvsEngine as _, Operation, Outcome, Result, Work, Writing};
 use tokio::sync::Notify;
 
-use crate::base::keys::POSITION_KEY;
+use crate::base::keys::{POSITION_KEY, RESERVED_PREFIX};
 use crate::ownership::fence::Fence;
 use crate::requests::busy::Counters;
 use crate::requests::pending::Origin;
@@ -76,8 +76,8 @@ impl Frontend {
         if !work.is_read_only() || matches!(work, Work::Operation(Operation::Get { key }) if key == POSITION_KEY) {
             return None;
         }
-        let term = self.leadership.leader_term().filter(|term| !self.leadership.has_handed_over(*term))?;
-        if completion.lane().is_some_and(|lane| Arc::strong_count(lane) > 1) || !completion.has_memory() {
+        let term = self.serving_term()?;
+        if completion.lane().is_some_and(|lane| lane.barriers() > 0) || !completion.has_memory() {
             return None;
         }
         let counters = Some(Counters::of(work)).filter(|counters| !counters.is_all())?;
@@ -146,6 +146,39 @@ impl Frontend {
             unconfirmed,
         });
         self.queue.wake();
+    }
+
+    /// Asks a majority whether this member is the leader, and does not try again through the log.
+    pub(crate) fn confirm_reads(&self, confirmed: impl FnOnce(bool) + Send + 'static) {
+        let Some(term) = self.serving_term() else { return confirmed(false) };
+        self.confirm_later(DirectRead {
+            term,
+            work: Work::Operation(Operation::Get { key: POSITION_KEY.to_vec() }),
+            write_count: Some(u64::MAX),
+            result: Ok(Outcome::Done),
+            completion: Completion::call(move |result| confirmed(result.is_ok())),
+            unconfirmed: Arc::clone(&self.unconfirmed),
+        });
+    }
+
+    /// Shows values for gets that began before a [confirmation](Self::confirm_reads), as long as their keys are idle and
+    /// belong to this shard. The store of a leader has all that was committed at that time, and nothing uncommitted.
+    pub(crate) fn show_confirmed(&self, keys: &[&[u8]], show: &mut dyn FnMut(Option<&[u8]>) -> bool) {
+        let (term, store, fence) = (self.serving_term(), self.store.get(), self.store.fence());
+        let may_show = |key: &&&[u8]| {
+            !key.starts_with(RESERVED_PREFIX) && fence.check(key).is_ok() && self.queue.busy.is_idle(key)
+        };
+        if term.is_some() && term == self.serving_term() {
+            // The slot may leave during the read, and its keys may be gone already.
+            let keys = &keys[..keys.iter().take_while(may_show).count()];
+            store.show_values(keys, &mut |value| fence.is_same(&self.store.fence()) && show(value));
+        }
+    }
+
+    /// The term in which this member may read directly.
+    fn serving_term(&self) -> Option<u64> {
+        let is_serving = |term: &u64| !self.leadership.has_handed_over(*term) && self.store.local.failure().is_none();
+        self.leadership.leader_term().filter(is_serving)
     }
 
     /// Queues the result of a direct read until a majority has confirmed the leader.

@@ -4,9 +4,10 @@
 //! their order, so the results that fill the outbox never wait for one of these requests.
 
 use std::collections::VecDeque;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 
+use kvs_engine::lanes::Lane;
 use kvs_engine::{Complete, Outcome, Result};
 use tokio::sync::Notify;
 
@@ -25,7 +26,7 @@ pub(crate) struct Outbox {
     connection: Option<u64>,
     state: Mutex<State>,
     completed: Notify,
-    lane: Arc<()>,
+    lane: Lane,
     has_ended: AtomicBool,
 }
 
@@ -101,7 +102,7 @@ impl Complete for Outbox {
         self.completed.notify_one();
     }
 
-    fn lane(&self) -> Option<&Arc<()>> {
+    fn lane(&self) -> Option<&Lane> {
         Some(&self.lane)
     }
 

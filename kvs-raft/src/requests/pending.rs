@@ -1,13 +1,11 @@
 //! Defines `PendingBatch`, the requests that are run or forwarded together, with the receivers of their results.
-//!
-//! A *lane* is a connection of a client, or of a member that forwards requests. The requests of a lane take effect in
-//! their order.
 
 use std::collections::BTreeMap;
 use std::mem::take;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
+use kvs_engine::lanes::{Barrier, Choice, Lane, LaneId, Lanes, Place};
 use kvs_engine::{Completion, Error, Outcome, Result, Work};
 use openraft::Instant as _;
 
@@ -18,9 +16,6 @@ use crate::requests::outbox::Outbox;
 use crate::requests::turns::{LARGE_BYTES, Turn, Turns};
 use crate::storage::receipts::{Fate, Ticket};
 
-/// Identifies a lane. The requests without a lane share `None`.
-pub(crate) type LaneId = Option<usize>;
-
 /// Maximum number of requests in a batch.
 const MAX_REQUESTS: usize = 1024;
 /// A round, or a message with forwarded requests, takes no further request when it has this many bytes.
@@ -28,25 +23,18 @@ pub(crate) const MAX_BYTES: usize = 256 * 1024;
 
 /// Requests that are run or forwarded together.
 pub(crate) struct PendingBatch {
-    waiters: Vec<Waiter>,
-    /// The size of the operations. That of a program is unknown until it is encoded.
-    bytes: usize,
-    pub(crate) created_at: Instant,
-    /// Whether the batch was requeued. It then takes no more requests, because later batches may be on their way.
-    is_requeued: bool,
-    /// The position of the batch's first request in the order of arrival; 0 for a batch that precedes all others.
-    number: u64,
+    waiters: Vec<(Place, Waiter)>,
 }
 
 /// A request, and the receiver of its result.
-struct Waiter {
+pub(super) struct Waiter {
     work: Work,
     completion: Completion,
     busy: Option<BusyGuard>,
     origin: Origin,
-    lane: LaneId,
+    arrived: Instant,
     /// Keeps direct reads of the lane from passing this request: a read until it has run, and a write until it ends.
-    barrier: Option<Arc<()>>,
+    barrier: Option<Barrier>,
     /// Whether the size of a result was reported to the completion.
     is_charged: bool,
     /// Whether the request has run in the round that is in flight, and has had no effect.
@@ -78,12 +66,43 @@ pub(crate) struct Forwarding {
 }
 
 impl Waiter {
-    fn has_memory(&self) -> bool {
-        self.lane.is_none() || self.completion.has_memory()
+    /// Returns the waiter with its lane.
+    pub(super) fn new(work: Work, origin: Origin, completion: Completion, busy: BusyGuard) -> (LaneId, Self) {
+        let lane = completion.lane().filter(|_| !matches!(origin, Origin::Unconfirmed));
+        let (id, barrier, arrived) = (lane.map(Lane::id).unwrap_or_default(), lane.map(Lane::barrier), Instant::now());
+        let busy = Some(busy);
+        (
+            id,
+            Self {
+                work,
+                completion,
+                busy,
+                origin,
+                arrived,
+                barrier,
+                is_charged: false,
+                is_harmless: false,
+                turn: None,
+            },
+        )
     }
 
-    fn is_large(&self) -> bool {
-        self.completion.expected_bytes() >= LARGE_BYTES
+    pub(super) fn is_forwarded(&self) -> bool {
+        matches!(self.origin, Origin::Forwarded(..))
+    }
+
+    fn has_memory(&self) -> bool {
+        matches!(self.origin, Origin::Unconfirmed) || self.completion.has_memory()
+    }
+
+    /// Whether the request may leave the queue. A large one then has a turn.
+    fn may_run(&mut self, turns: &Turns) -> bool {
+        let bytes = self.completion.expected_bytes();
+        if !self.has_memory() {
+            return false;
+        }
+        self.turn = (bytes >= LARGE_BYTES).then(|| turns.take(bytes)).flatten();
+        bytes < LARGE_BYTES || self.turn.is_some()
     }
 
     fn complete(self, result: Result<Outcome>) {
@@ -98,49 +117,39 @@ impl Waiter {
 }
 
 impl PendingBatch {
-    pub(crate) fn new(number: u64) -> Self {
-        Self { waiters: Vec::new(), bytes: 0, created_at: Instant::now(), is_requeued: false, number }
-    }
-
-    pub(crate) fn number(&self) -> u64 {
-        self.number
-    }
-
-    /// Whether the batch takes no further request.
-    pub(crate) fn is_full(&self) -> bool {
-        self.is_requeued || self.waiters.len() >= MAX_REQUESTS || self.bytes >= MAX_BYTES
-    }
-
-    pub(crate) fn push(&mut self, work: Work, origin: Origin, completion: Completion, busy: BusyGuard) {
-        self.bytes += if let Work::Operation(operation) = &work { operation.payload_bytes() } else { 0 };
-        let barrier = completion.lane().filter(|_| !matches!(origin, Origin::Unconfirmed)).cloned();
-        let (lane, busy) = (barrier.as_ref().map(|lane| Arc::as_ptr(lane).addr()), Some(busy));
-        self.waiters.push(Waiter {
-            work,
-            completion,
-            busy,
-            origin,
-            lane,
-            barrier,
-            is_charged: false,
-            is_harmless: false,
-            turn: None,
+    /// Takes the first requests that need not wait for memory or for a turn.
+    pub(super) fn take_runnable(queue: &mut Lanes<Waiter>, turns: &Turns) -> Option<Self> {
+        // The size of a program is unknown until it is encoded.
+        let mut bytes = 0;
+        let waiters = queue.take(MAX_REQUESTS, |waiter| {
+            if bytes >= MAX_BYTES {
+                return Choice::Stop;
+            }
+            if !waiter.may_run(turns) {
+                return Choice::Hold;
+            }
+            bytes += if let Work::Operation(operation) = &waiter.work { operation.payload_bytes() } else { 0 };
+            Choice::Take
         });
+        (!waiters.is_empty()).then_some(Self { waiters })
+    }
+
+    pub(super) fn take_all(queue: &mut Lanes<Waiter>) -> Self {
+        let mut waiters = Vec::new();
+        while !queue.is_empty() {
+            waiters.append(&mut queue.take(usize::MAX, |_| Choice::Take));
+        }
+        Self { waiters }
     }
 
     /// Moves the requests after the first `count` into a new batch.
     pub(crate) fn split_off(&mut self, count: usize) -> Option<Self> {
-        let number = if self.number == 0 { 0 } else { self.number + count as u64 };
-        if count >= self.waiters.len() {
-            return None;
-        }
-        Some(Self { waiters: self.waiters.split_off(count), number, ..*self })
+        (count < self.waiters.len()).then(|| Self { waiters: self.waiters.split_off(count) })
     }
 
-    /// Prepares the batch for its return to the queue.
-    pub(crate) fn reset(&mut self) {
-        self.is_requeued = true;
-        for waiter in &mut self.waiters {
+    /// Prepares the requests for their return to the queue.
+    pub(super) fn reset(&mut self) {
+        for (_, waiter) in &mut self.waiters {
             (waiter.is_harmless, waiter.turn) = (false, None);
             if take(&mut waiter.is_charged) {
                 waiter.completion.refund();
@@ -148,42 +157,34 @@ impl PendingBatch {
         }
     }
 
+    pub(super) fn return_to(self, queue: &mut Lanes<Waiter>) {
+        queue.put_back(self.waiters.into_iter());
+    }
+
     /// Whether all lanes of the batch have memory for results.
-    pub(crate) fn has_memory(&self) -> bool {
-        self.waiters.chunk_by(|one, next| one.lane == next.lane).all(|run| run[0].has_memory())
+    fn has_memory(&self) -> bool {
+        self.waiters.chunk_by(|(one, _), (next, _)| one.lane() == next.lane()).all(|run| run[0].1.has_memory())
     }
 
-    /// Whether a request needs a turn.
-    pub(crate) fn has_large(&self) -> bool {
-        self.waiters.iter().any(Waiter::is_large)
+    /// When each request was queued.
+    pub(crate) fn arrivals(&self) -> impl Iterator<Item = Instant> {
+        self.waiters.iter().map(|(_, waiter)| waiter.arrived)
     }
 
-    /// Moves the requests into a new batch whose lanes have memory, and that get a turn if they need one. `lanes` says
-    /// whether each lane may go on, so that no request passes an earlier one of its lane.
-    pub(super) fn split_off_runnable(&mut self, lanes: &mut BTreeMap<LaneId, bool>, turns: &Turns) -> Option<Self> {
-        let may_run = |waiter: &mut Waiter| {
-            let may_run = lanes.entry(waiter.lane).or_insert_with(|| waiter.has_memory());
-            if *may_run && waiter.is_large() {
-                waiter.turn = turns.take(waiter.completion.expected_bytes());
-                *may_run = waiter.turn.is_some();
-            }
-            *may_run
-        };
-        let waiters: Vec<_> = self.waiters.extract_if(.., may_run).collect();
-        self.is_requeued |= !waiters.is_empty();
-        (!waiters.is_empty()).then_some(Self { waiters, ..*self })
+    pub(crate) fn last_lane(&self) -> Option<LaneId> {
+        self.waiters.last().map(|(place, _)| place.lane())
     }
 
     /// The requests, each with the ticket for its receipt.
     pub(crate) fn with_tickets(&self) -> impl Iterator<Item = (&Work, Option<Ticket>)> {
-        self.waiters.iter().map(|Waiter { work, origin, .. }| match origin {
+        self.waiters.iter().map(|(_, Waiter { work, origin, .. })| match origin {
             Origin::Forwarded(forwarding, number) => (work, forwarding.outbox.ticket(*number)),
             Origin::Local | Origin::Unconfirmed => (work, None),
         })
     }
 
     pub(crate) fn requests(&self) -> impl Iterator<Item = &Work> {
-        self.waiters.iter().map(|waiter| &waiter.work)
+        self.waiters.iter().map(|(_, waiter)| &waiter.work)
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -197,22 +198,22 @@ impl PendingBatch {
     /// runs after such a request, and a read only if it has other keys.
     pub(crate) fn settle(&mut self, fates: Vec<Fate>, later: &mut BTreeMap<LaneId, WrittenKeys>) -> bool {
         let mut has_failed = false;
-        for (waiter, fate) in take(&mut self.waiters).into_iter().zip(fates).rev() {
+        for ((place, waiter), fate) in take(&mut self.waiters).into_iter().zip(fates).rev() {
             let (work, is_read) = (&waiter.work, waiter.work.is_read_only());
             let result = match fate {
                 Fate::Ran(result) => result,
                 Fate::Unknown if !is_read => Err(Error::OutcomeUnknown),
-                _ if later.get(&waiter.lane).is_some_and(|keys| !is_read || keys.may_affect(work)) => {
+                _ if later.get(&place.lane()).is_some_and(|keys| !is_read || keys.may_affect(work)) => {
                     Err(Error::NoLeader)
                 }
                 _ => {
-                    self.waiters.push(waiter);
+                    self.waiters.push((place, waiter));
                     continue;
                 }
             };
             has_failed |= matches!(result, Err(Error::OutcomeUnknown | Error::NoLeader));
             if !matches!(result, Err(Error::NoLeader)) {
-                later.entry(waiter.lane).or_default().add(work);
+                later.entry(place.lane()).or_default().add(work);
             }
             waiter.complete(result);
         }
@@ -223,7 +224,7 @@ impl PendingBatch {
     /// Records the results of a round, and which requests have had an effect. The others never fail with
     /// `OutcomeUnknown`.
     pub(crate) fn record_round(&mut self, results: &[Option<Result<Outcome>>], have_effects: &[bool]) {
-        for ((waiter, result), has_effect) in self.waiters.iter_mut().zip(results).zip(have_effects) {
+        for (((_, waiter), result), has_effect) in self.waiters.iter_mut().zip(results).zip(have_effects) {
             waiter.is_harmless = !has_effect;
             waiter.is_charged = result.as_ref().is_some_and(|result| waiter.completion.charge(result));
             if waiter.work.is_read_only() {
@@ -234,43 +235,29 @@ impl PendingBatch {
 
     /// Completes each request with its result.
     pub(crate) fn complete(self, results: impl IntoIterator<Item = Result<Outcome>>) {
-        self.waiters.into_iter().zip(results).for_each(|(waiter, result)| waiter.complete(result));
+        self.waiters.into_iter().zip(results).for_each(|((_, waiter), result)| waiter.complete(result));
     }
 
     /// Completes all operations with the same error.
     pub(crate) fn fail(self, error: &Error) {
-        self.waiters.into_iter().for_each(|waiter| waiter.complete(Err(error.clone())));
+        self.waiters.into_iter().for_each(|(_, waiter)| waiter.complete(Err(error.clone())));
     }
 
     /// Whether all operations come from other members.
     pub(crate) fn is_forwarded(&self) -> bool {
-        self.waiters.iter().all(|waiter| matches!(waiter.origin, Origin::Forwarded(..)))
+        self.waiters.iter().all(|(_, waiter)| waiter.is_forwarded())
     }
 
     /// Refuses the operations that were forwarded before `term`, or on a connection that has ended.
     pub(crate) fn refuse_forwarded_before(&mut self, term: u64) {
-        let Some(refused) =
-            self.split_off_forwarded(|forwarding| forwarding.term < term || forwarding.outbox.has_ended())
-        else {
-            return;
-        };
-        for waiter in refused.waiters {
-            if let Origin::Forwarded(forwarding, _) = &waiter.origin {
-                forwarding.is_too_late.store(true, Ordering::Release);
+        let is_refused = |(_, waiter): &mut (Place, Waiter)| match &waiter.origin {
+            Origin::Forwarded(from, _) if from.term < term || from.outbox.has_ended() => {
+                from.is_too_late.store(true, Ordering::Release);
+                true
             }
-            waiter.complete(Err(Error::NoLeader));
-        }
-    }
-
-    /// Moves the selected forwarded operations into a new batch, whose place is at the front of the queue.
-    pub(crate) fn split_off_forwarded(&mut self, selects: impl Fn(&Forwarding) -> bool) -> Option<Self> {
-        let is_selected = |waiter: &Waiter| matches!(&waiter.origin, Origin::Forwarded(from, _) if selects(from));
-        if !self.waiters.iter().any(is_selected) {
-            return None;
-        }
-        let (selected, others) = take(&mut self.waiters).into_iter().partition(is_selected);
-        self.waiters = others;
-        Some(Self { waiters: selected, is_requeued: true, number: 0, ..*self })
+            _ => false,
+        };
+        self.waiters.extract_if(.., is_refused).for_each(|(_, waiter)| waiter.complete(Err(Error::NoLeader)));
     }
 }
 
@@ -316,7 +303,7 @@ impl SentBatch {
     pub(crate) fn take_timed_out(&self) -> Option<PendingBatch> {
         let mut sent = self.0.locked();
         let mut batch = sent.batch.take()?;
-        sent.busy = batch.waiters.iter_mut().filter_map(|waiter| waiter.busy.take()).collect();
+        sent.busy = batch.waiters.iter_mut().filter_map(|(_, waiter)| waiter.busy.take()).collect();
         Some(batch)
     }
 }

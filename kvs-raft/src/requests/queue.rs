@@ -8,12 +8,13 @@
 //! Invariant: the requests of a lane leave the queue in the order of their arrival. They stay in it while the lane
 //! has no memory for their results, and behind a large request that waits for its [turn](super::turns).
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::mem::take;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use kvs_engine::lanes::{LaneId, Lanes};
 use kvs_engine::{Completion, Error, Outcome, Result, Work};
 use openraft::Instant as _;
 use tokio::sync::Notify;
@@ -22,7 +23,7 @@ use crate::base::lock::Lock as _;
 use crate::base::tasks::{Instant, timeout};
 use crate::base::timing::allowance;
 use crate::requests::busy::BusyKeys;
-use crate::requests::pending::{Origin, PendingBatch, SentBatch};
+use crate::requests::pending::{Origin, PendingBatch, SentBatch, Waiter};
 use crate::requests::turns::Turns;
 
 /// How often the requests that wait for memory or for a turn are checked again.
@@ -33,7 +34,8 @@ const MEMORY_CHECK: Duration = Duration::from_millis(2);
 pub(crate) struct DirectRead {
     pub(crate) term: u64,
     pub(crate) work: Work,
-    /// The write count of the keys before the read; see [`BusyKeys::write_count`]. `None` if a retry is always safe.
+    /// The write count of the keys before the read; see [`BusyKeys::write_count`]. `None` if a retry is always safe, and
+    /// `u64::MAX` for no retry.
     pub(crate) write_count: Option<u64>,
     pub(crate) result: Result<Outcome>,
     pub(crate) completion: Completion,
@@ -43,28 +45,14 @@ pub(crate) struct DirectRead {
 
 #[derive(Default)]
 struct State {
-    batches: VecDeque<PendingBatch>,
+    waiting: Lanes<Waiter>,
     reads: Vec<DirectRead>,
     /// The batches that were proposed or forwarded, oldest first, each with the start of its timeout.
     sent: VecDeque<(Instant, SentBatch)>,
     /// No timeout starts before this time.
     timeouts_from: Option<Instant>,
-    next_number: u64,
     is_closed: bool,
     turns: Turns,
-}
-
-impl State {
-    /// The first requests that need not wait.
-    fn take_runnable(&mut self) -> Option<PendingBatch> {
-        if self.batches.front().is_none_or(|front| front.has_memory() && !front.has_large()) {
-            return self.batches.pop_front();
-        }
-        let mut lanes = BTreeMap::new();
-        let runnable = self.batches.iter_mut().find_map(|batch| batch.split_off_runnable(&mut lanes, &self.turns));
-        self.batches.retain(|batch| !batch.is_empty());
-        runnable
-    }
 }
 
 #[derive(Default)]
@@ -86,12 +74,8 @@ impl Queue {
             drop(state);
             return completion.complete(Err(Error::Closed));
         }
-        state.next_number += 1;
-        if state.batches.back().is_none_or(PendingBatch::is_full) {
-            let batch = PendingBatch::new(state.next_number);
-            state.batches.push_back(batch);
-        }
-        state.batches.back_mut().expect("a batch was added above").push(work, origin, completion, busy);
+        let (lane, waiter) = Waiter::new(work, origin, completion, busy);
+        state.waiting.push(lane, waiter);
     }
 
     /// Leaves the first `count` requests in a batch, and puts the others back.
@@ -107,18 +91,19 @@ impl Queue {
             drop(state);
             return batch.fail(&Error::Closed);
         }
-        let index = state.batches.partition_point(|other| other.number() < batch.number());
-        state.batches.insert(index, batch);
+        batch.return_to(&mut state.waiting);
         drop(state);
         self.wake();
     }
 
     /// Moves the forwarded operations before those of this member. Both keep their own order.
     pub(crate) fn prefer_forwarded(&self) {
-        let batches = &mut self.state.locked().batches;
-        let forwarded: Vec<_> = batches.iter_mut().filter_map(|batch| batch.split_off_forwarded(|_| true)).collect();
-        batches.retain(|batch| !batch.is_empty());
-        forwarded.into_iter().rev().for_each(|batch| batches.push_front(batch));
+        self.state.locked().waiting.prefer(Waiter::is_forwarded);
+    }
+
+    /// Lets the other lanes pass one that has made a round slow.
+    pub(crate) fn put_last(&self, lane: LaneId) {
+        self.state.locked().waiting.put_last(lane);
     }
 
     /// Fails a batch that has had no effect.
@@ -152,12 +137,12 @@ impl Queue {
     pub(crate) async fn next_batch(&self) -> Option<PendingBatch> {
         loop {
             let is_empty = {
-                let mut state = self.state.locked();
-                let batch = state.take_runnable();
+                let state = &mut *self.state.locked();
+                let batch = PendingBatch::take_runnable(&mut state.waiting, &state.turns);
                 if batch.is_some() || state.is_closed {
                     return batch;
                 }
-                state.batches.is_empty()
+                state.waiting.is_empty()
             };
             match is_empty {
                 true => self.batch_arrived.notified().await,
@@ -237,12 +222,12 @@ impl Queue {
 
     /// Fails all queued and all future operations with `Closed`. Sent batches can still complete.
     pub(crate) fn close(&self) {
-        let (batches, reads) = {
+        let (batch, reads) = {
             let mut state = self.state.locked();
             state.is_closed = true;
-            (take(&mut state.batches), take(&mut state.reads))
+            (PendingBatch::take_all(&mut state.waiting), take(&mut state.reads))
         };
-        batches.into_iter().for_each(|batch| batch.fail(&Error::Closed));
+        batch.fail(&Error::Closed);
         reads.into_iter().for_each(|read| read.completion.complete(Err(Error::Closed)));
         self.batch_arrived.notify_one();
         self.read_arrived.notify_one();

@@ -45,7 +45,11 @@ impl Dispatcher {
                 self.job(&mut buffers.pipeline).end_after(read);
                 return true;
             }
-            Rest::WaitsForDisk(_) | Rest::MayRun => {}
+            Rest::WaitsForConfirmation if buffers.pipeline.needs_job() => {
+                self.job(&mut buffers.pipeline).end_after_confirmation();
+                return true;
+            }
+            Rest::WaitsForDisk(_) | Rest::WaitsForConfirmation | Rest::MayRun => {}
         }
         let (shared, pipeline) = (&self.client.shared, &mut buffers.pipeline);
         pipeline.complete_refused(now);

@@ -4,6 +4,7 @@
 //! Invariants:
 //! * a get takes a shortcut only if no earlier request is pending, and a set only if all earlier requests have run.
 //!   So requests take effect in order, and responses stay in order;
+//! * on a member, a get takes a shortcut only if a majority has confirmed the leader after the get arrived;
 //! * a shortcut sends no error. A request that would fail or wait stays where it is, and runs in a job.
 
 use std::time::Instant;
@@ -19,6 +20,9 @@ use crate::handler::{PREFETCHED_REQUESTS, key_batch};
 use crate::limits::TURN_TIME;
 use crate::memory::MemoryReservation;
 use crate::responses::pending::ResponseFormat;
+
+/// Fewer gets on a member gain nothing from a confirmation of their own.
+const MIN_CONFIRMED_GETS: usize = 4;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Shortcut {
@@ -36,6 +40,7 @@ pub(super) enum Rest {
     MayRun,
     WaitsForTurn,
     WaitsForDisk(Box<dyn DiskRead>),
+    WaitsForConfirmation,
 }
 
 /// Whether the order of requests, the limits and the client's rights let a run begin. A client that is limited to some
@@ -75,15 +80,21 @@ pub(super) fn serve_input(client: &Client, buffers: &mut Buffers, now: Instant) 
 
 /// Serves the consecutive gets at the front of the waiting requests.
 pub(super) fn serve_waiting_gets(client: &Client, buffers: &mut Buffers, now: Instant) -> Rest {
-    if buffers.pipeline.plain_gets(0).next().is_none() || !admit(Shortcut::WaitingGets, client, buffers, now) {
+    let is_confirmed = client.shared.handler.is_replicated().then_some(true);
+    let has_gets = |count, is_confirmed| buffers.pipeline.plain_gets(0, is_confirmed).nth(count - 1).is_some();
+    let must_ask = is_confirmed.is_some() && has_gets(MIN_CONFIRMED_GETS, None);
+    if !(must_ask || has_gets(1, is_confirmed)) || !admit(Shortcut::WaitingGets, client, buffers, now) {
         return Rest::MayRun;
+    }
+    if must_ask {
+        return Rest::WaitsForConfirmation;
     }
     let (mut run, mut read) = (Gets::new(client, buffers, now), None);
     let Buffers { pipeline, writer, memory, .. } = buffers;
     client.shared.pool.run_here(|| {
         loop {
             read = client.shared.handler.disk_read_for(pipeline.waiting.range(run.done..).take(PREFETCHED_REQUESTS));
-            let (keys, count) = key_batch(pipeline.plain_gets(run.done));
+            let (keys, count) = key_batch(pipeline.plain_gets(run.done, is_confirmed));
             if read.is_some() || !run.show(&keys[..count], writer, memory, |get| &pipeline.waiting[get].0.format) {
                 break;
             }

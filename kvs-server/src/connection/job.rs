@@ -103,6 +103,14 @@ impl Job {
         Arc::clone(&self.handler).hold_during(self, read);
     }
 
+    /// Ends the job when a majority has confirmed the leader for its requests, or has failed to.
+    pub(super) fn end_after_confirmation(mut self) {
+        Arc::clone(&self.handler).confirm(move |is_confirmed| {
+            self.waiting.iter_mut().for_each(|(request, _)| request.is_confirmed = Some(is_confirmed));
+            drop(self);
+        });
+    }
+
     /// Runs a request that may wait for the disk, on a thread that may block. Later requests wait for the next job.
     fn run_slowly(mut self, number: u64, work: Request) {
         self.handler.commit();

@@ -70,6 +70,7 @@ impl Pipeline {
             has_open_reply: work.as_ref().is_ok_and(Request::has_open_reply),
             has_waited_for_disk: false,
             page_waits_left: MAX_PAGE_WAITS,
+            is_confirmed: None,
             format,
             bytes,
             received,
@@ -93,6 +94,7 @@ impl Pipeline {
             has_open_reply: false,
             has_waited_for_disk: false,
             page_waits_left: 0,
+            is_confirmed: None,
             format: ResponseFormat::Resp(format),
             bytes,
             received: now,
@@ -163,9 +165,10 @@ impl Pipeline {
     }
 
     /// The keys of the consecutive plain gets among the waiting requests, from index `first` on. A plain get is a `get`
-    /// whose response contains only the value.
-    pub(super) fn plain_gets(&self, first: usize) -> impl Iterator<Item = &[u8]> {
-        self.waiting.range(first..).map_while(|(request, work)| match (work, &request.format) {
+    /// whose response contains only the value. All of them have this [confirmation](PendingRequest::is_confirmed).
+    pub(super) fn plain_gets(&self, first: usize, is_confirmed: Option<bool>) -> impl Iterator<Item = &[u8]> {
+        self.waiting.range(first..).map_while(move |(request, work)| match (work, &request.format) {
+            _ if request.is_confirmed != is_confirmed => None,
             (_, ResponseFormat::Resp(format)) if !format.is_plain_value() => None,
             (Ok(Request::Verb(Verb::Get { key }, _)), _) => Some(key.as_slice()),
             _ => None,

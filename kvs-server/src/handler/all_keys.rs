@@ -67,10 +67,12 @@ impl AllKeys {
         let after = for_client(cursor.map(str::parse).transpose())?;
         let max_keys = limit.map_or(DEFAULT_PAGE_KEYS, |limit| limit as usize);
         let scan = Scan { prefix, after, max_keys, max_bytes: MAX_PAGE_BYTES, values };
-        let page = for_client(self.store.scan_database(database, &scan))?;
+        let (page, kinds) = for_client(self.store.scan_kinds(Some(database), &scan))?;
+        let listed =
+            page.entries.into_iter().zip(kinds).filter(|(_, kind)| !values || *kind == kvs_engine::Kind::String);
         let entry = |kvs_engine::Entry { key, value, expires_at }| Entry { key, value, expires_at_ms: expires_at };
         Ok(Page {
-            entries: page.entries.into_iter().map(entry).collect(),
+            entries: listed.map(|(listed, _)| entry(listed)).collect(),
             cursor: page.next.map(|next| next.to_string()),
         })
     }
@@ -79,7 +81,7 @@ impl AllKeys {
     pub(super) fn numbered_page(&self, database: u8, prefix: &[u8], cursor: u64, max_keys: usize) -> Result<KeyPage> {
         let after = (cursor != 0).then(|| self.cursors.cursor_of(cursor));
         let scan = Scan { prefix: prefix.to_vec(), after, max_keys, max_bytes: NUMBERED_PAGE_BYTES, values: false };
-        let (page, kinds) = for_client(self.store.scan_kinds(database, &scan))?;
+        let (page, kinds) = for_client(self.store.scan_kinds(Some(database), &scan))?;
         let next = page.next.map_or(0, |next| self.cursors.number_of(next));
         Ok((page.entries.into_iter().map(|entry| entry.key).zip(kinds).collect(), next))
     }
@@ -94,7 +96,7 @@ impl AllKeys {
     ) -> Result<()> {
         let mut scan = Scan { prefix, values: false, max_keys, ..Scan::default() };
         loop {
-            let page = for_client(self.store.scan_database(database, &scan))?;
+            let (page, _) = for_client(self.store.scan_kinds(Some(database), &scan))?;
             scan.after = page.next;
             if !visit(page.entries.into_iter().map(|entry| entry.key).collect())? || scan.after.is_none() {
                 return Ok(());

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use kvs_engine::lanes::Lane;
 use kvs_engine::{Complete, Completion, Outcome, Result};
 
 use crate::responses::ResponseQueue;
@@ -22,7 +23,7 @@ impl Complete for OwnReply {
         self.responses.complete(number, result.map(replace));
     }
 
-    fn lane(&self) -> Option<&Arc<()>> {
+    fn lane(&self) -> Option<&Lane> {
         self.responses.lane()
     }
 

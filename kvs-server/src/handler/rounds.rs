@@ -5,16 +5,17 @@
 //! Invariants:
 //! * one round runs at a time, and the writes of a connection run in their order;
 //! * a connection whose write was slow, or waits for memory, does not keep the writes of other connections back;
-//! * a write holds its connection's lane until it has run, so that the connection can keep its other requests back;
+//! * a write is a barrier of its connection's lane until it has run, so that the connection can keep its other requests back;
 //! * if a round leaves writes in the queue, [`RoundQueue::has_leftovers`] reports them.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use kvs_commands::{Command, Label, Request};
 use kvs_engine::dynamic::Store;
+use kvs_engine::lanes::{Barrier, Choice, Lane, Lanes};
 use kvs_engine::{Completion, Work};
 use kvs_protocol::Verb;
 use tokio::sync::Notify;
@@ -23,79 +24,32 @@ use tokio::sync::Notify;
 pub(super) const MAX_WRITES_OF_CONNECTION: usize = 64;
 /// After a round of this duration, the connection of its last write goes to the end of the queue.
 const SLOW_ROUND: Duration = Duration::from_millis(5);
+/// The number of writes that a round is offered.
+const MAX_WRITES: usize = 256;
 
 #[derive(Default)]
 pub(crate) struct RoundQueue {
-    /// The writes that have joined since the last round began. Last in the lock order.
-    joined: Mutex<Writes>,
-    /// The earlier writes, and the connection that has made the last round slow. Held while a round runs, and taken
-    /// before the engine's locks.
-    earlier: Mutex<(Writes, Option<ConnectionId>)>,
+    /// Last in the lock order.
+    writes: Mutex<Lanes<((Work, Completion), Origin)>>,
+    /// Held while a round runs, and taken before the engine's locks.
+    running: Mutex<()>,
     /// Whether a write waits that no running round has seen.
     has_waiting: AtomicBool,
     leftovers: Notify,
 }
 
-/// The address of a connection's lane.
-type ConnectionId = usize;
-
-#[derive(Default)]
-struct Writes {
-    requests: VecDeque<(Work, Completion)>,
-    /// One for each request.
-    origins: VecDeque<Origin>,
-}
-
 struct Origin {
-    lane: Option<Arc<()>>,
+    _barrier: Option<Barrier>,
     has_open_reply: bool,
-}
-
-impl Origin {
-    fn connection(&self) -> ConnectionId {
-        self.lane.as_ref().map_or(0, |lane| Arc::as_ptr(lane).addr())
-    }
-}
-
-impl Writes {
-    fn push(&mut self, request: (Work, Completion), origin: Origin) {
-        self.requests.push_back(request);
-        self.origins.push_back(origin);
-    }
-
-    fn append(&mut self, other: &mut Self) {
-        self.requests.append(&mut other.requests);
-        self.origins.append(&mut other.origins);
-    }
-
-    /// Removes and returns some writes. Both parts keep their order.
-    fn extract(&mut self, mut is_wanted: impl FnMut(&Origin) -> bool) -> Self {
-        let (Self { requests, origins }, mut extracted) = (std::mem::take(self), Self::default());
-        for (request, origin) in requests.into_iter().zip(origins) {
-            if is_wanted(&origin) { extracted.push(request, origin) } else { self.push(request, origin) }
-        }
-        extracted
-    }
-
-    /// Removes and returns the writes that must wait: those whose replies may be long, and those behind them.
-    fn extract_without_memory(&mut self) -> Self {
-        if self.requests.front().is_none_or(|(_, completion)| completion.has_memory()) {
-            return Self::default();
-        }
-        let mut connections = BTreeSet::new();
-        self.extract(|origin| {
-            connections.extend(origin.has_open_reply.then(|| origin.connection()));
-            connections.contains(&origin.connection())
-        })
-    }
 }
 
 impl RoundQueue {
     /// Adds a write. If the size of its reply is unknown, it waits while other replies hold too much memory.
     pub(super) fn join(&self, work: Work, completion: Completion, has_open_reply: bool) {
-        let origin = Origin { lane: completion.lane().cloned(), has_open_reply };
-        let mut joined = lock(&self.joined);
-        joined.push((work, completion), origin);
+        let lane = completion.lane().map(Lane::id).unwrap_or_default();
+        let origin = Origin { _barrier: completion.lane().map(Lane::barrier), has_open_reply };
+        let mut writes = lock(&self.writes);
+        writes.push(lane, ((work, completion), origin));
         self.has_waiting.store(true, Ordering::Relaxed);
     }
 
@@ -105,22 +59,25 @@ impl RoundQueue {
 
     /// Waits for a running round, and then runs the next one.
     pub(super) fn run_next(&self, store: &dyn Store) {
-        let mut earlier = lock(&self.earlier);
-        let (writes, slow) = &mut *earlier;
-        let mut joined = lock(&self.joined);
-        writes.append(&mut joined);
+        let _running = lock(&self.running);
+        let mut writes = lock(&self.writes);
+        let taken = writes.take(MAX_WRITES, |((_, completion), origin)| {
+            if origin.has_open_reply && !completion.has_memory() { Choice::Hold } else { Choice::Take }
+        });
+        let has_left_some = !writes.is_empty();
         self.has_waiting.store(false, Ordering::Relaxed);
-        drop(joined);
-        if let Some(slow) = slow.take() {
-            let mut later = writes.extract(|origin| origin.connection() == slow);
-            writes.append(&mut later);
-        }
-        let (mut held, began) = (writes.extract_without_memory(), Instant::now());
-        store.run_round(&mut writes.requests);
-        let last = writes.origins.drain(..writes.origins.len() - writes.requests.len()).next_back();
-        writes.append(&mut held);
-        if !writes.requests.is_empty() {
-            *slow = last.filter(|_| began.elapsed() >= SLOW_ROUND).map(|origin| origin.connection());
+        drop(writes);
+        let (mut requests, mut origins): (VecDeque<_>, Vec<_>) =
+            taken.into_iter().map(|(place, (request, origin))| (request, (place, origin))).unzip();
+        let began = Instant::now();
+        store.run_round(&mut requests);
+        let last = origins.drain(..origins.len() - requests.len()).next_back();
+        if has_left_some || !requests.is_empty() {
+            let mut writes = lock(&self.writes);
+            writes.put_back(
+                requests.into_iter().zip(origins).map(|(request, (place, origin))| (place, (request, origin))),
+            );
+            last.filter(|_| began.elapsed() >= SLOW_ROUND).inspect(|(place, _)| writes.put_last(place.lane()));
             self.has_waiting.store(true, Ordering::Relaxed);
             self.leftovers.notify_one();
         }
@@ -150,6 +107,8 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use kvs_engine::{Complete, MemoryEngine, Operation, Outcome};
 
     use super::*;
@@ -164,7 +123,7 @@ mod tests {
     }
 
     struct Connection {
-        lane: Arc<()>,
+        lane: Lane,
         delay: Duration,
         order: Arc<Mutex<Vec<u64>>>,
         lacks_memory: Arc<AtomicBool>,
@@ -176,7 +135,7 @@ mod tests {
             lock(&self.order).push(number);
         }
 
-        fn lane(&self) -> Option<&Arc<()>> {
+        fn lane(&self) -> Option<&Lane> {
             Some(&self.lane)
         }
 
@@ -189,7 +148,7 @@ mod tests {
         /// Adds the writes of a new connection: their numbers, and whether their replies may be long.
         fn join(&self, delay: Duration, writes: &[(u64, bool)]) {
             let (order, lacks_memory) = (Arc::clone(&self.order), Arc::clone(&self.lacks_memory));
-            let connection = Arc::new(Connection { lane: Arc::default(), delay, order, lacks_memory });
+            let connection = Arc::new(Connection { lane: Lane::default(), delay, order, lacks_memory });
             for &(number, has_open_reply) in writes {
                 let completion = Completion::new(Arc::clone(&connection) as _, number);
                 self.queue.join(Work::Operation(Operation::Take { key: b"key".into() }), completion, has_open_reply);

@@ -25,6 +25,8 @@ pub(crate) struct PendingRequest {
     pub(crate) has_waited_for_disk: bool,
     /// How often the request may still wait for a page of a collection.
     pub(crate) page_waits_left: u8,
+    /// On a member: whether a majority has confirmed it as the leader since the request arrived; `None` if none was asked.
+    pub(crate) is_confirmed: Option<bool>,
     pub(crate) format: ResponseFormat,
     /// The memory that the request uses, in bytes.
     pub(crate) bytes: usize,

@@ -13,6 +13,7 @@ use crate::replication::network::Network;
 use crate::support::{Over, until};
 use kvs_testing::resp::Reply::{Array, Bulk, Number};
 use kvs_testing::resp::{self, Client, Reply, bulk, is_error, ok};
+use rustix::process::Signal;
 
 /// Repeats a command only after `LOADING`, which promises that it had no effect. A closed connection fails the test.
 fn ask(client: &mut Client, words: &[&str]) -> Reply {
@@ -51,6 +52,25 @@ fn count_jobs_through_a_kill(members: &Members) {
     popped.sort_unstable();
     assert_eq!(popped, (1..=done.load(SeqCst)).collect::<Vec<_>>());
     assert_eq!(command(members, (leader + 1) % MEMBERS, &["LLEN", "jobs"]), Number(0));
+}
+
+#[test]
+fn a_deposed_leader_gives_no_old_value_to_a_pipeline_of_gets() {
+    let members = Members::start();
+    let (leader, gets) = (members.leader(), resp::command(&["GET", "k"]).repeat(40));
+    let mut client = Client::connect(members.addrs[leader]);
+    assert_eq!(ask(&mut client, &["SET", "k", "old"]), ok());
+    client.send([&gets[..], &resp::command(&["APPEND", "k", "er"]), &gets].concat());
+    let replies: Vec<_> = (0..81).map(|_| client.reply().unwrap()).collect();
+    assert_eq!(replies, [vec![bulk("old"); 40], vec![Number(5)], vec![bulk("older"); 40]].concat());
+
+    members.with(leader, |process| process.signal(Signal::STOP));
+    command(&members, (leader + 1) % MEMBERS, &["SET", "k", "new"]);
+    client.send(gets);
+    members.with(leader, |process| process.signal(Signal::CONT));
+    for reply in (0..40).map_while(|_| client.reply()) {
+        assert!(reply == bulk("new") || is_error(&reply, "LOADING"), "{reply:?}");
+    }
 }
 
 #[test]

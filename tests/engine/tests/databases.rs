@@ -102,10 +102,10 @@ fn scan_of_a_database_has_numeric_cursors_and_reads_no_other_records() {
     store.set("other", "damaged").unwrap();
     fill(&store, 15, 20);
     damage(&disk, b"damaged");
-    assert!(store.scan_database(0, &Scan::default()).is_err());
+    assert!(store.scan_kinds(Some(0), &Scan::default()).is_err());
     let (mut scan, mut keys) = (Scan { max_keys: 3, ..Scan::default() }, 0);
     loop {
-        let page = store.scan_database(15, &scan).unwrap();
+        let page = store.scan_kinds(Some(15), &scan).unwrap().0;
         keys += page.entries.len();
         let Some(next) = page.next else { break };
         scan.after = Some(Cursor::from_number(next.to_number().unwrap()));

@@ -158,7 +158,7 @@ pub(crate) fn scans_list_collections_and_hide_their_pages<F: Fixture>() {
     assert!(engine.database_stats().is_none_or(|stats| stats[0].keys_by_kind == [1; 6]));
     assert_eq!(engine.entries("").map(|entry| entry.unwrap().key).collect::<Vec<_>>(), [b"string"]);
     assert_eq!(engine.scan(&Scan { values: false, ..Scan::default() }).unwrap().entries.len(), 6);
-    let (page, kinds) = engine.scan_kinds(0, &Scan::default()).unwrap();
+    let (page, kinds) = engine.scan_kinds(Some(0), &Scan::default()).unwrap();
     assert_eq!(kinds.len(), 6);
     for (entry, kind) in page.entries.iter().zip(kinds) {
         assert_eq!((&entry.key[..], entry.value.is_some()), (kind.name().as_bytes(), kind == Kind::String));

@@ -25,7 +25,7 @@ fn fill(engine: &impl KvsEngine) {
 fn scanned(engine: &impl KvsEngine, database: u8, prefix: &str) -> Vec<Vec<u8>> {
     let (mut scan, mut keys) = (Scan { prefix: prefix.into(), max_keys: 3, ..Scan::default() }, Vec::new());
     loop {
-        let page = engine.scan_database(database, &scan).unwrap();
+        let page = engine.scan_kinds(Some(database), &scan).unwrap().0;
         assert!(page.entries.iter().all(|entry| entry.value == Some(vec![database])));
         keys.extend(page.entries.into_iter().map(|entry| entry.key));
         let Some(next) = page.next else { break };
