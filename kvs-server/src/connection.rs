@@ -175,9 +175,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         let has_more = self.intake.accept_requests(&mut self.buffers, self.transport.socket(), now);
         // Report the activity before running the requests, too. With the pool `inline`, the requests run on this
         // thread, so a hung engine would prevent the report at the end of this function.
-        if !self.buffers.pipeline.waiting.is_empty() {
-            self.report_activity(now);
-        }
+        self.report_activity(now);
         let has_worked = self.dispatcher.run_requests(&mut self.buffers, now) || has_input;
         let room_bytes = self.buffers.output_room_bytes();
         let Buffers { pipeline, writer, .. } = &mut self.buffers;

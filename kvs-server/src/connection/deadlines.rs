@@ -29,8 +29,6 @@ const TRIM_AFTER: Duration = Duration::from_secs(1);
 pub(super) struct Deadlines {
     client: Arc<Client>,
     timer: Pin<Box<Sleep>>,
-    /// Whether the timer has the connection's waker, so that it needs no poll until it has elapsed.
-    is_armed: bool,
     /// When the client last sent or read something.
     last_progress: Instant,
     /// The time by which the client must authenticate; `None` while it is authenticated.
@@ -40,7 +38,7 @@ pub(super) struct Deadlines {
 impl Deadlines {
     pub(super) fn new(client: Arc<Client>, now: Instant) -> Self {
         let timer = Box::pin(tokio::time::sleep_until((now + client.limits.idle_time()).into()));
-        Self { client, timer, is_armed: false, last_progress: now, authenticate_by: None }
+        Self { client, timer, last_progress: now, authenticate_by: None }
     }
 
     /// Records that the client has sent or read something.
@@ -90,15 +88,8 @@ impl Deadlines {
             && earliest < self.timer.deadline().into_std()
         {
             self.timer.as_mut().reset(earliest.into());
-            self.is_armed = false;
         }
-        if self.is_armed && !self.timer.is_elapsed() {
-            return Poll::Pending;
-        }
-        let polled = self.timer.as_mut().poll(context);
-        // Without tokio's budget, the timer has not taken the waker.
-        self.is_armed = polled.is_pending() && tokio::task::coop::has_budget_remaining();
-        polled
+        self.timer.as_mut().poll(context)
     }
 
     /// The deadline for the client's next action, and the close reason that applies if the client misses the deadline.
@@ -136,7 +127,6 @@ impl Deadlines {
     ) -> Option<CloseReason> {
         let (deadline, reason) = self.next(intake, buffers);
         self.timer.as_mut().reset(deadline.max(now + IN_FLIGHT_RETRY).into());
-        self.is_armed = false;
         let client = &*self.client;
         if let Some(since) = intake.starved_since() {
             if now.duration_since(since) > if buffers.is_resp() { RESP_MEMORY_DEADLINE } else { IN_FLIGHT_DEADLINE } {
