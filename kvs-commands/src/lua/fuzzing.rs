@@ -49,6 +49,7 @@ pub fn check_cmsgpack(input: &[u8]) -> bool {
           assert(reply.err or reply[1] == ARGV[1] and #reply == math.min(#words, 100) + 1)
           accepted(pcall(redis.call, value, unpack(reply)))
         end
+        redis.setresp(2)
         local unpacked, again = accepted(pcall(cmsgpack.unpack, cmsgpack.pack(value)))
         -- A table that is a key becomes nil if it is too deep.
         assert(unpacked and same(value, again, 0) or again == 'table index is nil')
