@@ -166,7 +166,7 @@ impl Batch {
 
 /// Runs a command. The error of a limit names the command, unless it names a script.
 fn run_command(command: &Command, draft: &mut Draft) -> Result<Value> {
-    command.run_on(draft).map_err(|failure| match failure.is_own_limit() && !command.row.name.starts_with("eval") {
+    command.run_on(draft).map_err(|failure| match failure.is_own_limit() && !command.row.runs_script() {
         true => failure.undoing(command.row.name.to_ascii_uppercase().replace('|', " ")),
         false => failure,
     })

@@ -7,6 +7,7 @@
 mod inbox;
 pub(crate) mod notifications;
 mod subscriber;
+pub(crate) mod tracking;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -20,8 +21,9 @@ use kvs_protocol::resp::write::{write_array, write_bulk};
 
 use inbox::Frame;
 pub use inbox::{Inbox, Loss};
-use notifications::{Classes, Notification, PREFIX, Setting};
+use notifications::{Choice, Classes, Notification, PREFIX, Saver, Setting};
 pub use subscriber::Subscriber;
+use tracking::Tracking;
 
 use crate::scope::Scope;
 
@@ -55,6 +57,7 @@ pub struct Channels {
     feed: OnceLock<Weak<Feed>>,
     subscribers: AtomicUsize,
     pub(crate) notifications: Setting,
+    tracking: Tracking,
     published: AtomicU64,
     delivered: AtomicU64,
     /// The size of the messages that wait in inboxes.
@@ -105,6 +108,7 @@ impl Channels {
     /// Delivers the messages and the keyspace notifications of some requests.
     #[inline]
     pub fn deliver_all(&self, events: &[Event]) {
+        self.tracking.report(self, events);
         let wanted = self.notifications.wanted();
         let mut notifications = if wanted.is_empty() { Vec::new() } else { Notification::of_all(events) }.into_iter();
         for event in events {
@@ -147,6 +151,27 @@ impl Channels {
         }
     }
 
+    /// Whether a text is a value of `notify-keyspace-events`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn are_classes(text: &str) -> bool {
+        Classes::parse(text.as_bytes()).is_some()
+    }
+
+    /// Turns on classes of notifications that no client can turn off.
+    #[doc(hidden)]
+    pub fn configure_notifications(&self, classes: &str) {
+        self.keep_strings();
+        self.notifications.configure(Classes::parse(classes.as_bytes()).unwrap_or_default());
+    }
+
+    /// Restores a `saved` choice of classes, with its version, and passes each later one to `save`.
+    #[doc(hidden)]
+    pub fn keep_choice(&self, saved: Option<Choice>, save: impl Fn(&Choice) + Send + Sync + 'static) {
+        saved.inspect(|saved| self.notifications.adopt(saved)).inspect(|_| self.keep_strings());
+        self.notifications.save.get_or_init(|| Saver(Box::new(save)));
+    }
+
     /// Blocks until this many other members have adopted the classes of notifications, for a second at most.
     pub(crate) fn await_adoption(&self, members: u64) {
         let (began, choice) = (Instant::now(), self.notifications.choice());
@@ -158,9 +183,23 @@ impl Channels {
 
     /// Disconnects all subscribers, because the server has skipped messages.
     pub fn report_gap(&self) {
+        self.tracking.report_gap();
         let lists = self.lock();
         let audiences = lists.channels.values().chain(lists.patterns.values());
         audiences.flat_map(|audience| audience.inboxes.values()).for_each(|inbox| inbox.lose(Loss::Gap));
+    }
+
+    /// Tells the clients that cache values to drop them all, because keys have come or gone without events.
+    #[doc(hidden)]
+    pub fn invalidate_all(&self) {
+        self.tracking.invalidate_all(self);
+    }
+
+    /// The number of connections that track keys.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn tracking_clients(&self) -> usize {
+        self.tracking.clients()
     }
 
     /// The subscriptions, for the other members.

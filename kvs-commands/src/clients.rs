@@ -1,7 +1,7 @@
 //! Tracks the open RESP connections of a server, and describes them for `CLIENT LIST`.
 //!
 //! Invariants: a connection is listed until the last reference to its [`Client`] is dropped. Commands that access keys
-//! never take the locks of this module.
+//! take a lock of this module only if their client tracks keys.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, RandomState};
@@ -14,7 +14,8 @@ use std::time::Instant;
 
 use kvs_protocol::resp::Version;
 
-use crate::channels::{Channels, Subscriber, Topic};
+use crate::channels::tracking::{Mode, Options, Receiver, Tracker};
+use crate::channels::{Channels, Inbox, Subscriber, Topic};
 use crate::scope::Scope;
 use crate::shards::Shards;
 use crate::statistics::{CommandId, Statistics};
@@ -56,6 +57,10 @@ pub struct Client {
     killed_by: AtomicU64,
     connection: Waker,
     subscriber: OnceLock<Subscriber>,
+    tracker: Mutex<Option<Tracker>>,
+    /// Whether there is a tracker that needs the keys of each read.
+    tracks_reads: AtomicBool,
+    invalidations: OnceLock<Arc<Inbox>>,
     pub(crate) all: Arc<Clients>,
 }
 
@@ -105,6 +110,9 @@ impl Clients {
             killed_by: 0.into(),
             connection,
             subscriber: OnceLock::new(),
+            tracker: Mutex::default(),
+            tracks_reads: AtomicBool::new(false),
+            invalidations: OnceLock::new(),
             all: Arc::clone(self),
         });
         self.lock().insert(number, Arc::downgrade(&client));
@@ -177,6 +185,53 @@ impl Client {
         self.subscriber.get()
     }
 
+    /// The pushes about keys that have changed; `None` until the connection is to receive some.
+    #[doc(hidden)]
+    #[inline]
+    pub fn invalidations(&self) -> Option<&Inbox> {
+        self.invalidations.get().map(|inbox| &**inbox)
+    }
+
+    /// How invalidations reach this connection.
+    pub(crate) fn receiver(&self) -> Receiver {
+        if self.version() == Version::Two {
+            return Receiver::Subscriber(self.number);
+        }
+        let inbox = Arc::clone(self.invalidations.get_or_init(Arc::default));
+        inbox.set_scope(self.scope());
+        // The connection must begin to watch its new inbox.
+        self.connection.wake_by_ref();
+        Receiver::Pushes(inbox)
+    }
+
+    pub(crate) fn track(&self, new: impl FnOnce() -> Tracker, options: Options, receiver: Receiver) {
+        self.tracks_reads.store(options.mode != Mode::Broadcast, Relaxed);
+        self.tracker().get_or_insert_with(new).set(options, receiver);
+    }
+
+    pub(crate) fn end_tracking(&self) {
+        self.tracks_reads.store(false, Relaxed);
+        self.tracker().take();
+    }
+
+    #[inline]
+    pub(crate) fn tracks_reads(&self) -> bool {
+        self.tracks_reads.load(Relaxed)
+    }
+
+    pub(crate) fn tracking_options(&self) -> Option<Options> {
+        self.tracker().as_ref().map(|tracker| tracker.options.clone())
+    }
+
+    /// The connection that gets the invalidations: 0 for this one, and -1 without tracking.
+    pub(crate) fn redirection(&self) -> i64 {
+        self.tracker().as_ref().map_or(-1, |tracker| tracker.options.redirect.unwrap_or(0).cast_signed())
+    }
+
+    pub(crate) fn tracker(&self) -> MutexGuard<'_, Option<Tracker>> {
+        self.tracker.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Records whether the client waits in a blocking command.
     pub fn set_blocked(&self, is_blocked: bool) {
         self.is_blocked.store(is_blocked, Relaxed);
@@ -198,6 +253,7 @@ impl Client {
     pub fn set_scope(&self, scope: Scope) {
         self.scope.store(scope.to_bits(), Relaxed);
         self.subscriber().inspect(|subscriber| subscriber.inbox().set_scope(scope));
+        self.invalidations().inspect(|inbox| inbox.set_scope(scope));
     }
 
     /// The number of the connection whose `CLIENT KILL` has named this one.
@@ -227,6 +283,10 @@ impl Client {
 
     pub(crate) fn set_version(&self, version: Version) {
         self.is_resp3.store(version == Version::Three, Relaxed);
+    }
+
+    pub(crate) fn database(&self) -> u8 {
+        self.database.load(Relaxed)
     }
 
     pub(crate) fn set_database(&self, database: u8) {
@@ -259,6 +319,7 @@ impl Client {
             ("id", self.number.to_string()),
             ("addr", addr.unwrap_or_default()),
             ("laddr", laddr.unwrap_or_default()),
+            ("fd", "-1".into()),
             ("name", connection.escape_ascii().to_string()),
             ("age", age.to_string()),
             ("idle", age.saturating_sub(self.active_at_s.load(Relaxed)).to_string()),
@@ -271,12 +332,17 @@ impl Client {
             ("qbuf", input.to_string()),
             ("qbuf-free", "0".into()),
             ("argv-mem", "0".into()),
+            ("multi-mem", "0".into()),
+            ("rbs", "0".into()),
+            ("rbp", "0".into()),
             ("obl", "0".into()),
             ("oll", "0".into()),
             ("omem", output.to_string()),
             ("tot-mem", total.to_string()),
+            ("events", "r".into()),
             ("cmd", command.unwrap_or("NULL").into()),
             ("user", "default".into()),
+            ("redir", self.redirection().to_string()),
             ("resp", self.version().number().to_string()),
             ("lib-name", library.escape_ascii().to_string()),
             ("lib-ver", library_version.escape_ascii().to_string()),

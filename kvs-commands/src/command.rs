@@ -14,7 +14,7 @@ use crate::events::Done;
 use crate::host::Host;
 use crate::label::Label;
 use crate::lua::Scripts;
-use crate::named_keys::slotted_words;
+use crate::named_keys::{self, slotted_words};
 use crate::row::{Control, Pace, Row, Run};
 use crate::scope::Scope;
 use crate::table::{self, FAMILIES};
@@ -61,9 +61,16 @@ impl Command {
     /// Like [`keys`](Self::keys), but for a script, the keys that the client has named.
     pub(crate) fn expected_keys(&self) -> impl Iterator<Item = Cow<'_, [u8]>> {
         let count = || usize::try_from(args::integer(self.word(2)).ok()?).ok();
-        let count = self.row.name.starts_with("eval").then(count).flatten().unwrap_or(0);
+        let count = self.row.runs_script().then(count).flatten().unwrap_or(0);
         let named = (3..self.ends.len()).take(count).map(|position| stored_key(self.database, self.word(position)));
         self.keys().chain(named)
+    }
+
+    /// The stored keys that the command names, if its client may cache the reply.
+    pub(crate) fn read_keys(&self) -> Vec<Vec<u8>> {
+        let is_read = self.row.access.flags.contains(&"readonly") || self.row.runs_script();
+        let keys = is_read.then(|| named_keys::find(self.row, &self.words())).flatten().unwrap_or_default();
+        keys.into_iter().map(|key| stored_key(self.database, key).into_owned()).collect()
     }
 
     /// The memory of the words, in bytes.
@@ -109,7 +116,8 @@ impl Command {
     /// Whether the reply can be long, with a size that is known only after the command has run.
     pub(crate) fn has_open_reply(&self) -> bool {
         let only_adds = self.row.access.flags.iter().any(|flag| matches!(*flag, "denyoom" | "pubsub"));
-        let is_short = only_adds && self.row.name != "sort" || self.row.is_per_key || self.row.name.contains("expire");
+        let may_store = self.row.name == "sort" || self.row.name.starts_with("georadius");
+        let is_short = only_adds && !may_store || self.row.is_per_key || self.row.name.contains("expire");
         self.needs_draft() && !self.row.returns_values && !is_short || matches!(self.row.run, Run::Table(_))
     }
 
@@ -271,7 +279,7 @@ fn scope_of(row: &Row, database: u8, words: &[&[u8]]) -> Scope {
         }
         "flushdb" => own.and(Scope::FLUSH),
         "flushall" | "script|flush" => Scope::ALL,
-        "client|kill" => Scope::DATABASES,
+        "client|kill" | "function|load" | "function|delete" | "function|flush" | "function|restore" => Scope::DATABASES,
         // Such a message would pass for a notification.
         "publish" if words[1].starts_with(b"__keyspace@") || words[1].starts_with(b"__keyevent@") => Scope::DATABASES,
         _ if row.keys != NO_KEY || row.pace == Pace::AllKeys => own,

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use kvs_engine::collection::{self, Hash, List, Set, SortedSet, Stream};
-use kvs_engine::database::{is_internal, split, stored_key};
+use kvs_engine::database::{OWN, is_internal, split, stored_key};
 use kvs_engine::{
     Action, ChangedKey, Error, Expected, Held, KeyPage, Kind, Operation, Outcome, Source as _, WRONG_TYPE,
 };
@@ -186,6 +186,16 @@ impl<'a, 's> Draft<'a, 's> {
     /// Stores a string. If its expiry is in the past, removes the key instead.
     pub(crate) fn put(&mut self, key: &Key, held: Held) -> Result<()> {
         Ok(self.keys.put(key.stored().to_vec(), held)?)
+    }
+
+    /// A value that belongs to the store itself. All keys must be locked.
+    pub(crate) fn own(&mut self, name: &str) -> Result<Option<Vec<u8>>> {
+        Ok(self.keys.get(&[OWN, name.as_bytes()].concat())?.map(|held| held.value))
+    }
+
+    /// Stores or removes such a [value](Self::own).
+    pub(crate) fn put_own(&mut self, name: &str, value: Option<Vec<u8>>) -> Result<()> {
+        Ok(self.keys.put_head([OWN, name.as_bytes()].concat(), value.map(|value| Held::new(value, None)))?)
     }
 
     /// Removes a key; returns whether it existed.

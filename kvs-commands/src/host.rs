@@ -82,6 +82,10 @@ pub trait Host {
     }
     /// Empties the slow log.
     fn clear_slow_requests(&self);
+    /// Whether a write is on a disk when it is acknowledged.
+    fn is_durable(&self) -> bool {
+        true
+    }
     /// How many further servers have every acknowledged write on their disks.
     fn replicas(&self) -> u64;
 }

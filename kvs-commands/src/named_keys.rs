@@ -11,8 +11,8 @@ pub(crate) enum Movable {
     Counted(usize),
     /// The first half of the words after `STREAMS`, which is at this position or later.
     Streams(usize),
-    /// The word after `STORE`.
-    Store,
+    /// The word after `STORE` or `STOREDIST`, which is at this position or later.
+    Store(usize),
 }
 
 impl Movable {
@@ -20,10 +20,12 @@ impl Movable {
         Some(match row.name {
             "lmpop" | "zmpop" | "sintercard" | "zunion" | "zinter" | "zdiff" | "zintercard" => Self::Counted(1),
             "blmpop" | "bzmpop" | "zunionstore" | "zinterstore" | "zdiffstore" => Self::Counted(2),
-            "eval" | "eval_ro" | "evalsha" | "evalsha_ro" => Self::Counted(2),
+            "eval" | "eval_ro" | "evalsha" | "evalsha_ro" | "fcall" | "fcall_ro" => Self::Counted(2),
             "xread" => Self::Streams(1),
             "xreadgroup" => Self::Streams(4),
-            "sort" => Self::Store,
+            "sort" => Self::Store(2),
+            "georadiusbymember" => Self::Store(5),
+            "georadius" => Self::Store(6),
             _ => return None,
         })
     }
@@ -37,7 +39,9 @@ impl Movable {
         match self {
             Self::Counted(at) => words.get(at + 1..)?.get(..integer(words[at]).ok()?.try_into().ok()?),
             Self::Streams(first) => after(first, b"streams").map(|rest| &rest[..rest.len() / 2]),
-            Self::Store => after(2, b"store").map_or(Some(&[]), |rest| rest.get(..1)),
+            Self::Store(first) => {
+                after(first, b"store").or_else(|| after(first, b"storedist")).map_or(Some(&[]), |rest| rest.get(..1))
+            }
         }
     }
 }

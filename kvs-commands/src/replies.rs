@@ -18,6 +18,8 @@ pub struct Format {
     /// Whether the result is that of a verb. Any other result carries an encoded reply.
     pub(crate) is_plain: bool,
     pub(crate) part: Part,
+    /// Whether the client wants no reply.
+    pub(crate) is_muted: bool,
     /// The command that the request counts as.
     pub command: CommandId,
 }
@@ -39,7 +41,7 @@ pub(crate) enum Part {
 
 impl Format {
     pub(crate) fn whole(version: Version) -> Self {
-        Self { version, is_plain: false, part: Part::Whole, command: CommandId::NONE }
+        Self { version, is_plain: false, part: Part::Whole, is_muted: false, command: CommandId::NONE }
     }
 
     /// Whether [`Replies::write_value`] can write the result.
@@ -100,6 +102,7 @@ impl Replies {
     #[inline]
     pub fn write(&mut self, format: Format, result: Result<Outcome>, out: &mut Vec<u8>) {
         match format.part {
+            _ if format.is_muted => return,
             Part::Confirmed if result.is_ok() => return,
             Part::Whole | Part::Confirmed => {}
             Part::Summand { is_last } => return self.add(result, is_last, out),

@@ -67,6 +67,10 @@ pub(crate) const SCRIPT: Access = access(Some(Role::Write), true, Label::Transac
 /// Runs a script that changes no key.
 pub(crate) const READ_SCRIPT: Access =
     access(Some(Role::Read), false, Label::Transaction, &["readonly", "noscript", "movablekeys"]);
+/// Stores functions.
+pub(crate) const LOAD: Access = access(Some(Role::Write), true, Label::Write, &["write", "denyoom", "noscript"]);
+/// Removes functions.
+pub(crate) const UNLOAD: Access = access(Some(Role::Write), true, Label::Write, &["write", "noscript"]);
 /// Reads the state of the server.
 pub(crate) const INSPECT: Access = access(Some(Role::Read), false, Label::Info, &["noscript", "loading", "stale"]);
 /// Changes the state of the server, but no key.
@@ -120,6 +124,9 @@ pub(crate) enum Control {
     Hello,
     /// Begins or ends subscriptions.
     Subscribe,
+    Tracking,
+    Caching,
+    Reply,
     Reset,
     Quit,
 }
@@ -222,6 +229,11 @@ impl Row {
         let is_unbounded = self.keys.last < 0 || self.keys.are_computed || matches!(self.run, Run::Draft(_));
         let is_unbounded = is_unbounded || self.control == Some(Control::Subscribe);
         words == least || self.arity < 0 && words > least && (is_unbounded || words <= MAX_OPTIONS)
+    }
+
+    /// Whether the command runs a script or a function.
+    pub(crate) fn runs_script(&self) -> bool {
+        self.name.starts_with("eval") || self.name.starts_with("fcall")
     }
 
     /// The name of a subcommand without its command.

@@ -20,9 +20,10 @@ use kvs_protocol::resp::Words;
 
 pub use request::{Accepted, Request};
 
-use crate::args::{Args, NO_KEY};
+use crate::args::{Args, NO_KEY, lower};
 use crate::channels::Channels;
 use crate::channels::notifications::Classes;
+use crate::channels::tracking::Mode;
 use crate::clients::Client;
 use crate::command::Command;
 use crate::credit::is_fetch;
@@ -52,6 +53,19 @@ pub struct Session {
     /// Whether a write may need the client's credit: the disk is full, or the client has asked for a job.
     is_disk_full: bool,
     has_fetched: bool,
+    /// The argument of `CLIENT CACHING`, until the next command or transaction.
+    caching: Option<bool>,
+    wanted: Wanted,
+    /// Whether the current command gets no reply.
+    is_muted: bool,
+}
+
+/// The replies that the client wants from its next command on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Wanted {
+    All,
+    AllButNext,
+    Nothing,
 }
 
 impl Session {
@@ -68,6 +82,9 @@ impl Session {
             has_own_clock: false,
             is_disk_full: false,
             has_fetched: false,
+            caching: None,
+            wanted: Wanted::All,
+            is_muted: false,
         }
     }
 
@@ -100,6 +117,10 @@ impl Session {
         limit_bytes: usize,
         value_bytes: &dyn Fn(&[u8]) -> usize,
     ) -> Option<Accepted> {
+        self.is_muted = self.wanted != Wanted::All;
+        if self.wanted == Wanted::AllButNext {
+            self.wanted = Wanted::All;
+        }
         let accepted = match self.plain_verb(words.clone()) {
             Some(verb) => {
                 let format = self.verb_format(plain::command_of(&verb, words.left()));
@@ -130,7 +151,11 @@ impl Session {
         let is_secret = name.eq_ignore_ascii_case(b"auth") || name.eq_ignore_ascii_case(b"hello");
         let row = table::find(&words);
         let command = row.as_ref().map_or(CommandId::NONE, |row| row.id);
-        let accepted = match row.and_then(|row| self.read(row, &words, command_bytes, limit_bytes)) {
+        let request = row.and_then(|row| self.read(row, &words, command_bytes, limit_bytes));
+        if self.client.tracks_reads() {
+            self.track(request.as_ref().map_or(&[], Request::commands));
+        }
+        let accepted = match request {
             Ok(Request::Command(command)) if parts::is_too_large(&command, value_bytes) => {
                 self.parts = Some(Parts::of(command));
                 return self.next_part();
@@ -147,6 +172,21 @@ impl Session {
             }
         };
         Some(Accepted { is_secret, format: Format { command, ..accepted.format }, ..accepted })
+    }
+
+    /// Remembers the keys that the commands of a request will read, unless the client does not cache them.
+    fn track(&mut self, commands: &[Command]) {
+        if let Some(tracker) = &*self.client.tracker() {
+            let is_cached = match tracker.options.mode {
+                Mode::OptIn => self.caching == Some(true),
+                Mode::OptOut => self.caching != Some(false),
+                Mode::Reads | Mode::Broadcast => true,
+            };
+            tracker.remember(commands.iter().filter(|_| is_cached).flat_map(Command::read_keys));
+        }
+        if self.transaction.is_none() && !matches!(commands, [only] if only.row.control == Some(Control::Caching)) {
+            self.caching = None;
+        }
     }
 
     /// The keys of the GETs at the start of `input`, each with the end of its command. The caller may answer them
@@ -214,7 +254,7 @@ impl Session {
     /// The format of a reply to the current command.
     #[must_use]
     pub fn format(&self) -> Format {
-        Format::whole(self.client.version())
+        Format { is_muted: self.is_muted, ..Format::whole(self.client.version()) }
     }
 
     /// The memory of the commands that the session holds, in bytes.
@@ -239,10 +279,11 @@ impl Session {
         (matches!(verb, Verb::Get { .. }) || !needs_row).then_some(verb)
     }
 
-    /// The selected database, if commands about keys run at once.
+    /// The selected database, if commands about keys run at once, get their replies, and are not tracked.
     #[inline]
     fn plain_database(&self) -> Option<u8> {
-        self.database.filter(|_| self.transaction.is_none() && !self.client.only_listens())
+        let is_plain = self.transaction.is_none() && !self.is_muted && !self.client.tracks_reads();
+        self.database.filter(|_| is_plain && !self.client.only_listens())
     }
 
     fn read(
@@ -280,6 +321,7 @@ impl Session {
             (Some(Control::Discard), Some(_)) => (self.transaction, self.is_watching) = (None, false),
             (Some(Control::Reset), _) => {
                 (self.transaction, self.is_watching) = (None, false);
+                (self.wanted, self.is_muted) = (Wanted::All, false);
                 self.select(0);
             }
             (Some(Control::Select), None) => self.select(database()?),
@@ -287,8 +329,23 @@ impl Session {
             (Some(Control::Select), Some(_)) if self.is_watching => {
                 return Err(Failure::invalid("SELECT is not allowed inside a transaction with WATCH").into());
             }
-            (Some(Control::Hello | Control::Subscribe), Some(_)) => {
-                let name = row.name.to_ascii_uppercase();
+            (Some(Control::Reply), None) => {
+                self.wanted = match &lower(words[2])[..] {
+                    "on" => Wanted::All,
+                    "skip" if self.wanted != Wanted::Nothing => Wanted::AllButNext,
+                    "off" | "skip" => Wanted::Nothing,
+                    _ => return Err(Failure::syntax().into()),
+                };
+                self.is_muted = self.wanted != Wanted::All;
+            }
+            (Some(Control::Caching), queue) => {
+                self.caching = Some(words[2].eq_ignore_ascii_case(b"yes"));
+                if let Some(queue) = queue {
+                    return queue.push(command, bytes, limit_bytes);
+                }
+            }
+            (Some(Control::Hello | Control::Subscribe | Control::Tracking | Control::Reply), Some(_)) => {
+                let name = row.name.to_ascii_uppercase().replace('|', " ");
                 return Err(Failure::invalid(format_args!("{name} is not allowed inside a transaction")).into());
             }
             (Some(Control::Select), Some(queue)) => {
@@ -297,7 +354,7 @@ impl Session {
             }
             (None, Some(queue)) => return queue.push(command, bytes, limit_bytes),
             (None, None) => self.is_watching &= row.name != "unwatch",
-            (Some(Control::Auth | Control::Hello | Control::Quit | Control::Subscribe), _) => {}
+            (Some(Control::Auth | Control::Hello | Control::Quit | Control::Subscribe | Control::Tracking), _) => {}
         }
         Ok(Request::Command(command))
     }

@@ -63,6 +63,11 @@ impl Statistics {
         counters.microseconds.fetch_add(took.as_micros().try_into().unwrap_or(0), Ordering::Relaxed);
     }
 
+    pub(crate) fn reset(&self) {
+        let counters = self.counters.iter().flat_map(|it| it.calls.iter().chain([&it.microseconds]));
+        counters.for_each(|counter| counter.store(0, Ordering::Relaxed));
+    }
+
     /// The name of a command, such as `client|list`.
     #[must_use]
     pub fn name_of(&self, command: CommandId) -> Option<&'static str> {

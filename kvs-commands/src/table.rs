@@ -9,7 +9,9 @@ mod cluster;
 mod collections;
 mod connection;
 mod counters;
+mod dump;
 mod expiry;
+mod functions;
 mod hashes;
 mod info;
 mod introspection;
@@ -19,6 +21,8 @@ pub(crate) mod listing;
 mod lists;
 pub(crate) mod messages;
 mod numbers;
+mod place_search;
+mod places;
 mod range;
 pub(crate) mod scripts;
 mod server;
@@ -32,7 +36,9 @@ mod stream_groups;
 mod stream_info;
 mod streams;
 mod strings;
+mod subsequence;
 mod time;
+mod tracking;
 mod transactions;
 mod unsupported;
 
@@ -48,6 +54,7 @@ use crate::value::Failure;
 pub(crate) const FAMILIES: &[Family] = &[
     ("string", strings::ROWS),
     ("string", numbers::ROWS),
+    ("string", subsequence::ROWS),
     ("bitmap", bits::ROWS),
     ("bitmap", bit_fields::ROWS),
     ("hash", hashes::ROWS),
@@ -57,6 +64,8 @@ pub(crate) const FAMILIES: &[Family] = &[
     ("sorted-set", sorted_sets::ROWS),
     ("sorted-set", sorted_set_ranges::ROWS),
     ("sorted-set", sorted_set_algebra::ROWS),
+    ("geo", places::ROWS),
+    ("geo", place_search::ROWS),
     ("stream", streams::ROWS),
     ("stream", stream_groups::ROWS),
     ("stream", stream_claims::ROWS),
@@ -64,11 +73,13 @@ pub(crate) const FAMILIES: &[Family] = &[
     ("hyperloglog", counters::ROWS),
     ("generic", sort::ROWS),
     ("generic", keys::ROWS),
+    ("generic", dump::ROWS),
     ("generic", expiry::ROWS),
     ("generic", all_keys::ROWS),
     ("pubsub", messages::ROWS),
     ("transactions", transactions::ROWS),
     ("scripting", scripts::ROWS),
+    ("scripting", functions::ROWS),
     ("connection", connection::ROWS),
     ("connection", clients::ROWS),
     ("cluster", cluster::ROWS),

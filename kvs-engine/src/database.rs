@@ -14,6 +14,8 @@ pub const DATABASES: u8 = 16;
 const PREFIX: &[u8] = b"\0kvs/";
 /// The prefix of the keys that hold the pages of collections.
 pub const PAGES: &[u8] = b"\0kvs/page/";
+/// The prefix of the internal keys that belong to no collection, but to the store itself.
+pub const OWN: &[u8] = b"\0kvs/page/own/";
 /// The prefix of the keys that name the pages that are no longer used, until these pages are removed.
 pub const TRASH: &[u8] = b"\0kvs/trash/";
 

@@ -84,6 +84,9 @@ pub struct ServerConfig {
     /// Whether clients may flush, with `FLUSHALL`, `FLUSHDB` or `clear`; default true.
     #[serde(default, deserialize_with = "values::scalar", skip_serializing_if = "Option::is_none")]
     pub allow_flush: Option<bool>,
+    /// The classes of keyspace notifications that are always on, such as `KEA`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub notify_keyspace_events: Option<String>,
     /// File of tokens and their roles. If it is set, clients must authenticate.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub auth_tokens: Option<PathBuf>,

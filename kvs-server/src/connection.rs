@@ -19,6 +19,7 @@ mod deadlines;
 mod dispatcher;
 mod fast_path;
 mod intake;
+mod invalidations;
 mod job;
 mod output;
 mod payload;

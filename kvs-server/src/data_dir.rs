@@ -9,6 +9,7 @@ mod download;
 pub(crate) mod identity;
 pub(crate) mod in_place;
 pub(crate) mod last_failure;
+pub(crate) mod notifications;
 pub(crate) mod parts;
 pub(crate) mod replaced;
 pub(crate) mod replay;

@@ -105,6 +105,8 @@ pub(crate) fn open(
     });
     // Writing the identity is safe here, because the open engine holds the lock on the directory.
     let identity = Some(Identity::establish(path, data_dir.engine, settings.store.as_deref())?);
+    settings.notify_keyspace_events.as_ref().inspect(|classes| channels.configure_notifications(classes));
+    crate::data_dir::notifications::keep(path, &channels);
     Ok((store, Opened { identity, took, last_failure_s, replication, read_log, shard, scripts, channels }))
 }
 

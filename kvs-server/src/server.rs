@@ -269,6 +269,7 @@ impl Server {
             read_log: opened.read_log.clone(),
             shards,
             allows_flush: settings.allow_flush != Some(false),
+            is_durable: settings.sync == kvs_protocol::names::SyncMode::Always,
         };
         let (scripts, channels) = (Arc::clone(&opened.scripts), Arc::clone(&opened.channels));
         let handler = Handler::new(Arc::clone(store), info, scripts, channels, settings.replication.is_some())?;

@@ -17,8 +17,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kvs_commands::Scripts;
 use kvs_commands::limits::DEFAULT_SCRIPT_TIME;
+use kvs_commands::{Channels, Scripts};
 use kvs_engine::limits::ProgramLimits;
 use kvs_engine::{Observer, Options, SyncPolicy};
 use kvs_protocol::config::{
@@ -87,6 +87,8 @@ pub struct Settings {
     pub allow_unauthenticated: bool,
     /// Whether clients may flush; `None` is true.
     pub allow_flush: Option<bool>,
+    /// The classes of keyspace notifications that are always on.
+    pub notify_keyspace_events: Option<String>,
     /// The file of tokens, if authentication is enabled.
     pub auth_tokens: Option<PathBuf>,
     /// TLS for clients, if enabled.
@@ -140,6 +142,7 @@ impl Settings {
             // explicitly, because older servers reject unknown settings.
             allow_unauthenticated: config.allow_unauthenticated.unwrap_or(config.store.is_some()),
             allow_flush: config.allow_flush,
+            notify_keyspace_events: config.notify_keyspace_events,
             store: config.store,
             termination_log: config.termination_log,
             auth_tokens: config.auth_tokens,
@@ -170,6 +173,8 @@ impl Settings {
             Some(format!("store '{store}' is not of the form NAMESPACE/NAME"))
         } else if self.data_dir.as_ref().is_some_and(|directory| directory.as_os_str().is_empty()) {
             Some("data-dir is empty; set it to a directory".to_owned())
+        } else if self.notify_keyspace_events.as_ref().is_some_and(|classes| !Channels::are_classes(classes)) {
+            Some("notify-keyspace-events has an unknown class; use letters of Ag$lshzxeKEtdn".to_owned())
         } else if self.admin_addr == Some(*addr) && addr.port() != 0 {
             // Both addresses may have port 0, because each then gets its own free port.
             Some(format!("admin-addr must differ from addr, and both are {addr}"))
@@ -231,6 +236,7 @@ impl Settings {
             termination_log: self.termination_log.as_ref().map(name),
             allow_unauthenticated: Some(self.allow_unauthenticated),
             allow_flush: Some(self.allow_flush != Some(false)),
+            notify_keyspace_events: self.notify_keyspace_events.clone(),
             auth_tokens: self.auth_tokens.as_ref().map(name),
             tls: self.tls.as_ref().map(|TlsSettings { cert, key, clients }| TlsConfig {
                 cert: Some(name(cert)),

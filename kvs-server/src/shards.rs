@@ -48,6 +48,7 @@ pub(crate) async fn follow(shared: Arc<Shared>, mut statuses: watch::Receiver<St
         shards.update(status);
         if std::mem::replace(&mut before, now) != before {
             shared.handler.waiting().waiters.wake_all();
+            shared.handler.waiting().channels.invalidate_all();
             shared.resp_clients.end_foreign_subscriptions();
         }
         if statuses.changed().await.is_err() {

@@ -52,10 +52,11 @@ impl Shared {
         commit_groups: Arc<CommitGroups>,
     ) -> Arc<Self> {
         let shards = handler.server_info().shards.clone();
+        let connections = if handler.is_replicated() { Connections::of_member() } else { Connections::default() };
         Arc::new(Self {
             handler: Arc::new(handler),
             pool,
-            connections: Connections::default(),
+            connections,
             memory: MemoryPool::new(limits.in_flight_bytes),
             commit_groups,
             limits: RwLock::new(Arc::new(limits)),

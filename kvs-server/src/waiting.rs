@@ -31,6 +31,7 @@ pub(crate) struct Waiting {
 pub(crate) struct WaitingFigures {
     pub(crate) blocked_clients: usize,
     pub(crate) watchers: usize,
+    pub(crate) tracking_clients: usize,
     pub(crate) channels: ChannelFigures,
 }
 
@@ -61,6 +62,7 @@ impl Waiting {
         WaitingFigures {
             blocked_clients: self.waiters.len(),
             watchers: self.watchers.receiver_count(),
+            tracking_clients: self.channels.tracking_clients(),
             channels: self.channels.figures(),
         }
     }
@@ -75,7 +77,7 @@ impl Waiting {
 impl WaitingFigures {
     /// The number of waiting clients of all kinds.
     pub(crate) fn clients(&self) -> usize {
-        self.blocked_clients + self.watchers + self.channels.subscribers
+        self.blocked_clients + self.watchers + self.tracking_clients + self.channels.subscribers
     }
 }
 

@@ -55,6 +55,34 @@ fn listed_scripts_get_the_replies_of_redis() {
     pair.finish();
 }
 
+#[test]
+#[ignore = "needs Redis"]
+fn random_places_and_subsequences_get_the_replies_of_redis() {
+    let (mut pair, mut random) = (Pair::start("kvs"), fastrand::Rng::with_seed(seed_or(0)));
+    for round in 0..400 {
+        let mut place = || format!("{:.4} {:.4}", 70.0 + random.f64() * 8.0, 15.0 + random.f64() * 8.0);
+        let (new, center) = (place(), place());
+        let (member, width, height) = (random.usize(..=round), random.usize(..500), random.usize(..500));
+        let [one, other] =
+            [(); 2].map(|()| (0..random.usize(1..20)).map(|_| random.char('a'..='c')).collect::<String>());
+        for line in [
+            format!("GEOADD towns {new} m{round}"),
+            format!("GEOHASH towns m{member} missing"),
+            format!("GEODIST towns m{member} m{round} mi"),
+            format!("GEOSEARCH towns FROMLONLAT {center} BYBOX {width} {height} km ASC WITHDIST WITHHASH"),
+            format!("GEORADIUSBYMEMBER towns m{member} {width} km DESC COUNT 5 WITHDIST"),
+            format!("GEORADIUS towns {center} {height} km STORE near"),
+            "ZRANGE near 0 -1".to_owned(),
+            format!("MSET one {one} other {other}"),
+            "LCS one other".to_owned(),
+            format!("LCS one other IDX MINMATCHLEN {} WITHMATCHLEN", round % 3),
+        ] {
+            pair.compare(&Command::of(&line));
+        }
+    }
+    pair.finish();
+}
+
 /// Compares the keys, values and expiry times of all databases.
 fn compare_databases(pair: &mut Pair) {
     for database in 0..DATABASES {

@@ -64,6 +64,31 @@ fn commands_scripts_and_transactions_stay_in_the_databases_of_the_token() {
 }
 
 #[test]
+fn functions_invalidations_and_unblocking_stay_in_the_databases_of_the_token() {
+    let (server, _here) = start();
+    let (mut admin, mut shop) = (connect(&server, ADMIN, 0), connect(&server, SHOP, 1));
+    let library =
+        "#!lua name=any\nredis.register_function('run', function(_, args) return redis.call(unpack(args)) end)";
+    assert!(is_error(&shop.ask(&["FUNCTION", "LOAD", library]), "NOPERM"));
+    assert_eq!(admin.ask(&["FUNCTION", "LOAD", library]), bulk("any"));
+    assert_refused(&mut shop, "FUNCTION FLUSH");
+    assert_refused(&mut shop, "FCALL run 0 SELECT 0");
+
+    shop.run("HELLO 3");
+    assert_eq!([shop.run("CLIENT TRACKING ON BCAST"), admin.run("SET secret new")], [ok(), ok()]);
+    assert_eq!(connect(&server, ADMIN, 1).run("SET cart 1"), ok());
+    assert_eq!(Reply::from(shop.frame().unwrap().items.remove(1)), Reply::Array(vec![bulk("cart")]));
+
+    let Reply::Number(id) = admin.run("CLIENT ID") else { panic!("no id") };
+    admin.send("BLPOP jobs 0\r\n");
+    let is_waiting =
+        |info| matches!(info, Reply::Bulk(text) if String::from_utf8_lossy(&text).contains("blocked_clients:1"));
+    crate::support::until("the client waits", || is_waiting(shop.run("INFO clients")).then_some(()));
+    let unblock = format!("CLIENT UNBLOCK {id}");
+    assert_eq!([shop.run(&unblock), connect(&server, ADMIN, 0).run(&unblock)], [0, 1].map(Reply::Number));
+}
+
+#[test]
 fn a_flush_needs_its_right_and_all_its_databases() {
     let (server, _here) = start();
     let (mut shop, mut cache) = (connect(&server, SHOP, 1), connect(&server, CACHE, 1));

@@ -313,7 +313,7 @@ fn error_messages_match_those_of_redis() {
     let server = Embedded::start(MemoryEngine::new(), PoolStrategy::Inline);
     let mut client = Client::connect(server.addr);
     for (sent, beginning) in [
-        (&["GEOADD", "n"][..], "ERR unknown command 'GEOADD', with args beginning with: 'n'; "),
+        (&["SWAPDB", "n"][..], "ERR unknown command 'SWAPDB', with args beginning with: 'n'; "),
         (&["GET"], "ERR wrong number of arguments for 'get' command"),
         (&["get", "a", "b"], "ERR wrong number of arguments for 'get' command"),
         (&["MSET", "a", "1", "b"], "ERR wrong number of arguments for 'mset' command"),
@@ -401,7 +401,7 @@ fn hello_client_and_info_have_the_fields_that_libraries_read() {
     let info = String::from_utf8(info).unwrap();
     for line in [
         "# Server",
-        "redis_version:7.0.0",
+        "redis_version:7.2.0",
         // Without these two fields, the test suite of redis-py fails before its first test.
         "arch_bits:64",
         "cluster_enabled:0",

@@ -67,7 +67,7 @@ pub(super) fn encode(
     let bits = (!scope.covers(Scope::DATABASES)).then(|| scope.to_bits().to_string());
     let steps = steps.iter().map(|step| match step {
         Step::Command(command) => {
-            let limit = bits.iter().filter(|_| command.row.name.starts_with("eval"));
+            let limit = bits.iter().filter(|_| command.row.runs_script());
             let limit = limit.flat_map(|bits| [WITHIN, bits.as_bytes()]);
             let words = limit.chain(atomic_form(command.row).map(|_| ATOMIC)).chain(command.words());
             WireStep::Command { db: command.database, words: words.map(text).collect() }

@@ -107,6 +107,12 @@ impl Inbox {
         self.lock().frames.front().is_some_and(|frame| frame.held_bytes() > MAX_HELD_MESSAGE_BYTES)
     }
 
+    /// The size of the messages that are not written yet, in bytes.
+    #[doc(hidden)]
+    pub fn queued_bytes(&self) -> usize {
+        self.lock().queued_bytes
+    }
+
     /// Why the connection must be closed; `None` if no message is lost.
     pub fn loss(&self) -> Option<Loss> {
         self.lock().loss

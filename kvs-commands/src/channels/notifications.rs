@@ -4,7 +4,7 @@
 use std::collections::HashSet;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicUsize, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::UNIX_EPOCH;
 
 use kvs_engine::cache::EVICTED_CHANNEL;
@@ -76,11 +76,24 @@ impl fmt::Display for Classes {
     }
 }
 
-/// The setting `notify-keyspace-events`. It lasts while a member of the group runs.
+/// The version and the text of a client's choice of classes.
+pub(super) type Choice = (u64, String);
+
+/// Makes a choice durable.
+pub(super) struct Saver(pub(super) Box<dyn Fn(&Choice) + Send + Sync>);
+
+impl fmt::Debug for Saver {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("Saver")
+    }
+}
+
+/// The setting `notify-keyspace-events`: the classes of the server's configuration, and those that a client has chosen.
 #[derive(Debug, Default)]
 pub(crate) struct Setting {
-    /// The version and the text of the latest choice of a client.
-    choice: Mutex<Option<(u64, String)>>,
+    choice: Mutex<Option<Choice>>,
+    pub(super) save: OnceLock<Saver>,
+    configured: AtomicU16,
     /// Copies of `choice`, which every write reads.
     is_chosen: AtomicBool,
     chosen: AtomicU16,
@@ -96,7 +109,21 @@ impl Setting {
     }
 
     pub(crate) fn classes(&self) -> Classes {
-        if self.is_chosen() { Classes(self.chosen.load(Ordering::SeqCst)) } else { Classes::DEFAULT }
+        if self.is_chosen() {
+            Classes(self.chosen.load(Ordering::SeqCst) | self.configured.load(Ordering::SeqCst))
+        } else {
+            Classes::DEFAULT
+        }
+    }
+
+    /// The value for `CONFIG GET`. It is empty until someone has chosen, because some clients choose only then.
+    pub(crate) fn text(&self) -> String {
+        if self.is_chosen() { self.classes().to_string() } else { String::new() }
+    }
+
+    pub(super) fn configure(&self, classes: Classes) {
+        self.configured.store(classes.0, Ordering::SeqCst);
+        self.is_chosen.store(true, Ordering::SeqCst);
     }
 
     /// The classes that a subscriber may wait for.
@@ -108,7 +135,7 @@ impl Setting {
         classes.filter(|classes| classes.has_any(const { Classes::of(b"KE") })).unwrap_or_default()
     }
 
-    pub(super) fn choice(&self) -> Option<(u64, String)> {
+    pub(super) fn choice(&self) -> Option<Choice> {
         self.choice.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
@@ -127,9 +154,10 @@ impl Setting {
         reports.iter().flat_map(|report| &report.notifications).for_each(|choice| self.adopt(choice));
     }
 
-    fn adopt(&self, new: &(u64, String)) {
+    pub(super) fn adopt(&self, new: &Choice) {
         let mut choice = self.choice.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(classes) = Classes::parse(new.1.as_bytes()).filter(|_| choice.as_ref() < Some(new)) {
+            self.save.get().inspect(|save| save.0(new));
             *choice = Some(new.clone());
             self.chosen.store(classes.0, Ordering::SeqCst);
             self.is_chosen.store(true, Ordering::SeqCst);

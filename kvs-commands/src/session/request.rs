@@ -139,12 +139,13 @@ impl Request {
     }
 
     /// Whether the connection may read the next request only after this one has its response. A backup, a watch and a
-    /// blocking command may last long. `HELLO`, `RESET` and subscriptions change how later commands are answered.
+    /// blocking command may last long. `HELLO`, `RESET`, tracking and subscriptions change how later commands are
+    /// answered.
     #[inline]
     #[must_use]
     pub fn is_barrier(&self) -> bool {
         matches!(self, Self::Verb(Verb::Backup, _) | Self::Watch(_))
-            || matches!(self.control(), Some(Control::Hello | Control::Reset | Control::Subscribe))
+            || matches!(self.control(), Some(Control::Hello | Control::Reset | Control::Subscribe | Control::Tracking))
             || self.blocking().is_some()
             || self.maintenance_command().is_some()
     }
@@ -175,7 +176,7 @@ impl Request {
     /// Whether the request has already changed the session, so that refusing it would mislead the client.
     #[must_use]
     pub fn has_taken_effect(&self) -> bool {
-        let controls = [Control::Multi, Control::Discard, Control::Select, Control::Reset];
+        let controls = [Control::Multi, Control::Discard, Control::Select, Control::Reset, Control::Reply];
         matches!(self, Self::Queued | Self::Refused(_)) || self.control().is_some_and(|it| controls.contains(&it))
     }
 
@@ -218,7 +219,7 @@ impl Request {
     }
 
     #[inline]
-    fn commands(&self) -> &[Command] {
+    pub(super) fn commands(&self) -> &[Command] {
         match self {
             Self::Command(command) => std::slice::from_ref(command),
             Self::Transaction(commands) => commands,

@@ -2,16 +2,21 @@
 
 use std::sync::Arc;
 
+use super::tracking;
 use crate::args::{Args, integer, lower, quoted};
 use crate::clients::Client;
 use crate::host::Host;
 use crate::limits::MAX_NAME_BYTES;
-use crate::row::{INSPECT, MANAGE, OPEN, Row, host_row, parent_row};
+use crate::row::{Control, INSPECT, MANAGE, OPEN, Row, host_row, parent_row};
+use crate::scope::Scope;
 use crate::value::{Failure, OK, Result, Value};
 
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
     parent_row("client", &[
+        host_row("client|caching (YES | NO)", 3, INSPECT, tracking::caching,
+            "Says whether the keys of the next command are tracked.").control(Control::Caching),
+        host_row("client|getredir", 2, INSPECT, tracking::redirection, "Returns who gets the invalidations."),
         host_row("client|getname", 2, OPEN, get_name, "Returns the name of the connection."),
         host_row("client|id", 2, OPEN, |host, _| Ok(Value::count(host.client().number)), "Returns its number."),
         host_row("client|info", 2, OPEN, info, "Describes the connection."),
@@ -21,9 +26,14 @@ pub(super) const ROWS: &[Row] = &[
             "Describes the connections to this server that match filters."),
         host_row("client|no-evict (ON | OFF)", 3, OPEN, switch, "Has no effect, because no client is evicted."),
         host_row("client|no-touch (ON | OFF)", 3, OPEN, switch, "Has no effect, because keys have no access time."),
+        host_row("client|reply (ON | OFF | SKIP)", 3, OPEN, |_, _| Ok(OK), "Turns replies on or off, or skips one.")
+            .control(Control::Reply),
         host_row("client|setinfo (LIB-NAME | LIB-VER) value", 4, OPEN, set_info,
             "Sets the name or the version of the client's library."),
         host_row("client|setname name", 3, OPEN, set_name, "Sets the name of the connection."),
+        host_row("client|tracking (ON | OFF) [REDIRECT id] [PREFIX prefix]... [BCAST] [OPTIN] [OPTOUT] [NOLOOP]", -3, INSPECT,
+            tracking::tracking, "Reports the changes of keys that the client caches.").control(Control::Tracking),
+        host_row("client|trackinginfo", 2, INSPECT, tracking::info, "Returns the options of CLIENT TRACKING."),
         host_row("client|unblock id [TIMEOUT | ERROR]", -3, MANAGE, unblock,
             "Ends the wait of a blocked connection to this server."),
     ], "Names, describes and closes connections."),
@@ -170,7 +180,7 @@ fn invalid_id(command: &str) -> Failure {
     Failure::invalid(if command == "client|list" { "Invalid client ID" } else { "client-id should be greater than 0" })
 }
 
-/// `CLIENT UNBLOCK id [TIMEOUT | ERROR]`.
+/// `CLIENT UNBLOCK id [TIMEOUT | ERROR]`. A token with limits reaches only the clients of its databases.
 fn unblock(host: &dyn Host, mut args: Args) -> Result<Value> {
     let number = args.integer()?;
     let with_error = match args.option().as_deref() {
@@ -179,7 +189,10 @@ fn unblock(host: &dyn Host, mut args: Args) -> Result<Value> {
         Some(_) => return Err(Failure::invalid("CLIENT UNBLOCK reason should be TIMEOUT or ERROR")),
     };
     args.end()?;
-    Ok(Value::flag(host.unblock(number.cast_unsigned(), with_error)))
+    let (own, number) = (host.client(), number.cast_unsigned());
+    let is_reached =
+        |other: &Arc<Client>| other.number == number && own.scope().covers(Scope::database(other.database()));
+    Ok(Value::flag(own.all.list().iter().any(is_reached) && host.unblock(number, with_error)))
 }
 
 /// `CLIENT NO-EVICT ON | OFF` and `CLIENT NO-TOUCH ON | OFF`.

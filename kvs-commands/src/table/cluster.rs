@@ -2,14 +2,19 @@
 
 use kvs_protocol::shards::{SLOTS, Slots, slot_of, split_address};
 
+use super::collections::everything;
 use crate::args::Args;
 use crate::host::Host;
-use crate::row::{INSPECT, Row, host_row, parent_row};
+use crate::limits::MAX_REPLY_BYTES;
+use crate::row::{INSPECT, Pace, Row, host_row, parent_row};
 use crate::value::{Failure, Result, Value};
 
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
     parent_row("cluster", &[
+        host_row("cluster|countkeysinslot slot", 3, INSPECT, count_keys, "Returns the number of keys in a slot.")
+            .pace(Pace::AllKeys),
+        host_row("cluster|getkeysinslot slot count", 4, INSPECT, keys, "Returns keys of a slot.").pace(Pace::AllKeys),
         host_row("cluster|info", 2, INSPECT, info, "Returns the state of the shards."),
         host_row("cluster|keyslot key", 3, INSPECT, key_slot, "Returns the slot of a key."),
         host_row("cluster|myid", 2, INSPECT, id, "Returns the node id, which all members of a shard share."),
@@ -86,6 +91,36 @@ fn info(host: &dyn Host, _: Args) -> Result<Value> {
 /// `CLUSTER KEYSLOT key`.
 fn key_slot(host: &dyn Host, mut args: Args) -> Result<Value> {
     Cluster::of(host).map(|_| Value::count(slot_of(args.word())))
+}
+
+/// `CLUSTER COUNTKEYSINSLOT slot`.
+fn count_keys(host: &dyn Host, mut args: Args) -> Result<Value> {
+    let (slot, mut count) = (slot(host, &mut args, "Invalid slot")?, 0u64);
+    host.visit_keys(args.database, &everything(), &mut |key| {
+        count += u64::from(slot_of(&key) == slot);
+        true
+    })?;
+    Ok(Value::count(count))
+}
+
+/// `CLUSTER GETKEYSINSLOT slot count`.
+fn keys(host: &dyn Host, mut args: Args) -> Result<Value> {
+    const INVALID: &str = "Invalid slot or number of keys";
+    let (slot, count) = (slot(host, &mut args, INVALID)?, args.at_least(0, INVALID)?);
+    let (mut keys, mut bytes) = (Vec::new(), 0);
+    host.visit_keys(args.database, &everything(), &mut |key| {
+        if slot_of(&key) == slot && count > 0 {
+            bytes += size_of::<Value>() + key.len();
+            keys.push(key);
+        }
+        (keys.len() as u64) < count && bytes <= MAX_REPLY_BYTES
+    })?;
+    if bytes > MAX_REPLY_BYTES { Err(Failure::reply_too_large()) } else { Ok(Value::strings(keys)) }
+}
+
+fn slot(host: &dyn Host, args: &mut Args, message: &str) -> Result<u16> {
+    Cluster::of(host)?;
+    u16::try_from(args.integer()?).ok().filter(|slot| *slot < SLOTS).ok_or_else(|| Failure::invalid(message))
 }
 
 /// `CLUSTER MYID` and `CLUSTER MYSHARDID`.

@@ -111,6 +111,7 @@ fn authenticate(host: &dyn Host, user: Option<&[u8]>, password: &[u8]) -> Result
 fn reset(host: &dyn Host, _: Args) -> Result<Value> {
     host.unwatch();
     host.client().subscriber().inspect(|subscriber| subscriber.clear());
+    host.client().end_tracking();
     host.client().set_version(Version::Two);
     host.client().names().connection.clear();
     Ok(Value::status("RESET"))

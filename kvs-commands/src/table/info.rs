@@ -16,7 +16,7 @@ pub(super) const ROWS: &[Row] = &[
 
 /// The version that `INFO` and `HELLO` report: the Redis version whose commands are most similar. Clients use it to
 /// decide which commands to send.
-pub(super) const REDIS_VERSION: &str = "7.0.0";
+pub(super) const REDIS_VERSION: &str = "7.2.0";
 
 /// `INFO [section ...]`.
 fn info(host: &dyn Host, args: Args) -> Result<Value> {

@@ -120,7 +120,7 @@ fn movable_spec(movable: Movable) -> Spec {
             (from_index(at), step("keynum", fields.map(|(name, number)| (name, Value::Integer(number)))))
         }
         Movable::Streams(first) => (keyword("STREAMS", first), range(-1, 1, 2)),
-        Movable::Store => (keyword("STORE", 2), range(0, 1, 0)),
+        Movable::Store(first) => (keyword("STORE", first), range(0, 1, 0)),
     }
 }
 

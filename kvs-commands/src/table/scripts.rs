@@ -13,9 +13,11 @@ use crate::lua::{Script, Scripts};
 use crate::row::{INSPECT, MANAGE, READ_SCRIPT, Row, SCRIPT, host_row, parent_row, row};
 use crate::value::{Failure, OK, Result, Value};
 
-const ANY_KEY: Keys = NO_KEY.and_computed();
+pub(super) const ANY_KEY: Keys = NO_KEY.and_computed();
 /// The length of a SHA-1 in hexadecimal.
 const DIGEST_BYTES: usize = 40;
+
+type Words<'a> = &'a [&'a [u8]];
 
 // The commands about the cache are rows with a draft, so that they reach the leader of a replicated store.
 #[rustfmt::skip]
@@ -72,21 +74,34 @@ fn evalsha(draft: &mut Draft, args: Args) -> Result<Value> {
     run(draft, args, |cache, digest| cache.find(digest).ok_or_else(no_script))
 }
 
+fn run(draft: &mut Draft, mut args: Args, find: fn(&Scripts, &[u8]) -> Result<Arc<Script>>) -> Result<Value> {
+    let (name, (keys, arguments)) = (args.word(), split_keys(&mut args)?);
+    let script = find(draft.scripts, name)?;
+    let is_read_only = script.is_read_only() || args.command.ends_with("_ro");
+    run_script(draft, &script, (args.database, is_read_only), keys, arguments)
+}
+
+/// Reads `numkeys [key ...] [argument ...]`.
+pub(super) fn split_keys<'a>(args: &mut Args<'a>) -> Result<(Words<'a>, Words<'a>)> {
+    let keys = usize::try_from(args.integer()?).map_err(|_| Failure::invalid("Number of keys can't be negative"))?;
+    let split = args.rest().split_at_checked(keys);
+    split.ok_or_else(|| Failure::invalid("Number of keys can't be greater than number of args"))
+}
+
 /// Runs a script. Its ordinary errors are values, which keep its earlier writes. An error that Redis would not
 /// return undoes the script: a limit, or an unsupported command whose error ends the script.
-fn run(draft: &mut Draft, mut args: Args, find: fn(&Scripts, &[u8]) -> Result<Arc<Script>>) -> Result<Value> {
-    let (name, keys) = (args.word(), args.integer()?);
-    let keys = usize::try_from(keys).map_err(|_| Failure::invalid("Number of keys can't be negative"))?;
-    let split = args.rest().split_at_checked(keys);
-    let (keys, arguments) =
-        split.ok_or_else(|| Failure::invalid("Number of keys can't be greater than number of args"))?;
+pub(super) fn run_script(
+    draft: &mut Draft,
+    script: &Script,
+    (database, is_read_only): (u8, bool),
+    keys: Words,
+    arguments: Words,
+) -> Result<Value> {
     let (cache, call) = (draft.scripts, draft.call);
-    let script = find(cache, name)?;
-    let is_read_only = script.is_read_only() || args.command.ends_with("_ro");
     let slots = cache.shards.get().map(|_| keys.iter().copied().map(slot_of).collect());
-    let mut caller = Caller { database: args.database, is_read_only, unsupported: None, slots };
+    let mut caller = Caller { database, is_read_only, unsupported: None, slots };
     let mut call = |words: &[&[u8]]| call(draft, &mut caller, words).unwrap_or_else(Value::Error);
-    let result = cache.run(&script, keys, arguments, &mut call);
+    let result = cache.run(script, keys, arguments, &mut call);
     let failure = match result {
         Ok(Value::Error(Failure { text, .. })) if caller.unsupported.is_some_and(|cause| text.contains(&cause)) => {
             Failure { code: ErrorCode::NotSupported, text: text.trim_end_matches('.').to_owned() }
@@ -108,15 +123,18 @@ fn exists(draft: &mut Draft, args: Args) -> Result<Value> {
 }
 
 /// `SCRIPT FLUSH [ASYNC | SYNC]`.
-fn flush(draft: &mut Draft, mut args: Args) -> Result<Value> {
-    if !matches!(args.option().as_deref(), None | Some("sync" | "async")) || args.end().is_err() {
-        return Err(Failure::invalid("SCRIPT FLUSH only support SYNC|ASYNC option"));
-    }
+fn flush(draft: &mut Draft, args: Args) -> Result<Value> {
+    check_flush_mode(args, "SCRIPT FLUSH only support SYNC|ASYNC option")?;
     draft.scripts.flush();
     Ok(OK)
 }
 
+pub(super) fn check_flush_mode(mut args: Args, message: &str) -> Result<()> {
+    let is_valid = matches!(args.option().as_deref(), None | Some("sync" | "async")) && args.end().is_ok();
+    is_valid.then_some(()).ok_or_else(|| Failure::invalid(message))
+}
+
 /// `SCRIPT KILL`.
-fn kill(_: &dyn Host, _: Args) -> Result<Value> {
+pub(super) fn kill(_: &dyn Host, _: Args) -> Result<Value> {
     Err(Failure::new("NOTBUSY No scripts in execution right now."))
 }

@@ -14,8 +14,12 @@ use crate::value::{Failure, OK, Result, Value};
 pub(super) const ROWS: &[Row] = &[
     Row::new("time", 1, OPEN, Run::Pure(time), "Returns the server's time in seconds and microseconds."),
     host_row("wait replicas timeout", 3, INSPECT, wait, "Returns how many replicas have every acknowledged write."),
+    host_row("waitaof local replicas timeout", 4, INSPECT, wait_for_disks,
+        "Returns whether this server, and how many replicas, have every acknowledged write on their disks."),
+    Row::new("role", 1, INSPECT, Run::Pure(role), "Returns the role master, because every member accepts writes."),
     parent_row("config", &[
         host_row("config|get pattern...", -3, OPEN, config, "Returns the settings that match a pattern."),
+        host_row("config|resetstat", 2, MANAGE, reset_statistics, "Resets INFO commandstats."),
         host_row("config|set [setting value]", -2, INSPECT, set_notifications, "Sets notify-keyspace-events.")
             .pace(Pace::NeedsGroup),
     ], "Returns settings, with CONFIG GET."),
@@ -53,11 +57,28 @@ fn wait(host: &dyn Host, mut args: Args) -> Result<Value> {
     }
 }
 
+/// `WAITAOF local replicas timeout`. It never waits either, so it reports no disk of a server that does not fsync each write.
+fn wait_for_disks(host: &dyn Host, mut args: Args) -> Result<Value> {
+    args.integer()?;
+    Ok(Value::Array(vec![Value::flag(host.is_durable()), wait(host, args)?]))
+}
+
+/// `ROLE`.
+fn role(_: Args) -> Result<Value> {
+    Ok(Value::Array(vec![Value::bytes("master"), Value::Integer(0), Value::Array(Vec::new())]))
+}
+
+/// `CONFIG RESETSTAT`. The other counters of `INFO` are metrics, which must not fall.
+fn reset_statistics(host: &dyn Host, _: Args) -> Result<Value> {
+    host.client().all.statistics.reset();
+    Ok(OK)
+}
+
 /// `CONFIG GET pattern [pattern ...]`. A word that is too long for a pattern matches nothing.
 fn config(host: &dyn Host, args: Args) -> Result<Value> {
     let patterns: Vec<Pattern> = args.filter_map(|word| Pattern::new(&word.to_ascii_lowercase())).collect();
     let found = SETTINGS.iter().filter(|(name, _)| patterns.iter().any(|pattern| pattern.matches(name.as_bytes())));
-    let classes = host.channels().notifications.classes().to_string();
+    let classes = host.channels().notifications.text();
     Ok(Value::fields(
         found.map(|&(name, value)| (name, Value::bytes(if name == NOTIFICATIONS { &classes } else { value }))),
     ))

@@ -57,7 +57,7 @@ struct Options {
 }
 
 /// `ZADD key [NX | XX] [GT | LT] [CH] [INCR] score member [score member ...]`, and `ZINCRBY key number member`.
-fn zadd(draft: &mut Draft, mut args: Args) -> Result<Value> {
+pub(super) fn zadd(draft: &mut Draft, mut args: Args) -> Result<Value> {
     let key = args.key();
     let options = Options::parse(&mut args)?;
     let pairs = args.rest().chunks(2).map(|pair| Ok((pair[1], float(pair[0])?))).collect::<Result<Vec<_>>>()?;

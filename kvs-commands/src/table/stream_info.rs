@@ -11,6 +11,8 @@ use crate::row::{READ, Row, parent_row, row};
 use crate::value::{Failure, Result, Value};
 
 const KEY: Keys = Keys::at(2, 2, 1);
+/// The entries in a node of Redis' radix tree.
+const NODE_ENTRIES: u64 = 100;
 
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
@@ -34,7 +36,18 @@ fn stream(draft: &mut Draft, mut args: Args) -> Result<Value> {
         _ => return Err(Failure::syntax()),
     };
     let len = stream.len();
-    let mut fields = vec![("length", Value::count(len)), ("last-generated-id", id_value(stream.last_id()))];
+    let first_id = stream.range(0..len.min(1))?.first().map_or(0, |(id, _)| *id);
+    // Clients read each field of Redis without a check. A stream here has no radix tree, and no record of removed
+    // entries, so it appears as one that was just loaded.
+    let mut fields = vec![
+        ("length", Value::count(len)),
+        ("radix-tree-keys", Value::count(len.div_ceil(NODE_ENTRIES))),
+        ("radix-tree-nodes", Value::count(len.div_ceil(NODE_ENTRIES) + 1)),
+        ("last-generated-id", id_value(stream.last_id())),
+        ("max-deleted-entry-id", id_value(0)),
+        ("entries-added", Value::count(len)),
+        ("recorded-first-entry-id", id_value(first_id)),
+    ];
     if let Some(count) = full_count {
         fields.push(("entries", Value::Array(entries(stream.range(0..len.min(count))?))));
         let groups =

@@ -10,14 +10,7 @@ const GROUPS: &[Advice] = &[
         "hexpire hpexpire hexpireat hpexpireat httl hpttl hexpiretime hpexpiretime hpersist hgetex hsetex",
         "fields do not expire: let the whole hash expire, or store each field as a key",
     ),
-    (
-        "geoadd geodist geopos geohash geosearch geosearchstore georadius georadius_ro georadiusbymember \
-         georadiusbymember_ro",
-        "there is no index of places: use another server",
-    ),
-    ("lcs", "do this in the client"),
-    ("dump restore migrate", "use kvs-client export and kvs-client import"),
-    ("fcall fcall_ro function", "there are no functions: use EVAL"),
+    ("migrate", "use kvs-client export and kvs-client import"),
     (
         "save bgsave bgrewriteaof lastsave",
         "every write is on disk when it is acknowledged; for a copy, use kvs-client backup",
@@ -34,24 +27,15 @@ const GROUPS: &[Advice] = &[
     ("bf.add bf.madd bf.exists bf.mexists bf.reserve cf.add cf.exists", "store each element as a key"),
     ("ts.create ts.add ts.madd ts.get ts.range ts.mrange", "store each sample as a key, or use another server"),
     ("module debug", "there are no modules, and the server's log has its errors"),
-    (
-        "replicaof slaveof waitaof failover sentinel psync role",
-        "clients can send each command to any member of a store",
-    ),
+    ("replicaof slaveof failover sentinel psync", "clients can send each command to any member of a store"),
     ("shutdown", "send SIGTERM to the server"),
 ];
 
 /// The unsupported subcommands of supported commands. Each row lists names, separated by commas.
 const SUBCOMMANDS: &[Advice] = &[
-    (
-        "client caching,client getredir,client tracking,client trackinginfo",
-        "The server does not report changed keys: turn off the client's cache (rueidis: DisableCache).",
-    ),
     ("client pause,client unpause", "Stop the clients, or the server."),
-    ("client reply", "Each command has a response."),
     ("command getkeys,command getkeysandflags", "The arguments are those of Redis."),
     ("config set,config rewrite", "Change the server's configuration file; it reloads limits and the log level."),
-    ("config resetstat", "Metrics on the admin port count from the server's start."),
     ("memory doctor,memory malloc-stats,memory purge,memory stats", "Admin port metrics report memory usage."),
     ("object freq,object idletime,object refcount", "The server evicts no keys, so it does not count their use."),
     ("script debug", "Return values from the script, or write them with redis.log."),

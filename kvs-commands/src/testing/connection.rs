@@ -77,6 +77,10 @@ impl Connection {
         if let Some(subscriber) = self.host.client().subscriber() {
             subscriber.inbox().write(self.host.client().version(), 0, usize::MAX, out);
         }
+        self.host
+            .client()
+            .invalidations()
+            .inspect(|inbox| inbox.write(self.host.client().version(), 0, usize::MAX, out));
     }
 
     fn run(&self, request: Request) -> kvs_engine::Result<Outcome> {

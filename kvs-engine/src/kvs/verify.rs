@@ -35,7 +35,7 @@ use crate::storage::{Storage, read_exact_at};
 /// A ballast file is read in chunks of this many bytes, which limits the memory that the check needs.
 const CHUNK_BYTES: usize = 1024 * 1024;
 /// Files that the verification expects but does not read: the lock file, and three files that the server writes.
-const KNOWN_NAMES: [&str; 4] = ["LOCK", "identity.json", "restored.json", "last-failure.json"];
+const KNOWN_NAMES: [&str; 5] = ["LOCK", "identity.json", "restored.json", "last-failure.json", "notifications.json"];
 
 /// Verifies the store in a directory that no process has opened. The directory is locked meanwhile, and no file is
 /// created or changed.

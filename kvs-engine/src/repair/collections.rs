@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use super::loss::{KeyLoss, Loss, Then};
 use super::salvage::Salvage;
 use crate::clock::Clock;
-use crate::database::{PAGES, TRASH, name_of};
+use crate::database::{OWN, PAGES, TRASH, name_of};
 use crate::error::Result;
 use crate::kvs::verify::Finding;
 use crate::ownership::{Ownership, id_of};
@@ -15,7 +15,7 @@ use crate::storage::Storage;
 /// Drops the broken and the expired collections, and all pages without an owner. Returns a loss for each broken one.
 pub(super) fn drop_broken(salvage: &mut Salvage, storage: &dyn Storage) -> Result<Vec<Loss>> {
     let with_prefix = |prefix| salvage.keys().filter(move |key| key.starts_with(prefix)).cloned();
-    let mut ownership = Ownership::new(with_prefix(PAGES).collect());
+    let mut ownership = Ownership::new(with_prefix(PAGES).filter(|key| !key.starts_with(OWN)).collect());
     let mut dropped: Vec<Vec<u8>> = with_prefix(TRASH).collect();
     let (mut losses, mut owners, now) = (Vec::new(), HashMap::new(), Clock::default().now());
     let mut source = salvage.source(storage);

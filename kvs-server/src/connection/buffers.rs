@@ -27,6 +27,7 @@ pub(super) struct Buffers {
     pub(super) pipeline: Pipeline,
     /// The last request of the pipeline, if it is a blocking command.
     pub(super) blocking: Option<Box<Blocking>>,
+    pub(super) invalidations: Option<super::invalidations::Held>,
     pub(super) writer: ResponseWriter,
     pub(super) memory: MemoryReservation,
 }
@@ -37,6 +38,7 @@ impl Buffers {
             reader: RequestReader::new(client.limits.frame_bytes),
             pipeline: Pipeline::new(responses),
             blocking: None,
+            invalidations: None,
             writer: ResponseWriter::new(Arc::clone(&client), now),
             memory: MemoryReservation::new(Arc::clone(&client.shared.memory)),
             client,

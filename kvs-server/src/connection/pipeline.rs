@@ -205,6 +205,10 @@ impl Pipeline {
         self.last_is_barrier && !self.is_empty()
     }
 
+    pub(super) fn last_number(&self) -> u64 {
+        self.last
+    }
+
     pub(super) fn len(&self) -> usize {
         self.len
     }

@@ -298,7 +298,12 @@ impl RequestReader {
 
     /// Whether there is input that has not become requests yet.
     pub(super) fn has_input(&self) -> bool {
-        self.pending_bytes() > 0 || self.resp.as_deref().is_some_and(|(_, session)| session.has_parts())
+        self.pending_bytes() > 0 || self.has_parts()
+    }
+
+    /// Whether a command that runs one key at a time has further keys.
+    pub(super) fn has_parts(&self) -> bool {
+        self.resp.as_deref().is_some_and(|(_, session)| session.has_parts())
     }
 
     /// Whether the read-ahead limit is reached, because the client sends requests without reading responses.

@@ -183,6 +183,7 @@ fn server_of(engine: impl KvsEngine, limits: Limits, credentials: Option<Credent
         read_log: None,
         shards: None,
         allows_flush: true,
+        is_durable: true,
     };
     let access = Access::new(credentials, Arc::clone(&metrics), tokio::runtime::Handle::current());
     let handler = Handler::new(Arc::new(engine), server_info, Arc::default(), Arc::default(), false).unwrap();

@@ -20,6 +20,7 @@ use tokio::net::TcpStream;
 use super::buffers::Buffers;
 use super::client::Client;
 use super::intake::Intake;
+use super::invalidations;
 use super::stalled_reader::address;
 use crate::close_reason::CloseReason;
 use crate::limits::{MESSAGE_OUTPUT_BYTES, SMALL_SHARE_BYTES, STALLED_SUBSCRIBER};
@@ -39,16 +40,15 @@ pub(super) fn resume(
     }) {
         intake.stop(CloseReason::Client);
     }
-    let subscriber = buffers.subscriber().filter(|subscriber| subscriber.is_subscribed())?;
+    let messages = buffers.subscriber().filter(|subscriber| subscriber.is_subscribed()).map(|it| it.inbox());
+    let inboxes = [messages, invalidations::inbox(buffers)];
+    inboxes.iter().flatten().next()?;
     if client.session.is_unauthenticated() {
         return Some(CloseReason::Unauthenticated);
     }
     buffers.pipeline.responses.resp_client.get()?.set_scope(client.session.scope());
-    report_loss(
-        client,
-        subscriber.inbox().loss().or_else(|| blocks_others(buffers, now).then_some(Loss::Lag))?,
-        socket,
-    );
+    let loss = inboxes.iter().flatten().find_map(|inbox| inbox.loss());
+    report_loss(client, loss.or_else(|| blocks_others(buffers, now).then_some(Loss::Lag))?, socket);
     Some(CloseReason::Lagged)
 }
 
@@ -100,15 +100,24 @@ pub(super) fn update(
     }
 }
 
-/// Moves the messages of a subscriber to its output.
+/// Moves the messages of a subscriber, and the invalidations that are due, to the output.
 pub(super) fn write_messages(intake: &Intake, buffers: &mut Buffers) {
+    let has_invalidations = invalidations::are_due(buffers) && may_write(buffers);
     if let Some(client) = buffers.pipeline.responses.resp_client.get()
         && let Some(subscriber) = client.subscriber()
     {
-        let room_bytes = room_for_messages(intake, buffers);
+        let room_bytes = if has_invalidations { usize::MAX } else { room_for_messages(intake, buffers) };
         let output = &mut buffers.writer.output;
         subscriber.inbox().write(client.version(), output.unread().len(), room_bytes, output.tail());
     }
+    if has_invalidations {
+        invalidations::write(buffers);
+    }
+}
+
+/// Whether anything may be written before the next reply.
+fn may_write(Buffers { pipeline, writer, blocking, .. }: &Buffers) -> bool {
+    (blocking.is_some() || !pipeline.ends_with_barrier()) && writer.is_between_replies()
 }
 
 /// Waits until a wait needs another pass of the connection's loop.
@@ -120,14 +129,16 @@ pub(super) fn poll(context: &mut Context<'_>, intake: &mut Intake, buffers: &mut
     let is_woken = buffers.blocking.as_ref().is_some_and(|blocking| blocking.poll(context).is_ready())
         || buffers
             .subscriber()
-            .is_some_and(|it| it.inbox().poll(context, room_for_messages(intake, buffers) > 0).is_ready());
+            .is_some_and(|it| it.inbox().poll(context, room_for_messages(intake, buffers) > 0).is_ready())
+        || invalidations::inbox(buffers)
+            .is_some_and(|it| it.poll(context, invalidations::wants_more(buffers)).is_ready());
     if is_woken { Poll::Ready(()) } else { Poll::Pending }
 }
 
 /// How many bytes of messages the output takes now. Before a reply or the end of the connection, it takes all.
 fn room_for_messages(intake: &Intake, buffers: &Buffers) -> usize {
-    let Buffers { pipeline, reader, writer, blocking, .. } = buffers;
-    if blocking.is_none() && pipeline.ends_with_barrier() || !writer.is_between_replies() {
+    let Buffers { pipeline, reader, writer, .. } = buffers;
+    if !may_write(buffers) {
         return 0;
     }
     let only_listens = pipeline.is_empty() && !reader.has_input() && intake.close_reason().is_none();

@@ -113,6 +113,10 @@ impl Host for ConnectionHost<'_> {
         self.slow_log.clear();
     }
 
+    fn is_durable(&self) -> bool {
+        self.server_info.is_durable
+    }
+
     fn replicas(&self) -> u64 {
         self.server_info.replicas()
     }

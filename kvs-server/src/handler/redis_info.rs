@@ -32,6 +32,7 @@ pub(super) fn sections(
         "connected_clients": info.metrics.clients.open.get(),
         "maxclients": info.metrics.clients.limit,
         "blocked_clients": waiting.blocked_clients,
+        "tracking_clients": waiting.tracking_clients,
         "pubsub_clients": waiting.channels.subscribers,
     ];
     let mut counters =
@@ -87,6 +88,12 @@ fn memory(scripts: &Scripts) -> Fields {
             fields.push((name.to_owned(), (kib * 1024).to_string()));
             fields.push((format!("{name}_human"), format!("{:.2}M", kib as f64 / 1024.0)));
         }
+    }
+    let machine = read_to_string("/proc/meminfo").unwrap_or_default();
+    let total_kib = machine.split_whitespace().nth(1).and_then(|text| text.parse::<usize>().ok());
+    if let Some(bytes) = total_kib.map(|kib| crate::settings::programs::memory_limit().min(kib * 1024)) {
+        let text = format!("{:.2}G", bytes as f64 / f64::from(1 << 30));
+        fields.extend(fields!["total_system_memory": bytes, "total_system_memory_human": text]);
     }
     let (count, bytes) = scripts.size();
     fields.extend(fields!["number_of_cached_scripts": count, "used_memory_scripts": bytes]);

@@ -37,6 +37,8 @@ pub(crate) struct ServerInfo {
     pub(crate) shards: Option<Arc<Shards>>,
     /// The setting `allowFlush`.
     pub(crate) allows_flush: bool,
+    /// Whether each write is fsynced before it is acknowledged.
+    pub(crate) is_durable: bool,
 }
 
 impl ServerInfo {

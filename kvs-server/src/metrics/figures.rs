@@ -47,7 +47,7 @@ impl Figures {
         to.value(&catalogue::IN_FLIGHT_BYTES, self.in_flight_bytes as u64);
         to.value(&catalogue::IN_FLIGHT_LIMIT, self.in_flight_limit_bytes as u64);
 
-        let WaitingFigures { blocked_clients, watchers, channels } = self.waiting;
+        let WaitingFigures { blocked_clients, watchers, channels, .. } = self.waiting;
         to.value(&catalogue::BLOCKED_CLIENTS, blocked_clients as u64);
         to.value(&catalogue::SUBSCRIBERS, channels.subscribers as u64);
         let cross_slot_requests = self.shards.iter().flat_map(|shards| shards.cross_slot_requests.values());

@@ -95,6 +95,7 @@ pub const FIELDS: &[Field] = &[
         "allow clients without authentication on addresses other than loopback",
     ),
     fixed("allowFlush", "BOOL", "true", "false refuses FLUSHALL, FLUSHDB and clear for all clients"),
+    fixed("notifyKeyspaceEvents", "CLASSES", "none", "classes of keyspace notifications that are always on, as in Redis, such as KEA; clients can add others"),
     fixed(
         "authTokens",
         "FILE",

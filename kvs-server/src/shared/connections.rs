@@ -32,7 +32,7 @@ pub(crate) struct Connections {
 
 #[derive(Default)]
 struct Open {
-    /// The number of the latest connection. The first has 1, as in Redis.
+    /// The number of the latest connection. On a single server, the first has 1, as in Redis.
     last: u64,
     /// The connections by number. Numbers increase in the order in which the connections were accepted.
     clients: BTreeMap<u64, Entry>,
@@ -47,6 +47,14 @@ struct Entry {
 }
 
 impl Connections {
+    /// The numbers of a member begin at a random billion, so that a number from another member hits no client here. They
+    /// stay below 2^53, for clients in JavaScript.
+    pub(crate) fn of_member() -> Self {
+        let last =
+            (1 + std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), 0) % 8_000_000) * 1_000_000_000;
+        Self { open: Mutex::new(Open { last, ..Open::default() }), ..Self::default() }
+    }
+
     pub(crate) fn add(&self, responses: &Arc<ResponseQueue>) -> u64 {
         let mut open = self.lock();
         open.last += 1;

@@ -67,6 +67,7 @@ impl Bench {
             read_log: None,
             shards: None,
             allows_flush: true,
+            is_durable: true,
         };
         let handler = Handler::new(Arc::new(engine.clone()), server_info, Arc::default(), Arc::default(), false)
             .expect("the system can start threads");

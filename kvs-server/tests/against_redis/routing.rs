@@ -24,7 +24,9 @@ fn slots_and_the_keys_of_commands_are_those_of_redis() {
         let [redis, ours] = ask(&command);
         assert!(redis == ours && ours.number().is_some(), "{command}: {redis} in Redis, {ours} here");
     }
-    for name in kvs_commands::rows().filter(|row| !row.name.starts_with("sort")).map(|row| row.name) {
+    // Debian's Redis is older than `WAITAOF`, which has no keys.
+    for name in kvs_commands::rows().map(|row| row.name).filter(|name| !name.starts_with("sort") && *name != "waitaof")
+    {
         let [redis, ours] = ask(&Command::of("COMMAND INFO").and(name)).map(|mut reply| reply.items.remove(0).items);
         let is_movable =
             |fields: &[super::connection::Frame]| fields[2].items.iter().any(|flag| flag.head == b"+movablekeys");

@@ -64,7 +64,7 @@ func commands(client *redis.Client) {
 	must(value(client.Del(background, "a", "b", "nobody").Result()) == 2, "DEL", "")
 	must(value(client.DBSize(background).Result()) == 1, "DBSIZE", "")
 	refused(client.Set(background, "larger", strings.Repeat("x", 5_242_881), 0).Err(), "larger than the limit")
-	refused(client.Dump(background, "k").Err(), "unknown command 'dump'")
+	refused(client.Do(background, "swapdb", 0, 1).Err(), "unknown command 'swapdb'")
 	refused(client.Do(background, "get").Err(), "wrong number of arguments")
 	must(strings.Contains(value(client.Info(background, "server").Result()), "engine:kvs"), "INFO", "")
 	must(value(client.ConfigGet(background, "appendonly").Result())["appendonly"] == "yes", "CONFIG GET", "")

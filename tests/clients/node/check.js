@@ -31,7 +31,7 @@ async function commands(redis) {
   await redis.set("large", large);
   assert.deepEqual(await redis.getBuffer("large"), large);
   await assert.rejects(redis.set("larger", Buffer.alloc(5_242_881)), /larger than the limit/);
-  await assert.rejects(redis.dump("k"), /unknown command 'dump'/i);
+  await assert.rejects(redis.swapdb(0, 1), /unknown command 'swapdb'/i);
   await assert.rejects(redis.set("k", "v", "PX", 10, "KEEPTTL"), /syntax error/);
   await assert.rejects(redis.select(16), /DB index is out of range/);
   assert.equal(await redis.select(0), "OK");

@@ -57,7 +57,7 @@ def commands(r):
     assert r.set("large", b"x" * 1_000_000) is True
     assert r.strlen("large") == 1_000_000 and r.get("large") == b"x" * 1_000_000
     refused(lambda: r.set("larger", b"x" * 5_242_881), "larger than the limit")
-    refused(lambda: r.dump("k"), "unknown command 'DUMP")
+    refused(lambda: r.swapdb(0, 1), "unknown command 'SWAPDB")
     refused(lambda: r.execute_command("SET", "k", "v", "PX", 10, "KEEPTTL"), "syntax error")
     refused(lambda: r.execute_command("GET"), "wrong number of arguments")
     assert r.flushdb(asynchronous=True) is True
@@ -86,7 +86,7 @@ def pipelines(r):
     assert replies[1::2] == [b"%d" % number for number in range(1_000)]
     # An error in a pipeline affects only its own command.
     with r.pipeline(transaction=False) as pipe:
-        pipe.set("n", 1).dump("n").get("n")
+        pipe.set("n", 1).swapdb(0, 1).get("n")
         replies = pipe.execute(raise_on_error=False)
     assert replies[0] is True and isinstance(replies[1], redis.ResponseError) and replies[2] == b"1"
     with r.pipeline(transaction=True) as pipe:
@@ -101,7 +101,7 @@ def connection(r):
     assert isinstance(r.client_id(), int)
     assert "checker" in [client["name"] for client in r.client_list()]
     assert r.client_info()["db"] == 0
-    assert r.info()["redis_version"] == "7.0.0"
+    assert r.info()["redis_version"] == "7.2.0"
     assert r.info("server")["engine"] == "kvs"
     assert text(r.config_get("append*")) == {"appendonly": "yes"}
     assert r.command_count() > 20

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use super::finding::{Finding, FindingKind, Report};
 use crate::clock::Clock;
-use crate::database::name_of;
+use crate::database::{OWN, name_of};
 use crate::draft::Held;
 use crate::error::{Error, Result};
 use crate::kind::Kind;
@@ -35,7 +35,7 @@ pub(super) fn check_closed(storage: &dyn Storage, names: &[String], report: &mut
     let core = open::recover(Arc::new(overlay), options, Access::Read, |_| Ok(()))?;
     let mut pages = HashSet::new();
     for_each_key(&core, PAGE_SPACE..TRASH_SPACE, |key, _| {
-        if !is_marked(&core, id_in_key(&key))? {
+        if !key.starts_with(OWN) && !is_marked(&core, id_in_key(&key))? {
             pages.insert(key);
         }
         Ok(())
