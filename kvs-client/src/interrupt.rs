@@ -98,6 +98,15 @@ impl DeferredSignals {
         Self(&DEFERRED)
     }
 
+    pub(crate) fn has_arrived(&self) -> bool {
+        self.0.initialized()
+    }
+
+    /// Waits for the first signal.
+    pub(crate) async fn arrival(&self) {
+        self.0.wait().await;
+    }
+
     /// Runs `work` until it completes or a signal arrives. After an earlier signal, `work` does not start.
     pub(crate) async fn interruptible<T>(&self, work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
         tokio::select! {

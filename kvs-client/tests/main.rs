@@ -10,6 +10,7 @@ mod databases;
 mod document;
 mod exit_codes;
 mod file_forms;
+mod follow;
 mod from_redis;
 mod import;
 #[cfg(feature = "kubernetes")]

@@ -25,7 +25,7 @@ pub(crate) enum Command {
     /// Test a server: set, read, compare and remove a key
     #[command(after_help = "Examples:\n  kvs-client check\n  kvs-client check --store default/quickstart")]
     Check,
-    /// Store the entries of a file (JSON such as {"key":"k","value":"v"}, CSV or RDB) or of a Redis server
+    /// Store the entries of a file (JSON such as {"key":"k","value":"v"}, CSV, RDB or AOF) or of a Redis server
     #[command(
         after_help = "Examples:\n  kvs-client import users.csv --resume\n  kvs-client import --from-redis 127.0.0.1:6379 --all-databases"
     )]

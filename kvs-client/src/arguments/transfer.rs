@@ -56,7 +56,7 @@ impl FileName {
 /// The arguments of `import`.
 #[derive(Debug, Default, Args)]
 pub(crate) struct ImportFlags {
-    /// The file, or `-` for standard input; JSON and CSV can be compressed with gzip
+    /// The file, the directory of an AOF, or `-` for standard input; JSON and CSV can be compressed with gzip
     #[arg(value_name = "FILE", required_unless_present = "from_redis", conflicts_with = "from_redis")]
     pub(crate) file: Option<PathBuf>,
     /// The format of the file; by default its name and its content decide
@@ -68,7 +68,7 @@ pub(crate) struct ImportFlags {
     /// Keep the values of keys that exist already
     #[arg(long, env = "KVS_IMPORT_IF_MISSING", value_parser = BoolishValueParser::new())]
     pub(crate) if_missing: bool,
-    /// The server that reads an RDB file [default: valkey-server, then redis-server]
+    /// The server that reads an RDB or AOF file [default: valkey-server, then redis-server]
     #[arg(long, value_name = "PROGRAM", env = "KVS_IMPORT_RDB_READER")]
     pub(crate) rdb_reader: Option<PathBuf>,
     #[command(flatten)]
@@ -86,7 +86,19 @@ pub(crate) struct RedisFlags {
     #[arg(long, env = "KVS_IMPORT_ALL_DATABASES", value_parser = BoolishValueParser::new(), requires = "from_redis")]
     #[arg(conflicts_with = "file")]
     pub(crate) all_databases: bool,
-    /// With --from-redis or an RDB file, copy only the keys that begin with this prefix
+    /// With --from-redis, keep copying changes; Ctrl-C or SIGTERM copies the last ones and ends the command
+    #[arg(long, env = "KVS_IMPORT_FOLLOW", value_parser = BoolishValueParser::new(), requires = "from_redis")]
+    #[arg(conflicts_with_all = ["file", "if_missing", "verify"])]
+    pub(crate) follow: bool,
+    /// With --follow, begin although the store has keys, and delete those that Redis does not have
+    #[arg(long, env = "KVS_IMPORT_DELETE_EXTRA", value_parser = BoolishValueParser::new(), requires = "follow")]
+    #[arg(conflicts_with_all = ["file", "verify"])]
+    pub(crate) delete_extra: bool,
+    /// With --from-redis, copy nothing, but name the keys that differ between Redis and the store
+    #[arg(long, env = "KVS_IMPORT_VERIFY", value_parser = BoolishValueParser::new(), requires = "from_redis")]
+    #[arg(conflicts_with_all = ["file", "if_missing"])]
+    pub(crate) verify: bool,
+    /// With --from-redis or an RDB or AOF file, copy only the keys that begin with this prefix
     #[arg(long, value_name = "PREFIX", default_value = "", hide_default_value = true, env = "KVS_IMPORT_PREFIX")]
     pub(crate) prefix: OsString,
     #[command(flatten)]

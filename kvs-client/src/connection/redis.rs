@@ -20,7 +20,7 @@ use crate::connection::stream::Stream;
 use crate::error::Error;
 
 pub(crate) use address::RedisAddress;
-pub(crate) use connection::{RedisConnection, Reply};
+pub(crate) use connection::{RedisConnection, Reply, Subscription};
 pub(crate) use flags::{RedisAccess, with_export_variable};
 use tls::Tls;
 
@@ -70,11 +70,15 @@ impl Redis {
         Self::over(RedisConnection::new(stream, place, limit, "import again"))
     }
 
+    /// The reply to `INFO`; empty if Redis refuses that command.
+    pub(crate) async fn info(&mut self) -> Result<String, Error> {
+        let info = self.connection.all([vec![&b"INFO"[..]]]).await?.pop().and_then(Reply::into_bytes);
+        Ok(String::from_utf8_lossy(&info.unwrap_or_default()).into_owned())
+    }
+
     /// The sum of the numbers with one of these names in `INFO`; 0 if Redis refuses that command.
     pub(crate) async fn figure(&mut self, names: &[&str]) -> Result<u64, Error> {
-        let info =
-            self.connection.all([vec![&b"INFO"[..]]]).await?.pop().and_then(Reply::into_bytes).unwrap_or_default();
-        let info = String::from_utf8_lossy(&info);
+        let info = self.info().await?;
         let words: Vec<&str> = info.split(['\r', '\n', ':', ',', '=']).collect();
         Ok(words
             .windows(2)

@@ -4,6 +4,7 @@
 //!
 //! Invariant: the parts of a collection follow each other directly, and end with one that is marked as the last.
 
+mod digest;
 mod endpoint;
 mod groups;
 mod kind;
@@ -14,7 +15,8 @@ mod sorter;
 mod word;
 mod writer;
 
-pub(crate) use endpoint::{Endpoint, StoreEndpoint, refusal};
+pub(crate) use digest::{Digest, digests};
+pub(crate) use endpoint::{Endpoint, StoreEndpoint, for_each_key, refusal};
 pub(crate) use kind::Kind;
 pub(crate) use part::Part;
 pub(crate) use reader::{ExpiryForm, Reader};

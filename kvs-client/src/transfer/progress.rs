@@ -29,6 +29,7 @@ pub(crate) struct Progress {
     pub(crate) keys: u64,
     /// Whether to draw a bar instead of plain lines.
     pub(crate) has_bar: bool,
+    is_hidden: bool,
     /// The time of the last update.
     shown: Instant,
     /// The amount of work, in bytes or in keys; `None` if it is unknown, as for a pipe.
@@ -44,7 +45,7 @@ impl Progress {
     pub(crate) fn new(verb: &'static str, start: u64, total: Option<u64>) -> Self {
         let begin = Instant::now();
         let has_bar = output::is_redrawable(&std::io::stderr());
-        Self { verb, begin, keys: 0, has_bar, shown: begin, total, start, done: start }
+        Self { verb, begin, keys: 0, has_bar, is_hidden: false, shown: begin, total, start, done: start }
     }
 
     /// Adds `keys` to the key count, and updates the display if an update is due. `done` is the completed part of
@@ -52,11 +53,20 @@ impl Progress {
     pub(crate) fn count(&mut self, keys: u64, done: u64) {
         self.keys += keys;
         self.done = done;
-        let interval = if self.has_bar { REDRAW } else { PLAIN };
-        if self.shown.elapsed() >= interval {
+        if !self.is_hidden && self.shown.elapsed() >= self.interval() {
             self.shown = Instant::now();
             self.show(&self.line(self.begin.elapsed()));
         }
+    }
+
+    /// The time between two updates of the display.
+    pub(crate) const fn interval(&self) -> Duration {
+        if self.has_bar { REDRAW } else { PLAIN }
+    }
+
+    /// Keeps counting, but leaves the display to another line until the end.
+    pub(crate) fn hide(&mut self) {
+        self.is_hidden = true;
     }
 
     /// Resets the count and the clock.
@@ -98,7 +108,7 @@ impl Progress {
         u64::try_from(u128::from(self.keys) * 1_000_000 / microseconds).unwrap_or(u64::MAX)
     }
 
-    fn show(&self, line: &str) {
+    pub(crate) fn show(&self, line: &str) {
         if self.has_bar {
             output::redraw(line);
         } else {

@@ -133,6 +133,11 @@ impl RedisConnection {
         read_reply(&mut self.reader, 0).await.map_err(broken)
     }
 
+    /// Turns a connection that has subscribed into one that only receives messages and pongs.
+    pub(crate) fn into_subscription(self) -> Subscription {
+        Subscription(self)
+    }
+
     /// Sends a command, and returns its reply. An error reply becomes an `Err`.
     pub(crate) async fn one(&mut self, command: &[&[u8]]) -> Result<Reply, Error> {
         match self.all([command.to_vec()]).await?.pop() {
@@ -210,6 +215,36 @@ impl RedisConnection {
     /// The error for a reply that does not match its command.
     pub(crate) fn unexpected(&self, command: &str) -> Error {
         Error::Data(format!("{}: unexpected reply to {command}; check that it is a Redis server", self.place))
+    }
+}
+
+/// A connection that has subscribed to a channel.
+pub(crate) struct Subscription(RedisConnection);
+
+impl Subscription {
+    /// Waits until a message begins, or the connection ends. It may be cancelled.
+    pub(crate) async fn has_input(&mut self) {
+        let _ = self.0.reader.fill_buf().await;
+    }
+
+    pub(crate) async fn ping(&mut self, limit: Duration) -> Result<(), Error> {
+        let writer = &mut self.0.writer;
+        let sending = async { writer.write_all(b"*1\r\n$4\r\nPING\r\n").await.and(writer.flush().await) };
+        Self::within(limit, &self.0.place, sending).await
+    }
+
+    pub(crate) async fn next(&mut self, limit: Duration) -> Result<Reply, Error> {
+        Self::within(limit, &self.0.place, read_reply(&mut self.0.reader, 0)).await
+    }
+
+    async fn within<T>(limit: Duration, place: &str, work: impl Future<Output = io::Result<T>>) -> Result<T, Error> {
+        let advice = "changes may have been missed";
+        let done = tokio::time::timeout(limit, work).await;
+        done.map_err(|_| Error::Timeout { place: place.into(), limit, advice })?.map_err(|cause| Error::Broken {
+            place: place.into(),
+            cause: cause.to_string(),
+            advice,
+        })
     }
 }
 

@@ -32,6 +32,21 @@ pub(crate) trait Endpoint {
     fn refused(&self, text: &str) -> Error;
 }
 
+/// Sends a command for each key in one pipeline. An error reply becomes an `Err`, unless the key has changed its type.
+pub(crate) async fn for_each_key(
+    endpoint: &mut impl Endpoint,
+    database: u32,
+    name: &[u8],
+    keys: &[Vec<u8>],
+) -> Result<Vec<Reply>, Error> {
+    if keys.is_empty() {
+        return Ok(Vec::new());
+    }
+    let replies = endpoint.send(database, &keys.iter().map(|key| command(&[name, key])).collect::<Vec<_>>()).await?;
+    let error = replies.iter().filter_map(Reply::error).find(|text| !text.starts_with("WRONGTYPE"));
+    error.map(|text| endpoint.refused(text)).map_or(Ok(replies), Err)
+}
+
 /// Sends transactions in one pipeline. Returns for each the replies to its commands, or the error that aborted it.
 pub(super) async fn transact(
     endpoint: &mut impl Endpoint,
@@ -103,6 +118,15 @@ impl StoreEndpoint {
         let time = self.send(0, &[command(&[b"TIME"])]).await?.pop().and_then(Reply::into_pair);
         let number = |reply: &Reply| str::from_utf8(reply.bytes()?).ok()?.parse::<u64>().ok();
         Ok(time.and_then(|[seconds, micros]| number(&seconds)?.checked_mul(1000)?.checked_add(number(&micros)? / 1000)))
+    }
+
+    /// Sends a command to each shard, and returns their replies.
+    pub(crate) async fn send_to_all(&mut self, command: Command) -> Result<Vec<Reply>, Error> {
+        let mut replies = Vec::new();
+        for mut server in self.session.servers().await? {
+            replies.extend(send_with_retries(&mut server, 0, &[std::slice::from_ref(&command)]).await?);
+        }
+        Ok(replies)
     }
 
     /// The type of each key that is a collection. As long as `session` finds only strings, no connection is opened.

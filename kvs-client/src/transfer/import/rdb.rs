@@ -1,9 +1,9 @@
-//! `RdbReader`: loads an RDB file into an installed Redis or Valkey, from which the import then copies the keys. So
+//! `RdbReader`: loads an RDB file or an AOF into an installed Redis or Valkey, from which the import then copies the keys. So
 //! every version and encoding that this program writes can be imported.
 //!
 //! Invariants: the program opens no TCP port, and does not change the file. It ends with its `RdbReader`.
 
-use std::io::{ErrorKind, Read as _};
+use std::io::ErrorKind;
 use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
@@ -12,9 +12,9 @@ use tempfile::TempDir;
 use tokio::net::UnixStream;
 use tokio::process::{Child, Command};
 
+use super::redis_file::RedisFile;
 use crate::connection::redis::Redis;
-use crate::error::{Error, cannot_read};
-use crate::input::is_rdb;
+use crate::error::Error;
 
 /// The programs that are tried, in this order. Under the name `redis-server`, the last one is the server, which
 /// Debian's `redis-tools` installs without a service.
@@ -31,58 +31,50 @@ pub(super) struct RdbReader {
     directory: TempDir,
 }
 
-/// Whether a path names a regular file that begins like an RDB file.
-pub(super) fn is_file(path: &Path) -> bool {
-    let mut start = [0; 8];
-    path.is_file()
-        && std::fs::File::open(path).and_then(|mut file| file.read_exact(&mut start)).is_ok()
-        && is_rdb(&start)
-}
-
 impl RdbReader {
     /// Loads a file with `program`, or else with the first of [`PROGRAMS`] that can. `limit` is the time limit of each
     /// later exchange.
-    pub(super) async fn load(file: &Path, program: Option<&Path>, limit: Duration) -> Result<(Self, Redis), Error> {
-        let (absolute, mut causes) = (file.canonicalize().map_err(|error| cannot_read(file, &error))?, Vec::new());
+    pub(super) async fn load(
+        path: &Path,
+        file: &RedisFile,
+        program: Option<&Path>,
+        limit: Duration,
+    ) -> Result<(Self, Redis), Error> {
+        let mut causes = Vec::new();
         for program in program.map_or_else(|| PROGRAMS.map(Path::new).into(), |program| vec![program]) {
-            let cause = match Self::start(&absolute, program) {
+            let cause = match Self::start(file, program) {
                 Err(error) if error.kind() == ErrorKind::NotFound => "not installed".to_owned(),
                 Err(error) => error.to_string(),
-                Ok(mut reader) => match reader.connect(format!("the reader of {}", file.display()), limit).await {
+                Ok(mut reader) => match reader.connect(format!("the reader of {}", path.display()), limit).await {
                     Some(redis) => return Ok((reader, redis)),
                     None => reader.complaint(),
                 },
             };
             causes.push(format!("{}: {cause}", program.display()));
         }
+        let kind = if path.extension().is_some_and(|it| it == "rdb") || matches!(file, RedisFile::Rdb(_)) {
+            "RDB file"
+        } else {
+            "AOF"
+        };
         Err(Error::Data(format!(
-            "cannot read the RDB file {} ({}); unless the file is damaged, install the server that wrote it or name \
+            "cannot read the {kind} {} ({}); unless the file is damaged, install the server that wrote it or name \
              that with --rdb-reader, or import from the running server with --from-redis",
-            file.display(),
+            path.display(),
             causes.join("; ")
         )))
     }
 
-    fn start(file: &Path, program: &Path) -> std::io::Result<Self> {
+    fn start(file: &RedisFile, program: &Path) -> std::io::Result<Self> {
         // Only this user can enter the directory, and so reach the socket.
         let directory =
             tempfile::Builder::new().permissions(std::os::unix::fs::PermissionsExt::from_mode(0o700)).tempdir()?;
-        std::os::unix::fs::symlink(file, directory.path().join("dump.rdb"))?;
+        let settings = file.arrange(directory.path())?;
         let name = if program.ends_with(PROGRAMS[2]) { Path::new(PROGRAMS[1]) } else { program };
         let program = Command::new(program)
             .arg0(name)
-            .args([
-                "--port",
-                "0",
-                "--save",
-                "",
-                "--appendonly",
-                "no",
-                "--databases",
-                DATABASES,
-                "--loglevel",
-                "warning",
-            ])
+            .args(["--port", "0", "--save", "", "--databases", DATABASES, "--loglevel", "warning"])
+            .args(settings)
             .args(["--dir".as_ref(), directory.path().as_os_str(), "--unixsocket".as_ref(), "socket".as_ref()])
             .stdin(Stdio::null())
             .stdout(std::fs::File::create(directory.path().join("log"))?)

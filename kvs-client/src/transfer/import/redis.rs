@@ -8,11 +8,11 @@
 
 mod routes;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Instant, UNIX_EPOCH};
 
 use kvs_protocol::Expiry;
-use kvs_protocol::limits::HIGHEST_MAX_VALUE_BYTES;
+use kvs_protocol::limits::{DATABASES, HIGHEST_MAX_VALUE_BYTES};
 
 use super::queue::{Entry, Origin, Queue};
 use crate::arguments::ImportFlags;
@@ -29,20 +29,19 @@ use routes::Routes;
 const GROUP_BYTES: i64 = 4 * 1024 * 1024;
 
 /// What a store does not have, each with the fields of `INFO` that count it.
-const LEFT_BEHIND: [(&[&str], &str); 2] = [
-    (
-        &["subexpiry", "keys_with_volatile_items"],
-        "hashes in Redis have fields that expire; in the store, these fields stay",
-    ),
-    (&["number_of_libraries"], "libraries of functions were not copied, because a store has none"),
-];
+const LEFT_BEHIND: [(&[&str], &str); 1] = [(
+    &["subexpiry", "keys_with_volatile_items"],
+    "hashes in Redis have fields that expire; in the store, these fields stay",
+)];
 
 /// The keys of a Redis server.
 pub(super) struct RedisSource {
-    redis: Redis,
+    pub(super) redis: Redis,
     routes: Routes,
     /// The prefix of the keys to import.
-    prefix: Vec<u8>,
+    pub(super) prefix: Vec<u8>,
+    /// The streams that were read, for each route.
+    pub(super) streams: BTreeMap<(u32, u8), BTreeSet<Vec<u8>>>,
     /// The number of keys in the databases that are read; `None` if `--prefix` limits the import.
     pub(super) total: Option<u64>,
     /// The number of keys that can't be copied, for each Redis type.
@@ -134,6 +133,7 @@ impl RedisSource {
             routes,
             total,
             prefix,
+            streams: BTreeMap::new(),
             skipped: BTreeMap::new(),
             copied: 0,
             has_collections,
@@ -144,30 +144,116 @@ impl RedisSource {
 
     /// Adds all keys to the queue. Returns messages about what was not copied.
     pub(super) async fn read(mut self, queue: Queue) -> Result<Vec<String>, Error> {
-        for (from, to) in std::mem::take(&mut self.routes.pairs) {
-            let mut scan = KeyScan::new(from, &self.prefix);
-            while let Some(keys) = scan.next_page(&mut self.redis).await? {
-                let (groups, others) = self.group_strings(&keys).await?;
-                for group in groups {
-                    let mut entries = read_strings(&mut self.redis.connection, &group, to).await?;
-                    entries.iter_mut().for_each(|entry| self.fix(&mut entry.expiry));
-                    for entry in entries {
-                        queue.push(entry, self.count(true)).await;
-                    }
-                }
-                let collections = self.collections(others).await?;
-                self.reader.begin(from, collections);
-                while !self.reader.is_idle() {
-                    let mut parts = self.reader.next(&mut self.redis).await?;
-                    parts.iter_mut().for_each(|part| self.fix(&mut part.expiry));
-                    for part in parts {
-                        let origin = self.count(part.is_last);
-                        queue.push_part(to, part, origin).await;
-                    }
-                }
-            }
+        for route in self.routes.pairs.clone() {
+            self.read_scan(route, KeyScan::new(route.0, &self.prefix), &queue).await?;
         }
         Ok(self.messages())
+    }
+
+    /// Adds the keys of a scan to the queue. A route is a database of Redis, with the one of the store that it goes to.
+    pub(super) async fn read_scan(&mut self, route: (u32, u8), mut scan: KeyScan, queue: &Queue) -> Result<(), Error> {
+        while let Some(keys) = scan.next_page(&mut self.redis).await? {
+            self.read_keys(route, &keys, queue).await?;
+        }
+        Ok(())
+    }
+
+    /// Adds those of the keys to the queue that exist.
+    pub(super) async fn read_keys(
+        &mut self,
+        (from, to): (u32, u8),
+        keys: &[Vec<u8>],
+        queue: &Queue,
+    ) -> Result<(), Error> {
+        self.redis.select(from).await?;
+        let (groups, others) = self.group_strings(keys).await?;
+        for group in groups {
+            let mut entries = read_strings(&mut self.redis.connection, &group, to).await?;
+            entries.iter_mut().for_each(|entry| self.fix(&mut entry.expiry));
+            for entry in entries {
+                queue.push(entry, self.count(true)).await;
+            }
+        }
+        let collections = self.collections(others).await?;
+        let streams = collections.iter().filter(|(_, kind)| *kind == Kind::Stream).map(|(key, _)| key.clone());
+        self.streams.entry((from, to)).or_default().extend(streams);
+        self.reader.begin(from, collections);
+        while !self.reader.is_idle() {
+            let mut parts = self.reader.next(&mut self.redis).await?;
+            parts.iter_mut().for_each(|part| self.fix(&mut part.expiry));
+            for part in parts {
+                let origin = self.count(part.is_last);
+                queue.push_part(to, part, origin).await;
+            }
+        }
+        Ok(())
+    }
+
+    /// The routes so far. With `--all-databases`, also those of the databases that have keys in Redis now.
+    pub(super) async fn known_routes(&mut self) -> Result<Vec<(u32, u8)>, Error> {
+        if self.routes.has_all {
+            let found = Routes::all(&mut self.redis).await?.pairs;
+            self.routes.add(found);
+        }
+        Ok(self.routes.pairs.clone())
+    }
+
+    /// Like [`known_routes`](Self::known_routes), and also those of the databases that have keys only in the store.
+    pub(super) async fn routes_with_keys(&mut self, session: &mut Router) -> Result<Vec<(u32, u8)>, Error> {
+        for database in (0..DATABASES).take(if self.routes.has_all { usize::MAX } else { 0 }) {
+            if databases::count(session, database).await? > 0 {
+                self.routes.add([(database.into(), database)]);
+            }
+        }
+        self.known_routes().await
+    }
+
+    /// Copies the libraries of functions to each shard, unless a prefix limits the import. Returns a message for each one
+    /// that the store has refused.
+    pub(super) async fn copy_functions(
+        &mut self,
+        store: &mut StoreEndpoint,
+        replaces: bool,
+    ) -> Result<Vec<String>, Error> {
+        if !self.prefix.is_empty() || self.redis.figure(&["number_of_libraries"]).await? == 0 {
+            return Ok(Vec::new());
+        }
+        let listed = self.redis.connection.all([vec![&b"FUNCTION"[..], b"LIST", b"WITHCODE"]]).await?.pop();
+        let Some(libraries) = listed.and_then(Reply::into_array) else {
+            return Ok(vec!["functions were not copied, because Redis refuses FUNCTION LIST".to_owned()]);
+        };
+        let mut messages = Vec::new();
+        for library in libraries {
+            let field = |name| library.field(name).and_then(Reply::bytes).unwrap_or_default();
+            let words = [&b"FUNCTION"[..], b"LOAD"].into_iter().chain(replaces.then_some(&b"REPLACE"[..]));
+            let replies = store.send_to_all(words.chain([field("library_code")]).map(Vec::from).collect()).await?;
+            let name = String::from_utf8_lossy(field("library_name"));
+            let refusal = replies.iter().find_map(Reply::error);
+            messages.extend(refusal.map(|text| format!("the library {name} was not copied: {text}")));
+        }
+        Ok(messages)
+    }
+
+    /// Checks that the server has the newest values of all keys, so that a key that it lacks does not exist.
+    pub(super) async fn check_whole(&mut self) -> Result<(), Error> {
+        let cause = if self.redis.has_other_primaries().await? {
+            "is one node of a cluster; copy each primary without these flags"
+        } else if self.redis.info().await?.lines().any(|line| line == "role:slave") {
+            "is a replica, which may lag; use the address of the primary"
+        } else {
+            return Ok(());
+        };
+        Err(Error::Usage(format!("--follow and --verify need all keys of Redis, but this server {cause}")))
+    }
+
+    /// Messages about what the import leaves behind.
+    pub(super) fn take_notices(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.routes.notices)
+    }
+
+    /// The types of the keys that could not be copied.
+    pub(super) fn skipped_types(&self) -> Vec<String> {
+        self.skipped.keys().cloned().collect()
     }
 
     /// Converts a time to live that was just read to a point in time.

@@ -16,6 +16,8 @@ use crate::escape::excerpt;
 pub(super) struct Routes {
     /// Each database of Redis that is read, with the database of the store that receives its keys.
     pub(super) pairs: Vec<(u32, u8)>,
+    /// Whether each database goes into its own.
+    pub(super) has_all: bool,
     /// Messages for the end of the import.
     pub(super) notices: Vec<String>,
 }
@@ -33,7 +35,13 @@ impl Routes {
             })
         };
         let pairs = redis.all_databases().await?.into_iter().map(pair).collect::<Result<_, _>>()?;
-        Ok(Self { pairs, notices: Vec::new() })
+        Ok(Self { pairs, has_all: true, notices: Vec::new() })
+    }
+
+    pub(super) fn add(&mut self, pairs: impl IntoIterator<Item = (u32, u8)>) {
+        self.pairs.extend(pairs);
+        self.pairs.sort_unstable();
+        self.pairs.dedup();
     }
 
     /// Routes each database of an RDB file into its own, or its only database into that of `--db`.
@@ -43,7 +51,9 @@ impl Routes {
             [first, second, ..] => Err(Error::Usage(format!(
                 "--db {to} would merge the databases {first} and {second} of this file; import without --db and KVS_DB"
             ))),
-            ref only => Ok(Self { pairs: only.iter().map(|from| (*from, to)).collect(), notices: Vec::new() }),
+            ref only => {
+                Ok(Self { pairs: only.iter().map(|from| (*from, to)).collect(), has_all: false, notices: Vec::new() })
+            }
         }
     }
 
@@ -60,7 +70,8 @@ impl Routes {
         if from != 0 && chosen.is_none() {
             let own = own_database(from).map_or_else(|| "N".to_owned(), |own| own.to_string());
             let scan = KeyScan::new(from, flags.redis.prefix.as_encoded_bytes());
-            if !flags.if_missing
+            // A follower begins on an empty store, and a comparison writes nothing.
+            if !(flags.if_missing || flags.redis.follow || flags.redis.verify)
                 && let Some((other, key)) = find_shared_key(redis, session, scan, &others).await?
             {
                 return Err(Error::Usage(format!(
@@ -75,7 +86,7 @@ impl Routes {
                  application selects {from}, import with --db {own}"
             ));
         }
-        Ok(Self { pairs: vec![(from, chosen.unwrap_or(0))], notices })
+        Ok(Self { pairs: vec![(from, chosen.unwrap_or(0))], has_all: false, notices })
     }
 }
 

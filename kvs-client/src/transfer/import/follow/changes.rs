@@ -1,0 +1,122 @@
+//! `Changes`: learns from Redis which keys have changed, through `CLIENT TRACKING … BCAST`. That needs neither `PSYNC`
+//! nor `CONFIG SET`, which a managed Redis refuses. Redis names the keys without their database.
+//!
+//! Invariant: [`Changes::take`] returns each change that Redis had acknowledged before the call, or fails.
+
+use std::collections::HashSet;
+use std::time::Duration;
+
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinHandle;
+
+use crate::connection::redis::{Redis, RedisConnection, Reply, Subscription};
+use crate::error::Error;
+
+/// The memory for the keys that wait for their copy, in bytes.
+const MAX_BYTES: usize = 256 * 1024 * 1024;
+/// What a waiting key takes besides its bytes.
+const KEY_BYTES: usize = 64;
+
+/// What has changed in Redis.
+#[derive(Default)]
+pub(super) struct Changed {
+    pub(super) keys: HashSet<Vec<u8>>,
+    /// Whether a database was flushed.
+    pub(super) is_flushed: bool,
+    bytes: usize,
+}
+
+/// A task that receives the changes all the time, because Redis closes a connection that is not read.
+pub(super) struct Changes {
+    questions: mpsc::Sender<oneshot::Sender<Changed>>,
+    task: JoinHandle<Result<(), Error>>,
+}
+
+impl Changes {
+    /// Subscribes to the keys with a prefix. Redis has `limit` to answer each later question.
+    pub(super) async fn subscribe(redis: Redis, prefix: &[u8], limit: Duration) -> Result<Self, Error> {
+        let mut connection = redis.connection;
+        track(&mut connection, prefix).await.map_err(|error| match error {
+            Error::Data(text) | Error::Security(text) => Error::Data(format!(
+                "{text}; --follow needs Redis 6 or later, and the commands CLIENT ID, CLIENT TRACKING and SUBSCRIBE"
+            )),
+            error => error,
+        })?;
+        let (questions, asked) = mpsc::channel(1);
+        Ok(Self { questions, task: tokio::spawn(receive(connection.into_subscription(), asked, limit)) })
+    }
+
+    /// The changes since the last call.
+    pub(super) async fn take(&mut self) -> Result<Changed, Error> {
+        let (question, answer) = oneshot::channel();
+        if self.questions.send(question).await.is_ok()
+            && let Ok(changed) = answer.await
+        {
+            return Ok(changed);
+        }
+        let ended = (&mut self.task).await.map_err(|error| Error::Runtime(error.into()))?;
+        Err(ended.expect_err("the task ends without an error only after its owner"))
+    }
+}
+
+impl Drop for Changes {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+async fn track(connection: &mut RedisConnection, prefix: &[u8]) -> Result<(), Error> {
+    let Reply::Number(id) = connection.one(&[b"CLIENT", b"ID"]).await? else {
+        return Err(connection.unexpected("CLIENT ID"));
+    };
+    let id = id.to_string();
+    connection.one(&[b"CLIENT", b"TRACKING", b"ON", b"REDIRECT", id.as_bytes(), b"BCAST", b"PREFIX", prefix]).await?;
+    connection.one(&[b"SUBSCRIBE", b"__redis__:invalidate"]).await.map(drop)
+}
+
+async fn receive(
+    mut subscription: Subscription,
+    mut questions: mpsc::Receiver<oneshot::Sender<Changed>>,
+    limit: Duration,
+) -> Result<(), Error> {
+    let mut changed = Changed::default();
+    loop {
+        tokio::select! {
+            biased;
+            question = questions.recv() => {
+                let Some(question) = question else { return Ok(()) };
+                // Redis announces the changes of one pass of its event loop at the end of that pass, so they may
+                // follow the first pong.
+                for _ in 0..2 {
+                    subscription.ping(limit).await?;
+                    while !changed.add(subscription.next(limit).await?)? {}
+                }
+                let _ = question.send(std::mem::take(&mut changed));
+            }
+            () = subscription.has_input() => drop(changed.add(subscription.next(limit).await?)?),
+        }
+    }
+}
+
+impl Changed {
+    /// Adds a message. Returns whether it is a pong instead.
+    fn add(&mut self, message: Reply) -> Result<bool, Error> {
+        let mut parts = message.into_array().unwrap_or_default().into_iter();
+        match (parts.next().and_then(Reply::into_bytes).as_deref(), parts.nth(1)) {
+            (Some(b"pong"), _) => return Ok(true),
+            (Some(b"message"), Some(Reply::Nothing)) => self.is_flushed = true,
+            (Some(b"message"), Some(Reply::Array(keys))) => {
+                for key in keys.into_iter().filter_map(Reply::into_bytes) {
+                    let bytes = key.len() + KEY_BYTES;
+                    self.bytes += if self.keys.insert(key) { bytes } else { 0 };
+                }
+            }
+            _ => return Err(Error::Data("Redis sent an unexpected message in place of changed keys".into())),
+        }
+        if self.bytes > MAX_BYTES {
+            let cause = format!("Redis changes keys faster than they are copied, and {} wait", self.keys.len());
+            return Err(Error::Data(format!("{cause}; try again at a quieter time, or with a faster store")));
+        }
+        Ok(false)
+    }
+}

@@ -1,0 +1,102 @@
+//! `RedisFile`: recognizes the files in which Redis keeps its data, and arranges them for a reader.
+//!
+//! Invariant: an AOF is taken whole or not at all, because a part of it has outdated values.
+
+use std::fmt::Write as _;
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::{FileExt as _, symlink};
+use std::path::{Path, PathBuf};
+
+use crate::error::{Error, cannot_read};
+use crate::input::is_rdb;
+
+/// The directory in which Redis 7 keeps the parts of its AOF.
+const AOF_DIRECTORY: &str = "appendonlydir";
+/// The endings of these parts.
+const PARTS: [&str; 3] = [".base.rdb", ".base.aof", ".incr.aof"];
+
+/// The data of Redis, with absolute paths.
+pub(super) enum RedisFile {
+    Rdb(PathBuf),
+    /// The parts, in their order.
+    Aof(Vec<PathBuf>),
+}
+
+impl RedisFile {
+    /// `None` if the path names something else.
+    pub(super) fn of(path: &Path) -> Result<Option<Self>, Error> {
+        let (name, unreadable) = (path.to_string_lossy(), |error| cannot_read(path, &error));
+        if path.is_dir() {
+            let manifest = manifest_in(path)?.map_or_else(|| manifest_in(&path.join(AOF_DIRECTORY)), |it| Ok(Some(it)));
+            return manifest?.map(|manifest| Self::of_manifest(&manifest)).transpose();
+        }
+        let Some(file) = path.is_file().then(|| File::open(path).ok()).flatten() else { return Ok(None) };
+        if name.ends_with(".manifest") {
+            return Self::of_manifest(path).map(Some);
+        }
+        if PARTS.iter().any(|ending| name.ends_with(ending)) {
+            let advice = "import the directory that holds it, with its manifest";
+            return Err(Error::Data(format!("{name} is only a part of an AOF, and lacks writes; {advice}")));
+        }
+        // An RDB file ends with a mark and a checksum. In an AOF, commands follow them.
+        let (mut start, mut end, bytes) = ([0; 9], [0; 9], file.metadata().map_err(unreadable)?.len());
+        let _ = file.read_exact_at(&mut start, 0).and_then(|()| file.read_exact_at(&mut end, bytes - 9));
+        let is_aof = name.ends_with(".aof") || start.starts_with(b"*2\r\n$6\r\nS") || start.starts_with(b"#TS:");
+        let absolute = || path.canonicalize().map_err(unreadable);
+        Ok(match is_rdb(&start) {
+            true if !is_aof && end[0] == 0xff && !end.ends_with(b"\r\n") => Some(Self::Rdb(absolute()?)),
+            false if !is_aof => None,
+            _ => Some(Self::Aof(vec![absolute()?])),
+        })
+    }
+
+    /// A line of a manifest is `file NAME seq NUMBER type b`: `b` for the base, `i` for later writes, `h` for garbage.
+    fn of_manifest(manifest: &Path) -> Result<Self, Error> {
+        let text = fs::read_to_string(manifest).map_err(|error| cannot_read(manifest, &error))?;
+        let damaged = || Error::Data(format!("{} is not the manifest of an AOF", manifest.display()));
+        let mut parts = Vec::new();
+        for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
+            let (name, rest) = line.strip_prefix("file ").and_then(|it| it.rsplit_once(" seq ")).ok_or_else(damaged)?;
+            let (part, kind) = (manifest.with_file_name(name.trim_matches('"')), rest.split(' ').nth(2));
+            let index = match kind {
+                Some("b") => 0,
+                Some("i") => parts.len(),
+                Some("h") => continue,
+                _ => return Err(damaged()),
+            };
+            let missing = |error| Error::Data(format!("the AOF lacks its part {}: {error}", part.display()));
+            parts.insert(index, part.canonicalize().map_err(missing)?);
+        }
+        if parts.is_empty() { Err(damaged()) } else { Ok(Self::Aof(parts)) }
+    }
+
+    /// Links the files into the directory of a reader, and returns the settings with which it loads them.
+    pub(super) fn arrange(&self, directory: &Path) -> io::Result<&'static [&'static str]> {
+        let parts = match self {
+            Self::Rdb(file) => return symlink(file, directory.join("dump.rdb")).map(|()| &["--appendonly", "no"][..]),
+            Self::Aof(parts) => parts,
+        };
+        let (directory, mut manifest) = (directory.join(AOF_DIRECTORY), String::new());
+        fs::create_dir(&directory)?;
+        for (number, part) in (1..).zip(parts) {
+            symlink(part, directory.join(format!("{number}.aof")))?;
+            let _ = writeln!(manifest, "file {number}.aof seq {number} type {}", if number == 1 { 'b' } else { 'i' });
+        }
+        // The reader appends to the last part, and may cut it short. So that part is ours.
+        File::create(directory.join("own.aof"))?;
+        let _ = writeln!(manifest, "file own.aof seq {} type i", parts.len() + 1);
+        fs::write(directory.join("appendonly.aof.manifest"), manifest)?;
+        // Redis 6 would ignore the manifest and load nothing, but it refuses the second setting.
+        Ok(&["--appendonly", "yes", "--appenddirname", AOF_DIRECTORY, "--auto-aof-rewrite-percentage", "0"])
+    }
+}
+
+fn manifest_in(directory: &Path) -> Result<Option<PathBuf>, Error> {
+    let paths = fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path());
+    let mut manifests = paths.filter(|path| path.extension().is_some_and(|extension| extension == "manifest"));
+    match (manifests.next(), manifests.next()) {
+        (Some(_), Some(_)) => Err(Error::Usage(format!("{} has several manifests; name one", directory.display()))),
+        (manifest, _) => Ok(manifest),
+    }
+}

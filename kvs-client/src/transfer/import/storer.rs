@@ -1,0 +1,135 @@
+//! `Storer`: stores the batches of an import. Strings go through the session as one pipeline, and collections take a
+//! second connection (see `collection`).
+//!
+//! Invariant: an entry is counted when it and all earlier entries are stored. Everything before a checkpoint is stored.
+//! A checkpoint never points into a collection.
+
+use kvs_protocol::{Answer, WireError};
+
+use super::queue::{Batch, BatchedPart, Batches, Origin, key_of};
+use crate::arguments::ImportFlags;
+use crate::connection::idempotency::Idempotency;
+use crate::connection::shards::{self, Router};
+use crate::error::{Error, is_about_data};
+use crate::escape;
+use crate::input::Position;
+use crate::transfer::collection::{StoreEndpoint, Writer};
+use crate::transfer::progress::Progress;
+use crate::transfer::resume::Checkpoint;
+
+pub(super) struct Storer {
+    /// The name of the input; `None` for a Redis server.
+    name: Option<String>,
+    /// The checkpoint; `None` without `--resume`.
+    pub(super) checkpoint: Option<Checkpoint>,
+    /// The number of strings that `--if-missing` skipped because they already existed.
+    kept: u64,
+    store: StoreEndpoint,
+    writer: Writer,
+    has_asked_for_shards: bool,
+    pub(super) progress: Progress,
+}
+
+impl Storer {
+    pub(super) fn new(session: &Router, flags: &ImportFlags, progress: Progress) -> Self {
+        let (store, writer) = (StoreEndpoint::new(session), Writer::for_store(flags.if_missing));
+        Self { name: None, checkpoint: None, kept: 0, store, writer, has_asked_for_shards: false, progress }
+    }
+
+    /// Names the file from which the entries come.
+    pub(super) fn of_file(self, name: String, checkpoint: Option<Checkpoint>) -> Self {
+        Self { name: Some(name), checkpoint, ..self }
+    }
+
+    /// The number of keys that `--if-missing` has skipped.
+    pub(super) const fn kept(&self) -> u64 {
+        self.kept + self.writer.kept
+    }
+
+    /// Stores all entries, up to the first error.
+    pub(super) async fn store_all(&mut self, session: &mut Router, mut batches: Batches) -> Result<(), Error> {
+        while let Some(batch) = batches.next().await {
+            self.store_batch(session, batch).await?;
+        }
+        Ok(())
+    }
+
+    /// Stores the collections of a batch, and then the strings that precede the first collection that failed.
+    async fn store_batch(&mut self, session: &mut Router, batch: Batch) -> Result<(), Error> {
+        let Batch { databases, requests, origins, parts } = batch;
+        let (mut written, mut results) = (0, Vec::new());
+        let of_parts = self.write_parts(session, &parts, &mut written).await;
+        let count = parts.get(written).map_or(requests.len(), |failed| failed.strings_before);
+        let of_strings = match count {
+            0 => Ok(()),
+            // Storing an entry twice leaves the same data, even with `--if-missing`, so the pipeline is idempotent.
+            _ => session.pipeline(&databases[..count], &requests[..count], Idempotency::Idempotent, &mut results).await,
+        };
+        let stored = results.len();
+        self.kept += results.iter().filter(|result| **result == Answer::Bool(false)).count() as u64;
+        let collections =
+            parts[..written].iter().filter(|batched| batched.part.is_last && batched.strings_before <= stored);
+        let complete = origins[..stored].iter().chain(collections.map(|batched| &batched.origin));
+        if let Some(last) = complete.clone().max_by_key(|origin| (origin.end.bytes, origin.done)) {
+            self.progress.count(complete.count() as u64, last.done);
+            self.update_checkpoint(last.end)?;
+        }
+        of_strings.map_err(|error| self.about_entry(error, key_of(&requests[stored]), origins[stored]))?;
+        of_parts.map_err(|error| self.about_entry(error, &parts[written].part.key, parts[written].origin))
+    }
+
+    /// Writes parts of collections, and counts them in `written`.
+    async fn write_parts(
+        &mut self,
+        session: &mut Router,
+        parts: &[BatchedPart],
+        written: &mut usize,
+    ) -> Result<(), Error> {
+        let routed: Vec<_> = parts.iter().map(|batched| (batched.database.into(), &*batched.part)).collect();
+        if !parts.is_empty() && !self.store.has_collections().await? {
+            return Err(Error::Data("this server stores only strings; upgrade it to import collections".into()));
+        }
+        if !parts.is_empty() && !std::mem::replace(&mut self.has_asked_for_shards, true) {
+            // A store with one shard may get more during the import.
+            self.writer.keeps_slots = shards::status(session).await?.is_some();
+        }
+        self.writer.write(&mut self.store, &routed, written).await
+    }
+
+    /// Records in the checkpoint that everything before a position is stored.
+    fn update_checkpoint(&mut self, Position { lines, bytes, checksum }: Position) -> Result<(), Error> {
+        let Some(checkpoint) = &mut self.checkpoint else { return Ok(()) };
+        (checkpoint.state.lines, checkpoint.state.bytes, checkpoint.state.checksum) = (lines, bytes, Some(checksum));
+        if checkpoint.is_due() { checkpoint.write() } else { Ok(()) }
+    }
+
+    /// If the server refused an entry, adds the entry's line number or key to the error.
+    fn about_entry(&self, error: Error, key: &[u8], origin: Origin) -> Error {
+        let error = match error {
+            // Drop the warning that an earlier attempt may have stored the entry. Storing an entry twice is harmless in
+            // an import.
+            Error::AfterSending(refusal) if matches!(*refusal, Error::Refused { .. }) => *refusal,
+            error => error,
+        };
+        let entry = match &self.name {
+            None => format!("key '{}'", escape::bytes(key)),
+            Some(name) => format!("{name}:{}", origin.line),
+        };
+        match error {
+            Error::Refused { error, .. } if is_about_data(error.code) => Error::Data(format!("{entry}: {error}")),
+            error => reworded(error, |cause| format!("{entry}: {cause}")),
+        }
+    }
+}
+
+/// Applies `change` to the message of an `Error::Data` or an `Error::Refused`. Other errors are about the connection,
+/// and stay unchanged.
+pub(super) fn reworded(error: Error, change: impl FnOnce(&str) -> String) -> Error {
+    match error {
+        Error::Data(message) => Error::Data(change(&message)),
+        Error::Refused { place, error } => {
+            Error::Refused { place, error: WireError { message: change(&error.message), ..error } }
+        }
+        error => error,
+    }
+}

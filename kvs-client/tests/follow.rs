@@ -1,0 +1,186 @@
+//! Tests the move from a real Redis: `import --follow`, `--verify`, and the import of an AOF.
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
+
+use crate::support;
+
+use std::fmt::Write as _;
+use std::fs;
+use std::io::{BufRead as _, BufReader, Lines};
+use std::net::SocketAddr;
+use std::process::{Child, ChildStderr, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::time::{Duration, Instant};
+
+use rustix::process::{Pid, Signal, kill_process};
+use support::redis::{run_commands, servers};
+use support::{Outcome, Server, run};
+
+/// The settings of a managed Redis.
+const MANAGED: [&str; 6] = ["--rename-command", "PSYNC", "", "--rename-command", "CONFIG", ""];
+
+struct Follower {
+    child: Child,
+    lines: Lines<BufReader<ChildStderr>>,
+}
+
+impl Follower {
+    fn start(server: &Server, redis: SocketAddr, flags: &[&str]) -> Self {
+        let mut command = server.client(["import", "--all-databases", "--follow", "--from-redis", &redis.to_string()]);
+        let mut child = command.args(flags).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+        let mut follower = Self { lines: BufReader::new(child.stderr.take().unwrap()).lines(), child };
+        follower.wait_for("changes follow");
+        follower
+    }
+
+    fn wait_for(&mut self, words: &str) {
+        let (mut seen, began) = (String::new(), Instant::now());
+        while !seen.contains(words) {
+            assert!(began.elapsed() < Duration::from_secs(120), "{seen}");
+            seen += &self.lines.next().unwrap_or_else(|| panic!("no {words:?} in {seen}")).unwrap();
+        }
+    }
+
+    /// Returns the exit code and the remaining messages.
+    fn end(mut self) -> (Option<i32>, String) {
+        kill_process(Pid::from_child(&self.child), Signal::TERM).unwrap();
+        let messages = self.lines.by_ref().map(Result::unwrap).collect();
+        (self.child.wait().unwrap().code(), messages)
+    }
+}
+
+impl Drop for Follower {
+    fn drop(&mut self) {
+        let _ = (self.child.kill(), self.child.wait());
+    }
+}
+
+fn verify(server: &Server, redis: SocketAddr) -> Outcome {
+    server.run(["import", "--all-databases", "--verify", "--from-redis", &redis.to_string()])
+}
+
+/// Runs `act` while an application works on a queue in Redis.
+fn beside_a_queue<T>(redis: SocketAddr, act: impl FnOnce() -> T) -> T {
+    struct Stop<'a>(&'a AtomicBool);
+    impl Drop for Stop<'_> {
+        fn drop(&mut self) {
+            self.0.store(true, SeqCst);
+        }
+    }
+    let is_over = AtomicBool::new(false);
+    std::thread::scope(|scope| {
+        let _stop = Stop(&is_over);
+        scope.spawn(|| {
+            for job in (0..).take_while(|_| !is_over.load(SeqCst)) {
+                let old = job - 5;
+                let work =
+                    format!("LPUSH wait {job}\nHSET job/{job} n 1\nRPOP wait\nDEL job/{old}\nZADD done {job}.1 {job}");
+                run_commands(redis, &format!("{work}\nSET lock/{job} x PX 50\nINCR key/{job}"));
+                std::thread::sleep(Duration::from_millis(2));
+            }
+        });
+        act()
+    })
+}
+
+#[test]
+#[ignore = "needs Redis"]
+fn a_move_under_load_loses_nothing() {
+    let (redis, server, _directory) = servers(&MANAGED);
+    let mut commands = "XADD events 1-1 a b\nXADD events 2-1 c d\nXGROUP CREATE events workers 0\n".to_owned();
+    (0..6000).for_each(|number| writeln!(commands, "SET key/{number} 0\nLPUSH wait old-{number}").unwrap());
+    run_commands(redis.addr, &format!("{commands}SELECT 2\nSET flushed 1"));
+    let follower = beside_a_queue(redis.addr, || {
+        let mut follower = Follower::start(&server, redis.addr, &[]);
+        run_commands(redis.addr, "SELECT 2\nFLUSHDB");
+        follower.wait_for("was flushed");
+        // No message announces this removal.
+        run_commands(redis.addr, "CLIENT KILL TYPE pubsub\nDEL key/5999");
+        follower.wait_for("changes follow");
+        follower
+    });
+    run_commands(redis.addr, "XREADGROUP GROUP workers ann COUNT 1 STREAMS events >\nEXPIRE key/5998 9000");
+    run_commands(redis.addr, "DEL key/5997\nSADD key/5997 retyped\nRENAME key/5996 renamed\nSELECT 7\nSET new 1");
+    run_commands(
+        redis.addr,
+        r##"FUNCTION LOAD "#!lua name=jobs\nredis.register_function('f', function() return 7 end)""##,
+    );
+    let (code, messages) = follower.end();
+    assert!(code == Some(0) && messages.contains("is in step"), "{messages}");
+    let questions = "LRANGE wait 0 -1\nZRANGE done 0 -1\nMGET key/0 key/5999 renamed\nSMEMBERS key/5997\nKEYS job/0\n\
+                     XPENDING events workers\nSELECT 2\nDBSIZE\nSELECT 7\nGET new\nFCALL f 0";
+    assert_eq!(run_commands(server.addr, questions), run_commands(redis.addr, questions));
+    verify(&server, redis.addr).assert_notes("", "compared");
+}
+
+#[test]
+#[ignore = "needs Redis"]
+fn a_follower_never_claims_more_than_it_knows() {
+    let (redis, server, _directory) = servers(&[]);
+    let addr = redis.addr;
+    let (code, messages) = beside_a_queue(addr, || Follower::start(&server, addr, &[]).end());
+    assert!(code == Some(1) && messages.contains("NOT in step") && messages.contains("still receives"), "{messages}");
+
+    run_commands(server.addr, "SET of-the-store 1");
+    let again = server.run(["import", "--follow", "--from-redis", &addr.to_string()]);
+    again.assert_fails_naming(2, &["nothing was copied", "--delete-extra"]);
+    server.run(["get", "of-the-store"]).assert_prints("1\n");
+    let mut follower = Follower::start(&server, addr, &["--delete-extra", "--timeout", "2"]);
+    assert_eq!(run_commands(server.addr, "EXISTS of-the-store"), ":0\r\n+OK\r\n");
+
+    drop(redis);
+    follower.wait_for("NOT in step");
+    assert_eq!(follower.child.wait().unwrap().code(), Some(3));
+}
+
+#[test]
+#[ignore = "needs Redis"]
+fn verify_names_each_key_that_differs_and_changes_nothing() {
+    let (redis, server, _directory) = servers(&[]);
+    let same = "ZADD same 0.1 a 1e30 b\nSET timed 1 EX 1000\nXADD s 1-1 a b\nXGROUP CREATE s g 0\nSADD set a b c";
+    run_commands(redis.addr, &format!("{same}\nSET text a\nRPUSH list a b\nSET type a\nSET ttl a\nSET theirs a"));
+    run_commands(server.addr, &format!("{same}\nSET text b\nRPUSH list b a\nSADD type a\nSET ttl a EX 1000"));
+    run_commands(server.addr, "XREADGROUP GROUP g ann STREAMS s >\nSELECT 3\nSET ours a");
+    for _ in 0..2 {
+        let outcome = verify(&server, redis.addr);
+        let mut lines: Vec<_> = outcome.text().lines().collect();
+        lines.sort_unstable();
+        let expected = [
+            "database 0, 'list': another value",
+            "database 0, 's': another value",
+            "database 0, 'text': another value",
+            "database 0, 'theirs': only in Redis",
+            "database 0, 'ttl': another expiry",
+            "database 0, 'type': another type",
+            "database 3, 'ours': only in the store",
+        ];
+        assert_eq!((outcome.code, &lines[..]), (Some(1), &expected[..]), "{}", outcome.errors);
+    }
+}
+
+#[test]
+#[ignore = "needs Redis"]
+fn an_aof_is_imported_whole_or_not_at_all() {
+    let (redis, server, directory) = servers(&["--appendonly", "yes", "--appendfsync", "always"]);
+    run_commands(redis.addr, "RPUSH jobs finished\nSET gone 1 PX 1\nSAVE\nLPOP jobs\nSET newer 1");
+    drop(redis);
+    let (here, parts) = (directory.path(), directory.path().join("appendonlydir"));
+    let import = |path: &str| run(server.client(["import", "--rdb-reader", "redis-check-rdb", path]).current_dir(here));
+    let later = b"*2\r\n$4\r\nLPOP\r\n$4\r\njobs\r\n*3\r\n$3\r\nSET\r\n$5\r\nnewer\r\n$1\r\n1\r\n";
+    let (old_form, log) =
+        ([fs::read(here.join("dump.rdb")).unwrap(), later.into()].concat(), "appendonly.aof.1.incr.aof");
+    let written = fs::read(parts.join(log)).unwrap();
+    fs::write(here.join("with-snapshot"), &old_form).unwrap();
+    fs::write(here.join("commands"), &written).unwrap();
+    for path in [".", "appendonlydir", "appendonlydir/appendonly.aof.manifest", "with-snapshot", "commands"] {
+        import(path).assert_notes("", "imported 1 keys");
+        assert_eq!(run_commands(server.addr, "KEYS *\nDEL newer"), "*1\r\n$5\r\nnewer\r\n:1\r\n+OK\r\n", "{path}");
+    }
+    assert_eq!(fs::read(parts.join(log)).unwrap(), written);
+
+    fs::write(here.join("cut.aof"), &old_form[..old_form.len() - 3]).unwrap();
+    import("cut.aof").assert_fails_naming(7, &["cannot read the AOF"]);
+    import("appendonlydir/appendonly.aof.1.base.rdb").assert_fails_naming(7, &["only a part"]);
+    fs::remove_file(parts.join(log)).unwrap();
+    import("appendonlydir").assert_fails_naming(7, &["lacks", log]);
+    server.run(["count"]).assert_prints("0\n");
+}
