@@ -57,7 +57,8 @@ logging: {}
 archive: {}
 # Keys that are evicted when the volume or the memory runs short: {databases: [1], prefixes: ["cache:"]}.
 cache: {}
-# These fields have no default here: maxValueBytes, maxChangeBytes, maxScriptMs, allowFlush, journals, shards,
+# These fields have no default here: maxValueBytes, maxChangeBytes, maxScriptMs, allowFlush, journals,
+# notifyKeyspaceEvents, shards,
 # userIds (Fixed|Platform), readyWhenHibernated,
 # image, imagePullPolicy, imagePullSecrets, desiredState (Running|Hibernated),
 # reconcilePolicy (Managed|Paused), and bootstrap ({backupRef: {name: monday}} or {persistentVolumeClaim: {claimName: backups,

@@ -210,6 +210,12 @@ pub struct KvsStoreSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allow_flush: Option<bool>,
 
+    /// The classes of keyspace notifications that are always on, as in Redis, such as KEA. Servers of version 0.4.0 and
+    /// older ignore it. A change restarts the server.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(regex(pattern = r"^[Ag$lshzxeKEtdn]{1,14}$"))]
+    pub notify_keyspace_events: Option<String>,
+
     /// If false, busy collections log whole pages. That is slower, but a server of version 0.4.0 can still open the
     /// data. Set it before an upgrade from that version, if you may go back. A change restarts the server.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -203,6 +203,16 @@ spec:
                 - maxProperties: 0
                 description: 'Authentication of clients. Unset: every client that can reach the store can read and write all keys.'
                 properties:
+                  extraTokenKeys:
+                    description: |-
+                      Further keys under which the generated Secret has the token, such as redis-password, for the charts of
+                      applications. The operator never changes a Secret that exists.
+                    items:
+                      maxLength: 253
+                      pattern: ^[A-Za-z0-9][-._A-Za-z0-9]*$
+                      type: string
+                    maxItems: 16
+                    type: array
                   generateToken:
                     description: |-
                       If true, the operator creates the Secret NAME-token with a random token, and with the keys token, url, host and
@@ -816,6 +826,12 @@ spec:
                     - Disabled
                     type: string
                 type: object
+              notifyKeyspaceEvents:
+                description: |-
+                  The classes of keyspace notifications that are always on, as in Redis, such as KEA. Servers of version 0.4.0 and
+                  older ignore it. A change restarts the server.
+                pattern: ^[Ag$lshzxeKEtdn]{1,14}$
+                type: string
               podTemplate:
                 description: Overrides for the pod template.
                 properties:

@@ -31,6 +31,12 @@ pub struct Auth {
     /// requires it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub generate_token: Option<bool>,
+
+    /// Further keys under which the generated Secret has the token, such as redis-password, for the charts of
+    /// applications. The operator never changes a Secret that exists.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 16), inner(length(max = 253), regex(pattern = r"^[A-Za-z0-9][-._A-Za-z0-9]*$")))]
+    pub extra_token_keys: Option<Vec<String>>,
 }
 
 /// How clients authenticate.

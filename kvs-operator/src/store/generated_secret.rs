@@ -26,11 +26,11 @@ pub(super) async fn create(
 }
 
 /// Returns the Secret if it exists already.
-async fn find_or_create(
+async fn find_or_create<'a>(
     cluster: &Cluster,
     store: &ValidStore,
     metadata: ObjectMeta,
-    entries: impl FnOnce(String) -> Vec<(&'static str, String)>,
+    entries: impl FnOnce(String) -> Vec<(&'a str, String)>,
 ) -> Result<Option<Secret>, Error> {
     let (secrets, name) = (cluster.objects::<Secret>(&store.namespace), metadata.name.clone().unwrap_or_default());
     if let Some(found) = secrets.get(&name).await? {
@@ -50,7 +50,9 @@ pub(super) async fn create_token(cluster: &Cluster, store: &mut ValidStore) -> R
         return Ok(());
     }
     let found = find_or_create(cluster, store, token_metadata(store), |token| token_entries(store, token)).await?;
-    let warnings = found.map(|secret| [deletion_warning(store, &secret.metadata), port_warning(store, &secret)]);
+    let warnings = found.map(|secret| {
+        [deletion_warning(store, &secret.metadata), port_warning(store, &secret), keys_warning(store, &secret)]
+    });
     store.warnings.extend(warnings.into_iter().flatten().flatten());
     Ok(())
 }
@@ -87,12 +89,27 @@ fn port_warning(store: &ValidStore, secret: &Secret) -> Option<String> {
         .then(|| format!("Secret {name} has another port than the Service; change its keys port and url to {port}"))
 }
 
-fn token_entries(store: &ValidStore, token: String) -> Vec<(&'static str, String)> {
+fn extra_keys(store: &ValidStore) -> impl Iterator<Item = &str> {
+    store.spec.auth.iter().flat_map(|auth| auth.extra_token_keys.iter().flatten()).map(String::as_str)
+}
+
+fn keys_warning(store: &ValidStore, secret: &Secret) -> Option<String> {
+    let key = extra_keys(store).find(|key| secret.data.as_ref().is_none_or(|data| !data.contains_key(*key)))?;
+    let (name, namespace) = (names::token_secret(&store.name), &store.namespace);
+    Some(format!(
+        r#"Secret {name} lacks the key {key}; to add it, run: kubectl --namespace {namespace} patch secret {name} --type json --patch '[{{"op":"copy","from":"/data/{GENERATED_TOKEN_KEY}","path":"/data/{key}"}}]'"#
+    ))
+}
+
+/// An extra key can't replace one of the usual four.
+fn token_entries(store: &ValidStore, token: String) -> Vec<(&str, String)> {
     let (host, port) = (store.host(), store.service_port());
     let scheme = if store.tls.is_some() { "rediss" } else { "redis" };
     // With the user's name, a client can already send the token to a store that requires none yet.
     let url = format!("{scheme}://default:{token}@{host}:{port}");
-    vec![("url", url), ("host", host), ("port", port.to_string()), (GENERATED_TOKEN_KEY, token)]
+    let usual = [("url", url), ("host", host), ("port", port.to_string()), (GENERATED_TOKEN_KEY, token.clone())];
+    let extra = extra_keys(store).filter(|key| usual.iter().all(|(name, _)| name != key));
+    usual.iter().cloned().chain(extra.map(|key| (key, token.clone()))).collect()
 }
 
 #[cfg(test)]
@@ -113,6 +130,15 @@ mod tests {
         assert_eq!(url(json!({})), "redis://default:t0@orders.shop.svc:4000");
         let secured = json!({"service": {"port": 6379}, "tls": {"mode": "Server", "secretName": "c"}});
         assert_eq!(url(secured), "rediss://default:t0@orders.shop.svc:6379");
+    }
+
+    #[test]
+    fn extra_keys_hold_the_token_and_a_missing_one_is_reported() {
+        let store = valid(json!({"auth": {"generateToken": true, "extraTokenKeys": ["host", "redis-password"]}}));
+        assert_eq!(token_entries(&store, "t0".into())[4..], [("redis-password", "t0".into())]);
+        let secret = |data| serde_json::from_value::<Secret>(json!({"data": data})).unwrap();
+        assert_eq!(keys_warning(&store, &secret(json!({"host": "", "redis-password": ""}))), None);
+        assert!(keys_warning(&store, &secret(json!({"host": ""}))).unwrap().contains("/data/redis-password"));
     }
 
     #[test]

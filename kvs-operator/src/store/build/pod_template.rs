@@ -157,12 +157,16 @@ fn request_limits(store: &ValidStore) -> impl Iterator<Item = EnvVar> {
     let cache = store.spec.cache.clone().unwrap_or_default();
     let databases: Vec<_> = cache.databases.iter().map(i32::to_string).collect();
     // Kubernetes would replace `$(NAME)` in a value.
-    let cache = [
+    let texts = [
+        (
+            "KVS_NOTIFY_KEYSPACE_EVENTS",
+            store.spec.notify_keyspace_events.clone().unwrap_or_default().replace('$', "$$"),
+        ),
         ("KVS_CACHE_DATABASES", databases.join(",")),
         ("KVS_CACHE_PREFIXES", cache.prefixes.join(",").replace('$', "$$")),
     ];
-    let cache = cache.into_iter().filter(|(_, list)| !list.is_empty());
-    numbers.chain(switches).chain(cache).map(|(name, value)| EnvVar {
+    let texts = texts.into_iter().filter(|(_, text)| !text.is_empty());
+    numbers.chain(switches).chain(texts).map(|(name, value)| EnvVar {
         name: name.to_owned(),
         value: Some(value),
         value_from: None,

@@ -170,8 +170,12 @@ impl Owner<'_> {
     fn spec(&self, number: i32, bootstrap: Option<Bootstrap>, least_size: &str) -> KvsStoreSpec {
         let Self { store, valid, plan, secret, .. } = self;
         let size = max_by_key(least_size, store.spec.storage.size.as_str(), |size| Amount::parse(size).ok());
-        let auth =
-            |auth: &Auth| Auth { mode: auth.mode, token_secret_ref: valid.token_secret.clone(), generate_token: None };
+        let auth = |auth: &Auth| Auth {
+            mode: auth.mode,
+            token_secret_ref: valid.token_secret.clone(),
+            generate_token: None,
+            extra_token_keys: None,
+        };
         let secret_name = valid.tls.as_ref().map(|tls| tls.secret.clone());
         KvsStoreSpec {
             shards: None,
