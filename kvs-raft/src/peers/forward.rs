@@ -252,8 +252,12 @@ mod tests {
             let second = queue.next_batch().await.unwrap();
             queue.requeue(first);
             queue.requeue(second);
-            let batches = std::iter::from_fn(|| queue.next_batch().now_or_never().flatten());
-            assert_eq!(batches.map(|batch| batch.requests().count()).collect::<Vec<_>>(), [1, 2]);
+            let all = queue.next_batch().now_or_never().flatten().unwrap();
+            let first_bytes = all.requests().map(|work| match work {
+                Work::Program(program) => program.keys().unwrap()[0][0],
+                Work::Operation(_) => unreachable!("all requests are programs"),
+            });
+            assert_eq!((count, first_bytes.collect()), (1, b"kab".to_vec()));
         });
     }
 }

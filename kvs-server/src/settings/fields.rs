@@ -331,6 +331,7 @@ mod tests {
             data_dir: Some("d".into()),
             store: Some("a/b".into()),
             termination_log: Some("t".into()),
+            notify_keyspace_events: Some("KEA".into()),
             auth_tokens: Some("a".into()),
             tls: Some(TlsConfig {
                 cert: Some("c".into()),
