@@ -99,6 +99,8 @@ fn a_move_under_load_loses_nothing() {
         follower
     });
     run_commands(redis.addr, "XREADGROUP GROUP workers ann COUNT 1 STREAMS events >\nEXPIRE key/5998 9000");
+    run_commands(redis.addr, "XADD trimmed 1-1 a b\nXGROUP CREATE trimmed g 0\nXREADGROUP GROUP g c STREAMS trimmed >");
+    run_commands(redis.addr, "XTRIM trimmed MAXLEN 0");
     run_commands(redis.addr, "DEL key/5997\nSADD key/5997 retyped\nRENAME key/5996 renamed\nSELECT 7\nSET new 1");
     run_commands(
         redis.addr,
@@ -130,6 +132,38 @@ fn a_follower_never_claims_more_than_it_knows() {
     drop(redis);
     follower.wait_for("NOT in step");
     assert_eq!(follower.child.wait().unwrap().code(), Some(3));
+}
+
+#[test]
+#[ignore = "needs Redis"]
+fn a_follower_outlasts_a_restart_of_the_store_and_notices_lost_keys() {
+    let (redis, server, directory) = servers(&[]);
+    run_commands(redis.addr, "SET early 1");
+    let (mut follower, addr) = (Follower::start(&server, redis.addr, &[]), server.addr.to_string());
+    server.kill();
+    run_commands(redis.addr, "SET late 1");
+    follower.wait_for("will be copied again");
+    let server = Server::start_at(&directory.path().join("data"), &addr);
+    follower.wait_for("changes follow");
+    server.run(["get", "late"]).assert_prints("1\n");
+
+    run_commands(server.addr, "FLUSHALL");
+    let (code, messages) = follower.end();
+    assert!(code == Some(1) && messages.contains("has lost keys"), "{messages}");
+}
+
+#[test]
+#[ignore = "needs Redis"]
+fn a_redis_that_restarts_empty_deletes_nothing() {
+    let (redis, server, directory) = servers(&[]);
+    run_commands(redis.addr, "SET only-copy 1");
+    let (mut follower, port) = (Follower::start(&server, redis.addr, &[]), redis.addr.port());
+    drop(redis);
+    let empty = kvs_testing::Redis::start(directory.path(), &[]);
+    run_commands(empty.addr, &format!("CONFIG SET port {port}"));
+    follower.wait_for("was restarted");
+    assert_eq!(follower.child.wait().unwrap().code(), Some(1));
+    server.run(["get", "only-copy"]).assert_prints("1\n");
 }
 
 #[test]
@@ -177,8 +211,14 @@ fn an_aof_is_imported_whole_or_not_at_all() {
     }
     assert_eq!(fs::read(parts.join(log)).unwrap(), written);
 
-    fs::write(here.join("cut.aof"), &old_form[..old_form.len() - 3]).unwrap();
+    let cut = &old_form[..old_form.len() - 3];
+    fs::write(here.join("cut.aof"), cut).unwrap();
     import("cut.aof").assert_fails_naming(7, &["cannot read the AOF"]);
+    assert_eq!(fs::read(here.join("cut.aof")).unwrap(), cut);
+    let manifest = fs::read_to_string(parts.join("appendonly.aof.manifest")).unwrap();
+    fs::write(parts.join("cut.manifest"), manifest.lines().next().unwrap()).unwrap();
+    import("appendonlydir/cut.manifest").assert_fails_naming(7, &["cut short", log]);
+    fs::remove_file(parts.join("cut.manifest")).unwrap();
     import("appendonlydir/appendonly.aof.1.base.rdb").assert_fails_naming(7, &["only a part"]);
     fs::remove_file(parts.join(log)).unwrap();
     import("appendonlydir").assert_fails_naming(7, &["lacks", log]);

@@ -98,8 +98,17 @@ fn add_part(part: &Part, hashes: &mut HashSet<u64>) {
         }
         Kind::Hash | Kind::Set | Kind::Stream => hash(element),
     }));
+    if part.kind == Kind::Stream {
+        hashes.extend(part.elements.iter().map(|entry| hash(&entry[0])));
+    }
+    // A copy lacks the pending entries that were deleted from the stream.
+    let is_copied = |part: &&GroupPart| match part {
+        GroupPart::Pending { id, .. } => hashes.contains(&hash(id.to_string().into_bytes())),
+        _ => true,
+    };
+    let groups: Vec<_> = part.groups.iter().filter(is_copied).collect();
     // The time of a delivery depends on the moment of the read, and only Redis 7 counts the entries that were read.
-    hashes.extend(part.groups.iter().map(|part| match part {
+    hashes.extend(groups.into_iter().map(|part| match part {
         GroupPart::Group { group, last_id, .. } => hash((0, group, last_id.to_string())),
         GroupPart::Consumer { group, consumer } => hash((1, group, consumer)),
         GroupPart::Pending { group, consumer, id, deliveries, .. } => {

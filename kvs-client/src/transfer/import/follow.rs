@@ -5,7 +5,7 @@
 //! * after a flush or a broken connection, all keys are mirrored again;
 //! * the command succeeds only if the store has every change, and Redis has had no write for [`QUIET`];
 //! * without `--delete-extra`, it begins only on a store without such keys. So a second run can't undo the writes of an
-//!   application that has moved.
+//!   application that has moved. Nor does it follow a Redis that has restarted, and may have lost what the store has.
 
 mod changes;
 mod mirror;
@@ -46,6 +46,8 @@ struct Follower<'a> {
     url: &'a str,
     flags: &'a ImportFlags,
     signals: DeferredSignals,
+    /// The id that Redis had at the beginning.
+    run_id: Option<String>,
     /// The store has all changes of Redis before this time; `None` while all keys are mirrored.
     in_step_at: Cell<Option<Instant>>,
 }
@@ -64,19 +66,26 @@ pub(super) async fn run(
         check_empty(session, &mut source).await?;
     }
     let mut storer = Storer::new(session, flags, Progress::new("imported", 0, source.total));
+    let (run_id, signals) = (run_id(&mut source.redis).await?, DeferredSignals::begin());
     drop(source);
-    let follower = Follower { chosen, url, flags, signals: DeferredSignals::begin(), in_step_at: Cell::new(None) };
+    let follower = Follower { chosen, url, flags, signals, run_id, in_step_at: Cell::new(None) };
     let result = tokio::select! {
         result = follower.follow_with_retries(session, &mut storer) => result,
         never = follower.show_lag() => never,
     };
     storer.progress.finish();
-    let skipped = result.inspect_err(|_| print_info("the store is NOT in step with Redis"))?;
+    let skipped =
+        result.inspect_err(|_| print_info("the store is NOT in step with Redis; a new run needs --delete-extra"))?;
     print_info(&match skipped.is_empty() {
         true => "the store is in step with Redis; start the application with the store's address".to_owned(),
         false => format!("the store is in step with Redis, except that {}", skipped.join("; ")),
     });
     storer.progress.report(output)
+}
+
+/// The id that Redis chooses at each start.
+async fn run_id(redis: &mut Redis) -> Result<Option<String>, Error> {
+    Ok(redis.info().await?.lines().find_map(|line| Some(line.strip_prefix("run_id:")?.to_owned())))
 }
 
 async fn check_empty(session: &mut Router, source: &mut RedisSource) -> Result<(), Error> {
@@ -100,11 +109,12 @@ impl Follower<'_> {
         let mut retry = Retry::new(session.timeout);
         loop {
             let error = match self.follow(session, storer).await {
-                Err(error @ (Error::Broken { .. } | Error::Timeout { .. })) => error,
+                Err(error @ (Error::Connect { .. } | Error::Broken { .. } | Error::Timeout { .. })) => error,
+                Err(Error::AfterSending(error)) if matches!(*error, Error::Connect { .. }) => *error,
                 Err(Error::Data(text)) if text.contains("refused: LOADING") => Error::Data(text),
                 result => return result,
             };
-            if self.in_step_at.take().is_some() {
+            if self.in_step_at.take().is_some() || storer.progress.keys > 0 {
                 print_info(&format!("{error}; all keys will be copied again"));
                 retry.restart();
             }
@@ -123,6 +133,10 @@ impl Follower<'_> {
         let mut changes = Changes::subscribe(redis, self.flags.redis.prefix.as_encoded_bytes(), limit).await?;
         let mut source = RedisSource::open(session, self.chosen, self.url, self.flags, &mut store).await?;
         source.check_whole().await?;
+        if !self.flags.redis.delete_extra && run_id(&mut source.redis).await? != self.run_id {
+            let cause = "Redis was restarted or replaced, and may have lost keys, so the store keeps what it has";
+            return Err(Error::Condition(format!("{cause}; check the data of Redis before you follow it again")));
+        }
         let refused = source.copy_functions(&mut store, true).await?;
         source.take_notices().iter().chain(&refused).for_each(|notice| print_info(notice));
         let mut mirror = Mirror { session, source, storer, store };
@@ -139,6 +153,10 @@ impl Follower<'_> {
         // Redis announces no change of a function.
         let refused = mirror.source.copy_functions(&mut mirror.store, true).await?;
         self.finish(&mut mirror, &mut changes).await?;
+        if let Some(key) = mirror.find_lost_key().await? {
+            let cause = format!("the store has lost keys that were copied, such as '{}'", excerpt(&key));
+            return Err(Error::Condition(format!("{cause}; check that nothing flushes it, and that it has a volume")));
+        }
         let types = mirror.source.skipped_types().into_iter().map(|kind| format!("keys were not copied: {kind}"));
         Ok(types.chain(refused).collect())
     }
@@ -168,8 +186,7 @@ impl Follower<'_> {
         }
         written.map_or(Ok(()), |key| {
             Err(Error::Condition(format!(
-                "Redis still receives writes, such as to '{}'; follow again with --delete-extra, and stop the \
-                 application before you end the command",
+                "Redis still receives writes, such as to '{}'; stop the application before you end the command",
                 excerpt(&key)
             )))
         })

@@ -29,7 +29,8 @@ impl RedisFile {
         let (name, unreadable) = (path.to_string_lossy(), |error| cannot_read(path, &error));
         if path.is_dir() {
             let manifest = manifest_in(path)?.map_or_else(|| manifest_in(&path.join(AOF_DIRECTORY)), |it| Ok(Some(it)));
-            return manifest?.map(|manifest| Self::of_manifest(&manifest)).transpose();
+            let missing = || Error::Data(format!("{name} is a directory without the manifest of an AOF"));
+            return Self::of_manifest(&manifest?.ok_or_else(missing)?).map(Some);
         }
         let Some(file) = path.is_file().then(|| File::open(path).ok()).flatten() else { return Ok(None) };
         if name.ends_with(".manifest") {
@@ -68,7 +69,13 @@ impl RedisFile {
             let missing = |error| Error::Data(format!("the AOF lacks its part {}: {error}", part.display()));
             parts.insert(index, part.canonicalize().map_err(missing)?);
         }
-        if parts.is_empty() { Err(damaged()) } else { Ok(Self::Aof(parts)) }
+        let directory = parts.first().and_then(|part| part.parent()).ok_or_else(damaged)?;
+        let is_log = |path: &PathBuf| path.to_string_lossy().ends_with(PARTS[2]);
+        let unlisted = files_in(directory).find(is_log).filter(|_| !parts.iter().any(is_log));
+        match unlisted {
+            Some(log) => Err(Error::Data(format!("{} is cut short: it lacks {}", manifest.display(), log.display()))),
+            None => Ok(Self::Aof(parts)),
+        }
     }
 
     /// Links the files into the directory of a reader, and returns the settings with which it loads them.
@@ -83,18 +90,32 @@ impl RedisFile {
             symlink(part, directory.join(format!("{number}.aof")))?;
             let _ = writeln!(manifest, "file {number}.aof seq {number} type {}", if number == 1 { 'b' } else { 'i' });
         }
-        // The reader appends to the last part, and may cut it short. So that part is ours.
+        // The reader appends to the last part. So that part is ours.
         File::create(directory.join("own.aof"))?;
         let _ = writeln!(manifest, "file own.aof seq {} type i", parts.len() + 1);
         fs::write(directory.join("appendonly.aof.manifest"), manifest)?;
-        // Redis 6 would ignore the manifest and load nothing, but it refuses the second setting.
-        Ok(&["--appendonly", "yes", "--appenddirname", AOF_DIRECTORY, "--auto-aof-rewrite-percentage", "0"])
+        Ok(&[
+            "--appendonly",
+            "yes",
+            // Redis 6 would ignore the manifest and load nothing, but it refuses this setting.
+            "--appenddirname",
+            AOF_DIRECTORY,
+            // Otherwise, the reader would shorten the user's file to its last whole command.
+            "--aof-load-truncated",
+            "no",
+            "--auto-aof-rewrite-percentage",
+            "0",
+        ])
     }
 }
 
+fn files_in(directory: &Path) -> impl Iterator<Item = PathBuf> {
+    fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path())
+}
+
 fn manifest_in(directory: &Path) -> Result<Option<PathBuf>, Error> {
-    let paths = fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path());
-    let mut manifests = paths.filter(|path| path.extension().is_some_and(|extension| extension == "manifest"));
+    let mut manifests =
+        files_in(directory).filter(|path| path.extension().is_some_and(|extension| extension == "manifest"));
     match (manifests.next(), manifests.next()) {
         (Some(_), Some(_)) => Err(Error::Usage(format!("{} has several manifests; name one", directory.display()))),
         (manifest, _) => Ok(manifest),

@@ -65,6 +65,25 @@ impl Mirror<'_> {
         Ok(())
     }
 
+    /// Looks for a page of the keys of each database in the store, which reveals a flush or a lost volume.
+    pub(super) async fn find_lost_key(&mut self) -> Result<Option<Vec<u8>>, Error> {
+        for route @ (from, to) in self.source.known_routes().await? {
+            let (mut scan, mut keys) = (KeyScan::new(from, &self.source.prefix), Vec::new());
+            while keys.is_empty()
+                && let Some(page) = scan.next_page(&mut self.source.redis).await?
+            {
+                keys = page;
+            }
+            let (_, missing) = divide(&mut self.store, to.into(), keys).await?;
+            // A key that has expired, or that no store can hold, is still missing after a copy.
+            self.copy(route, &missing).await?;
+            if let Some(lost) = divide(&mut self.store, to.into(), missing).await?.0.pop() {
+                return Ok(Some(lost));
+            }
+        }
+        Ok(None)
+    }
+
     async fn copy(&mut self, route: (u32, u8), keys: &[Vec<u8>]) -> Result<(), Error> {
         let ((queue, batches), source) = (queue::new(Expected::Anything), &mut self.source);
         let reading = async move { source.read_keys(route, keys, &queue).await };
@@ -73,13 +92,19 @@ impl Mirror<'_> {
 
     /// Removes those of the keys from the store that Redis lacks, and returns the others.
     async fn remove_missing(&mut self, (from, to): (u32, u8), keys: Vec<Vec<u8>>) -> Result<Vec<Vec<u8>>, Error> {
-        let replies = for_each_key(&mut self.source.redis, from, b"EXISTS", &keys).await?;
-        let (mut existing, mut missing) = (Vec::new(), Vec::new());
-        for (key, reply) in keys.into_iter().zip(replies) {
-            if reply == Reply::Number(0) { missing.push(key) } else { existing.push(key) }
-        }
+        let (existing, missing) = divide(&mut self.source.redis, from, keys).await?;
         for_each_key(&mut self.store, to.into(), b"DEL", &missing).await.map(|_| existing)
     }
+}
+
+/// Divides keys into those that exist, and the others.
+async fn divide(
+    endpoint: &mut impl Endpoint,
+    database: u32,
+    keys: Vec<Vec<u8>>,
+) -> Result<(Vec<Vec<u8>>, Vec<Vec<u8>>), Error> {
+    let mut replies = for_each_key(endpoint, database, b"EXISTS", &keys).await?.into_iter();
+    Ok(keys.into_iter().partition(|_| replies.next() != Some(Reply::Number(0))))
 }
 
 /// A key that is no stream any more gets an error, and has no groups.
