@@ -7,6 +7,7 @@
 mod inbox;
 pub(crate) mod notifications;
 mod subscriber;
+pub(crate) mod tracker;
 pub(crate) mod tracking;
 
 use std::collections::{BTreeMap, HashMap};

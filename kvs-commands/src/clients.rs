@@ -14,7 +14,8 @@ use std::time::Instant;
 
 use kvs_protocol::resp::Version;
 
-use crate::channels::tracking::{Mode, Options, Receiver, Tracker};
+use crate::channels::tracker::{Mode, Options, Tracker};
+use crate::channels::tracking::Receiver;
 use crate::channels::{Channels, Inbox, Subscriber, Topic};
 use crate::scope::Scope;
 use crate::shards::Shards;

@@ -23,7 +23,7 @@ pub use request::{Accepted, Request};
 use crate::args::{Args, NO_KEY, lower};
 use crate::channels::Channels;
 use crate::channels::notifications::Classes;
-use crate::channels::tracking::Mode;
+use crate::channels::tracker::Mode;
 use crate::clients::Client;
 use crate::command::Command;
 use crate::credit::is_fetch;

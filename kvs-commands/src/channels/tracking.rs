@@ -12,16 +12,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use kvs_engine::database::split;
 use kvs_engine::feed::Event;
-use kvs_protocol::resp::Version;
 
-use super::Channels;
-use super::inbox::{Frame, Inbox, Loss};
-use crate::encoding::write_value;
+use super::inbox::{Inbox, Loss};
 use crate::scope::Scope;
 use crate::value::Value;
 
-/// The channel on which a client of RESP2 receives invalidations.
-const CHANNEL: &[u8] = b"__redis__:invalidate";
 /// The memory of the remembered keys, in bytes. Beyond it, a sixteenth of them is invalidated.
 const MAX_BYTES: usize = 16 * 1024 * 1024;
 /// What a key takes besides its bytes, and what each of its readers takes.
@@ -52,105 +47,68 @@ struct Table {
 pub(crate) enum Receiver {
     /// To a connection of RESP3.
     Pushes(Arc<Inbox>),
-    /// To the connection with this number, while it is subscribed to [`CHANNEL`].
+    /// To the connection with this number, while it is subscribed to the channel of invalidations.
     Subscriber(u64),
 }
 
-/// The options of `CLIENT TRACKING`.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Options {
-    pub(crate) mode: Mode,
-    pub(crate) prefixes: Vec<Vec<u8>>,
-    pub(crate) redirect: Option<u64>,
-    pub(crate) no_loop: bool,
+/// Delivers invalidations.
+pub(super) trait Courier {
+    /// Sends a list of keys, or nil for all keys, if the receiver has the `needed` rights.
+    fn deliver(&self, receiver: &Receiver, keys: &Value, needed: Scope);
 }
 
-/// Which keys a connection tracks.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) enum Mode {
-    /// Those that it reads.
-    #[default]
-    Reads,
-    /// Those that it reads after `CLIENT CACHING YES`.
-    OptIn,
-    /// Those that it reads, except after `CLIENT CACHING NO`.
-    OptOut,
-    /// Those with one of its prefixes.
-    Broadcast,
-}
-
-/// A connection tracks keys until this value is dropped.
-#[derive(Debug)]
-pub(crate) struct Tracker {
-    number: u64,
-    channels: Arc<Channels>,
-    pub(crate) options: Options,
-}
-
-impl Tracker {
-    pub(crate) fn new(number: u64, channels: &Arc<Channels>) -> Self {
-        channels.keep_strings();
-        Self { number, channels: Arc::clone(channels), options: Options::default() }
+impl Tracking {
+    /// Begins to track for a connection, or changes how. It has `prefixes` in the mode `BCAST`.
+    pub(super) fn begin(&self, number: u64, receiver: Receiver, prefixes: Option<Vec<Vec<u8>>>) {
+        let mut table = self.lock();
+        table.receivers.insert(number, receiver);
+        table.prefixes.extend(prefixes.map(|prefixes| (number, prefixes)));
+        self.is_used.store(true, Ordering::SeqCst);
     }
 
-    /// Begins to track, or changes the options.
-    pub(crate) fn set(&mut self, options: Options, receiver: Receiver) {
-        let mut table = self.channels.tracking.lock();
-        table.receivers.insert(self.number, receiver);
-        if options.mode == Mode::Broadcast {
-            table.prefixes.insert(self.number, options.prefixes.clone());
+    pub(super) fn end(&self, number: u64) {
+        let mut table = self.lock();
+        table.receivers.remove(&number);
+        table.prefixes.remove(&number);
+        if table.receivers.is_empty() {
+            *table = Table::default();
+            self.is_used.store(false, Ordering::SeqCst);
         }
-        self.channels.tracking.is_used.store(true, Ordering::SeqCst);
-        self.options = options;
     }
 
-    /// Remembers stored keys that the connection is about to read.
-    pub(crate) fn remember(&self, keys: impl Iterator<Item = Vec<u8>>) {
-        let table = &mut *self.channels.tracking.lock();
+    /// Remembers stored keys that a connection is about to read.
+    pub(super) fn remember(&self, courier: &dyn Courier, number: u64, keys: impl Iterator<Item = Vec<u8>>) {
+        let table = &mut *self.lock();
         for key in keys {
             let key_bytes = KEY_BYTES + key.len();
             let readers = table.readers.entry(key).or_default();
             table.bytes += if readers.is_empty() { key_bytes } else { 0 };
-            table.bytes += if readers.insert(self.number) { READER_BYTES } else { 0 };
+            table.bytes += if readers.insert(number) { READER_BYTES } else { 0 };
             while table.bytes > MAX_BYTES {
                 let keys: Vec<_> = table.readers.keys().take(table.readers.len().div_ceil(16)).cloned().collect();
-                keys.iter().for_each(|key| table.invalidate(&self.channels, key, false));
+                keys.iter().for_each(|key| table.invalidate(courier, key, false));
             }
         }
     }
-}
 
-impl Drop for Tracker {
-    fn drop(&mut self) {
-        let mut table = self.channels.tracking.lock();
-        table.receivers.remove(&self.number);
-        table.prefixes.remove(&self.number);
-        if table.receivers.is_empty() {
-            *table = Table::default();
-            self.channels.tracking.is_used.store(false, Ordering::SeqCst);
-        }
-    }
-}
-
-impl Tracking {
     /// Invalidates the keys that have changed.
     #[inline]
-    pub(super) fn report(&self, channels: &Channels, events: &[Event]) {
+    pub(super) fn report(&self, courier: &dyn Courier, events: &[Event]) {
         if self.is_used.load(Ordering::SeqCst) {
             let mut table = self.lock();
             for event in events {
                 if let Event::Change { key, .. } = event {
-                    table.invalidate(channels, key, true);
+                    table.invalidate(courier, key, true);
                 }
             }
         }
     }
 
     /// Invalidates all keys, because some have come or gone without events.
-    pub(super) fn invalidate_all(&self, channels: &Channels) {
+    pub(super) fn invalidate_all(&self, courier: &dyn Courier) {
         let mut table = self.lock();
         (table.readers, table.bytes) = (HashMap::new(), 0);
-        table.receivers.values().for_each(|receiver| receiver.send(channels, &Value::Nil, Scope::NOTHING));
+        table.receivers.values().for_each(|receiver| courier.deliver(receiver, &Value::Nil, Scope::NOTHING));
     }
 
     /// Disconnects the receivers of pushes, because the server has skipped changes.
@@ -174,7 +132,7 @@ impl Tracking {
 
 impl Table {
     /// Forgets a stored key, and tells its readers. If it has changed, also tells those who follow its prefix.
-    fn invalidate(&mut self, channels: &Channels, stored: &[u8], has_changed: bool) {
+    fn invalidate(&mut self, courier: &dyn Courier, stored: &[u8], has_changed: bool) {
         let ((database, key), readers) = (split(stored), self.readers.remove(stored).unwrap_or_default());
         if !readers.is_empty() {
             self.bytes -= KEY_BYTES + stored.len() + readers.len() * READER_BYTES;
@@ -182,43 +140,30 @@ impl Table {
         let follows = |prefixes: &[Vec<u8>]| has_changed && prefixes.iter().any(|prefix| key.starts_with(prefix));
         let followers = self.prefixes.iter().filter(|(_, prefixes)| follows(prefixes)).map(|(number, _)| number);
         for receiver in readers.iter().chain(followers).filter_map(|number| self.receivers.get(number)) {
-            receiver.send(channels, &Value::strings([key]), Scope::database(database));
-        }
-    }
-}
-
-impl Receiver {
-    fn send(&self, channels: &Channels, keys: &Value, needed: Scope) {
-        let push = |inbox: &Inbox, start: &[&[u8]], version| {
-            let (words, mut frame) = (start.iter().copied().map(Value::bytes).chain([keys.clone()]), Vec::new());
-            write_value(&mut frame, &Value::Array(words.collect()), version);
-            inbox.push_message(&Frame::of_message(frame, &channels.held_bytes), needed);
-        };
-        match self {
-            Self::Pushes(inbox) => push(inbox, &[b"invalidate"], Version::Three),
-            Self::Subscriber(number) => {
-                let lists = channels.lock();
-                let inbox = lists.channels.get(CHANNEL).and_then(|audience| audience.inboxes.get(number));
-                inbox.inspect(|inbox| push(inbox, &[b"message", CHANNEL], Version::Two));
-            }
+            courier.deliver(receiver, &Value::strings([key]), Scope::database(database));
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::cell::Cell;
+
     use super::*;
+
+    impl Courier for Cell<usize> {
+        fn deliver(&self, _: &Receiver, _: &Value, _: Scope) {
+            self.set(self.get() + 1);
+        }
+    }
 
     #[test]
     fn a_full_table_invalidates_each_key_that_it_forgets() {
-        let (channels, inbox, mut pushed) = (Arc::<Channels>::default(), Arc::<Inbox>::default(), Vec::new());
-        inbox.set_scope(Scope::ALL);
-        let mut tracker = Tracker::new(1, &channels);
-        tracker.set(Options::default(), Receiver::Pushes(Arc::clone(&inbox)));
-        tracker.remember((0..120_000).map(|number| format!("key/{number}").into_bytes()));
-        inbox.write(Version::Three, 0, usize::MAX, &mut pushed);
-        let (table, invalidated) = (channels.tracking.lock(), pushed.iter().filter(|byte| **byte == b'>').count());
-        assert!(table.bytes <= MAX_BYTES && invalidated > 0);
-        assert_eq!(table.readers.len() + invalidated, 120_000);
+        let (tracking, invalidated) = (Tracking::default(), Cell::new(0));
+        tracking.begin(1, Receiver::Subscriber(1), None);
+        tracking.remember(&invalidated, 1, (0..120_000).map(|number| format!("key/{number}").into_bytes()));
+        let table = tracking.lock();
+        assert!(table.bytes <= MAX_BYTES && invalidated.get() > 0);
+        assert_eq!(table.readers.len() + invalidated.get(), 120_000);
     }
 }

@@ -1,7 +1,8 @@
 //! Implements the subcommands of `CLIENT` for a client that caches values.
 
 use crate::args::{Args, lower};
-use crate::channels::tracking::{Mode, Options, Receiver, Tracker};
+use crate::channels::tracker::{Mode, Options, Tracker};
+use crate::channels::tracking::Receiver;
 use crate::clients::Client;
 use crate::host::Host;
 use crate::limits::{MAX_NAME_BYTES, MAX_OPTIONS};

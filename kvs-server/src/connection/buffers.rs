@@ -27,9 +27,17 @@ pub(super) struct Buffers {
     pub(super) pipeline: Pipeline,
     /// The last request of the pipeline, if it is a blocking command.
     pub(super) blocking: Option<Box<Blocking>>,
-    pub(super) invalidations: Option<super::invalidations::Held>,
+    pub(super) invalidations: Option<Held>,
     pub(super) writer: ResponseWriter,
     pub(super) memory: MemoryReservation,
+}
+
+/// The invalidations that wait for replies.
+#[derive(Clone, Copy)]
+pub(super) struct Held {
+    /// The number of the last request before them.
+    pub(super) after: u64,
+    pub(super) bytes: usize,
 }
 
 impl Buffers {

@@ -6,15 +6,7 @@
 use kvs_commands::Inbox;
 use kvs_protocol::resp::Version;
 
-use super::buffers::Buffers;
-
-/// The invalidations that wait for replies.
-#[derive(Clone, Copy)]
-pub(super) struct Held {
-    /// The number of the last request before them.
-    after: u64,
-    bytes: usize,
-}
+use super::buffers::{Buffers, Held};
 
 pub(super) fn inbox(buffers: &Buffers) -> Option<&Inbox> {
     buffers.pipeline.responses.resp_client.get()?.invalidations()

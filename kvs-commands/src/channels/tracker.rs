@@ -1,0 +1,89 @@
+//! `Tracker`: one connection's part in [tracking](super::tracking), and the form of its invalidations.
+
+use std::sync::Arc;
+
+use kvs_protocol::resp::Version;
+
+use super::Channels;
+use super::inbox::{Frame, Inbox};
+use super::tracking::{Courier, Receiver};
+use crate::encoding::write_value;
+use crate::scope::Scope;
+use crate::value::Value;
+
+/// The channel on which a client of RESP2 receives invalidations.
+const CHANNEL: &[u8] = b"__redis__:invalidate";
+
+/// The options of `CLIENT TRACKING`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Options {
+    pub(crate) mode: Mode,
+    pub(crate) prefixes: Vec<Vec<u8>>,
+    pub(crate) redirect: Option<u64>,
+    pub(crate) no_loop: bool,
+}
+
+/// Which keys a connection tracks.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Mode {
+    /// Those that it reads.
+    #[default]
+    Reads,
+    /// Those that it reads after `CLIENT CACHING YES`.
+    OptIn,
+    /// Those that it reads, except after `CLIENT CACHING NO`.
+    OptOut,
+    /// Those with one of its prefixes.
+    Broadcast,
+}
+
+/// A connection tracks keys until this value is dropped.
+#[derive(Debug)]
+pub(crate) struct Tracker {
+    number: u64,
+    channels: Arc<Channels>,
+    pub(crate) options: Options,
+}
+
+impl Tracker {
+    pub(crate) fn new(number: u64, channels: &Arc<Channels>) -> Self {
+        channels.keep_strings();
+        Self { number, channels: Arc::clone(channels), options: Options::default() }
+    }
+
+    /// Begins to track, or changes the options.
+    pub(crate) fn set(&mut self, options: Options, receiver: Receiver) {
+        let prefixes = (options.mode == Mode::Broadcast).then(|| options.prefixes.clone());
+        self.channels.tracking.begin(self.number, receiver, prefixes);
+        self.options = options;
+    }
+
+    /// Remembers stored keys that the connection is about to read.
+    pub(crate) fn remember(&self, keys: impl Iterator<Item = Vec<u8>>) {
+        self.channels.tracking.remember(&*self.channels, self.number, keys);
+    }
+}
+
+impl Drop for Tracker {
+    fn drop(&mut self) {
+        self.channels.tracking.end(self.number);
+    }
+}
+
+impl Courier for Channels {
+    fn deliver(&self, receiver: &Receiver, keys: &Value, needed: Scope) {
+        let push = |inbox: &Inbox, start: &[&[u8]], version| {
+            let (words, mut frame) = (start.iter().copied().map(Value::bytes).chain([keys.clone()]), Vec::new());
+            write_value(&mut frame, &Value::Array(words.collect()), version);
+            inbox.push_message(&Frame::of_message(frame, &self.held_bytes), needed);
+        };
+        match receiver {
+            Receiver::Pushes(inbox) => push(inbox, &[b"invalidate"], Version::Three),
+            Receiver::Subscriber(number) => {
+                let lists = self.lock();
+                let inbox = lists.channels.get(CHANNEL).and_then(|audience| audience.inboxes.get(number));
+                inbox.inspect(|inbox| push(inbox, &[b"message", CHANNEL], Version::Two));
+            }
+        }
+    }
+}
