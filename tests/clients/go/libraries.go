@@ -17,7 +17,7 @@ import (
 
 var libraries = map[string]func(*redis.Client){
 	"redislock": checkRedislock, "redsync": checkRedsync, "limiter": checkLimiter, "asynq": checkAsynq,
-	"dying-asynq-worker": dyingAsynqWorker,
+	"dying-asynq-worker": dyingAsynqWorker, "rueidis": checkRueidis,
 }
 
 func succeeds(err error) {
