@@ -111,7 +111,8 @@ fn a_move_under_load_loses_nothing() {
     let questions = "LRANGE wait 0 -1\nZRANGE done 0 -1\nMGET key/0 key/5999 renamed\nSMEMBERS key/5997\nKEYS job/0\n\
                      XPENDING events workers\nSELECT 2\nDBSIZE\nSELECT 7\nGET new\nFCALL f 0";
     assert_eq!(run_commands(server.addr, questions), run_commands(redis.addr, questions));
-    verify(&server, redis.addr).assert_notes("", "compared");
+    let compared = verify(&server, redis.addr);
+    assert_eq!((compared.code, compared.text()), (Some(0), ""), "{}", compared.errors);
 }
 
 #[test]
