@@ -59,7 +59,7 @@ async function pipelines(redis) {
     [null, 2],
   ];
   assert.deepEqual(await redis.multi().set("n", 1).incr("n").exec(), results);
-  await assert.rejects(redis.multi().set("n", 3).dump("n").exec());
+  await assert.rejects(redis.multi().set("n", 3).swapdb(0, 1).exec());
   assert.equal(await redis.get("n"), "2");
 }
 

@@ -91,7 +91,7 @@ def pipelines(r):
     assert replies[0] is True and isinstance(replies[1], redis.ResponseError) and replies[2] == b"1"
     with r.pipeline(transaction=True) as pipe:
         assert pipe.set("n", 2).incr("n").execute() == [True, 3]
-        refused(pipe.set("n", 4).dump("n").execute, "unknown command")
+        refused(pipe.set("n", 4).swapdb(0, 1).execute, "unknown command")
     assert r.get("n") == b"3"
 
 
