@@ -157,7 +157,13 @@ fn a_busy_collection_gets_a_journal_only_when_no_member_must_go_back() {
     let previous = previous_program();
     let mut members = start(&previous, None);
     let versions = |members: &Members| -> Vec<bool> {
-        let manifest = |number| std::fs::read_to_string(members.data(number).join("MANIFEST")).unwrap();
+        // A member that has received a copy keeps its store below `raft`.
+        let manifest = |number| {
+            let data = members.data(number);
+            let below = std::fs::read_dir(data.join("raft")).unwrap().map(|entry| entry.unwrap().path());
+            let copies = below.filter(|path| !path.ends_with("log"));
+            copies.chain([data]).find_map(|store| std::fs::read_to_string(store.join("MANIFEST")).ok()).unwrap()
+        };
         (0..MEMBERS).map(|number| manifest(number).contains(r#""version":9"#)).collect()
     };
     keep_hash_busy(&members, "before the upgrade");
