@@ -19,6 +19,7 @@ mod redis_info;
 mod rounds;
 pub(crate) mod server_info;
 pub(crate) mod write_coalescer;
+mod writes;
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -27,7 +28,7 @@ use std::time::Instant;
 use kvs_commands::json::operation_of;
 use kvs_commands::{Batch, Channels, Request, Scripts, Value, to_outcome};
 use kvs_engine::dynamic::Store;
-use kvs_engine::{Action, Completion, DiskRead, Operation, Outcome, PlainSet, Program as _, Work};
+use kvs_engine::{Completion, DiskRead, Outcome, PlainSet, Program as _, Work};
 use kvs_protocol::watch::Watch;
 use kvs_protocol::{Answer, ErrorCode, Verb, WireError};
 use tokio::sync::Semaphore;
@@ -48,8 +49,8 @@ use group_log::GroupLog;
 use host::ConnectionHost;
 use key_types::KeyTypes;
 use own_reply::with_reply;
-use rounds::{MAX_WRITES_OF_CONNECTION, RoundQueue, joins_round};
 use server_info::ServerInfo;
+use writes::{Submission, Way, Writes};
 
 /// Maximum number of requests whose keys are prefetched together.
 pub(crate) const PREFETCHED_REQUESTS: usize = 32;
@@ -70,10 +71,15 @@ pub(crate) struct Handler {
     /// The threads for slow requests; see `is_slow`.
     slow: SharedQueuePool,
     disk: DiskQueue,
-    rounds: RoundQueue,
-    /// Whether writes wait in `rounds`. A member has a queue of its own, and sled runs each write alone.
-    has_rounds: bool,
-    is_replicated: bool,
+    pub(crate) writes: Writes,
+}
+
+/// What becomes of a request.
+enum Next {
+    /// The handler has answered it.
+    Reply(Reply),
+    /// The engine answers it.
+    Submit(Submission),
 }
 
 impl Handler {
@@ -96,8 +102,7 @@ impl Handler {
             group_log,
             waiting: Waiting::new(store.feed(), channels, server_info.metrics.engine.evicted_keys.clone()),
             key_types: KeyTypes::default(),
-            rounds: RoundQueue::default(),
-            has_rounds: store.has_rounds(),
+            writes: Writes::new(Arc::clone(&store), is_replicated),
             store,
             server_info,
             scripts,
@@ -105,7 +110,6 @@ impl Handler {
             slow_log: SlowLog::default(),
             slow,
             disk: DiskQueue::default(),
-            is_replicated,
         })
     }
 
@@ -121,14 +125,6 @@ impl Handler {
 
     pub(crate) const fn server_info(&self) -> &ServerInfo {
         &self.server_info
-    }
-
-    pub(crate) const fn rounds(&self) -> &RoundQueue {
-        &self.rounds
-    }
-
-    pub(crate) const fn is_replicated(&self) -> bool {
-        self.is_replicated
     }
 
     /// Whether only the reserve of the disk is left.
@@ -213,14 +209,13 @@ impl Handler {
     /// [`KvsEngine::enqueue_sets`](kvs_engine::KvsEngine::enqueue_sets). The caller authorizes the sets.
     pub(crate) fn enqueue_sets(&self, sets: &[PlainSet<'_>], completion_for: &mut dyn FnMut(usize) -> Completion) {
         if self.store.disk_read_for(&mut sets.iter().map(|set| set.key.into())).is_none() {
-            write_coalescer::begin_write();
-            self.store.enqueue_sets(sets, completion_for);
+            self.writes.submit_sets(sets, completion_for);
         }
     }
 
     /// Whether a request may block its thread for long: it scans or clears the store, or waits for the Raft leader.
     pub(crate) fn is_slow(&self, request: &Request) -> bool {
-        request.is_slow(self.is_replicated)
+        request.is_slow(self.writes.is_of_group())
     }
 
     /// Whether a request may begin now. A Redis command waits until there is memory for its reply. In a group, a slow
@@ -230,7 +225,7 @@ impl Handler {
     #[inline]
     pub(crate) fn may_begin(&self, (pending, work): &WaitingRequest, responses: &ResponseQueue) -> bool {
         let Ok(request) = work else { return true };
-        if self.is_replicated && self.is_slow(request) && responses.has_running() {
+        if self.writes.is_of_group() && self.is_slow(request) && responses.has_running() {
             return false;
         }
         if pending.is_write
@@ -239,7 +234,7 @@ impl Handler {
         {
             return false;
         }
-        if self.has_rounds && responses.waiting_writes() > 0 && !self.may_follow_writes(request, responses) {
+        if !self.writes.may_follow(request, responses) {
             return false;
         }
         if !responses.pool().is_short() || responses.resp_client.get().is_none() {
@@ -248,18 +243,6 @@ impl Handler {
         let is_open = pending.has_open_reply || self.is_slow(request);
         let bytes = self.reply_bytes(request, is_open, responses);
         !is_open && bytes <= FULL_POOL_BATCH_BYTES || responses.pool().admits_reply(bytes)
-    }
-
-    /// Whether a request may begin after writes of its connection that wait for a round. Runs the round if necessary.
-    fn may_follow_writes(&self, request: &Request, responses: &ResponseQueue) -> bool {
-        let max_writes = if joins_round(request) { MAX_WRITES_OF_CONNECTION - 1 } else { 0 };
-        // Such a request only changes the session, as `MULTI` does.
-        if request.has_taken_effect() || responses.waiting_writes() <= max_writes {
-            return true;
-        }
-        write_coalescer::begin_write();
-        self.rounds.run_next(&*self.store);
-        responses.waiting_writes() <= max_writes
     }
 
     /// The expected size of the reply to a Redis command.
@@ -278,8 +261,8 @@ impl Handler {
         let _ = self.slow.spawn(job);
     }
 
-    /// Runs one request, if the session has the permission. `responses` gets the reply at once, or when the write is
-    /// durable.
+    /// Runs one decoded request: checks its permission, puts it into the engine's terms, and submits it to the next
+    /// batch. `responses` gets the reply at once, or when the write is durable.
     pub(crate) fn handle(&self, request: Request, number: u64, session: &Session, responses: &Arc<ResponseQueue>) {
         let name = || if let Request::Verb(verb, _) = &request { verb.name().as_str() } else { "this command" };
         if let Err(refusal) = session.authorize(request.role(), || request.scope(), name) {
@@ -288,38 +271,38 @@ impl Handler {
             }
             return responses.finish(number, Reply::Refused(refusal));
         }
-        let joins = self.has_rounds && joins_round(&request);
-        let reply = match request {
-            Request::Verb(verb, _) if joins => self.submit(verb, true, number, responses),
-            Request::Verb(verb, database) => self.run_verb(verb, database, number, session, responses),
-            Request::Watch(watch) => self.begin_watch(*watch, number, responses),
+        let way = self.writes.way_of(&request);
+        let next = match request {
+            Request::Verb(verb, database) => self.prepare_verb(verb, database, way, number, session, responses),
+            Request::Watch(watch) => self.prepare_watch(*watch, way, number, responses),
             request if let Some(request) = request.maintenance() => {
-                Some(GroupLog::serve(self.group_log.as_ref(), request, self.server_info.shards.as_deref()))
+                Next::Reply(GroupLog::serve(self.group_log.as_ref(), request, self.server_info.shards.as_deref()))
             }
-            request => self.run_command(request, joins, number, session, responses),
+            request => self.prepare_command(request, way, number, session, responses),
         };
-        match reply {
-            None => {}
-            Some(reply) if reply.is_wrong_token() => {
+        match next {
+            Next::Submit(submission) => self.writes.submit(way, submission),
+            Next::Reply(reply) if reply.is_wrong_token() => {
                 let responses = Arc::clone(responses);
                 session.delay(move || responses.finish(number, reply));
             }
-            Some(reply) => responses.finish(number, reply),
+            Next::Reply(reply) => responses.finish(number, reply),
         }
     }
 
-    /// Runs a request of the JSON protocol, or a command that became a verb. Returns `None` if the engine completes it.
+    /// Prepares a request of the JSON protocol, or a command that became a verb.
     #[inline]
-    fn run_verb(
+    fn prepare_verb(
         &self,
         verb: Verb,
         database: u8,
+        way: Way,
         number: u64,
         session: &Session,
         responses: &Arc<ResponseQueue>,
-    ) -> Option<Reply> {
+    ) -> Next {
         let direct = |result: Result<Answer, WireError>| result.map_or_else(Reply::Refused, Reply::Direct);
-        Some(match verb {
+        Next::Reply(match verb {
             Verb::Ping => Reply::Direct(Answer::Bytes(b"pong".to_vec())),
             Verb::Auth { token } => direct(session.authenticate(&token).map(|()| Answer::Null)),
             Verb::Scan { prefix, cursor, limit, values, .. } => {
@@ -331,13 +314,13 @@ impl Handler {
             }
             Verb::Info { section } => self.server_info.info(section.as_deref(), &*self.store, &self.slow_log),
             Verb::Backup => backup_stream::begin(&self.store, &self.backups).map_or_else(Reply::Refused, Reply::Backup),
-            verb => return self.submit(verb, false, number, responses),
+            verb => return self.prepare_operation(verb, way, number, responses),
         })
     }
 
-    /// Passes a verb about keys to the engine, or lets it join the next round. Returns the reply if it is refused.
+    /// Makes a verb about keys an operation.
     #[inline]
-    fn submit(&self, verb: Verb, joins: bool, number: u64, responses: &Arc<ResponseQueue>) -> Option<Reply> {
+    fn prepare_operation(&self, verb: Verb, way: Way, number: u64, responses: &Arc<ResponseQueue>) -> Next {
         // Reserve memory before reading the value, because it is too late to refuse the request afterwards. The engine
         // may hold the value until a commit, and a `take` has already removed the key by then.
         let reply_bytes = Cell::new(0);
@@ -348,43 +331,34 @@ impl Handler {
                 return responses.reserve(number, bytes);
             }
             // A Redis command has waited for memory. A single server reads the value at once.
-            responses.expect(number, bytes, !self.is_replicated);
+            responses.expect(number, bytes, way != Way::Group);
             true
         };
         match &verb {
             Verb::Get { key } | Verb::Take { key } | Verb::SetIf { key, old: true, .. } if !is_reserved(key) => {
-                return Some(Reply::Refused(too_many_bytes()));
+                return Next::Reply(Reply::Refused(too_many_bytes()));
             }
             // These verbs hold the value only briefly, so they run even without a reservation.
             Verb::Exists { key } | Verb::Length { key } => drop(is_reserved(key)),
             _ => {}
         }
         let Some(operation) = operation_of(verb) else {
-            return Some(Reply::Refused(WireError::new(ErrorCode::InvalidRequest, "this verb needs RESP")));
+            return Next::Reply(Reply::Refused(WireError::new(ErrorCode::InvalidRequest, "this verb needs RESP")));
         };
-        let is_read = matches!(operation, Operation::Get { .. } | Operation::Update { action: Action::ReadExpiry, .. });
-        // In a group, reads share the confirmation of the leader, as writes share a commit.
-        if is_read && !self.is_replicated {
-            self.store.submit(operation, responses.completion(number));
-            return None;
-        }
-        write_coalescer::begin_write();
-        if joins {
-            self.rounds.join(Work::Operation(operation), responses.completion(number), false);
-        } else {
-            let bytes = operation.payload_bytes() + reply_bytes.get();
-            self.store.enqueue(operation, responses.completion(number).expecting(bytes));
-        }
-        None
+        let completion = responses.completion(number).expecting(operation.payload_bytes() + reply_bytes.get());
+        Next::Submit(Submission { work: Work::Operation(operation), completion, has_open_reply: false })
     }
 
-    /// Begins a watch. Returns `None` if the engine completes the request.
-    fn begin_watch(&self, watch: Watch, number: u64, responses: &Arc<ResponseQueue>) -> Option<Reply> {
+    /// Makes a watch a fence, after which it begins.
+    fn prepare_watch(&self, watch: Watch, way: Way, number: u64, responses: &Arc<ResponseQueue>) -> Next {
         let Some(feed) = self.store.feed() else {
-            return Some(Reply::Refused(WireError::new(ErrorCode::NotSupported, "this engine reports no changes")));
+            return Next::Reply(Reply::Refused(WireError::new(
+                ErrorCode::NotSupported,
+                "this engine reports no changes",
+            )));
         };
         feed.keep_strings();
-        if !self.is_replicated {
+        if way != Way::Group {
             feed.start_history();
         }
         // The watch begins after a fence. A single server has then finished the writes that began without reporting
@@ -394,21 +368,20 @@ impl Handler {
             Ok(_) => responses.finish(number, Reply::Watch(Box::new(watcher))),
             Err(error) => responses.finish(number, Reply::Engine(Err(error))),
         };
-        write_coalescer::begin_write();
-        self.store.run(Box::new(Batch::fence(Arc::clone(&self.scripts))), Completion::call(begin));
-        None
+        let work = Work::Program(Box::new(Batch::fence(Arc::clone(&self.scripts))));
+        Next::Submit(Submission { work, completion: Completion::call(begin), has_open_reply: false })
     }
 
-    /// Runs a Redis command or transaction. Returns `None` if the engine completes it.
-    fn run_command(
+    /// Makes a Redis command or transaction a program, or answers a command that needs no key.
+    fn prepare_command(
         &self,
         request: Request,
-        joins: bool,
+        way: Way,
         number: u64,
         session: &Session,
         responses: &Arc<ResponseQueue>,
-    ) -> Option<Reply> {
-        let Some(client) = responses.resp_client.get() else { return Some(Reply::Refused(internal_error())) };
+    ) -> Next {
+        let Some(client) = responses.resp_client.get() else { return Next::Reply(Reply::Refused(internal_error())) };
         let scope = session.scope();
         client.set_scope(scope);
         let Self { store, all_keys, server_info, scripts, slow_log, waiting, .. } = self;
@@ -424,10 +397,10 @@ impl Handler {
             responses,
         };
         let scripts = || Arc::clone(scripts);
-        let has_open_reply = (self.is_replicated || joins) && request.has_open_reply();
+        let has_open_reply = way != Way::AtOnce && request.has_open_reply();
         // The size of a reply is known only after its round, so an estimate limits how many requests run at once.
         let mut expected_bytes = request.command_bytes();
-        if self.is_replicated || joins {
+        if way != Way::AtOnce {
             let bytes = self.reply_bytes(&request, has_open_reply, responses);
             expected_bytes += bytes;
             responses.expect(number, bytes.min(TURN_BYTES), false);
@@ -436,7 +409,7 @@ impl Handler {
         let mut receivers = None;
         let batch = match request {
             Request::Command(command) if command.needs_draft() => {
-                receivers = self.is_replicated.then(|| command.receivers(&waiting.channels)).flatten();
+                receivers = (way == Way::Group).then(|| command.receivers(&waiting.channels)).flatten();
                 Batch::of_command(command, client.version(), scripts())
             }
             Request::Transaction(commands) => {
@@ -444,48 +417,26 @@ impl Handler {
             }
             request => {
                 let encode = |value| Reply::Engine(Ok(to_outcome(Ok(value), client.version())));
-                return Some(request.run(&host).map_or_else(Reply::Failed, encode));
+                return Next::Reply(request.run(&host).map_or_else(Reply::Failed, encode));
             }
         };
         let mut batch = batch.with_channels(&waiting.channels).within(scope);
         batch.set_client(client.id);
-        if self.is_replicated {
+        if way == Way::Group {
             batch.attach_scripts();
         }
         let completion = match receivers {
             Some(count) => with_reply(responses, number, to_outcome(Ok(Value::count(count)), client.version())),
             None => responses.completion(number),
         };
-        // Even a read may write, because it removes an expired key.
-        write_coalescer::begin_write();
-        if joins {
-            self.rounds.join(Work::Program(Box::new(batch)), completion, has_open_reply);
-        } else {
-            self.store.run(Box::new(batch), completion.expecting(expected_bytes));
-        }
-        None
-    }
-
-    /// If this thread has writes, runs the next round and requests a commit.
-    pub(crate) fn commit(&self) {
-        if write_coalescer::take_writes() {
-            if self.rounds.has_waiting() {
-                self.rounds.run_next(&*self.store);
-            }
-            self.store.kick();
-        }
-    }
-
-    /// Like [`commit`](Self::commit), for the writes that a round has left.
-    pub(crate) fn commit_leftovers(&self) {
-        write_coalescer::begin_write();
-        self.commit();
+        let (work, completion) = (Work::Program(Box::new(batch)), completion.expecting(expected_bytes));
+        Next::Submit(Submission { work, completion, has_open_reply })
     }
 
     /// Commits if the oldest uncommitted write of this thread has waited long enough.
     pub(crate) fn commit_if_due(&self, now: impl FnOnce() -> Instant) {
         if write_coalescer::is_due(now) {
-            self.commit();
+            self.writes.commit();
         }
     }
 }

@@ -106,7 +106,7 @@ impl Accepted {
         let handshake = std::future::poll_fn(|context| {
             // Commit this thread's pending writes before the handshake. A handshake computes a signature, which would
             // delay those writes for too long.
-            self.shared.handler.commit();
+            self.shared.handler.writes.commit();
             handshake.as_mut().poll(context)
         });
         // A shutdown waits for requests, but not for handshakes.

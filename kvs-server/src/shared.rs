@@ -52,7 +52,7 @@ impl Shared {
         commit_groups: Arc<CommitGroups>,
     ) -> Arc<Self> {
         let shards = handler.server_info().shards.clone();
-        let connections = if handler.is_replicated() { Connections::of_member() } else { Connections::default() };
+        let connections = if handler.writes.is_of_group() { Connections::of_member() } else { Connections::default() };
         Arc::new(Self {
             handler: Arc::new(handler),
             pool,
@@ -70,26 +70,26 @@ impl Shared {
         })
     }
 
-    /// Like [`Handler::commit`], outside of a job. A round counts as a job of the pool `inline`.
+    /// Commits this thread's writes outside of a job. A round counts as a job of the pool `inline`.
     pub(crate) fn commit(&self) {
-        if self.pool.is_inline() && self.handler.rounds().has_waiting() {
-            self.pool.run_here(|| self.handler.commit());
+        if self.pool.is_inline() && self.handler.writes.rounds().has_waiting() {
+            self.pool.run_here(|| self.handler.writes.commit());
         } else {
-            self.handler.commit();
+            self.handler.writes.commit();
         }
     }
 
     /// Runs the writes that a round has left, so that other clients have a turn between two rounds. Never ends.
     pub(crate) async fn run_leftovers(self: Arc<Self>) {
         loop {
-            self.handler.rounds().has_leftovers().await;
+            self.handler.writes.rounds().has_leftovers().await;
             tokio::task::yield_now().await;
             if !self.memory.admits_reply(0) {
                 tokio::time::sleep(IN_FLIGHT_RETRY).await;
             }
             let job = || {
                 let handler = Arc::clone(&self.handler);
-                move || handler.commit_leftovers()
+                move || handler.writes.commit_leftovers()
             };
             while self.pool.spawn(job()).is_err() {
                 tokio::time::sleep(IN_FLIGHT_RETRY).await;

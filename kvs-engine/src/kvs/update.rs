@@ -56,14 +56,14 @@ pub(super) struct Updater {
 impl Updater {
     /// Runs one request at once. Its panic reaches the caller.
     pub(super) fn run(&self, work: Work, completion: Completion) {
-        self.run_first(&mut VecDeque::from([(work, completion)]), 1, true);
+        self.run_and_append(&mut VecDeque::from([(work, completion)]), 1, true);
     }
 
     /// Runs some of the first `count` requests as one round, and removes them from the queue.
     pub(super) fn run_round(&self, waiting: &mut Waiting, count: usize) {
         // A full disk accepts some requests and refuses others, so each must be a batch of its own.
         let max_requests = if self.writer.reader.log.space.is_read_only() { 1 } else { MAX_ROUND_REQUESTS };
-        self.run_first(waiting, count.min(max_requests), false);
+        self.run_and_append(waiting, count.min(max_requests), false);
     }
 
     /// See [`KvStore::apply_steps`](crate::KvStore::apply_steps).
@@ -86,22 +86,18 @@ impl Updater {
         draft.share(&self.nodes, if writing == Writing::Patches && !may_patch { Writing::Images } else { writing });
     }
 
-    fn run_first(&self, waiting: &mut Waiting, count: usize, passes_panic: bool) {
+    /// The way from up to `count` waiting requests to one batch in the log.
+    fn run_and_append(&self, waiting: &mut Waiting, count: usize, passes_panic: bool) {
         let Writer { reader, feed, key_locks, .. } = &*self.writer;
+
+        // 1. Lock the keys, or all keys if a request computes its own.
         let works = || waiting.iter().take(count).map(|(work, _)| work);
         let keys = works().map(Work::keys).collect::<Option<Vec<_>>>();
         let locks = keys.map_or_else(|| key_locks.lock_all(), |keys| self.lock(keys.iter().flatten()));
+
+        // 2. Run the requests in order, on one draft.
         let (mut lookups, began, mut uses_ballast) = (Lookups::new(reader), (count > 1).then(Instant::now), true);
-        let admit = |request: &Admission<'_>| {
-            match reader.log.space.check_growth() {
-                Ok(()) => uses_ballast &= !request.needs_space,
-                Err(_) if request.fits_reserve(|| reader.log.used_quarters()) => {}
-                // The log refuses the request, unless it has space again by then.
-                Err(_) if request.needs_space => uses_ballast = false,
-                Err(refusal) => return Err(refusal),
-            }
-            Ok(())
-        };
+        let admit = |request: &Admission<'_>| self.admit(request, &mut uses_ballast);
         let is_late = |_: &Work| began.is_some_and(|began| began.elapsed() >= MAX_ROUND_TIME);
         // The time is read under the locks, so the requests on a key have ascending times.
         let Round { ran, changes, history, cache_update, panic, .. } =
@@ -113,6 +109,8 @@ impl Updater {
             drop(locks);
             std::panic::resume_unwind(payload);
         }
+
+        // 3. Prepare the replies and events, which the log releases after its fsync.
         let (count, is_changed, expired) = (ran.len(), ran.iter().any(|ran| ran.has_effect), history.expired_keys());
         ran.iter().zip(&*waiting).for_each(|(ran, (_, completion))| _ = completion.charge(&ran.result));
         let mut unanswered = Some((ran, history));
@@ -125,6 +123,8 @@ impl Updater {
             let (completion, result) = announce(feed, events, completion, result);
             PendingResponse { completion, result, requests: count as u64 }
         };
+
+        // 4. Append the last change of each key. Without a change, the replies wait only for what they have read.
         match self.write(&changes, is_changed, uses_ballast, expired, &mut lookups, || response(true)) {
             Ok(true) => cache_update.commit(),
             Ok(false) => {
@@ -139,6 +139,19 @@ impl Updater {
         }
     }
 
+    /// Refuses a request for which a full disk has no room. Clears `uses_ballast` if the round may not take the reserve.
+    fn admit(&self, request: &Admission<'_>, uses_ballast: &mut bool) -> Result<()> {
+        let log = &self.writer.reader.log;
+        match log.space.check_growth() {
+            Ok(()) => *uses_ballast &= !request.needs_space,
+            Err(_) if request.fits_reserve(|| log.used_quarters()) => {}
+            // The log refuses the request, unless it has space again by then.
+            Err(_) if request.needs_space => *uses_ballast = false,
+            Err(refusal) => return Err(refusal),
+        }
+        Ok(())
+    }
+
     /// Handles a round that could not be appended. The cause may be one request, such as a push onto a disk that has
     /// just become full, so each request then runs alone.
     fn refuse(&self, waiting: &mut Waiting, count: usize, error: Error) {
@@ -146,7 +159,7 @@ impl Updater {
             return self.writer.refuse(Err(error), waiting.pop_front().map(|(_, completion)| completion));
         }
         waiting.iter().take(count).for_each(|(_, completion)| completion.refund());
-        (0..count).for_each(|_| self.run_first(waiting, 1, false));
+        (0..count).for_each(|_| self.run_and_append(waiting, 1, false));
     }
 
     fn lock(&self, keys: impl Iterator<Item = impl AsRef<[u8]>>) -> Vec<KeyGuard<'_>> {

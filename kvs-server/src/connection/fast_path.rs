@@ -67,7 +67,7 @@ fn admit(shortcut: Shortcut, client: &Client, buffers: &Buffers, now: Instant) -
 /// Takes the GETs at the start of the undecoded input, and then the SETs. Returns whether it has taken any.
 pub(super) fn serve_input(client: &Client, buffers: &mut Buffers, now: Instant) -> bool {
     // In a group, requests go through the leader.
-    if client.shared.handler.is_replicated() {
+    if client.shared.handler.writes.is_of_group() {
         return false;
     }
     match buffers.reader.leading_gets().map(|gets| gets.take(2).count()) {
@@ -80,7 +80,7 @@ pub(super) fn serve_input(client: &Client, buffers: &mut Buffers, now: Instant) 
 
 /// Serves the consecutive gets at the front of the waiting requests.
 pub(super) fn serve_waiting_gets(client: &Client, buffers: &mut Buffers, now: Instant) -> Rest {
-    let is_confirmed = client.shared.handler.is_replicated().then_some(true);
+    let is_confirmed = client.shared.handler.writes.is_of_group().then_some(true);
     let has_gets = |count, is_confirmed| buffers.pipeline.plain_gets(0, is_confirmed).nth(count - 1).is_some();
     let must_ask = is_confirmed.is_some() && has_gets(MIN_CONFIRMED_GETS, None);
     if !(must_ask || has_gets(1, is_confirmed)) || !admit(Shortcut::WaitingGets, client, buffers, now) {

@@ -161,7 +161,7 @@ impl Intake {
             let (client, channels) = (responses.resp_client.get_or_init(add), &shared.handler.waiting().channels);
             Session::new(Arc::clone(client))
                 .with_channels(Arc::clone(channels))
-                .with_own_clock(!shared.handler.is_replicated())
+                .with_own_clock(!shared.handler.writes.is_of_group())
         };
         let Some(protocol) = buffers.reader.choose_protocol(register) else {
             // More input is needed to detect the protocol. The received input counts as an incomplete request.
@@ -205,7 +205,7 @@ impl Intake {
                 return buffers.reader.has_input();
             }
             if buffers.reader.pending_bytes() > COMMIT_FIRST_BYTES {
-                self.client.shared.handler.commit();
+                self.client.shared.handler.writes.commit();
             }
             let is_authenticated = !self.client.session.is_unauthenticated();
             let value_bytes =

@@ -97,7 +97,7 @@ impl Job {
     /// other reads of its batch would wait meanwhile.
     pub(super) fn end_after(mut self, read: Box<dyn DiskRead>) {
         if !self.is_inline {
-            self.handler.commit();
+            self.handler.writes.commit();
         }
         self.waiting.iter_mut().take(PREFETCHED_REQUESTS).for_each(|(request, _)| request.has_waited_for_disk = true);
         Arc::clone(&self.handler).hold_during(self, read);
@@ -113,7 +113,7 @@ impl Job {
 
     /// Runs a request that may wait for the disk, on a thread that may block. Later requests wait for the next job.
     fn run_slowly(mut self, number: u64, work: Request) {
-        self.handler.commit();
+        self.handler.writes.commit();
         let handler = Arc::clone(&self.handler);
         handler.spawn_slow(move || self.do_request(number, work));
     }
@@ -126,7 +126,7 @@ impl Drop for Job {
             self.responses.finish(number, Reply::Refused(error));
         }
         if !self.is_inline {
-            self.handler.commit();
+            self.handler.writes.commit();
         }
         self.responses.end_job(std::mem::take(&mut self.waiting));
     }
