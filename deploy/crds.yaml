@@ -1364,7 +1364,7 @@ spec:
               conditions:
                 description: |-
                   Conditions of the store: Ready, Available, Progressing, Degraded, SpecAccepted, StorageResized,
-                  ConfigurationWarning, Paused, with TLS also TLSReady, and with an archive also Archiving.
+                  ConfigurationWarning, Paused, with TLS also TLSReady, with a token also TokensLoaded, and with an archive also Archiving.
                 items:
                   properties:
                     lastTransitionTime:

@@ -29,6 +29,7 @@ mod shards;
 pub mod status;
 mod stopwatch;
 pub(crate) mod target;
+mod tokens;
 pub mod validate;
 pub mod volumes;
 
@@ -56,7 +57,7 @@ use crate::runtime::cluster::Cluster;
 use crate::runtime::reconciler::Reconcile;
 use crate::runtime::reporter::{has_status, record};
 
-/// The time until the next reconcile while the shards or the archive have a problem. No watch reports a Secret.
+/// The time until the next reconcile while the shards, the archive or the tokens are behind. No watch reports a Secret.
 const SHARDS_RETRY: Duration = Duration::from_secs(10);
 
 /// Reconciles stores.
@@ -96,6 +97,7 @@ impl Reconcile<KvsStore> for StoreReconciler {
         outcome.failure = outcome.failure.or(token.err());
         if let Some(valid) = validation.as_ref().ok().filter(|_| !outcome.conflicts.iter().any(NameConflict::blocks)) {
             evidence.archiving = archive::reconcile(&self.cluster, valid, &observed, &evidence).await?;
+            evidence.tokens = tokens::condition(&self.observer, store, valid, &observed).await?;
         }
         if validation.as_ref().is_ok_and(|valid| !valid.is_paused()) {
             record(&self.cluster, store, change_events(&observed, &outcome)).await;
@@ -122,7 +124,12 @@ impl Reconcile<KvsStore> for StoreReconciler {
             next = evidence.until_next_check().map_or(next, |check| check.min(next));
         }
         let awaits_archive = evidence.archiving.as_ref().is_some_and(|archiving| !archiving.is_true());
-        if shards.fault.is_some() || awaits_archive && validation.as_ref().is_ok_and(ValidStore::is_running) {
+        // The members of other shards don't trigger this store's reconcile.
+        let awaits_tokens = evidence.is_whole && evidence.tokens.as_ref().is_some_and(|tokens| !tokens.is_true());
+        if shards.fault.is_some()
+            || awaits_tokens
+            || awaits_archive && validation.as_ref().is_ok_and(ValidStore::is_running)
+        {
             next = next.min(jittered(SHARDS_RETRY));
         }
         if let Some(error) = outcome.failure.or(outcome.growth_failure) {

@@ -27,6 +27,10 @@ pub struct Status {
     pub tls: bool,
     /// Whether clients must authenticate.
     pub authentication: bool,
+    /// The first 16 bits of the SHA-256 of the token file in use, which tell its versions apart. `None` without such a
+    /// file, and if a token is so short that these bits would help to guess it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tokens_check: Option<u16>,
     /// The name of the engine.
     pub engine: String,
     /// The strategy of the thread pool.

@@ -64,6 +64,11 @@ impl Access {
         self.generation.fetch_add(1, Ordering::SeqCst);
     }
 
+    /// Tells which version of the token file is in use.
+    pub(crate) fn tokens_check(&self) -> Option<u16> {
+        self.credentials().check
+    }
+
     fn credentials(&self) -> RwLockReadGuard<'_, Credentials> {
         self.credentials.read().unwrap_or_else(PoisonError::into_inner)
     }

@@ -125,6 +125,7 @@ impl Server {
             has_tls: settings.tls.is_some(),
             evicts: settings.cache.is_some(),
             needs_authentication: settings.needs_authentication(),
+            access: Arc::clone(&checks.access),
             threads: settings.threads,
             data_dir: DataDir { path: data_dir.to_owned(), engine },
             started: Instant::now(),

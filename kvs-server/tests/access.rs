@@ -279,6 +279,19 @@ fn tokens_are_reloaded_and_an_invalid_file_keeps_the_old_ones() {
     assert_eq!(reader.ask(get).unwrap(), r#"{"ok":null}"#);
 }
 
+#[test]
+fn the_status_tells_the_tokens_in_use_apart_unless_one_is_short() {
+    let here = tempdir().unwrap();
+    let file = here.path().join("tokens");
+    std::fs::write(&file, "first-token-of-some-length").unwrap();
+    let server = Process::start(here.path(), &["--auth-tokens", "tokens"]);
+    let check =
+        || serde_json::from_str::<serde_json::Value>(&server.admin("/status").1).unwrap()["tokensCheck"].as_u64();
+    assert_eq!(check(), Some(0x9be9));
+    std::fs::write(&file, "short").unwrap();
+    until("the short token is loaded", || check().is_none().then_some(()));
+}
+
 /// Lists the files under `directory` that contain `needle`.
 fn files_with(directory: &Path, needle: &[u8]) -> Vec<std::path::PathBuf> {
     let mut found = Vec::new();

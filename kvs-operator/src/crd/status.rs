@@ -19,7 +19,7 @@ pub struct KvsStoreStatus {
     pub observed_generation: Option<i64>,
 
     /// Conditions of the store: Ready, Available, Progressing, Degraded, SpecAccepted, StorageResized,
-    /// ConfigurationWarning, Paused, with TLS also TLSReady, and with an archive also Archiving.
+    /// ConfigurationWarning, Paused, with TLS also TLSReady, with a token also TokensLoaded, and with an archive also Archiving.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "conditions_schema")]
     pub conditions: Vec<Condition>,

@@ -66,6 +66,8 @@ pub(super) struct Evidence {
     pub(super) fallback: Option<Fallback>,
     /// The condition `Archiving`, once the archiver is reconciled.
     pub(super) archiving: Option<ConditionValue>,
+    /// The condition `TokensLoaded`.
+    pub(super) tokens: Option<ConditionValue>,
 }
 
 impl Evidence {

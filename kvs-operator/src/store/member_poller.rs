@@ -101,6 +101,8 @@ struct Member {
     wanted_bytes: Option<u64>,
     /// What that response says about shards, without its counters.
     shards: Option<ShardsReport>,
+    /// See [`Status::tokens_check`].
+    tokens_check: Option<u16>,
 }
 
 impl Member {
@@ -120,6 +122,7 @@ impl Member {
             view: None,
             wanted_bytes: None,
             shards: None,
+            tokens_check: None,
         }
     }
 
@@ -146,7 +149,10 @@ impl Member {
         let shards = shards.map(|it| ShardsReport { copied_records: None, cross_slot_requests: BTreeMap::new(), ..it });
         let has_other_shards = self.shards != shards;
         self.shards = shards;
+        let tokens_check = status.and_then(|status| status.tokens_check);
+        let has_other_tokens = std::mem::replace(&mut self.tokens_check, tokens_check) != tokens_check;
         wants_other_size
+            || has_other_tokens
             || has_other_shards
             || before.as_ref().map(View::outline) != self.view.as_ref().map(View::outline)
     }
@@ -179,7 +185,8 @@ impl MemberPoller {
     /// * a volume is full or almost full, or has space again;
     /// * the leader or the membership of the group has changed;
     /// * a member has become unreachable, or reachable again;
-    /// * the map of the shards has changed.
+    /// * the map of the shards has changed;
+    /// * a member has loaded other tokens.
     #[must_use]
     pub fn new() -> (Self, mpsc::Receiver<ObjectRef<KvsStore>>) {
         let (wake, woken) = mpsc::channel(WAKE_QUEUE);
@@ -248,6 +255,11 @@ impl MemberPoller {
     /// The largest size that a member's volume should grow to, in bytes; `None` if all have enough room.
     pub(super) fn wanted_bytes(&self, store: &KvsStore) -> Option<u64> {
         self.members().get(&ObjectRef::from_obj(store))?.iter().filter_map(|member| member.wanted_bytes).max()
+    }
+
+    /// What a pod of a store has last reported about its tokens.
+    pub(super) fn tokens_check(&self, store: &ObjectRef<KvsStore>, pod: &str) -> Option<u16> {
+        self.members().get(store)?.iter().find(|member| member.pod == pod)?.tokens_check
     }
 
     /// The times that the stores have spent in their states. `run` forgets deleted stores.

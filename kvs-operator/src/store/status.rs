@@ -29,6 +29,7 @@ use super::evidence::Evidence;
 use super::observe::Observed;
 use super::restore::{BootstrapSource, has_restore_container};
 use super::shards::Summary;
+use super::tokens::TOKENS_LOADED;
 use super::validate::{ValidStore, ValidationError, image_tag};
 use super::volumes;
 use crate::crd::{ConditionType, Endpoints, KvsStore, KvsStoreSpec, KvsStoreStatus, Member, StorageStatus};
@@ -191,6 +192,7 @@ fn conditions<'a>(
         conditions.set(ConditionType::TlsReady.as_str(), tls_ready);
     }
     evidence.archiving.iter().for_each(|archiving| conditions.set(ARCHIVING, archiving.clone()));
+    evidence.tokens.iter().for_each(|tokens| conditions.set(TOKENS_LOADED, tokens.clone()));
     // When Ready becomes False, record an event only if no other event reports the cause. A node may report a server's
     // exit some time after the pod became unready. The late report changes only the message of Ready, so after an exit
     // a new message also triggers an event.

@@ -44,6 +44,8 @@ pub(crate) struct Credentials {
     any_certificate: Option<Grant>,
     /// The number of tokens that are short enough to be guessed.
     short_tokens: usize,
+    /// See [`Status::tokens_check`](kvs_protocol::status::Status::tokens_check).
+    pub(super) check: Option<u16>,
 }
 
 /// The structure of the token file, as serde parses it.
@@ -122,10 +124,12 @@ impl Credentials {
     /// [`ServerError::Configuration`], which names the file and the mistake but never quotes the file's content.
     pub(crate) fn read(path: &Path) -> Result<Self, ServerError> {
         let bytes = read_file("auth-tokens", path)?;
-        text_of(&bytes)
+        let credentials = text_of(&bytes)
             .map_err(str::to_owned)
             .and_then(|text| Self::parse(&text))
-            .map_err(|cause| file_error("auth-tokens", path, cause))
+            .map_err(|cause| file_error("auth-tokens", path, cause))?;
+        let [high, low, ..] = digest(&bytes);
+        Ok(Self { check: (credentials.short_tokens == 0).then_some(u16::from_be_bytes([high, low])), ..credentials })
     }
 
     /// Parses the file's text. If the text is a single word, that word is the only token and has the role `write`.

@@ -9,6 +9,7 @@ use kvs_engine::dynamic::Store;
 use kvs_protocol::status::{self, Status};
 use kvs_protocol::version::commit;
 
+use crate::access::Access;
 use crate::data_dir::DataDir;
 use crate::data_dir::volume::{MISSING, Volume, VolumeState};
 use crate::health::{Health, State};
@@ -25,6 +26,7 @@ pub(crate) struct AdminState {
     /// Whether the settings name a cache.
     pub(crate) evicts: bool,
     pub(crate) needs_authentication: bool,
+    pub(crate) access: Arc<Access>,
     pub(crate) threads: u32,
     pub(crate) data_dir: DataDir,
     pub(crate) started: Instant,
@@ -91,6 +93,7 @@ impl AdminState {
             evicts: self.evicts.then_some(true),
             tls: self.has_tls,
             authentication: self.needs_authentication,
+            tokens_check: self.access.tokens_check(),
             engine: self.metrics.labels.engine.into_str().to_owned(),
             pool: self.metrics.labels.pool.into_str().to_owned(),
             threads: self.threads,

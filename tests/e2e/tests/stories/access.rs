@@ -5,8 +5,10 @@ use std::time::Duration;
 use kube::ResourceExt as _;
 use kvs_e2e::forward::PortForward;
 use kvs_e2e::namespace::Namespace;
+use kvs_e2e::page::Page;
 use kvs_e2e::runner::TestResult;
 use kvs_e2e::store::{READY_LIMIT, Store, condition};
+use kvs_e2e::terminal::Terminal;
 use kvs_e2e::{Failure, NotYet, until};
 use kvs_protocol::config::CLIENT_PORT;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
@@ -65,6 +67,9 @@ pub(super) async fn token_and_tls(namespace: Namespace) -> TestResult {
         Err(NotYet(format!("log level reloaded: {has_level}; {}", output.stderr)))
     })
     .await?;
+    let commands = Page::read("docs/production.md")?.with("secured", "orders").block_commands();
+    let wait = commands.iter().find(|line| line.contains("TokensLoaded")).expect("the page waits for the condition");
+    Terminal::open(&store).await?.run(wait).await?;
     assert_eq!(store.pod().await?.uid().as_deref(), Some(pod.as_str()), "the pod must not be replaced");
     assert_eq!(store.server_status().await?["store"], store.full_name(), "the admin port must respond without a token");
 
