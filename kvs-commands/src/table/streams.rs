@@ -240,8 +240,9 @@ impl<'a> ReadOptions<'a> {
                 (Some("noack"), _) if has_group => options.needs_ack = false,
                 (Some("streams"), words @ 1..) if words % 2 == 0 => break,
                 (Some("streams"), 1..) => {
-                    let advice = "for each stream key an ID or '$' must be specified.";
-                    return Err(Failure::invalid(format_args!("Unbalanced XREAD list of streams: {advice}")));
+                    let (name, newest) = if has_group { ("xreadgroup", '>') } else { ("xread", '$') };
+                    let advice = format_args!("for each stream key an ID or '{newest}' must be specified.");
+                    return Err(Failure::invalid(format_args!("Unbalanced '{name}' list of streams: {advice}")));
                 }
                 _ => return Err(Failure::syntax()),
             }

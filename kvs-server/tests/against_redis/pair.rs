@@ -94,7 +94,9 @@ impl Pair {
         // After any number that is out of range, SORT of Redis 7.0 fails until `errno` is cleared. A cursor clears it.
         self.to_redis.ask(&Command::of("SSCAN missing 0"));
         let before = self.differences.len();
-        for command in commands {
+        // Redis 7.2 uses only 32 bits of this index in a small list, and so replaces the wrong element.
+        let is_long = |word: &Vec<u8>| str::from_utf8(word).is_ok_and(|it| it.parse::<i64>().is_ok() && it.len() > 9);
+        for command in commands.iter().filter(|it| it.called() != "LSET" || !it.0.iter().any(is_long)) {
             self.compare(command);
         }
         if self.differences.len() > before {
@@ -133,7 +135,9 @@ impl Pair {
     /// Whether two replies match. Our error may have advice at its end, and a time may differ by its tolerance.
     fn agree(&self, command: &Command, redis: &Frame, ours: &Frame) -> bool {
         if let (Some(redis), Some(ours)) = (redis.error(), ours.error()) {
-            let is_free = command.0.get(1).is_some_and(|script| script.ends_with(ANY_WORDING));
+            // The server has the words of Redis 7.2 for this error of 7.0.
+            let is_free = redis.starts_with(b"ERR Unbalanced XREAD")
+                || command.0.get(1).is_some_and(|script| script.ends_with(ANY_WORDING));
             let end = match is_free {
                 true => redis.iter().position(|byte| *byte == b' '),
                 false => redis.iter().rposition(|byte| !b" .".contains(byte)),

@@ -9,6 +9,7 @@ use crate::network::free_address;
 use crate::waiting::until;
 
 /// Debian's package redis-tools has the server under this name. The program acts as a server under any other name.
+/// The variable `KVS_REDIS` names another program.
 const PROGRAM: &str = "/usr/bin/redis-check-rdb";
 
 /// A running Redis without persistence, killed when the test ends.
@@ -23,7 +24,7 @@ impl Redis {
     /// Starts Redis in a directory with these settings, and waits until it listens.
     pub fn start(directory: &Path, settings: &[&str]) -> Self {
         let addr = free_address();
-        let mut command = Command::new(PROGRAM);
+        let mut command = Command::new(std::env::var_os("KVS_REDIS").unwrap_or_else(|| PROGRAM.into()));
         command.arg0("redis-server").args(["--bind", "127.0.0.1", "--save", "", "--port", &addr.port().to_string()]);
         // SORT uses the locale.
         command.args(settings).env("LC_ALL", "C").current_dir(directory).stdout(Stdio::null());
