@@ -96,9 +96,13 @@ fn a_named_cache_is_evicted_before_any_write_is_refused() {
             [ok(), ok()]
         );
         subscriber.ask(&["PSUBSCRIBE", "__keyevent@0__:*"]);
-        let (page, turns) = ("x".repeat(400_000), 300);
+        let (page, turns, mut caching) = ("x".repeat(400_000), 300, connect());
+        caching.run("HELLO 3");
         for turn in 0..turns {
             assert_eq!(client.ask(&["SET", &format!("page:{turn}"), &page]), ok(), "{turn}");
+            if turn == 0 {
+                assert_eq!(["CLIENT TRACKING ON", "EXISTS page:0"].map(|line| caching.run(line)), [ok(), Number(1)]);
+            }
             assert_eq!(apart.ask(&["HSET", &turn.to_string(), "body", &page]), Number(1), "{turn}");
             assert_eq!(client.ask(&["SET", &format!("session:{turn}"), "ann"]), ok());
             assert_eq!(client.ask(&["LPUSH", "jobs", "job"]), Number(turn + 1));
@@ -112,6 +116,8 @@ fn a_named_cache_is_evicted_before_any_write_is_refused() {
         );
         let Some(Array(event)) = subscriber.reply() else { panic!("no event") };
         assert_eq!(event[2..], [bulk("__keyevent@0__:evicted"), bulk("page:0")]);
+        let pushed: Vec<_> = caching.frame().unwrap().items.into_iter().map(Reply::from).collect();
+        assert_eq!(pushed, [bulk("invalidate"), Array(vec![bulk("page:0")])]);
         // The head of a growing collection never gets old.
         for turn in 0..turns {
             assert_eq!(client.ask(&["HSET", "page:all", &turn.to_string(), &page]), Number(1), "{turn}");

@@ -130,6 +130,18 @@ fn a_released_store_keeps_all_its_data_through_three_shards() {
 
 #[test]
 #[ignore = "needs several servers and much time; make test-all runs it"]
+fn a_move_invalidates_the_values_that_a_client_caches() {
+    let store = start(2);
+    let mut client = store.connect(0);
+    client.run("HELLO 3");
+    assert_eq!(["SET b 1", "CLIENT TRACKING ON", "GET b"].map(|line| client.run(line)), [ok(), ok(), bulk("1")]);
+    store.settle(3);
+    let pushed: Vec<_> = client.frame().unwrap().items.into_iter().map(Reply::from).collect();
+    assert_eq!(pushed, [bulk("invalidate"), Reply::Null]);
+}
+
+#[test]
+#[ignore = "needs several servers and much time; make test-all runs it"]
 fn a_request_must_stay_in_one_slot_of_the_shard_that_gets_it() {
     let store = start(3);
     let (mut client, moved) = (store.connect(0), format!("MOVED 15495 {}", store.addrs[1][0]));
