@@ -36,6 +36,7 @@ mod lifecycle;
 mod maintenance;
 mod metrics;
 mod monitoring;
+mod moving;
 mod namespaced;
 mod nodes;
 mod overrides;
@@ -141,6 +142,7 @@ fn more_parallel_tests() -> Vec<Test> {
             .with_limit(PAGE_LIMIT),
         Test::new("going_back_after_a_deleted_namespace", going_back::deleted_namespace_returns).with_limit(PAGE_LIMIT),
         Test::new("going_back_with_the_commands_of_the_documents", commands::of_archives).with_limit(PAGE_LIMIT),
+        Test::new("the_job_of_the_documents_moves_from_redis", moving::job_follows_redis),
         Test::new("a_lost_shard_is_forfeited", shards::lost_shard_is_forfeited),
         Test::new("a_lost_pod_does_not_get_a_wrong_image", group_faults::pod_is_lost_beside_a_wrong_image),
         Test::new("a_group_without_dns_is_diagnosed_and_repaired", group_faults::dns_is_broken),

@@ -38,23 +38,18 @@ impl S3Server {
     /// Starts a server. `scheme` is `http` or `https`.
     pub(super) async fn start(namespace: &Namespace, scheme: &str) -> Result<Self, Failure> {
         let settings = &namespace.cluster.settings;
-        let url =
-            namespace.kubectl(["config", "view", "--output=jsonpath={.clusters[0].cluster.server}"]).succeed().await?;
-        let host = url.trim_start_matches("https://").split(':').next().unwrap_or_default();
-        let address = format!("{host}:{}", NEXT_PORT.fetch_add(1, Ordering::Relaxed));
+        let (host, port) = address_for_pods(namespace).await?;
+        let address = format!("{host}:{port}");
         let directory = tempfile::tempdir().map_err(Failure::io("creating the S3 server's directory"))?;
         fs::create_dir_all(directory.path().join("buckets").join(BUCKET)).map_err(Failure::io("creating a bucket"))?;
-        let cluster = settings.kubeconfig.parent().and_then(Path::file_name).unwrap_or_default();
-        let mut program = Program::new(Path::new("nsenter"), directory.path())
-            .current_directory(directory.path())
+        let mut program = beside_the_cluster(namespace, directory.path())
             .env_var("ROOT_ACCESS_KEY", KEY_ID)
             .env_var("ROOT_SECRET_KEY", SECRET_KEY)
-            .args([format!("--net=/run/netns/kvs-{}", cluster.display())])
             .args([settings.tools.join("versitygw")])
             .args(["--quiet", "--port", &address]);
         let mut certificate = String::new();
         if scheme == "https" {
-            certificate = write_certificate(host, directory.path())?;
+            certificate = write_certificate(&host, directory.path())?;
             // The paths must be absolute, because the server changes its working directory.
             let (chain, key) = (directory.path().join("server.pem"), directory.path().join("server.key"));
             program = program.args([Path::new("--cert"), &chain, Path::new("--key"), &key]);
@@ -92,6 +87,21 @@ impl S3Server {
     pub(super) fn file(&self, key: &str) -> PathBuf {
         self.directory.path().join("buckets").join(BUCKET).join(key)
     }
+}
+
+/// An unused address at which pods reach a server that runs [beside the cluster](beside_the_cluster).
+pub(super) async fn address_for_pods(namespace: &Namespace) -> Result<(String, u16), Failure> {
+    let url =
+        namespace.kubectl(["config", "view", "--output=jsonpath={.clusters[0].cluster.server}"]).succeed().await?;
+    let host = url.trim_start_matches("https://").split(':').next().unwrap_or_default();
+    Ok((host.to_owned(), NEXT_PORT.fetch_add(1, Ordering::Relaxed)))
+}
+
+/// Runs its arguments in the network namespace of the cluster.
+pub(super) fn beside_the_cluster(namespace: &Namespace, directory: &Path) -> Program {
+    let cluster = namespace.cluster.settings.kubeconfig.parent().and_then(Path::file_name).unwrap_or_default();
+    let network = format!("--net=/run/netns/kvs-{}", cluster.display());
+    Program::new(Path::new("nsenter"), directory).current_directory(directory).args([network])
 }
 
 /// Writes a self-signed certificate for `host` and its key. Returns the certificate.
