@@ -34,7 +34,7 @@ pub struct Flags {
     /// Throughput: discard a measurement during which the machine was busier than this, in percent
     #[arg(long, default_value_t = 90.0)]
     pub max_busy: f64,
-    /// Throughput: the number of keys. Moves: the smaller number of keys; the larger one is ten times as high
+    /// Moves: the smaller number of keys; the larger one is ten times as high
     #[arg(long, default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(100..))]
     pub keys: u64,
     /// Capacity: the size of each volume

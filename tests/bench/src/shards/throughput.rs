@@ -1,5 +1,6 @@
 //! Measures requests per second and CPU time per request, while each server has the same CPU limit. All stores run
-//! throughout, and take turns under load.
+//! throughout, and take turns under each load in each round. The loads have equally many keys, so on one shard the hot
+//! slot is the same work as `SET`.
 //!
 //! Invariant: a measurement counts only if the machine had idle time, so that the limit was the bottleneck.
 
@@ -19,8 +20,8 @@ const SHARDS: [usize; 3] = [1, 2, 4];
 /// The connections to each shard, and the requests in the pipeline of each.
 const CONNECTIONS: usize = 16;
 const DEPTH: usize = 32;
-/// The number of keys in the hot slot. A round logs each key once, so they must far outnumber the requests in flight.
-const HOT_KEYS: usize = 5000;
+/// The number of keys of a load. A round logs each key once, so they must far outnumber the requests in flight.
+const KEYS: u64 = 20_000;
 
 struct Workload {
     name: &'static str,
@@ -38,21 +39,22 @@ const WORKLOADS: [Workload; 3] = [
 struct Cell<'a> {
     cluster: &'a Cluster,
     routes: Routes,
+    group: fn(u64) -> Group,
     /// Requests per second, and nanoseconds of CPU time per request, of each round that counts.
     rates: Vec<u64>,
     cpu_ns: Vec<u64>,
 }
 
 pub fn run(flags: &Flags) -> Result<()> {
-    let mut clusters = Vec::new();
+    let in_one_slot = (KEYS..).filter(|number| slot_of(&key(*number)) == 0);
+    let (mut clusters, hot) = (Vec::new(), Vec::from_iter(in_one_slot.take(KEYS as usize)));
     for (system, shards) in System::ALL.into_iter().flat_map(|system| SHARDS.map(|shards| (system, shards))) {
         let shape = Shape { shards, owners: shards, members: flags.members.into() };
         let mut cluster = Cluster::start(flags, system, shape, &flags.directory.join(format!("{system:?}-{shards}")))?;
-        fill(&cluster.route(0..flags.keys)?, VALUE_BYTES)?.map_or(Ok(()), Err)?;
+        fill(&cluster.route((0..KEYS).chain(hot.iter().copied()))?, VALUE_BYTES)?.map_or(Ok(()), Err)?;
         cluster.shards.iter_mut().flatten().try_for_each(|server| server.limit(flags.cores))?;
         clusters.push(cluster);
     }
-    let hot: Vec<u64> = (0..).filter(|number| slot_of(&key(*number)) == slot_of(&key(0))).take(HOT_KEYS).collect();
     println!(
         "\nThroughput, emulated: each server has {} of a core. Each shard has {} member(s), and {CONNECTIONS} connections with \
          pipelines of {DEPTH}.\nValues have {VALUE_BYTES} bytes. A cell has requests/s, their ratio to one shard, and the CPU time of \
@@ -60,23 +62,22 @@ pub fn run(flags: &Flags) -> Result<()> {
         flags.cores, flags.members, flags.rounds, flags.seconds
     );
     println!("| load | system | 1 shard | 2 shards | 4 shards |\n|---|---|--:|--:|--:|");
-    let mut discarded = 0;
-    for workload in WORKLOADS {
-        let mut cells = Vec::new();
+    let (mut cells, mut discarded) = (Vec::new(), 0);
+    for Workload { group, is_hot, .. } in WORKLOADS {
         for cluster in &clusters {
-            let routes =
-                if workload.is_hot { cluster.route(hot.iter().copied()) } else { cluster.route(0..flags.keys) }?;
-            cells.push(Cell { cluster, routes, rates: Vec::new(), cpu_ns: Vec::new() });
+            let routes = if is_hot { cluster.route(hot.iter().copied()) } else { cluster.route(0..KEYS) }?;
+            cells.push(Cell { cluster, routes, group, rates: Vec::new(), cpu_ns: Vec::new() });
         }
-        for _ in 0..flags.rounds {
-            for cell in &mut cells {
-                discarded += u32::from(!cell.measure(flags, workload.group)?);
-            }
+    }
+    for _ in 0..flags.rounds {
+        for cell in &mut cells {
+            discarded += u32::from(!cell.measure(flags)?);
         }
-        for (system, row) in System::ALL.iter().zip(cells.chunks(SHARDS.len())) {
-            let texts: Vec<_> = row.iter().map(|cell| cell.text(row[0].rate())).collect();
-            println!("| {} | {} | {} |", workload.name, system.name(), texts.join(" | "));
-        }
+    }
+    let names = WORKLOADS.iter().flat_map(|workload| System::ALL.map(|system| (workload.name, system.name())));
+    for ((load, system), row) in names.zip(cells.chunks(SHARDS.len())) {
+        let texts: Vec<_> = row.iter().map(|cell| cell.text(row[0].rate())).collect();
+        println!("| {load} | {system} | {} |", texts.join(" | "));
     }
     println!("\nDiscarded measurements, in which the machine was more than {} % busy: {discarded}.", flags.max_busy);
     Ok(())
@@ -84,10 +85,10 @@ pub fn run(flags: &Flags) -> Result<()> {
 
 impl Cell<'_> {
     /// Runs one round. Returns whether it counts.
-    fn measure(&mut self, flags: &Flags, group: fn(u64) -> Group) -> Result<bool> {
+    fn measure(&mut self, flags: &Flags) -> Result<bool> {
         let cpu_time = || self.cluster.servers().map(|it| it.watched().cpu_time()).sum::<std::io::Result<Duration>>();
         let (cpu_before, (idle_before, all_before)) = (cpu_time()?, machine_ticks()?);
-        let outcomes = drive(&self.routes, Duration::from_secs(flags.seconds), VALUE_BYTES, group)?;
+        let outcomes = drive(&self.routes, Duration::from_secs(flags.seconds), VALUE_BYTES, self.group)?;
         let (cpu, (idle, all)) = (cpu_time()? - cpu_before, machine_ticks()?);
         outcomes.iter().find_map(Outcome::trouble).map_or(Ok(()), Err)?;
         if 100.0 * (1.0 - (idle - idle_before) / (all - all_before)) > flags.max_busy {
