@@ -76,9 +76,15 @@ struct State {
 }
 
 impl Inbox {
-    /// Moves up to `room_bytes` of the frames to the connection's output, of which the client has not read
-    /// `unread_bytes`. That may end inside of a frame, so call it without a limit before any reply is written.
-    pub fn write(&self, version: Version, unread_bytes: usize, mut room_bytes: usize, out: &mut Vec<u8>) {
+    /// Moves the frames to the connection's output, of which the client has not read `unread_bytes`.
+    pub fn write(&self, version: Version, unread_bytes: usize, out: &mut Vec<u8>) {
+        self.write_some(version, unread_bytes, usize::MAX, out);
+    }
+
+    /// Like [`write`](Self::write), for up to `room_bytes`. That may end inside of a frame, so call it without a limit
+    /// before any reply is written.
+    #[doc(hidden)]
+    pub fn write_some(&self, version: Version, unread_bytes: usize, mut room_bytes: usize, out: &mut Vec<u8>) {
         let state = &mut *self.lock();
         state.unread_bytes = state.unread_bytes.min(unread_bytes);
         while let Some(frame) = state.frames.front().filter(|_| room_bytes > 0) {
@@ -195,9 +201,9 @@ mod tests {
         for inbox in &inboxes {
             assert_eq!(held_bytes.load(Ordering::Relaxed), 14);
             let mut out = Vec::new();
-            inbox.write(Version::Three, 0, 5, &mut out);
+            inbox.write_some(Version::Three, 0, 5, &mut out);
             assert_eq!(out, b">1\r\n$");
-            inbox.write(Version::Three, 5, usize::MAX, &mut out);
+            inbox.write(Version::Three, 5, &mut out);
             assert_eq!(out, b">1\r\n$4\r\nnews\r\n");
         }
         assert_eq!(held_bytes.load(Ordering::Relaxed), 0);

@@ -75,12 +75,9 @@ impl Connection {
 
     pub(crate) fn write_messages(&self, out: &mut Vec<u8>) {
         if let Some(subscriber) = self.host.client().subscriber() {
-            subscriber.inbox().write(self.host.client().version(), 0, usize::MAX, out);
+            subscriber.inbox().write(self.host.client().version(), 0, out);
         }
-        self.host
-            .client()
-            .invalidations()
-            .inspect(|inbox| inbox.write(self.host.client().version(), 0, usize::MAX, out));
+        self.host.client().invalidations().inspect(|inbox| inbox.write(self.host.client().version(), 0, out));
     }
 
     fn run(&self, request: Request) -> kvs_engine::Result<Outcome> {

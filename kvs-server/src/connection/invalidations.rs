@@ -36,5 +36,5 @@ pub(super) fn write(buffers: &mut Buffers) {
     let (unread_bytes, mut dropped) = (writer.output.unread().len(), Vec::new());
     // RESP2 has no pushes.
     let out = if client.version() == Version::Three { writer.output.tail() } else { &mut dropped };
-    client.invalidations().inspect(|inbox| inbox.write(Version::Three, unread_bytes, held.bytes, out));
+    client.invalidations().inspect(|inbox| inbox.write_some(Version::Three, unread_bytes, held.bytes, out));
 }

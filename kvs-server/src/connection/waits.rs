@@ -108,7 +108,7 @@ pub(super) fn write_messages(intake: &Intake, buffers: &mut Buffers) {
     {
         let room_bytes = if has_invalidations { usize::MAX } else { room_for_messages(intake, buffers) };
         let output = &mut buffers.writer.output;
-        subscriber.inbox().write(client.version(), output.unread().len(), room_bytes, output.tail());
+        subscriber.inbox().write_some(client.version(), output.unread().len(), room_bytes, output.tail());
     }
     if has_invalidations {
         invalidations::write(buffers);
