@@ -261,8 +261,8 @@ impl Handler {
         let _ = self.slow.spawn(job);
     }
 
-    /// Runs one decoded request: checks its permission, puts it into the engine's terms, and submits it to the next
-    /// batch. `responses` gets the reply at once, or when the write is durable.
+    /// Runs one decoded request: checks its permission, puts it into the engine's terms, and submits it to the
+    /// store. `responses` gets the reply at once, or when the write is durable.
     pub(crate) fn handle(&self, request: Request, number: u64, session: &Session, responses: &Arc<ResponseQueue>) {
         let name = || if let Request::Verb(verb, _) = &request { verb.name().as_str() } else { "this command" };
         if let Err(refusal) = session.authorize(request.role(), || request.scope(), name) {

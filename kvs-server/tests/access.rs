@@ -290,6 +290,7 @@ fn the_status_tells_the_tokens_in_use_apart_unless_one_is_short() {
     assert_eq!(check(), Some(0x9be9));
     std::fs::write(&file, "short").unwrap();
     until("the short token is loaded", || check().is_none().then_some(()));
+    until("the log warns of it", || server.log().contains("short enough to be guessed").then_some(()));
 }
 
 /// Lists the files under `directory` that contain `needle`.

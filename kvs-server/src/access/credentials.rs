@@ -104,6 +104,11 @@ impl Credentials {
         let Some(path) = &settings.auth_tokens else {
             return Ok(settings.needs_authentication().then(Self::of_any_certificate));
         };
+        Self::load(path).map(Some)
+    }
+
+    /// Like [`read`](Self::read), and warns of short tokens.
+    pub(crate) fn load(path: &Path) -> Result<Self, ServerError> {
         let credentials = Self::read(path)?;
         if let short @ 1.. = credentials.short_tokens {
             tracing::warn!(
@@ -111,7 +116,7 @@ impl Credentials {
                 "some tokens are short enough to be guessed; generate tokens with openssl rand -hex 32"
             );
         }
-        Ok(Some(credentials))
+        Ok(credentials)
     }
 
     fn of_any_certificate() -> Self {

@@ -1,5 +1,5 @@
-//! Defines `Writes`, which takes a request about keys to the store: [`Writes::submit`] lets it wait for others, and
-//! [`Writes::commit`] stores them as one batch. Reads take the same way, because a read removes an expired key.
+//! Defines `Writes`, which takes a request about keys to the store: [`Writes::submit`] sends it on its [`Way`],
+//! and [`Writes::commit`] stores those that have waited as one batch. Reads come here too: one may remove an expired key.
 //!
 //! Invariant: a thread that has submitted a write [commits](super::write_coalescer) before it goes idle.
 

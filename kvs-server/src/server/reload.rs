@@ -152,7 +152,7 @@ impl Reloader {
 }
 
 fn reload_tokens(path: &Path, access: &Access, shared: &Shared) -> Result<String, ServerError> {
-    let credentials = Credentials::read(path)?;
+    let credentials = Credentials::load(path)?;
     let (tokens, certificates) = credentials.counts();
     access.replace(credentials);
     shared.connections.wake_all();
