@@ -181,10 +181,20 @@ fn a_journal_survives_changes_of_the_leader_and_retires_without_an_event() {
             has_led_again |= length >= 200;
         }
         servers.compare_stores().await;
+        // A push that writes whole pages leaves a journal without records, whose range is such as `+19-19`.
+        let has_records = |head: &[u8]| {
+            let mut numbers = head.rsplit(|byte| b"+-".contains(byte));
+            has_journal(head) && numbers.next() != numbers.next()
+        };
+        while !has_records(&head(leader).value) {
+            length += 1;
+            assert!(length < 300 && enqueue(leader, length).await == number(length));
+            servers.compare_stores().await;
+        }
         let (before, recorders) = (head(leader), [0, 1, 2].map(|machine| record(servers, machine)));
         assert_eq!(servers.run(leader, Script::Retire("list".to_owned())).await, number(0));
         servers.compare_stores().await;
-        assert!(has_journal(&before.value) && head(leader) != before);
+        assert!(head(leader) != before);
         assert_eq!([0, 1, 2].map(head), [leader; 3].map(head));
         assert_eq!(recorders.map(|recorder| recorder.0.locked().len()), [0; 3]);
         for element in 1..=length {
