@@ -60,6 +60,8 @@ fn the_largest_transactions_cause_no_election_with_round_trips_of_50_ms() {
     Network::with(|network| {
         let members = Members::start_in(tempfile::tempdir().unwrap(), Some(network));
         impair(&members, &[Impairment::RoundTripMs(50)]);
+        // TCP's BBR remembers the shortest round trip for 10 s, and would send only 0.5 MB a second meanwhile.
+        std::thread::sleep(Duration::from_secs(12));
         assert_large_writes_cause_no_election(&members);
     });
 }
