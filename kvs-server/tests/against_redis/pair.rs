@@ -96,7 +96,8 @@ impl Pair {
         let before = self.differences.len();
         // Redis 7.2 uses only 32 bits of this index in a small list, and so replaces the wrong element.
         let is_long = |word: &Vec<u8>| str::from_utf8(word).is_ok_and(|it| it.parse::<i64>().is_ok() && it.len() > 9);
-        for command in commands.iter().filter(|it| it.called() != "LSET" || !it.0.iter().any(is_long)) {
+        let is_debians = std::env::var_os("KVS_REDIS").is_none();
+        for command in commands.iter().filter(|it| is_debians || it.called() != "LSET" || !it.0.iter().any(is_long)) {
             self.compare(command);
         }
         if self.differences.len() > before {
