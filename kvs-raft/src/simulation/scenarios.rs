@@ -172,6 +172,21 @@ fn pipelined_writes_wait_for_the_next_leader_and_keep_their_order() {
 }
 
 #[test]
+fn a_write_that_arrives_as_a_pause_ends_comes_after_those_of_the_pause() {
+    with_group(3, 1, async |servers, leader| {
+        let set = |value: &str| servers.execute(leader, Operation::Set { key: b"key".into(), value: value.into() });
+        servers.pause(leader);
+        let first = set("first");
+        sleep(ms(1)).await;
+        let second = set("second");
+        servers.start(leader).await;
+        join(first, second).await;
+        let read = servers.execute(leader, Operation::Get { key: b"key".into() }).await;
+        assert_eq!(read, Some(Ok(Outcome::Value(Some(b"second".into())))));
+    });
+}
+
+#[test]
 fn connections_are_kept_and_a_missing_member_is_retried_once_a_second() {
     with_group(3, 1, async |servers, leader| {
         let attempts_in_ten_seconds = async || {

@@ -2,10 +2,11 @@
 //! machines form the group. The stores and logs are real files in a temporary directory.
 
 use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use kvs_engine::{
@@ -42,6 +43,8 @@ struct Server {
     /// The directory of the member's store when the server started.
     first_store: Option<String>,
     stopped: Arc<Notify>,
+    /// The requests that the server has not read yet, in the order of their arrival.
+    unread: Arc<Mutex<VecDeque<(Work, Completion)>>>,
 }
 
 pub(super) struct Servers {
@@ -123,7 +126,7 @@ impl Servers {
             process.synced_sequence.store(frontend.log.last_sequence(), Ordering::Relaxed);
             let node = Node::start(frontend, own, network).await.unwrap();
             let (first_store, stopped) = (node.local().metadata().store, Arc::new(Notify::new()));
-            let server = Server { process: Arc::clone(&process), node, first_store, stopped };
+            let server = Server { process: Arc::clone(&process), node, first_store, stopped, unread: Arc::default() };
             let Server { node, stopped, .. } = server.clone();
             drop(spawn(async move {
                 run(node, listener, Arc::new(Script::read)).await;
@@ -251,10 +254,12 @@ impl Servers {
 
     pub(super) fn submit(&self, machine: usize, work: Work) -> impl Future<Output = Option<Result<Outcome>>> + use<> {
         let client_timeout = self.client_timeout.get();
-        let result_task = self.server(machine).map(|Server { process, node, .. }| {
+        let result_task = self.server(machine).map(|Server { process, node, unread, .. }| {
+            let (sender, result) = oneshot::channel();
+            unread.lock().unwrap().push_back((work, Completion::call(move |result| drop(sender.send(result)))));
             spawn(process.run(async move {
-                let (sender, result) = oneshot::channel();
-                let completion = Completion::call(move |result| drop(sender.send(result)));
+                // When a pause ends, a new task may run before the suspended ones. So each reads the oldest request.
+                let (work, completion) = unread.lock().unwrap().pop_front()?;
                 node.frontend.enqueue(work, Origin::Local, completion);
                 node.frontend.queue.wake();
                 result.await.ok()
