@@ -247,16 +247,7 @@ impl History {
                     servers.exit_if_failed(victim).await;
                 }
             }
-            Fault::ClockJump => {
-                let Some(leader) = servers.leader() else { return };
-                let follower = (leader + 1 + random_below(servers.listed.get() - 1)) % servers.listed.get();
-                sleep(Duration::from_secs(2)).await;
-                servers.times[follower].store(HOUR_MS, Ordering::Relaxed);
-                wait_up_to(1_500).await;
-                servers.times[follower].store(0, Ordering::Relaxed);
-                let times = (0..MACHINES).filter_map(|machine| Some(servers.node(machine)?.own.clock.now()));
-                assert!(times.take(servers.listed.get()).all(|time| time < HOUR_MS), "a follower's clock has counted");
-            }
+            Fault::ClockJump => jump_clock_of_follower(servers).await,
             Fault::MemberListChange => {
                 let others: Vec<usize> = [1, 3, 5].into_iter().filter(|size| *size != servers.listed.get()).collect();
                 servers.listed.set(others[random_below(2)]);
@@ -268,6 +259,23 @@ impl History {
                 }
             }
         }
+    }
+}
+
+/// Sets the clock of a follower's machine ahead for a while, and checks that no member takes that time.
+async fn jump_clock_of_follower(servers: &Servers) {
+    let leader_and_term = || servers.leader().and_then(|leader| Some((leader, servers.node(leader)?.local().term())));
+    let times = || (0..servers.listed.get()).filter_map(|machine| Some(servers.node(machine)?.own.clock.now()));
+    let Some((leader, term)) = leader_and_term() else { return };
+    let follower = (leader + 1 + random_below(servers.listed.get() - 1)) % servers.listed.get();
+    sleep(Duration::from_secs(2)).await;
+    let ahead = times().max().unwrap() + HOUR_MS;
+    servers.times[follower].store(ahead, Ordering::Relaxed);
+    wait_up_to(1_500).await;
+    servers.times[follower].store(0, Ordering::Relaxed);
+    // An election may have made the follower the leader, whose clock does count.
+    if leader_and_term() == Some((leader, term)) {
+        assert!(times().all(|time| time < ahead), "a follower's clock has counted");
     }
 }
 
