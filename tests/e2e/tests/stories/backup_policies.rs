@@ -67,7 +67,8 @@ async fn back_up_beside_sidecar(namespace: &Namespace) -> TestResult {
     until("the policy adds the sidecar", READY_LIMIT, async || {
         let create = namespace.kubectl(["create", "--dry-run=server", "--output=json", "--filename", "-"]);
         let pod = create.input(PROBE).succeed().await?;
-        if pod.contains("a-sidecar") { Ok(()) } else { Err(NotYet(pod)) }
+        // The name of the namespace ends with these words too.
+        if pod.contains("\"a-sidecar\"") { Ok(()) } else { Err(NotYet(pod)) }
     })
     .await?;
     back_up_orders(namespace, "monday", "").await?;
@@ -75,6 +76,7 @@ async fn back_up_beside_sidecar(namespace: &Namespace) -> TestResult {
     let path = monday.data["status"]["path"].as_str().unwrap_or_default();
     let listed = plugin(&namespace.store("orders"), "backups", &["orders"]).succeed().await?;
     assert!(listed.contains(path), "{listed}");
+    namespace.kubectl(["wait", "job/monday-backup", "--for=delete", "--timeout=50s"]).succeed().await?;
 
     // The directory of this backup can't be created, because its parent is a file.
     let doomed = json!({
