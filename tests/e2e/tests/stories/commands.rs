@@ -301,12 +301,13 @@ async fn troubleshoot(namespace: &Namespace) -> TestResult {
 fn troubleshooting_commands(values: &[(&str, &str)]) -> Result<BTreeSet<String>, Failure> {
     let mut steps = Page::read("docs/troubleshooting.md")?.steps();
     steps.extend(Page::read("docs/runbooks.md")?.steps());
-    steps.extend(Page::read("docs/connect.md")?.steps());
     let lines = steps.into_iter().filter_map(|step| match step {
-        // tests/bin/documents runs the examples of redis-cli.
-        Step::Command(line) if !line.starts_with("redis-cli ") => Some(line),
-        _ => None,
+        Step::Command(line) => Some(line),
+        Step::Manifest(_) => None,
     });
+    // tests/bin/documents runs the other examples of this page.
+    let mut connecting = Page::read("docs/connect.md")?.inline_code();
+    connecting.retain(|code| code.starts_with("kubectl "));
     let fill_in = |line: String| values.iter().fold(line, |line, (name, value)| line.replace(name, value));
-    Ok(lines.map(fill_in).collect())
+    Ok(lines.chain(connecting).map(fill_in).collect())
 }
