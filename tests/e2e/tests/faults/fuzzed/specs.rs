@@ -4,6 +4,7 @@
 //! Invariants: the same seed generates the same specs. A spec that is not invalid on purpose always satisfies the
 //! schema, but may still violate a validation rule.
 
+use regex::Regex;
 use serde_json::{Map, Value, json};
 
 /// Values for strings that the schema does not restrict.
@@ -21,6 +22,8 @@ const STRINGS: [&str; 12] = [
     "3",
     "ümläut",
 ];
+/// Values for strings with a pattern. Each pattern of the schema must match one of them.
+const WORDS: [&str; 8] = ["a", "orders", "x1", "token", "36h", "KEA", "shop/orders", "http://127.0.0.1:9"];
 /// Valid and invalid quantities.
 const QUANTITIES: [&str; 12] = ["64Mi", "1Gi", "1024Mi", "2G", "0", "-1Gi", "1e3", "1Ki", "2Ti", "0.5", "lots", "100m"];
 /// Values for fields in which the schema accepts only quantities.
@@ -188,11 +191,13 @@ fn bound(number: &Value) -> Option<i64> {
     number.as_f64().map(|bound| bound as i64)
 }
 
-/// A string with a valid length and pattern. Every pattern in the schema accepts lower-case letters.
+/// A string with a valid length and pattern.
 fn text(schema: &Value, rng: &mut Rng) -> String {
     let maximum = usize::try_from(schema["maxLength"].as_u64().unwrap_or(63)).unwrap_or(63);
-    if schema.get("pattern").is_some() {
-        return ["a", "orders", "x1", "token"][rng.below(4)].to_owned();
+    if let Some(pattern) = schema["pattern"].as_str().map(|pattern| Regex::new(pattern).unwrap()) {
+        let words: Vec<&str> = WORDS.into_iter().filter(|word| pattern.is_match(word)).collect();
+        assert!(!words.is_empty(), "add a value for {pattern} to WORDS");
+        return (*rng.choose(&words)).to_owned();
     }
     // In this schema, only quantities have a maximum length of 20 or less.
     if maximum <= 20 {
