@@ -312,7 +312,8 @@ fn results_are_linearizable_under_random_faults() {
     let (results, faults) = totals.into_inner().unwrap();
     eprintln!("{seeds} histories, {results} results, {faults:?}");
     let all = FAULTS.len() + SINGLE_FAULTS.len();
-    assert!(faults.len() >= sized(ROUNDS, all, all), "only some kinds of faults happened");
+    // Ten histories may lack one of the rarer faults.
+    assert!(faults.len() >= sized(ROUNDS, FAULTS.len(), all), "only some kinds of faults happened");
     assert!(results > 200 * seeds, "the members served between the faults");
 }
 
