@@ -194,7 +194,8 @@ fn bound(number: &Value) -> Option<i64> {
 /// A string with a valid length and pattern.
 fn text(schema: &Value, rng: &mut Rng) -> String {
     let maximum = usize::try_from(schema["maxLength"].as_u64().unwrap_or(63)).unwrap_or(63);
-    if let Some(pattern) = schema["pattern"].as_str().map(|pattern| Regex::new(pattern).unwrap()) {
+    if let Some(pattern) = schema["pattern"].as_str() {
+        let pattern = Regex::new(pattern).expect("the API server has accepted the pattern");
         let words: Vec<&str> = WORDS.into_iter().filter(|word| pattern.is_match(word)).collect();
         assert!(!words.is_empty(), "add a value for {pattern} to WORDS");
         return (*rng.choose(&words)).to_owned();
