@@ -295,7 +295,7 @@ fn results_are_linearizable_under_random_faults() {
     if let Ok(seed) = std::env::var("KVS_SEED") {
         return drop(History::run(seed.parse().unwrap()));
     }
-    let seeds = sized(2, 10, 500);
+    let seeds = sized(2, 20, 500);
     let (next, totals) = (AtomicU64::new(0), Mutex::new((0, BTreeMap::<Fault, u64>::new())));
     let run_seeds = || {
         while let seed = Seed(next.fetch_add(1, Ordering::Relaxed))
@@ -312,8 +312,7 @@ fn results_are_linearizable_under_random_faults() {
     let (results, faults) = totals.into_inner().unwrap();
     eprintln!("{seeds} histories, {results} results, {faults:?}");
     let all = FAULTS.len() + SINGLE_FAULTS.len();
-    // Ten histories may lack one of the rarer faults.
-    assert!(faults.len() >= sized(ROUNDS, FAULTS.len(), all), "only some kinds of faults happened");
+    assert!(faults.len() >= sized(ROUNDS, all, all), "only some kinds of faults happened");
     assert!(results > 200 * seeds, "the members served between the faults");
 }
 
