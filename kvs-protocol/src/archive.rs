@@ -1,7 +1,8 @@
 //! Defines what a server and the archiver exchange: the request `log`, the description of the entries that it returns,
 //! and the progress of the archive. Times are milliseconds since 1970, by the clock of the group's leader.
 //!
-//! Invariant: the time of an entry is the highest time of all entries up to it, so it never decreases.
+//! Invariant: the time of an entry is the highest time of all entries up to it, so it never decreases. It is ahead
+//! of the wall clock by its [`Lead`].
 
 use serde::{Deserialize, Serialize};
 
@@ -11,6 +12,8 @@ use crate::shards::Slots;
 pub const ENTRIES_FILE: &str = "entries";
 /// The file of a response to `log` that has the [`Page`].
 pub const PAGE_FILE: &str = "page";
+/// An archive that ends longer ago is late, in milliseconds. That of an idle store gets an object once a minute.
+pub const MAX_LAG_MS: u64 = 90_000;
 
 /// Asks a member for the entries of its Raft log.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,6 +59,63 @@ pub struct Page {
     pub has_changes: bool,
     /// The flushes and the changes of slots among them.
     pub marks: Vec<Mark>,
+    /// The lead of the first of them that has a time, and each change of the lead.
+    pub leads: Vec<Lead>,
+    /// The lead at `head`.
+    pub lead_ms: u64,
+    /// The CRC-32C of the entry `after`, if this member has it.
+    pub after_crc32c: Option<u32>,
+    /// The CRC-32C of the last entry that was sent.
+    pub last_crc32c: Option<u32>,
+    /// The CRC-32C of `head`.
+    pub head_crc32c: Option<u32>,
+    /// How the group began; `None` if an older server has founded it.
+    pub founding: Option<Founding>,
+    /// The `namespace/name` of the shard's store.
+    pub store: Option<String>,
+    /// The number of keys at `head`.
+    pub keys: u64,
+    /// The addresses at which clients reach the members that respond.
+    pub addresses: Vec<String>,
+}
+
+/// With which data a group was founded.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Founding {
+    /// The time of the founder's wall clock.
+    pub at: u64,
+    /// Whether the data comes from a restore or from `recover`.
+    pub is_restored: bool,
+    /// Whether there were any keys.
+    pub has_keys: bool,
+    /// The group, the index and the time of the last entry that the data had.
+    pub parent: Option<(u64, u64, u64)>,
+    /// The group whose data a restore in place or `recover` has replaced.
+    pub replaced: Option<u64>,
+}
+
+/// From this entry on, the times of the entries are ahead of the leader's wall clock, which was set back.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Lead {
+    /// The index of the entry.
+    pub index: u64,
+    /// Its time.
+    pub at: u64,
+    /// Its time minus that of the wall clock.
+    pub lead_ms: u64,
+}
+
+impl Lead {
+    /// Leads that differ by less count as equal, in milliseconds. Each new leader has a slightly different one.
+    pub const TOLERANCE_MS: u64 = 100;
+
+    /// Whether this lead is another one than `lead_ms`.
+    #[must_use]
+    pub const fn differs_from(&self, lead_ms: u64) -> bool {
+        self.lead_ms.abs_diff(lead_ms) >= Self::TOLERANCE_MS
+    }
 }
 
 /// An entry that matters for the choice of a restore point.
@@ -107,6 +167,12 @@ pub struct Base {
     pub store: Option<String>,
     /// The id of the shard's data.
     pub store_id: Option<String>,
+    /// The [`Lead`] at the entry of the mark.
+    #[serde(default)]
+    pub lead_ms: u64,
+    /// The address that the archiver was given, and those of the members.
+    #[serde(default)]
+    pub addresses: Vec<String>,
 }
 
 /// How far the archive of a store reaches.
@@ -123,4 +189,24 @@ pub struct Progress {
     pub last_gap_ms: Option<(u64, u64)>,
     /// The last error of the archiver, until it succeeds again.
     pub problem: Option<String>,
+    /// Whether the present data can't be restored, whatever `range_ms` says. `problem` has the cause.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_halted: bool,
+    /// If the store has started empty or with other data: the last time of the former data in the archive.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub former_data_ms: Option<u64>,
+}
+
+impl Progress {
+    /// Why a restore of the last minute would not work at the time `now_ms`; `None` if it would.
+    #[must_use]
+    pub fn fault(&self, now_ms: u64) -> Option<String> {
+        let fault = match self.range_ms.map(|(_, end)| now_ms.saturating_sub(end)) {
+            _ if self.is_halted => "the archive lacks the present data".to_owned(),
+            None => "the archiver has not reported a time that can be restored".to_owned(),
+            Some(lag_ms) if lag_ms > MAX_LAG_MS => format!("the archive lacks the last {} s", lag_ms / 1000),
+            Some(_) => return None,
+        };
+        Some(self.problem.iter().fold(fault, |fault, problem| format!("{fault}: {problem}")))
+    }
 }

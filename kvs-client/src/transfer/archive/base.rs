@@ -49,7 +49,15 @@ pub(super) async fn make(state: &State, shard: u32, session: &mut Session) -> Re
     let Origin { store, store_id, .. } =
         Origin::of(&location).map_err(|error| cannot_read(location.shown(), &error))?;
     let store = store.map(|store| whole_store(&store, shard).to_owned());
-    let base = Base { from: before.head.index, from_at: before.head_at, slots: after.slots, bytes, store, store_id };
+    let base = Base {
+        from: before.head.index,
+        from_at: before.head_at,
+        slots: after.slots,
+        bytes,
+        store,
+        store_id,
+        ..Base::default()
+    };
     put_mark(state, id, Mark { index: after.head.index, at: after.head_at, event: Event::Base(base) })?;
     print_info(&format!("shard {shard}: made the base {location} of {bytes} bytes"));
     Ok(())

@@ -111,6 +111,7 @@ impl State {
             gaps: u32::try_from(gaps.len()).unwrap_or(u32::MAX),
             last_gap_ms: gaps.iter().map(|(start, end)| (*start, end.unwrap_or_else(time::now))).max(),
             problem,
+            ..Progress::default()
         }
     }
 
