@@ -30,6 +30,8 @@ mod connect;
 mod error_code;
 mod frame;
 mod id;
+#[doc(hidden)]
+pub mod kubernetes;
 pub mod limits;
 pub mod metric;
 #[doc(hidden)]

@@ -3,7 +3,7 @@
 //! The server writes the line to its termination log before it exits. Kubernetes stores the line in the pod's status,
 //! and the operator converts it to a condition.
 //! Invariant: programs parse the cause, which is the word before the first colon, so these words must not change. The
-//! text after the colon is for users.
+//! text after the colon is for users. It may begin with a more specific cause for programs, in square brackets.
 //!
 //! ```text
 //! corruption: /var/lib/kvs/data/00000001.log: corruption at byte 4096 (sequence 17): ...
@@ -14,7 +14,7 @@
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-use strum::{Display, IntoStaticStr, VariantArray};
+use strum::{Display, EnumString, IntoStaticStr, VariantArray};
 
 /// Maximum length of a termination message, in bytes. Kubernetes truncates longer messages. It also divides 12 KiB
 /// equally among a pod's containers, including init containers. The effective limit is therefore lower in a pod with
@@ -62,6 +62,39 @@ impl TerminationCause {
     }
 }
 
+/// Why a restore has refused its source. The name is also the reason of the operator's condition.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, EnumString, IntoStaticStr)]
+pub enum Refusal {
+    /// The directory has no complete backup.
+    BackupMissing,
+    /// The backup has shards, and no shard was named.
+    BackupHasShards,
+    /// Several backups or histories could be meant.
+    BackupAmbiguous,
+    /// The archive can't restore the time.
+    TimeNotArchived,
+}
+
+impl Refusal {
+    /// Recognizes the message of a program up to version 0.5.0, which does not name the refusal.
+    #[must_use]
+    pub fn of_older_text(text: &str) -> Option<Self> {
+        let words = [
+            ("holds no complete backup", Self::BackupMissing),
+            ("is a backup of the shards", Self::BackupHasShards),
+            ("cannot choose a backup", Self::BackupAmbiguous),
+            ("cannot go back with the archive", Self::TimeNotArchived),
+        ];
+        words.into_iter().find_map(|(words, refusal)| text.contains(words).then_some(refusal))
+    }
+}
+
+/// Splits `[Detail] text`.
+fn split_detail(text: &str) -> Option<(&str, &str)> {
+    text.strip_prefix('[')?.split_once("] ").filter(|(detail, _)| detail.bytes().all(|byte| byte.is_ascii_alphabetic()))
+}
+
 /// The line in a termination log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TerminationMessage {
@@ -82,9 +115,24 @@ impl TerminationMessage {
         }
         let known = line.split_once(": ").and_then(|(word, text)| {
             let cause = TerminationCause::ALL.iter().copied().find(|cause| cause.as_str() == word)?;
-            Some(Self { cause, text: text.to_owned() })
+            Some(Self { cause, text: split_detail(text).map_or(text, |(_, text)| text).to_owned() })
         });
         Some(known.unwrap_or_else(|| Self { cause: TerminationCause::Failure, text: line.to_owned() }))
+    }
+
+    /// The line with a more specific cause: the name of a [`Refusal`], or of a failure of object storage.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn line_with(&self, detail: Option<&str>) -> String {
+        let detail = detail.map(|detail| format!("[{detail}] ")).unwrap_or_default();
+        Self { cause: self.cause, text: detail + &self.text }.to_string()
+    }
+
+    /// The more specific cause in a line of [`Self::line_with`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn detail(line: &str) -> Option<&str> {
+        Some(split_detail(line.split_once(": ")?.1)?.0)
     }
 
     /// The size of the volume that a failed restore asks for, in bytes.
