@@ -101,7 +101,7 @@ impl Scene {
         let line = format!("kvs-server restore --from s3://{bucket}/monday --data-dir new --termination-log ended");
         self.run(&line, variables).assert_fails_naming(74, &[words, bucket]);
         let ended = fs::read_to_string(self.path("ended")).unwrap();
-        assert!(ended.starts_with("failure: ") && ended.contains(words), "{ended}");
+        assert!(ended.starts_with(&format!("failure: [{cause}] ")) && ended.contains(words), "{ended}");
     }
 }
 

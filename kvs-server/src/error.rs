@@ -5,8 +5,9 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
+use kvs_objects::ServiceError;
 use kvs_protocol::names::EngineName;
-use kvs_protocol::termination::{TerminationCause, TerminationMessage};
+use kvs_protocol::termination::{Refusal, TerminationCause, TerminationMessage};
 
 use crate::pool::PoolError;
 
@@ -102,7 +103,7 @@ pub enum ServerError {
     Pool(#[from] PoolError),
 
     /// Another operation failed.
-    #[error("{context}: {source}")]
+    #[error("{context}{}{source}", if context.is_empty() { "" } else { ": " })]
     Io {
         /// The operation that failed.
         context: String,
@@ -111,7 +112,28 @@ pub enum ServerError {
     },
 }
 
+/// A refused restore. It is the source of a [`ServerError::Io`], because a released enum can't gain a variant.
+#[derive(Debug, thiserror::Error)]
+#[error("{1}")]
+struct Refused(Refusal, String);
+
 impl ServerError {
+    /// Like [`Self::Configuration`], with a cause that the operator reads.
+    pub(crate) fn refused(refusal: Refusal, text: String) -> Self {
+        Self::io("", io::Error::other(Refused(refusal, text)))
+    }
+
+    fn refusal(&self) -> Option<Refusal> {
+        let Self::Io { source, .. } = self else { return None };
+        source.get_ref()?.downcast_ref::<Refused>().map(|refused| refused.0)
+    }
+
+    /// The more specific cause for the termination message.
+    fn detail(&self) -> Option<&'static str> {
+        let Self::Io { source, .. } = self else { return None };
+        self.refusal().map(Into::into).or_else(|| ServiceError::within(source)?.cause.as_ref().map(Into::into))
+    }
+
     pub(crate) fn io(context: impl Into<String>, source: io::Error) -> Self {
         Self::Io { context: context.into(), source }
     }
@@ -121,6 +143,7 @@ impl ServerError {
     pub fn cause(&self) -> TerminationCause {
         match self {
             Self::Configuration(_) => TerminationCause::Configuration,
+            _ if self.refusal().is_some() => TerminationCause::Configuration,
             Self::WrongEngine { .. } => TerminationCause::WrongEngine,
             Self::ForeignVolume { .. } => TerminationCause::ForeignVolume,
             Self::Engine(kvs_engine::Error::Corruption { .. }) => TerminationCause::Corruption,
@@ -142,6 +165,7 @@ impl ServerError {
     pub fn exit_code(&self) -> u8 {
         match self {
             Self::Configuration(_) => EXIT_USAGE,
+            _ if self.refusal().is_some() => EXIT_USAGE,
             Self::Engine(kvs_engine::Error::Corruption { .. }) | Self::DamagedBackup { .. } => EXIT_DAMAGED,
             // The identity file has no checksum, so damage is found when the file is parsed.
             Self::Io { source, .. } if source.kind() == io::ErrorKind::InvalidData => EXIT_DAMAGED,
@@ -164,9 +188,23 @@ impl ServerError {
     /// Writes the cause to the termination log, where Kubernetes reads it. A failure to write is only logged, because
     /// there is no other place to report it.
     pub fn write_termination_log(&self, path: &Path) {
-        let message = TerminationMessage { cause: self.cause(), text: self.to_string() };
+        let message = TerminationMessage { cause: self.cause(), text: self.to_string() }.line_with(self.detail());
         if let Err(error) = std::fs::write(path, format!("{message}\n")) {
             tracing::warn!(%error, path = %path.display(), "cannot write the termination log");
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refused_restore_is_an_error_of_configuration_with_a_named_cause() {
+        let (error, file) =
+            (ServerError::refused(Refusal::BackupMissing, "why".into()), tempfile::NamedTempFile::new().unwrap());
+        error.write_termination_log(file.path());
+        assert_eq!(std::fs::read_to_string(file).unwrap(), "configuration: [BackupMissing] why\n");
+        assert_eq!(error.exit_code(), EXIT_USAGE);
     }
 }

@@ -7,6 +7,7 @@ use kvs_objects::archive::{Catalogue, Directory, Point, Until};
 use kvs_objects::origin::{self, Candidate, Origin, Wanted};
 use kvs_objects::{Location, backups};
 use kvs_protocol::backup_record::Checksums;
+use kvs_protocol::termination::Refusal;
 
 use super::parts::Source;
 use super::replay::Log;
@@ -41,11 +42,15 @@ impl Choice {
         store: Wanted<'_>,
         shard: Option<u32>,
     ) -> Result<Self, ServerError> {
-        let refused = |action: &str, cause| ServerError::Configuration(format!("cannot {action} in {target}: {cause}"));
+        let refused = |refusal, action: &str, cause| {
+            ServerError::refused(refusal, format!("cannot {action} in {target}: {cause}"))
+        };
         let catalogue = Catalogue::read(target).map_err(failed("cannot read the archive in", &target.shown()))?;
-        let catalogue = catalogue.of_store(store).map_err(|cause| refused("choose a backup", cause))?;
-        let point =
-            catalogue.resolve(until, &Zone::local()).map_err(|cause| refused("go back with the archive", cause))?;
+        let catalogue =
+            catalogue.of_store(store).map_err(|cause| refused(Refusal::BackupAmbiguous, "choose a backup", cause))?;
+        let point = catalogue
+            .resolve(until, &Zone::local())
+            .map_err(|cause| refused(Refusal::TimeNotArchived, "go back with the archive", cause))?;
         let shards = point.shards();
         if shard.is_none() && !shards.is_empty() {
             return Err(Source::needs_shard(target, &shards));
@@ -70,7 +75,10 @@ pub(super) fn newest(directory: &Location, store: Wanted<'_>) -> Result<Location
     let mut found = backups::find(directory, 0).map_err(failed("cannot list", &shown))?;
     if found.is_empty() {
         let advice = "name the directory that directly contains the backups; `kvs-client backups` lists them";
-        return Err(ServerError::Configuration(format!("{directory} holds no complete backup; {advice}")));
+        return Err(ServerError::refused(
+            Refusal::BackupMissing,
+            format!("{directory} holds no complete backup; {advice}"),
+        ));
     }
     let origins = found.iter().map(|backup| Origin::of(&backup.location)).collect::<io::Result<Vec<_>>>();
     let origins = origins.map_err(failed("cannot read", &shown))?;
@@ -79,7 +87,8 @@ pub(super) fn newest(directory: &Location, store: Wanted<'_>) -> Result<Location
         .zip(&origins)
         .map(|(backup, origin)| Candidate { path: &backup.path, bytes: backup.bytes, origin })
         .collect();
-    let chosen = origin::newest(&named, store)
-        .map_err(|cause| ServerError::Configuration(format!("cannot choose a backup in {directory}: {cause}")))?;
+    let chosen = origin::newest(&named, store).map_err(|cause| {
+        ServerError::refused(Refusal::BackupAmbiguous, format!("cannot choose a backup in {directory}: {cause}"))
+    })?;
     Ok(found.swap_remove(chosen).location)
 }

@@ -5,6 +5,7 @@
 use kvs_objects::Location;
 use kvs_objects::shards::{LIST_NAME, PartList, parse_checksums, part_name, shard_of};
 use kvs_protocol::backup_record::{CHECKSUMS_SUFFIX, Checksums};
+use kvs_protocol::termination::Refusal;
 
 use super::checksums::{self, damaged};
 use super::small_file::failed;
@@ -46,10 +47,13 @@ impl Source {
 
     /// The error for a restore of several shards into one directory.
     pub(super) fn needs_shard(backup: &Location, shards: &[u32]) -> ServerError {
-        ServerError::Configuration(format!(
-            "{backup} is a backup of the shards {shards:?}; restore each of them into its own data directory with \
+        ServerError::refused(
+            Refusal::BackupHasShards,
+            format!(
+                "{backup} is a backup of the shards {shards:?}; restore each of them into its own data directory with \
              --shard NUMBER, or on Kubernetes into a store with spec.shards"
-        ))
+            ),
+        )
     }
 
     /// The directory of a part; fails if the part is missing.
