@@ -1467,6 +1467,19 @@ spec:
                 description: Number of pods.
                 format: int32
                 type: integer
+              restoreInPlace:
+                description: The latest restore in place.
+                properties:
+                  plan:
+                    description: Copy of the annotation from which kubectl kvs continues the restore. Its format is internal.
+                    type: string
+                  state:
+                    description: Unfinished, AnnotationLost, Finished or Cancelled.
+                    type: string
+                required:
+                - plan
+                - state
+                type: object
               restored:
                 description: The backup from which the store was restored.
                 properties:

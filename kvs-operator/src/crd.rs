@@ -67,7 +67,8 @@ pub use scheduling::{Scheduling, Spread};
 pub use service::{IpFamilyPolicy, ServiceOptions, ServiceType, TrafficPolicy};
 pub use shards::{ShardOf, ShardStatus, ShardsStatus};
 pub use status::{
-    ConditionType, Endpoints, KvsStoreStatus, Member, MemberRole, Restored, StorageStatus, TlsStatus, find_condition,
+    ConditionType, Endpoints, KvsStoreStatus, Member, MemberRole, RestoreInPlace, Restored, StorageStatus, TlsStatus,
+    find_condition,
 };
 pub use storage::{ClaimRetention, RetentionPolicy, Storage};
 pub use thread_pool::ThreadPool;

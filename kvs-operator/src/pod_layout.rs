@@ -7,6 +7,7 @@ use k8s_openapi::api::core::v1::{
     Capabilities, KeyToPath, PersistentVolumeClaimVolumeSource, PodSecurityContext, SeccompProfile, SecretVolumeSource,
     SecurityContext, Volume, VolumeMount,
 };
+use kvs_protocol::kubernetes::layout;
 
 /// The path of the server in its image.
 pub const SERVER_BINARY: &str = "/kvs-server";
@@ -29,7 +30,7 @@ pub const TLS_VOLUME: &str = "tls";
 /// The mount path of the Secret with which the members authenticate each other.
 pub const PEERS_MOUNT: &str = "/etc/kvs-peers";
 /// The name of the volume that is mounted at `PEERS_MOUNT`.
-pub const PEERS_VOLUME: &str = "kvs-peers";
+pub const PEERS_VOLUME: &str = layout::PEERS_VOLUME;
 /// The name of the Secret entry that holds the members' shared key. The mounted file has the same name.
 pub const PEERS_KEY: &str = "key";
 /// The configuration's file name for the members of a shard.
@@ -45,19 +46,19 @@ pub const FOUNDED_KEY: &str = "founded";
 /// The name of the data volume. The names of the data PVCs start with this name.
 pub const DATA_VOLUME: &str = "data";
 /// The mount path of the data volume.
-pub const DATA_MOUNT: &str = "/var/lib/kvs";
+pub const DATA_MOUNT: &str = layout::DATA_MOUNT;
 /// The data directory. It is not the root of the volume, because a new ext4 file system contains a directory
 /// `lost+found` there.
-pub const DATA_DIRECTORY: &str = "/var/lib/kvs/data";
+pub const DATA_DIRECTORY: &str = layout::DATA_DIRECTORY;
 /// The name of the volume that holds the backups.
 pub const BACKUP_VOLUME: &str = "kvs-backups";
 /// The mount path of the backups.
-pub const BACKUP_MOUNT: &str = "/backups";
+pub const BACKUP_MOUNT: &str = layout::BACKUP_MOUNT;
 /// The file for a container's termination message.
-pub const TERMINATION_LOG: &str = "/dev/termination-log";
+pub const TERMINATION_LOG: &str = layout::TERMINATION_LOG;
 
 /// The server's container.
-pub const SERVER_CONTAINER: &str = "kvs-server";
+pub const SERVER_CONTAINER: &str = layout::SERVER_CONTAINER;
 /// The init container that restores a backup.
 pub const RESTORE_CONTAINER: &str = "kvs-restore";
 /// The container that makes a backup.
@@ -78,7 +79,7 @@ pub const PRIVATE_KEY_KEY: &str = "tls.key";
 pub const CA_KEY: &str = "ca.crt";
 
 /// The user id and group id of all images of this project.
-pub(crate) const USER_ID: i64 = 65532;
+pub(crate) const USER_ID: i64 = layout::USER_ID;
 /// The permissions of files that are mounted from a Secret. The server can read the files because it runs in the pod's
 /// group.
 const SECRET_FILE_MODE: i32 = 0o440;

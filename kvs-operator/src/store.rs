@@ -20,6 +20,7 @@ pub mod member_poller;
 pub mod members;
 mod members_secret;
 pub mod observe;
+mod part;
 pub mod pod_overrides;
 pub mod restarts;
 pub mod restore;
@@ -40,25 +41,23 @@ use std::time::Duration;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kube::runtime::controller::Action;
+use kvs_protocol::kubernetes::in_place::Restore;
 
 use apply::{NameConflict, Outcome, apply_with};
 use evidence::Evidence;
-use in_place::InPlace;
 use members::next_members;
 use observe::{Observed, Observer};
+use part::{Part, RETRY};
 use shards::{Shards, Summary};
-use status::{StatusInput, change_events, report_with};
-use validate::{Settings, ValidStore, validate};
+use status::{Report, StatusInput, change_events, report_with};
+use validate::{Settings, ValidStore, ValidationError, validate};
 
-use crate::crd::{KvsStore, KvsStoreStatus};
+use crate::crd::{ConditionType, KvsStore, KvsStoreStatus, find_condition};
 use crate::error::Error;
 use crate::runtime::backoff::jittered;
 use crate::runtime::cluster::Cluster;
 use crate::runtime::reconciler::Reconcile;
 use crate::runtime::reporter::{has_status, record};
-
-/// The time until the next reconcile while the shards, the archive or the tokens are behind. No watch reports a Secret.
-const SHARDS_RETRY: Duration = Duration::from_secs(10);
 
 /// Reconciles stores.
 pub struct StoreReconciler {
@@ -73,75 +72,97 @@ pub struct StoreReconciler {
     pub with_partial_status: Mutex<HashSet<String>>,
 }
 
+/// What one reconcile has read and written.
+#[derive(Default)]
+struct Pass {
+    observed: Observed,
+    evidence: Evidence,
+    outcome: Outcome,
+    shards: Summary,
+    parts: Vec<Part>,
+}
+
 impl Reconcile<KvsStore> for StoreReconciler {
     async fn reconcile(&self, store: &KvsStore, failures: u32) -> Result<Action, Error> {
-        let store = &*InPlace::apply_to(store);
-        let mut validation = validate(store, &self.settings);
-        // The Secret comes first, so that no status reports it as missing.
-        let token = match &mut validation {
-            Ok(valid) => generated_secret::create_token(&self.cluster, valid).await,
-            Err(_) => Ok(()),
+        let restore = in_place::of(store);
+        let store = &*in_place::apply_to(store, restore.as_ref());
+        let (validation, mut pass) = match validate(store, &self.settings) {
+            // The futures are boxed, because an unoptimized build has several copies of each on the stack.
+            Ok(valid) => {
+                Box::pin(self.manage(store, valid, restore.as_ref())).await.map(|(valid, pass)| (Ok(valid), pass))?
+            }
+            Err(errors) => {
+                (Err(errors), Pass { observed: self.observer.observe(store, None).await?, ..Pass::default() })
+            }
         };
-        let mut observed = self.observer.observe(store, validation.as_ref().ok()).await?;
-        let wanted_bytes = self.observer.poller.wanted_bytes(store).max(restore::needed_bytes(&observed.pods));
-        let mut validation =
-            validation.map(|valid| growth::next_size(next_members(valid, &observed), &observed.claims, wanted_bytes));
-        let mut evidence = match &validation {
-            Ok(valid) => Evidence::collect(&self.observer, store, valid, &observed).await?,
-            Err(_) => Evidence::default(),
-        };
-        let (mut outcome, shards) = match &mut validation {
-            Ok(valid) => self.apply(store, valid, &mut observed, &mut evidence).await?,
-            Err(_) => Default::default(),
-        };
-        outcome.failure = outcome.failure.or(token.err());
-        if let Some(valid) = validation.as_ref().ok().filter(|_| !outcome.conflicts.iter().any(NameConflict::blocks)) {
-            evidence.archiving = archive::reconcile(&self.cluster, valid, &observed, &evidence).await?;
-            evidence.tokens = tokens::condition(&self.observer, store, valid, &observed).await?;
-        }
-        if validation.as_ref().is_ok_and(|valid| !valid.is_paused()) {
-            record(&self.cluster, store, change_events(&observed, &outcome)).await;
-        }
         // If the failure may be temporary, retry before reporting it in the status.
-        if let Some(error) = outcome.failure.take_if(|error| !error.is_reportable(failures)) {
+        if let Some(error) = pass.outcome.failure.take_if(|error| !error.is_reportable(failures)) {
             return Err(error);
         }
-        let input = StatusInput {
-            store,
-            validation: validation.as_ref().map_err(Vec::as_slice),
-            observed: &observed,
-            outcome: &outcome,
-            is_crd_outdated: self.has_partial_status(store),
-            now: Timestamp::from_second(Timestamp::now().as_second()).unwrap_or_default(),
-        };
-        let report = report_with(&input, &evidence, &shards);
+        let report = self.report(store, validation.as_ref().map_err(Vec::as_slice), &pass, restore);
         self.write_status(store, &report.status).await?;
         record(&self.cluster, store, report.events).await;
-        let has_several = |valid: &ValidStore| valid.group.is_some() || valid.spec.replicas > 1;
-        let has_several = validation.as_ref().is_ok_and(has_several);
-        let mut next = jittered(next_reconcile(&observed, &evidence, &outcome, has_several, report.is_progressing));
-        if report.is_progressing || !evidence.is_whole && validation.as_ref().is_ok_and(ValidStore::is_running) {
-            next = evidence.until_next_check().map_or(next, |check| check.min(next));
-        }
-        let awaits_archive = evidence.archiving.as_ref().is_some_and(|archiving| !archiving.is_true());
-        // The members of other shards don't trigger this store's reconcile.
-        let awaits_tokens = evidence.is_whole && evidence.tokens.as_ref().is_some_and(|tokens| !tokens.is_true());
-        if shards.fault.is_some()
-            || awaits_tokens
-            || awaits_archive && validation.as_ref().is_ok_and(ValidStore::is_running)
-        {
-            next = next.min(jittered(SHARDS_RETRY));
-        }
-        if let Some(error) = outcome.failure.or(outcome.growth_failure) {
+        let next = next_reconcile(&pass, validation.as_ref().ok(), report.is_progressing);
+        if let Some(error) = pass.outcome.failure.or(pass.outcome.growth_failure) {
             return Err(error);
         }
         let name = format!("{}/{}", store.namespace().unwrap_or_default(), store.name_any());
-        tracing::debug!(store = name, writes = outcome.changes.len(), "reconciled");
+        tracing::debug!(store = name, writes = pass.outcome.changes.len(), "reconciled");
         Ok(Action::requeue(next))
     }
 }
 
 impl StoreReconciler {
+    /// Reads and writes the objects of a store with a valid spec. Also returns the spec as it was applied.
+    async fn manage(
+        &self,
+        store: &KvsStore,
+        mut valid: ValidStore,
+        restore: Option<&Restore>,
+    ) -> Result<(ValidStore, Pass), Error> {
+        let Self { cluster, observer, .. } = self;
+        // The Secret comes first, so that no status reports it as missing.
+        let token = generated_secret::create_token(cluster, &mut valid).await;
+        let mut observed = observer.observe(store, Some(&valid)).await?;
+        let wanted_bytes = observer.poller.wanted_bytes(store).max(restore::needed_bytes(&observed.pods));
+        let mut valid = growth::next_size(next_members(valid, &observed), &observed.claims, wanted_bytes);
+        let mut evidence = Evidence::collect(observer, store, &valid, &observed).await?;
+        let (mut outcome, shards) = Box::pin(self.apply(store, &mut valid, &mut observed, &mut evidence)).await?;
+        outcome.failure = outcome.failure.or(token.err());
+        let mut parts = Vec::new();
+        if !outcome.conflicts.iter().any(NameConflict::blocks) {
+            parts.push(Box::pin(archive::reconcile(cluster, &valid, &observed, &evidence)).await?);
+            parts.push(tokens::reconcile(observer, store, &valid, &observed, evidence.is_whole).await?);
+            parts.push(
+                in_place::reconcile(observer, store, restore, shards.has_pods || !observed.pods.is_empty()).await?,
+            );
+        }
+        if !valid.is_paused() {
+            record(cluster, store, change_events(&observed, &outcome)).await;
+        }
+        Ok((valid, Pass { observed, evidence, outcome, shards, parts }))
+    }
+
+    fn report(
+        &self,
+        store: &KvsStore,
+        validation: Result<&ValidStore, &[ValidationError]>,
+        pass: &Pass,
+        restore: Option<Restore>,
+    ) -> Report {
+        let Pass { observed, evidence, outcome, shards, parts } = pass;
+        let now = Timestamp::from_second(Timestamp::now().as_second()).unwrap_or_default();
+        let input =
+            StatusInput { store, validation, observed, outcome, is_crd_outdated: self.has_partial_status(store), now };
+        let mut report = report_with(&input, evidence, shards, parts);
+        let holds = |kind| find_condition(&report.status.conditions, kind).is_some_and(|found| found.status == "True");
+        let serves = holds(ConditionType::Ready) || holds(ConditionType::Available) && observed.reports.is_serving;
+        let (noted, event) = restore.map(|restore| in_place::status(store, restore, serves)).unzip();
+        report.status.restore_in_place = noted;
+        report.events.extend(event.flatten());
+        report
+    }
+
     /// Applies the store's own objects, and then the KvsStores of its further shards.
     async fn apply(
         &self,
@@ -196,23 +217,20 @@ impl StoreReconciler {
 }
 
 /// The time until the next reconcile if no watch triggers it earlier.
-fn next_reconcile(
-    observed: &Observed,
-    evidence: &Evidence,
-    outcome: &Outcome,
-    has_several: bool,
-    is_progressing: bool,
-) -> Duration {
+fn next_reconcile(pass: &Pass, valid: Option<&ValidStore>, is_progressing: bool) -> Duration {
+    let Pass { observed, evidence, outcome, shards, parts } = pass;
+    let has_several = valid.is_some_and(|valid| valid.group.is_some() || valid.spec.replicas > 1);
     let waits = observed.source.problem().is_some()
         || observed.secrets.problems().next().is_some()
-        || evidence.missing_secret.is_some();
+        || evidence.missing_secret.is_some()
+        || shards.fault.is_some();
     let has_secrets = observed.secrets.token.is_some() || observed.secrets.certificate.is_some();
-    Duration::from_secs(if outcome.waits_for_former_store() || has_several && is_progressing {
+    let own = Duration::from_secs(if outcome.waits_for_former_store() || has_several && is_progressing {
         // Poll, because no watch reports the members' replication progress.
         2
     } else if waits {
         // Poll, because no watch reports changes to a store's Secrets or source backup.
-        10
+        RETRY.as_secs()
     } else if outcome.conflicts.iter().any(NameConflict::blocks) {
         // Poll the conflicting object, because the watches cover only objects with the operator's label.
         30
@@ -221,5 +239,8 @@ fn next_reconcile(
         120
     } else {
         3600
-    })
+    });
+    let next = jittered(parts.iter().filter_map(|part| part.next_reconcile).fold(own, Duration::min));
+    let has_deadlines = is_progressing || !evidence.is_whole && valid.is_some_and(ValidStore::is_running);
+    evidence.until_next_check().filter(|_| has_deadlines).map_or(next, |check| check.min(next))
 }

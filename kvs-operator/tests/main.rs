@@ -8,6 +8,7 @@ mod backup;
 mod cases;
 mod crd_document;
 mod fitting_in;
+mod going_back;
 mod golden;
 mod group;
 mod pods;

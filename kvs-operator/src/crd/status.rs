@@ -64,6 +64,10 @@ pub struct KvsStoreStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restored: Option<Restored>,
 
+    /// The latest restore in place.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore_in_place: Option<RestoreInPlace>,
+
     /// The members of the store.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 9), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
@@ -72,6 +76,15 @@ pub struct KvsStoreStatus {
     /// The shards of a store with spec.shards. The fields about pods and storage describe shard 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shards: Option<ShardsStatus>,
+}
+
+/// A restore in place.
+#[derive(JsonSchema, Deserialize, Serialize, Clone, Debug, Default, PartialEq, Eq)]
+pub struct RestoreInPlace {
+    /// Unfinished, AnnotationLost, Finished or Cancelled.
+    pub state: String,
+    /// Copy of the annotation from which kubectl kvs continues the restore. Its format is internal.
+    pub plan: String,
 }
 
 /// Addresses of a store inside the cluster.

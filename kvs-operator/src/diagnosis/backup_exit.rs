@@ -4,7 +4,7 @@
 //! reader can't change the container's command.
 
 use k8s_openapi::api::core::v1::ContainerStateTerminated;
-use kvs_protocol::termination::TerminationMessage;
+use kvs_protocol::termination::{Refusal, TerminationMessage};
 use serde_json::Value;
 
 use crate::pod_layout::BACKUP_MOUNT;
@@ -17,7 +17,7 @@ const USAGE_EXIT_CODE: i32 = 2;
 struct StorageFailure {
     /// The name in the error of kvs-client, which becomes the reason of a condition.
     reason: &'static str,
-    /// The words by which the termination message of kvs-server describes the failure.
+    /// The words by which kvs-server up to version 0.5.0 describes the failure.
     words: &'static str,
     advice: &'static str,
 }
@@ -90,24 +90,9 @@ pub(super) fn of_restore(end: &ContainerStateTerminated) -> Option<Problem> {
     let Some(TerminationMessage { text, .. }) = end.message.as_deref().and_then(TerminationMessage::parse) else {
         return (end.exit_code == USAGE_EXIT_CODE).then(image_too_old);
     };
-    if text.contains("holds no complete backup") {
-        let message = format!("{}; check the path in spec.bootstrap with kubectl kvs backups", first_clause(&text));
-        return Some(Problem::degrades("BackupMissing", message));
-    }
-    if text.contains("is a backup of the shards") {
-        return Some(Problem::degrades("BackupHasShards", format!("{}; set spec.shards", first_clause(&text))));
-    }
-    if text.contains("cannot choose a backup") {
-        let message = format!(
-            "{}; kubectl kvs backups lists them; create the store again with the path of one backup in spec.bootstrap, \
-             or with the name of one store in bootstrap.fromStore",
-            text.rsplit_once("; name one").map_or(text.as_str(), |(cause, _)| cause)
-        );
-        return Some(Problem::degrades("BackupAmbiguous", message));
-    }
-    if text.contains("cannot go back with the archive") {
-        let message = format!("{text}; create the store again with another bootstrap.until");
-        return Some(Problem::degrades("TimeNotArchived", message));
+    let detail = end.message.as_deref().and_then(TerminationMessage::detail);
+    if let Some(refusal) = detail.map_or_else(|| Refusal::of_older_text(&text), |name| name.parse().ok()) {
+        return Some(Problem::degrades(refusal.into(), explain_refusal(refusal, &text)));
     }
     if text.contains(BACKUP_MOUNT) && text.contains("(os error 13)") {
         let message = format!(
@@ -117,7 +102,23 @@ pub(super) fn of_restore(end: &ContainerStateTerminated) -> Option<Problem> {
         );
         return Some(Problem::degrades("BackupUnreadable", message));
     }
-    STORAGE_FAILURES.iter().find(|failure| text.contains(failure.words)).map(|failure| failure.explain(&text))
+    let is_meant = |it: &&StorageFailure| detail.map_or_else(|| text.contains(it.words), |name| name == it.reason);
+    STORAGE_FAILURES.iter().find(is_meant).map(|failure| failure.explain(&text))
+}
+
+fn explain_refusal(refusal: Refusal, text: &str) -> String {
+    match refusal {
+        Refusal::BackupMissing => {
+            format!("{}; check the path in spec.bootstrap with kubectl kvs backups", first_clause(text))
+        }
+        Refusal::BackupHasShards => format!("{}; set spec.shards", first_clause(text)),
+        Refusal::BackupAmbiguous => format!(
+            "{}; kubectl kvs backups lists them; create the store again with the path of one backup in spec.bootstrap, \
+             with the name of one store in bootstrap.fromStore, or for an archive with another bootstrap.until",
+            text.rsplit_once("; name one").map_or(text, |(cause, _)| cause)
+        ),
+        Refusal::TimeNotArchived => format!("{text}; create the store again with another bootstrap.until"),
+    }
 }
 
 fn image_too_old() -> Problem {
@@ -197,5 +198,14 @@ mod tests {
         let problem = denied("/backups/orders/monday.sha256").unwrap();
         assert!(problem.reason == "BackupUnreadable" && problem.message.contains("runAsUser"), "{problem:?}");
         assert_eq!(denied("/var/lib/kvs/data"), None);
+    }
+
+    #[test]
+    fn the_reason_of_a_restore_comes_from_its_wording_only_for_an_older_server() {
+        let reason = |line| of_restore(&exit(2, line)).unwrap().reason;
+        assert_eq!(reason("configuration: /backups holds no complete backup"), "BackupMissing");
+        assert_eq!(reason("failure: [Throttled] other words"), "Throttled");
+        let problem = of_restore(&exit(2, "configuration: [TimeNotArchived] cannot choose a backup")).unwrap();
+        assert!(problem.reason == "TimeNotArchived" && problem.message.starts_with("cannot choose"), "{problem:?}");
     }
 }

@@ -6,6 +6,7 @@
 //! condition does not change while the archive keeps up.
 
 use k8s_openapi::api::apps::v1::{Deployment, DeploymentSpec, DeploymentStrategy};
+use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use k8s_openapi::jiff::Timestamp;
@@ -17,8 +18,9 @@ use super::client_pod::{self, CLIENT_BINARY, ClientPod};
 use super::evidence::Evidence;
 use super::group::View;
 use super::observe::Observed;
-use super::target;
+use super::part::Part;
 use super::validate::ValidStore;
+use super::{bucket, target};
 use crate::crd::Archive;
 use crate::error::Error;
 use crate::names;
@@ -28,41 +30,66 @@ use crate::runtime::cluster::{Cluster, Mode};
 use crate::runtime::condition::ConditionValue;
 
 /// The type of the condition.
-pub(super) const ARCHIVING: &str = "Archiving";
+const ARCHIVING: &str = "Archiving";
 const CONTAINER: &str = "kvs-archiver";
 /// The label that selects the archiver among the pods of backups. Its value is the name of the store.
 const ARCHIVER: &str = "kvs.aryavarth.io/archiver";
 /// The archiver runs all the time, so it reserves much less than a member. It has the limits of a member.
 const REQUESTS: [(&str, &str); 2] = [("cpu", "10m"), ("memory", "32Mi")];
 
-/// Creates, changes or deletes the archiver. Returns the condition; `None` for a store without an archive.
+/// Creates, changes or deletes the archiver. A store without an archive gets no condition.
 pub(super) async fn reconcile(
     cluster: &Cluster,
     store: &ValidStore,
     observed: &Observed,
     evidence: &Evidence,
-) -> Result<Option<ConditionValue>, Error> {
+) -> Result<Part, Error> {
     let archive = store.spec.archive.as_ref();
     // A store that has had an archive stays a group.
     if store.spec.shard_of.is_some() || archive.is_none() && store.group.is_none() {
-        return Ok(None);
+        return Ok(Part::default());
     }
-    let problem = match apply(cluster, store, observed).await {
+    let has_failed = evidence.views.values().any(|view| view.archive.as_ref().is_some_and(|it| it.problem.is_some()));
+    let problem = match apply(cluster, store, observed, has_failed).await {
         Ok(problem) => problem,
         Err(error) if error.is_refusal() || error.is_invalid() => {
             Some(Problem::waits("ApplyRefused", error.stable_message()))
         }
         Err(error) => return Err(error),
     };
-    Ok(archive.map(|_| match problem {
+    let value = match problem {
+        _ if archive.is_none() => return Ok(Part::default()),
         _ if !store.is_running() => ConditionValue::no("Hibernated", "No member runs, so there is nothing to archive"),
         Some(problem) => ConditionValue::because_of(&problem).warn(),
-        None => condition(store, evidence.views.values()),
-    }))
+        None => match condition(store, evidence.views.values()) {
+            value if value.is_true() => value,
+            value => unusable_token(cluster, store).await.unwrap_or(value),
+        },
+    };
+    Ok(Part::with_condition(ARCHIVING, Some(value), store.is_running()))
 }
 
-/// Returns why the archiver can't run, if that is known.
-async fn apply(cluster: &Cluster, store: &ValidStore, observed: &Observed) -> Result<Option<Problem>, Error> {
+/// Detects a token file that has only hashes. The archiver can't report that, because it can't authenticate.
+async fn unusable_token(cluster: &Cluster, store: &ValidStore) -> Option<ConditionValue> {
+    let wanted = store.token_secret.as_ref()?;
+    let secret = cluster.objects::<Secret>(&store.namespace).get(&wanted.name).await.ok()??;
+    let file: serde_yaml::Value = serde_yaml::from_slice(&secret.data?.get(&wanted.key)?.0).ok()?;
+    let message = format!(
+        "The archiver can't authenticate, because Secret {} has only the sha256 of each token; add an entry with a \
+         token and the role write",
+        wanted.name
+    );
+    let has_only_hashes = file["tokens"].as_sequence()?.iter().all(|entry| entry["token"].is_null());
+    has_only_hashes.then(|| ConditionValue::no("TokenUnusable", message).warn())
+}
+
+/// Returns why the archiver can't run, if that is known. `has_failed` is whether the archiver reports a problem.
+async fn apply(
+    cluster: &Cluster,
+    store: &ValidStore,
+    observed: &Observed,
+    has_failed: bool,
+) -> Result<Option<Problem>, Error> {
     let (objects, name) = (cluster.objects::<Deployment>(&store.namespace), names::archiver(&store.name));
     let live = objects.get(&name).await?;
     let is_own = |live: &Deployment| live.labels().get(ARCHIVER) == Some(&store.name);
@@ -81,7 +108,18 @@ async fn apply(cluster: &Cluster, store: &ValidStore, observed: &Observed) -> Re
     if store.is_paused() || problem.is_some() && store.is_running() {
         return Ok(problem);
     }
-    let wanted = build(store, archive, observed);
+    let mut wanted = build(store, archive, observed);
+    if let Some(storage) = &archive.target.object_storage {
+        // The files of the keys are no reason to restart an archiver that works without them.
+        let spec = live.as_ref().and_then(|live| live.spec.as_ref());
+        let lacks_files =
+            spec.and_then(|spec| spec.template.spec.as_ref()).is_some_and(|pod| !bucket::has_keys_mounted(pod));
+        let stays =
+            lacks_files && !has_failed && objects.apply(&name, &wanted, Mode::DryRun).await?.spec.as_ref() == spec;
+        if !stays {
+            bucket::mount_keys(storage, wanted.spec.get_or_insert_default().template.spec.get_or_insert_default());
+        }
+    }
     let content =
         |deployment: Deployment| (deployment.metadata.labels, deployment.metadata.owner_references, deployment.spec);
     let is_current = match live {
@@ -122,29 +160,47 @@ fn build(store: &ValidStore, Archive { target, keep }: &Archive, observed: &Obse
     Deployment { metadata, spec: Some(spec), status: None }
 }
 
-/// Describes the newest report that a member has.
+/// Describes the report of the member with the newest log.
 fn condition<'a>(store: &ValidStore, views: impl Iterator<Item = &'a View>) -> ConditionValue {
-    let reports = views.filter_map(|view| Some((view.archive.as_ref()?, view.is_archive_late)));
-    let (report, is_late) = reports.max_by_key(|(report, _)| report.range_ms.map(|(_, end)| end)).unzip();
-    let Progress { range_ms, gaps, last_gap_ms, problem, .. } = report.cloned().unwrap_or_default();
     let logs =
         || format!("see kubectl logs deployment/{} --namespace {}", names::archiver(&store.name), store.namespace);
+    let reports = views.filter_map(|view| Some((view, view.archive.as_ref()?)));
+    let Some((view, report)) =
+        reports.max_by_key(|(view, report)| (view.last_entry, report.range_ms.map(|(_, end)| end)))
+    else {
+        let message = format!("The archiver has not reported since the members started; if this lasts, {}", logs());
+        return ConditionValue::no("NoBase", message);
+    };
+    let Progress { range_ms, gaps, last_gap_ms, problem, is_halted, former_data_ms, .. } = report.clone();
+    if is_halted {
+        let message = format!("The present data can't be restored; {}", problem.unwrap_or_else(logs));
+        return ConditionValue::no("ArchiveHalted", message).warn();
+    }
     let Some((start, end)) = range_ms else {
         let value = |cause| ConditionValue::no("NoBase", format!("No time can be restored yet; {cause}"));
         return problem.map_or_else(|| value(logs()), |problem| value(problem).warn());
     };
-    if is_late == Some(true) {
+    if view.is_archive_late {
         let message = format!("The archive ends at {}; {}", time(end), problem.unwrap_or_else(logs));
         return ConditionValue::no("ArchiveLate", message).warn();
     }
-    let message = format!("The archive begins at {}, and keeps up", time(start));
-    match last_gap_ms {
+    let state =
+        problem.map_or_else(|| "and keeps up".to_owned(), |problem| format!("but the archiver retries: {problem}"));
+    let former = former_data_ms.map(|end| {
+        let end = Timestamp::from_millisecond(end.cast_signed()).unwrap_or_default();
+        let text =
+            format!("the store has started empty or from other data; --until latest@{end} restores its former data");
+        ("StoreReplaced", text)
+    });
+    let gaps = last_gap_ms.map(|(before, _)| {
+        let count = if gaps == 1 { "a gap".to_owned() } else { format!("{gaps} gaps, the last one") };
+        ("ArchiveHasGaps", format!("it has {count} after {}; see kubectl kvs backups", time(before)))
+    });
+    let (reasons, notes): (Vec<_>, Vec<_>) = former.into_iter().chain(gaps).unzip();
+    let message = format!("The archive begins at {}, {state}", time(start));
+    match reasons.first() {
         None => ConditionValue::yes(ARCHIVING, message),
-        Some((before, _)) => {
-            let gaps =
-                format!("it has {gaps} gaps, the last one after {}; kubectl kvs backups lists them", time(before));
-            ConditionValue::yes("ArchiveHasGaps", format!("{message}; {gaps}")).warn()
-        }
+        Some(reason) => ConditionValue::yes(reason, format!("{message}; {}", notes.join("; "))).warn(),
     }
 }
 
@@ -198,5 +254,18 @@ mod tests {
         assert_eq!(reason(&[late.clone(), empty]), "ArchiveLate");
         assert_eq!(reason(&[view(Some((0, now)), None), late]), "Archiving");
         assert_eq!(reason(&[view(Some((0, now)), Some((1, 2)))]), "ArchiveHasGaps");
+    }
+
+    #[test]
+    fn the_condition_shows_a_halted_archive_and_former_data() {
+        let current = Progress { range_ms: Some((0, u64::MAX)), ..Progress::default() };
+        let of = |archive| {
+            condition(&archived(), [View::new(Replication { archive, ..Replication::default() }, true)].iter())
+        };
+        let halted = of(Some(Progress { is_halted: true, problem: Some("another store".into()), ..current.clone() }));
+        assert!(!halted.is_true() && halted.message.ends_with("another store"), "{halted:?}");
+        let replaced = of(Some(Progress { former_data_ms: Some(1_001), ..current }));
+        assert!(replaced.reason == "StoreReplaced" && replaced.message.contains("latest@1970-01-01T00:00:01.001Z"));
+        assert!(of(None).message.contains("has not reported"));
     }
 }

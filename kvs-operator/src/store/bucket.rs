@@ -6,12 +6,14 @@
 //! operator therefore calls [`check`] before it creates a pod.
 
 use k8s_openapi::api::core::v1::{
-    Container, EnvVar, EnvVarSource, KeyToPath, PodTemplateSpec, Secret, SecretKeySelector, SecretVolumeSource, Volume,
+    Container, EnvVar, EnvVarSource, KeyToPath, PodSpec, PodTemplateSpec, Secret, SecretKeySelector,
+    SecretVolumeSource, Volume,
 };
+use kvs_protocol::kubernetes::layout::BUCKET_CA_MOUNT;
 
 use crate::crd::{ObjectStorage, SecretKeyRef};
 use crate::error::Error;
-use crate::pod_layout::{BACKUP_VOLUME, CA_KEY, mount_read_only};
+use crate::pod_layout::{BACKUP_VOLUME, CA_KEY, mount_read_only, secret_volume};
 use crate::problem::Problem;
 use crate::runtime::cluster::Cluster;
 
@@ -19,8 +21,9 @@ use crate::runtime::cluster::Cluster;
 const REQUIRED_KEYS: [&str; 2] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"];
 /// The key that only temporary credentials have.
 const SESSION_KEY: &str = "AWS_SESSION_TOKEN";
-/// The mount path of the endpoint's CA certificates.
-const CA_MOUNT: &str = "/etc/kvs-bucket";
+/// The volume and the mount path of the credentials.
+const KEYS_VOLUME: &str = "kvs-bucket-keys";
+const KEYS_MOUNT: &str = "/etc/kvs-bucket-keys";
 /// The pod annotation that lists the containers to which Amazon EKS gives no token of the pod's identity.
 const WITHOUT_IDENTITY: &str = "eks.amazonaws.com/skip-containers";
 
@@ -36,7 +39,7 @@ pub(crate) fn grant(storage: &ObjectStorage, container: &mut Container, template
         ca_secret_ref,
     } = storage;
     let (pod, variables) = (template.spec.get_or_insert_default(), container.env.get_or_insert_default());
-    let ca_file = ca_secret_ref.as_ref().map(|_| format!("{CA_MOUNT}/{CA_KEY}"));
+    let ca_file = ca_secret_ref.as_ref().map(|_| format!("{BUCKET_CA_MOUNT}/{CA_KEY}"));
     for (name, value) in [("AWS_ENDPOINT_URL", endpoint), ("AWS_REGION", region), ("AWS_CA_BUNDLE", &ca_file)] {
         variables.extend(value.is_some().then(|| EnvVar {
             name: name.to_owned(),
@@ -48,7 +51,7 @@ pub(crate) fn grant(storage: &ObjectStorage, container: &mut Container, template
         variables.extend(REQUIRED_KEYS.into_iter().chain([SESSION_KEY]).map(|key| from_secret(&secret.name, key)));
     }
     if let Some(ca) = ca_secret_ref {
-        container.volume_mounts.get_or_insert_default().push(mount_read_only(BACKUP_VOLUME, CA_MOUNT));
+        container.volume_mounts.get_or_insert_default().push(mount_read_only(BACKUP_VOLUME, BUCKET_CA_MOUNT));
         pod.volumes.get_or_insert_default().push(ca_volume(ca));
     }
     let Some(account) = service_account_name else { return };
@@ -59,6 +62,23 @@ pub(crate) fn grant(storage: &ObjectStorage, container: &mut Container, template
         let annotations = template.metadata.get_or_insert_default().annotations.get_or_insert_default();
         annotations.insert(WITHOUT_IDENTITY.to_owned(), others.join(","));
     }
+}
+
+/// Also gives the only container of `pod` the credentials as files, which Kubernetes updates when the Secret changes.
+pub(super) fn mount_keys(storage: &ObjectStorage, pod: &mut PodSpec) {
+    let (Some(secret), [container]) = (&storage.credentials_secret_ref, &mut pod.containers[..]) else { return };
+    let items: Vec<_> = REQUIRED_KEYS.into_iter().chain([SESSION_KEY]).map(|key| (key, key)).collect();
+    let mut volume = secret_volume(KEYS_VOLUME, &secret.name, &items);
+    volume.secret.get_or_insert_default().optional = Some(true);
+    pod.volumes.get_or_insert_default().push(volume);
+    container.volume_mounts.get_or_insert_default().push(mount_read_only(KEYS_VOLUME, KEYS_MOUNT));
+    let (name, value) = ("KVS_BUCKET_KEYS_DIR".to_owned(), Some(KEYS_MOUNT.to_owned()));
+    container.env.get_or_insert_default().push(EnvVar { name, value, value_from: None });
+}
+
+/// Whether a pod has the volume of [`mount_keys`].
+pub(super) fn has_keys_mounted(pod: &PodSpec) -> bool {
+    pod.volumes.iter().flatten().any(|volume| volume.name == KEYS_VOLUME)
 }
 
 fn from_secret(secret: &str, key: &str) -> EnvVar {

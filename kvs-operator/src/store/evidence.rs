@@ -21,7 +21,6 @@ use crate::diagnosis::{has_started, is_ready};
 use crate::error::Error;
 use crate::problem::Problem;
 use crate::runtime::cluster::Cluster;
-use crate::runtime::condition::ConditionValue;
 
 /// A group that has had no leader for this long is down, and not just in an election.
 pub(super) const ELECTION_DEADLINE: Duration = Duration::from_secs(10);
@@ -64,10 +63,6 @@ pub(super) struct Evidence {
     pub(super) unchanged_for: Duration,
     /// Set while a pod fails with the new template.
     pub(super) fallback: Option<Fallback>,
-    /// The condition `Archiving`, once the archiver is reconciled.
-    pub(super) archiving: Option<ConditionValue>,
-    /// The condition `TokensLoaded`.
-    pub(super) tokens: Option<ConditionValue>,
 }
 
 impl Evidence {

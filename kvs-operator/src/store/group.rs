@@ -16,8 +16,6 @@ use crate::pod_layout::SERVER_CONTAINER;
 pub(super) const MEMBERS_FLAG: &str = "--replication-members";
 /// A member counts as caught up if it is at most this many log entries behind the leader.
 const LAG: u64 = 100;
-/// An archive that ends longer ago is late. That of an idle store gets an object once a minute.
-const ARCHIVE_LAG_MS: u64 = 90_000;
 
 /// A member's report on its group.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -68,9 +66,8 @@ impl View {
         } = report;
         let member = |Member { address, votes, missing_entries }| GroupMember { address, votes, missing_entries };
         let group = Group { leader, spare_members, members: members.into_iter().map(member).collect() };
-        let (now, range) =
-            (Timestamp::now().as_millisecond().cast_unsigned(), archive.as_ref().and_then(|it| it.range_ms));
-        let is_archive_late = range.is_some_and(|(_, end)| now.saturating_sub(end) > ARCHIVE_LAG_MS);
+        let now = Timestamp::now().as_millisecond().cast_unsigned();
+        let is_archive_late = archive.as_ref().is_some_and(|archive| archive.fault(now).is_some());
         Self { group, role, term, last_entry, unreachable, problem, has_keys, archive, is_archive_late }
     }
 
@@ -90,8 +87,9 @@ impl View {
     /// The parts that affect the status of the store, without the counters that change with each write.
     pub(super) fn outline(&self) -> impl PartialEq {
         let causes: Vec<_> = self.unreachable.iter().map(|member| (&member.address, member.cause)).collect();
-        let archive =
-            self.archive.as_ref().map(|it| (it.range_ms.map(|(start, _)| start), it.gaps, it.problem.is_some()));
+        let archive = self.archive.as_ref().map(|it| {
+            (it.range_ms.map(|(start, _)| start), it.gaps, it.problem.is_some(), it.is_halted, it.former_data_ms)
+        });
         (self.group.outline(), causes, archive, self.is_archive_late)
     }
 }

@@ -177,6 +177,7 @@ pub struct MemberPoller {
     has_warned: AtomicBool,
     stopwatch: Stopwatch,
     shards_stopwatch: Stopwatch,
+    restore_stopwatch: Stopwatch,
 }
 
 impl MemberPoller {
@@ -197,6 +198,7 @@ impl MemberPoller {
                 has_warned: AtomicBool::new(false),
                 stopwatch: Stopwatch::default(),
                 shards_stopwatch: Stopwatch::default(),
+                restore_stopwatch: Stopwatch::default(),
             },
             woken,
         )
@@ -272,6 +274,11 @@ impl MemberPoller {
         &self.shards_stopwatch
     }
 
+    /// Like [`Self::stopwatch`], for the states of their restores in place.
+    pub(super) fn restore_stopwatch(&self) -> &Stopwatch {
+        &self.restore_stopwatch
+    }
+
     /// The leader's last report about shards.
     pub(super) fn shards(&self, store: &KvsStore) -> Option<ShardsReport> {
         let members = self.members();
@@ -285,7 +292,7 @@ impl MemberPoller {
         loop {
             tokio::time::sleep(INTERVAL).await;
             self.members().retain(|store, _| stores.get(store).is_some());
-            for stopwatch in [&self.stopwatch, &self.shards_stopwatch] {
+            for stopwatch in [&self.stopwatch, &self.shards_stopwatch, &self.restore_stopwatch] {
                 stopwatch.retain(|store| stores.get(store).is_some());
             }
             let members = self.members().clone().into_iter();

@@ -19,6 +19,7 @@ use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::jiff::Timestamp;
 use kube::runtime::reflector::ObjectRef;
 use kvs_protocol::config::{MemberList, PEER_PORT};
+use kvs_protocol::kubernetes::in_place::Restore;
 use kvs_protocol::shards::{MAX_SHARDS, Status};
 
 pub(super) use claims::update_owners;
@@ -30,11 +31,10 @@ use plan::Plan;
 use summary::Facts;
 
 use super::evidence::Evidence;
-use super::in_place::InPlace;
 use super::observe::{Observed, Observer};
 use super::restarts::is_rolled_out;
 use super::validate::ValidStore;
-use super::{generated_secret, members, members_secret, secrets};
+use super::{generated_secret, in_place, members, members_secret, secrets};
 use crate::crd::{KvsStore, ShardsStatus};
 use crate::error::Error;
 use crate::names;
@@ -66,8 +66,8 @@ impl Shards {
         let Some(wanted) = store.spec.shards else { return Ok(None) };
         let (cluster, report) = (&observer.cluster, observer.poller.shards(store));
         let previous = previous(store);
-        let needed =
-            InPlace::of(store).map_or(wanted, |restore| restore.shards.min(MAX_SHARDS.cast_signed()).max(wanted));
+        let restore = in_place::of(store).filter(Restore::is_unfinished);
+        let needed = restore.map_or(wanted, |restore| restore.plan.shards.min(MAX_SHARDS).cast_signed().max(wanted));
         let plan = |count| Plan::new(needed, count, &previous, report.as_ref(), &observed.source, Timestamp::now());
         let listed = previous.stores.last().map_or(0, |shard| shard.number + 1);
         let mut found = Vec::new();

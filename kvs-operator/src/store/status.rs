@@ -23,13 +23,12 @@ use rollout::Rollout;
 use stall::Stall;
 
 use super::apply::{NameConflict, Outcome, Owner};
-use super::archive::ARCHIVING;
 use super::build::server_image;
 use super::evidence::Evidence;
 use super::observe::Observed;
+use super::part::Part;
 use super::restore::{BootstrapSource, has_restore_container};
 use super::shards::Summary;
-use super::tokens::TOKENS_LOADED;
 use super::validate::{ValidStore, ValidationError, image_tag};
 use super::volumes;
 use crate::crd::{ConditionType, Endpoints, KvsStore, KvsStoreSpec, KvsStoreStatus, Member, StorageStatus};
@@ -71,11 +70,11 @@ pub struct Report {
 /// Builds the status, without the problems that need a deadline or the views of all members.
 #[must_use]
 pub fn report(input: &StatusInput<'_>) -> Report {
-    report_with(input, &Evidence::default(), &Summary::default())
+    report_with(input, &Evidence::default(), &Summary::default(), &[])
 }
 
 /// Builds the status.
-pub(super) fn report_with(input: &StatusInput<'_>, evidence: &Evidence, shards: &Summary) -> Report {
+pub(super) fn report_with(input: &StatusInput<'_>, evidence: &Evidence, shards: &Summary, parts: &[Part]) -> Report {
     let StatusInput { store, validation, observed, outcome, .. } = *input;
     let valid = validation.ok();
     let is_former_leaving = outcome.waits_for_former_store();
@@ -91,7 +90,7 @@ pub(super) fn report_with(input: &StatusInput<'_>, evidence: &Evidence, shards: 
         false => Rollout::count(store, valid.filter(|_| held.is_empty()), observed),
     };
     let (Conditions { list: conditions, events, .. }, is_progressing) =
-        conditions(input, own, evidence, shards, rollout, &held);
+        conditions(input, own, evidence, shards, parts, rollout, &held);
     let previous_tls = store.status.as_ref().and_then(|status| status.tls.clone());
     let live_image = own.stateful_set.as_ref().and_then(server_image);
     let image = live_image.or_else(|| valid.map(|valid| valid.image.as_str()));
@@ -108,6 +107,7 @@ pub(super) fn report_with(input: &StatusInput<'_>, evidence: &Evidence, shards: 
         tls: valid.map_or(previous_tls, |valid| certificate::status(valid, &observed.secrets)),
         storage: Some(storage_status(valid.map_or(&store.spec, |valid| &valid.spec), observed)),
         restored: observed.source.restored(observed.stateful_set.as_ref(), &observed.pods),
+        restore_in_place: store.status.as_ref().and_then(|status| status.restore_in_place.clone()),
         members: members(store, valid.map_or(names::MOST_MEMBERS, |valid| valid.members), observed),
         shards: valid.map_or_else(|| store.status.as_ref()?.shards.clone(), |_| shards.status.clone()),
     };
@@ -121,6 +121,7 @@ fn conditions<'a>(
     own: &Observed,
     evidence: &Evidence,
     shards: &Summary,
+    parts: &[Part],
     rollout: Rollout,
     held: &[String],
 ) -> (Conditions<'a>, bool) {
@@ -146,6 +147,7 @@ fn conditions<'a>(
     let no_evidence = Evidence::default();
     let evidence = if is_former_leaving { &no_evidence } else { evidence };
     let fault = fault(input, own, evidence, cause.as_ref(), pending(input, rollout, &work));
+    let fault = parts.iter().find_map(|part| part.fault.clone()).or(fault);
     let (fault, work) = (fault.or_else(|| shards.fault.clone()), work.or_waiting(shards));
     let is_ready = accepted.is_true() && fault.is_none() && work.stage == Stage::Stable && !is_former_leaving;
     let expansion = is_expanding.then_some(resized.message.as_str());
@@ -174,7 +176,11 @@ fn conditions<'a>(
     };
 
     let mut conditions = Conditions::new(store.conditions(), store.metadata.generation, now);
-    let available = match super::in_place::InPlace::stop_message(store) {
+    let ready_summary = match &shards.waiting {
+        Some(waiting) => format!("in shard 0, {ready_summary}; {waiting}"),
+        None => ready_summary,
+    };
+    let available = match super::in_place::stop_message(store) {
         Some(_) => ConditionValue::no("RestoringInPlace", "The members are stopped while the data is replaced"),
         None => available(rollout, own.reports.is_serving, evidence, ready_summary),
     };
@@ -184,15 +190,16 @@ fn conditions<'a>(
     conditions.set(ConditionType::Progressing.as_str(), progress.condition());
     conditions.set(ConditionType::Degraded.as_str(), degraded(fault));
     conditions.set(ConditionType::SpecAccepted.as_str(), accepted);
+    let resized = shards.not_resized.clone().filter(|_| resized.is_true()).unwrap_or(resized);
     conditions.set(ConditionType::StorageResized.as_str(), resized);
     let warning = valid.map(|valid| warning::find(valid, observed, &outcome.conflicts, is_crd_outdated));
+    let warning = warning.map(|own| shards.warning.clone().filter(|_| !own.is_true()).unwrap_or(own));
     conditions.set(ConditionType::ConfigurationWarning.as_str(), warning.unwrap_or_else(needs_correction));
     conditions.set(ConditionType::Paused.as_str(), paused(valid, held));
     if let Some(tls_ready) = valid.and_then(|valid| certificate::condition(valid, &observed.secrets, now)) {
         conditions.set(ConditionType::TlsReady.as_str(), tls_ready);
     }
-    evidence.archiving.iter().for_each(|archiving| conditions.set(ARCHIVING, archiving.clone()));
-    evidence.tokens.iter().for_each(|tokens| conditions.set(TOKENS_LOADED, tokens.clone()));
+    parts.iter().filter_map(|part| part.condition.clone()).for_each(|(name, value)| conditions.set(name, value));
     // When Ready becomes False, record an event only if no other event reports the cause. A node may report a server's
     // exit some time after the pod became unready. The late report changes only the message of Ready, so after an exit
     // a new message also triggers an event.

@@ -7,6 +7,7 @@ use kube::ResourceExt as _;
 use kube::runtime::reflector::ObjectRef;
 
 use super::observe::{Observed, Observer};
+use super::part::Part;
 use super::validate::ValidStore;
 use crate::crd::KvsStore;
 use crate::error::Error;
@@ -14,13 +15,25 @@ use crate::names;
 use crate::runtime::condition::ConditionValue;
 
 /// The type of the condition, and its reason when it holds.
-pub(super) const TOKENS_LOADED: &str = "TokensLoaded";
+const TOKENS_LOADED: &str = "TokensLoaded";
 
 /// A pod, with its [`tokens_check`](kvs_protocol::status::Status::tokens_check).
 type Report = (String, Option<u16>);
 
+/// Compares the members' tokens with the Secret. The members of other shards don't trigger this store's reconcile, so
+/// a store that `is_whole` polls until all have loaded it.
+pub(super) async fn reconcile(
+    observer: &Observer,
+    store: &KvsStore,
+    valid: &ValidStore,
+    observed: &Observed,
+    is_whole: bool,
+) -> Result<Part, Error> {
+    Ok(Part::with_condition(TOKENS_LOADED, condition(observer, store, valid, observed).await?, is_whole))
+}
+
 /// The condition; `None` without a usable Secret, and if no member reports its tokens.
-pub(super) async fn condition(
+async fn condition(
     observer: &Observer,
     store: &KvsStore,
     valid: &ValidStore,

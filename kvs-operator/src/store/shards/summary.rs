@@ -11,6 +11,7 @@ use super::owned::Found;
 use super::plan::{Plan, serves_all_slots};
 use crate::crd::{ConditionType, KvsStore, ShardStatus, ShardsStatus, find_condition};
 use crate::problem::{Effect, Problem};
+use crate::runtime::condition::ConditionValue;
 use crate::store::evidence::PROGRESS_DEADLINE;
 use crate::store::validate::ValidStore;
 
@@ -33,6 +34,10 @@ pub(in crate::store) struct Summary {
     pub(in crate::store) moving: Option<String>,
     /// Whether another shard may still have a pod.
     pub(in crate::store) has_pods: bool,
+    /// The condition StorageResized of a shard whose volumes lack the requested size.
+    pub(in crate::store) not_resized: Option<ConditionValue>,
+    /// The condition ConfigurationWarning of a shard whose members share a node or a zone.
+    pub(in crate::store) warning: Option<ConditionValue>,
 }
 
 /// What is known about the shards after the writes of a reconcile.
@@ -54,7 +59,8 @@ impl<'a> Facts<'a> {
         let has_pods = self.found.iter().any(|shard| shard.pods() > 0 || shard.store.is_some() && !shard.is_observed());
         let summary = Summary { status: Some(self.status()), has_pods, ..Summary::default() };
         if !self.valid.is_running() {
-            return summary;
+            let mut stopping = self.found.iter().filter(|shard| shard.pods() > 0 && shard.is_observed());
+            return Summary { fault: stopping.find_map(degraded), ..summary };
         }
         let waiting = self.obstacle.map(|obstacle| obstacle.message.clone());
         let waiting = waiting.or_else(|| self.needed().find_map(not_ready)).or_else(|| self.without_owner());
@@ -63,13 +69,27 @@ impl<'a> Facts<'a> {
         let outage = down.map(|shard| format!("shard {} does not serve its slots", shard.name));
         let fault = self.obstacle.filter(|obstacle| obstacle.effect != Effect::Waits).cloned();
         let fault = self.needed().find_map(degraded).or(fault);
+        let not_resized =
+            self.reported(ConditionType::StorageResized, &["GrowthRefused", "FileSystemResizePending", "Growing"]);
+        let warning = self.reported(ConditionType::ConfigurationWarning, &["MajorityOnOneNode", "MajorityInOneZone"]);
         Summary {
+            not_resized: not_resized.map(|(reason, message)| ConditionValue::no(reason, message)),
+            warning: warning.map(|(reason, message)| ConditionValue::yes(reason, message)),
             fault: fault.or_else(|| self.stuck().filter(|_| unchanged_for >= PROGRESS_DEADLINE)),
             outage: outage.or_else(|| self.without_owner()),
             waiting: waiting.or_else(|| self.without_map()),
             moving: self.moving(),
             ..summary
         }
+    }
+
+    /// The reason and the message of the first shard whose condition has one of these reasons.
+    fn reported(self, kind: ConditionType, reasons: &[&'static str]) -> Option<(&'static str, String)> {
+        self.needed().find_map(|shard| {
+            let found = find_condition(shard.store.as_ref()?.conditions(), kind)?;
+            let reason = reasons.iter().find(|reason| **reason == found.reason)?;
+            Some((*reason, format!("shard {}: {}", shard.name, found.message)))
+        })
     }
 
     /// The values whose change counts as progress.

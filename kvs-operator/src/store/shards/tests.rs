@@ -242,3 +242,12 @@ fn the_pvcs_of_a_shard_belong_to_the_whole_store_while_the_policy_is_delete() {
     shard.spec.storage.retention_policy.when_deleted = ClaimRetention::Retain;
     assert_eq!(owner_patch(&shard, &claim).unwrap()["metadata"]["ownerReferences"], json!([other]));
 }
+
+#[test]
+fn a_volume_that_does_not_grow_in_one_shard_is_reported_for_the_store() {
+    let mut world = World::new(json!({"shards": 2}), 2);
+    world.reports(1, &["StorageResized"]);
+    assert!(world.summary(0, Duration::ZERO).not_resized.is_none());
+    world.found[0].store.as_mut().unwrap().status.as_mut().unwrap().conditions[0].reason = "GrowthRefused".into();
+    assert_eq!(world.summary(0, Duration::ZERO).not_resized.unwrap().message, "shard orders-s1: text");
+}

@@ -9,7 +9,7 @@ use crate::names::REVISION;
 use crate::problem::{Effect, Problem};
 use crate::quantity::capacity;
 use crate::runtime::condition::ConditionValue;
-use crate::store::in_place::InPlace;
+use crate::store::in_place;
 use crate::store::members::former_claims;
 use crate::store::observe::Observed;
 use crate::store::shards::Summary;
@@ -130,7 +130,7 @@ pub(super) fn of_members(
     if !held.is_empty() {
         return Progress::new(Idle, "Paused", format!("Paused with pending changes: {}", held.join(", ")));
     }
-    if let Some(message) = InPlace::stop_message(store) {
+    if let Some(message) = in_place::stop_message(store) {
         return Progress::new(Idle, "RestoringInPlace", message).with_event();
     }
     if rollout.is_hibernated() {

@@ -20,7 +20,7 @@ fn condition(world: &World, name: &str) -> String {
         is_crd_outdated: false,
         now: Timestamp::from_second(30).unwrap(),
     };
-    let conditions = report_with(&input, &world.evidence, &Summary::default()).status.conditions;
+    let conditions = report_with(&input, &world.evidence, &Summary::default(), &[]).status.conditions;
     let found = conditions.iter().find(|condition| condition.type_ == name).unwrap();
     format!("{} {}: {}", found.status, found.reason, found.message)
 }

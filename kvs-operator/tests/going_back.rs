@@ -1,0 +1,128 @@
+//! Tests the operator's part in archives and in restores in place, with an API server in memory.
+#![allow(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
+
+use std::sync::Arc;
+
+use kvs_operator::runtime::reconciler::Reconcile as _;
+use kvs_protocol::kubernetes::in_place::ANNOTATION;
+use serde_json::{Value, from_value, json};
+
+use crate::reconcile::{SET, STORE, reconciler};
+use crate::support::api_server::ApiServer;
+use crate::support::store_with;
+
+const ARCHIVER: &str = "/apis/apps/v1/namespaces/shop/deployments/orders-archiver";
+const ARCHIVE: &str = "archive: {target: {objectStorage: {bucket: shop, credentialsSecretRef: {name: keys}}}}";
+
+struct World {
+    server: Arc<ApiServer>,
+    client: kube::Client,
+}
+
+impl World {
+    fn new(spec: &str) -> Self {
+        let (server, client) = ApiServer::start();
+        server.put(STORE, json!(store_with(spec)));
+        // The token file is `tokens: [{sha256: a}]`.
+        let data = json!({"AWS_ACCESS_KEY_ID": "YQ==", "AWS_SECRET_ACCESS_KEY": "Yg==", "token": "dG9rZW5zOiBbe3NoYTI1NjogYX1d"});
+        server.put("/api/v1/namespaces/shop/secrets/keys", json!({"metadata": {"name": "keys"}, "data": data}));
+        Self { server, client }
+    }
+
+    /// Reconciles with a new operator process, and returns a condition.
+    async fn reconcile(&self, name: &str) -> Value {
+        reconciler(self.client.clone())
+            .reconcile(&from_value(self.server.get(STORE).unwrap()).unwrap(), 0)
+            .await
+            .unwrap();
+        let store = self.server.get(STORE).unwrap();
+        store["status"]["conditions"].as_array().unwrap().iter().find(|it| it["type"] == name).unwrap().clone()
+    }
+
+    /// Sets or removes the annotation. Returns the restore's state, the number of pods, and the reason of Degraded.
+    async fn at(&self, step: Option<&str>) -> Value {
+        let plan = json!({"id": "0000abcd", "step": step, "shards": 1}).to_string();
+        self.server
+            .edit(STORE, |store| store["metadata"]["annotations"] = json!(step.map(|_| json!({ANNOTATION: plan}))));
+        let degraded = self.reconcile("Degraded").await;
+        let [store, set] = [STORE, SET].map(|path| self.server.get(path).unwrap());
+        json!([store["status"]["restoreInPlace"]["state"], set["spec"]["replicas"], degraded["reason"]])
+    }
+}
+
+#[tokio::test]
+async fn a_lost_annotation_starts_the_store_only_before_the_swap() {
+    let world = World::new("{}");
+    assert_eq!(world.at(Some("prepare")).await, json!(["Unfinished", 0, "AsExpected"]));
+    assert_eq!(world.at(None).await, json!(["Cancelled", 1, "AsExpected"]));
+    world.at(Some("swap")).await;
+    for _ in 0..2 {
+        assert_eq!(world.at(None).await, json!(["AnnotationLost", 0, "RestoreAnnotationLost"]));
+    }
+    assert_eq!(world.at(Some("start")).await, json!(["Unfinished", 1, "AsExpected"]));
+}
+
+#[tokio::test]
+async fn a_restore_stays_finished_once_its_store_was_ready() {
+    let world = World::new("{}");
+    world.at(Some("start")).await;
+    for ready in [1, 0] {
+        world.server.edit(SET, |set| {
+            set["metadata"]["generation"] = json!(1);
+            set["status"] =
+                json!({"observedGeneration": 1, "replicas": 1, "readyReplicas": ready, "updatedReplicas": 1});
+        });
+        assert_eq!(world.at(Some("start")).await[0], "Finished");
+    }
+}
+
+#[tokio::test]
+async fn a_stopped_store_says_why_its_restore_does_not_advance() {
+    let world = World::new("{replicas: 3}");
+    world.at(Some("swap")).await;
+    // An earlier process has waited for the deadline.
+    world.server.edit(STORE, |store| {
+        store["status"]["conditions"]
+            .as_array_mut()
+            .unwrap()
+            .iter_mut()
+            .for_each(|it| it["reason"] = json!("RestoreStuck"));
+    });
+    assert_eq!(world.reconcile("Degraded").await["reason"], "RestoreInterrupted");
+    let pod = json!({
+        "metadata": {"name": "kvs-restore-0000abcd-empty-0-2-x"},
+        "spec": {"containers": [], "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data-orders-2"}}]},
+        "status": {"conditions": [{"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "no"}]},
+    });
+    world.server.put("/api/v1/namespaces/shop/pods/job", pod);
+    let degraded = world.reconcile("Degraded").await.to_string();
+    assert!(
+        ["RestoreStuck", "delete pvc data-orders-2", "--continue"].iter().all(|it| degraded.contains(it)),
+        "{degraded}"
+    );
+}
+
+#[tokio::test]
+async fn an_older_archiver_gets_the_files_of_the_keys_only_with_another_change() {
+    let world = World::new(&format!("{{{ARCHIVE}}}"));
+    let has_files = async || {
+        world.reconcile("Archiving").await;
+        world.server.get(ARCHIVER).unwrap().to_string().contains("KVS_BUCKET_KEYS_DIR")
+    };
+    assert!(has_files().await && has_files().await);
+    world.server.edit(ARCHIVER, |archiver| {
+        for list in ["/volumes", "/containers/0/volumeMounts", "/containers/0/env"] {
+            archiver["spec"]["template"]["spec"].pointer_mut(list).unwrap().as_array_mut().unwrap().pop();
+        }
+    });
+    assert!(!has_files().await);
+    world.server.edit(STORE, |store| store["spec"]["archive"]["keep"] = json!("36h"));
+    assert!(has_files().await);
+}
+
+#[tokio::test]
+async fn an_archiver_without_a_token_to_send_is_explained() {
+    let world =
+        World::new(&format!("{{{ARCHIVE}, auth: {{mode: Token, tokenSecretRef: {{name: keys, key: token}}}}}}"));
+    assert_eq!(world.reconcile("Archiving").await["reason"], "TokenUnusable");
+}
