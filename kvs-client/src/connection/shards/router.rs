@@ -117,8 +117,21 @@ impl Router {
         }
     }
 
-    /// Takes the map of the shard `from`, which has sent the error `moved`. Returns the shard that the error names.
-    pub(crate) async fn follow(&mut self, from: u32, moved: &Moved) -> Result<u32, Error> {
+    /// Takes the map of the shard `from`, which has sent the error `moved`. Returns the shard that the error names;
+    /// `None` if the time is over. `retry` is the time limit of one request, which begins with its first redirection.
+    pub(crate) async fn follow(
+        &mut self,
+        from: u32,
+        moved: &Moved,
+        retry: &mut Option<Retry>,
+    ) -> Result<Option<u32>, Error> {
+        // A second refusal means that the shards disagree, which lasts about a second.
+        if let Some(retry) = retry
+            && !retry.pause().await
+        {
+            return Ok(None);
+        }
+        retry.get_or_insert_with(|| Retry::new(self.timeout));
         let (is_first, session) = (from == self.own(), self.shard(from)?);
         let reported = match is_first {
             true => status(session).await?.ok_or_else(|| session.unexpected("info"))?,
@@ -128,7 +141,7 @@ impl Router {
         let named = map.shards.iter().find(|shard| moved.names(shard));
         let owner = named.or_else(|| map.owner(moved.slot)).map_or(reported.number, |shard| shard.number);
         self.know(Some((own, map)));
-        Ok(owner)
+        Ok(Some(owner))
     }
 
     /// Reads the map, and waits until each owner has exactly its slots in that map.
@@ -198,19 +211,18 @@ impl Router {
         results: &mut Vec<T>,
     ) -> Result<(), Error> {
         let mut progress = Progress { results: keys.iter().map(|_| None).collect(), failure: None };
-        let (mut retry, mut has_followed) = (Retry::new(self.timeout), false);
+        let mut retry = None;
         loop {
             let waiting = progress.waiting().count();
             let Some((from, moved)) = self.send_waiting(keys, &send, &mut progress).await else { break };
             let Some(first) = progress.waiting().next() else { break };
             if progress.waiting().count() < waiting {
-                retry.restart();
+                retry.iter_mut().for_each(Retry::restart);
             }
-            // A second refusal means that the shards disagree, which lasts about a second.
-            let followed = match !std::mem::replace(&mut has_followed, true) || retry.pause().await {
-                true => self.follow(from, &moved).await.and_then(|_| self.check_one_shard(&keys[first])),
-                false => Err(Error::SlotsMoved { place: self.target_name() }),
-            };
+            let followed = self.follow(from, &moved, &mut retry).await.and_then(|owner| match owner {
+                Some(_) => self.check_one_shard(&keys[first]),
+                None => Err(Error::SlotsMoved { place: self.target_name() }),
+            });
             followed.unwrap_or_else(|error| progress.fail(first, error));
         }
         let count = progress.end();

@@ -12,7 +12,6 @@ use serde_json::{Value, json};
 
 use crate::connection::idempotency::Idempotency;
 use crate::connection::redis::{Redis, RedisConnection, Reply};
-use crate::connection::retry::Retry;
 use crate::connection::session::Session;
 use crate::connection::shards::Router;
 use crate::error::Error;
@@ -72,18 +71,9 @@ pub(super) async fn run(session: &mut Router, words: &[Vec<u8>], output: Output)
     let is_subscription = name.ends_with("subscribe") && !name.ends_with("unsubscribe");
     let limit = if is_subscription || WAITING.contains(&&name[..]) { Duration::MAX } else { session.timeout };
     let mut reply = ask(&mut redis, session, words, limit).await?;
-    // The time limit of redirections begins with the first one, because the command may have waited for long.
-    let mut retry: Option<Retry> = None;
+    let mut retry = None;
     while let Some(moved) = reply.error().and_then(Moved::parse).filter(|_| !was_watching) {
-        match &mut retry {
-            Some(retry) => {
-                if !retry.pause().await {
-                    break;
-                }
-            }
-            None => retry = Some(Retry::new(session.timeout)),
-        }
-        let owner = session.follow(session.own(), &moved).await?;
+        let Some(owner) = session.follow(session.own(), &moved, &mut retry).await? else { break };
         redis = connect(session.shard(owner)?).await?;
         for queued in transaction.iter().chain(session.transaction.iter().rev().skip(1).rev()) {
             ask(&mut redis, session, queued, session.timeout).await?;
