@@ -4,6 +4,7 @@ use std::io;
 use std::path::Path;
 
 use kvs_objects::{Cause, InvalidLocation, ServiceError};
+use kvs_protocol::termination::Refusal;
 use kvs_protocol::{ErrorCode, WireError};
 use serde_json::{Value, json};
 
@@ -95,6 +96,14 @@ pub(crate) enum Error {
     #[error("{0}")]
     Data(String),
 
+    /// An archive can't restore the state that was asked for.
+    #[error("{1}")]
+    NotRestorable(Refusal, String),
+
+    /// A Redis server is still loading its data.
+    #[error("{0}")]
+    Loading(String),
+
     /// A request to object storage failed.
     #[error("{context}: {error}")]
     Storage { context: String, error: ServiceError },
@@ -134,12 +143,15 @@ impl Error {
     }
 
     /// The error as JSON: a code for programs, the message and the exit code. The field `storage` has the cause of a
-    /// failure of object storage.
+    /// failure of object storage, and `refusal` that of a refused restore.
     pub(crate) fn as_json(&self) -> Value {
         let (code, exit) = self.kind();
         let mut error = json!({"code": code, "message": self.to_string(), "exit": exit});
         if let Self::Storage { error: ServiceError { cause: Some(cause), .. }, .. } = self {
             error["storage"] = <&str>::from(cause).into();
+        }
+        if let Self::NotRestorable(refusal, _) = self {
+            error["refusal"] = <&str>::from(refusal).into();
         }
         json!({"error": error})
     }
@@ -166,7 +178,7 @@ impl Error {
             Self::Refused { error, .. } => (error.code.as_str(), 6),
             Self::SlotsMoved { .. } => ("moved", 6),
             Self::Compacted { .. } => ("compacted", 9),
-            Self::Data(_) => ("data", 7),
+            Self::Data(_) | Self::NotRestorable(..) | Self::Loading(_) => ("data", 7),
             Self::Storage { error, .. } => match error.cause {
                 Some(Cause::Unreachable) => ("storage", 3),
                 Some(Cause::AccessDenied | Cause::NoCredentials | Cause::CertificateUntrusted) => ("storage", 4),
@@ -241,7 +253,7 @@ mod tests {
             Error::Reported(_) | Error::Interrupted => false,
             // For these variants, the code that creates the error writes the complete message.
             Error::Usage(_) | Error::Security(_) | Error::Cluster(_) | Error::NotReady { .. } => false,
-            Error::Storage { .. } => false,
+            Error::Storage { .. } | Error::NotRestorable(..) | Error::Loading(_) => false,
         }
     }
 

@@ -15,6 +15,7 @@ mod group;
 mod in_place;
 mod job;
 mod logs;
+mod nodes;
 mod recover;
 mod repair;
 mod report;
@@ -51,7 +52,9 @@ pub(crate) async fn run(
         KubectlCommand::Backup(flags) => backup::run(cluster, id, flags, output).await,
         KubectlCommand::Backups(flags) => backups::run(cluster, flags, output).await,
         KubectlCommand::Drill(flags) => drill::run(cluster, id, flags, output).await,
-        KubectlCommand::Restore(flags) if flags.in_place => in_place::run(cluster, id, flags, output).await,
+        KubectlCommand::Restore(flags) if flags.in_place || flags.continues => {
+            in_place::run(cluster, id, flags, output).await
+        }
         KubectlCommand::Restore(flags) => restore::run(cluster, id, flags, output).await,
         KubectlCommand::Repair(flags) => repair::run(cluster, id, flags, output).await,
         KubectlCommand::Recover { yes, wait, .. } => recover::run(cluster, id, *yes, wait.limit(), output).await,

@@ -370,7 +370,10 @@ fn repair_fails_at_once_if_its_job_failed_without_a_pod() {
     setup.cluster.state().objects.push(("/apis/batch/v1/namespaces/shop/jobs", 200, job));
     setup.cluster.state().objects.push(("job-name", 200, list("PodList", &json!([]))));
     let outcome = setup.run("repair orders --wait 600");
-    outcome.assert_fails_naming(8, &["Job orders-repair-1", "no pod", "`kubectl kvs repair orders --namespace shop`"]);
+    outcome.assert_fails_naming(
+        8,
+        &["Job orders-repair-1", "pod was deleted", "`kubectl kvs repair orders --namespace shop`"],
+    );
 }
 
 #[test]
@@ -486,4 +489,46 @@ fn an_interrupted_drill_deletes_its_scratch_store() {
         let (last, name) = (setup.writes().pop().unwrap().0, scratch["metadata"]["name"].as_str().unwrap());
         assert!(last.starts_with("DELETE ") && last.ends_with(name), "{last}");
     }
+}
+
+#[test]
+fn a_restore_whose_store_serves_is_not_continued() {
+    let setup = Setup::new();
+    let plan = json!({"id": "0000abcd", "step": "start", "shards": 1, "description": "monday"}).to_string();
+    setup.cluster.state().store.as_mut().unwrap()["metadata"]["annotations"] =
+        json!({"kvs.aryavarth.io/restore-in-place": plan});
+    let would_continue = || setup.run("restore orders --in-place").text().contains("finish the interrupted restore");
+    setup.set_condition("Available", "False", "NotServing");
+    assert!(would_continue());
+    setup.set_condition("Available", "True", "Serving");
+    assert!(!would_continue());
+    setup
+        .run("restore orders --continue --yes")
+        .assert_fails_naming(8, &["no restore to continue", "monday is finished"]);
+    assert_eq!(setup.writes(), []);
+}
+
+#[test]
+fn a_restore_in_place_refuses_a_member_that_could_not_start_again() {
+    let cordoned = json!({"spec": {"taints": [{"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"}]}});
+    let silent = json!({"status": {"conditions": [{"type": "Ready", "status": "Unknown"}]}});
+    let refuses = |(name, node, words): (Option<&str>, Value, &str)| {
+        let setup = Setup::new();
+        setup.cluster.state().store.as_mut().unwrap()["status"]["members"] = json!([{"name": "orders-0"}]);
+        setup.cluster.state().pods[0]["spec"] = json!({"containers": [], "nodeName": name});
+        setup.cluster.state().objects.push(("/nodes/a", 200, node));
+        setup
+            .run("restore orders --in-place --yes")
+            .assert_fails_naming(8, &["orders-0", words, "nothing was stopped"]);
+        assert_eq!(setup.writes(), []);
+    };
+    std::thread::scope(|scope| {
+        for case in [
+            (Some("a"), cordoned, "a takes no new"),
+            (Some("a"), silent, "a is not ready"),
+            (None, json!({}), "no node"),
+        ] {
+            scope.spawn(move || refuses(case));
+        }
+    });
 }

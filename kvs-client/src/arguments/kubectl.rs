@@ -221,6 +221,7 @@ pub(crate) struct KubectlBackupsFlags {
 /// The arguments of `restore`.
 #[derive(Debug, Clone, Args)]
 #[command(group = clap::ArgGroup::new("choice").args(["newest", "until"]))]
+#[command(group = clap::ArgGroup::new("existing").args(["in_place", "continues"]).multiple(true))]
 pub(crate) struct RestoreFlags {
     #[command(flatten)]
     pub(crate) store: StoreFlags,
@@ -228,8 +229,12 @@ pub(crate) struct RestoreFlags {
     #[arg(long, env = "KVS_RESTORE_IN_PLACE", value_parser = BoolishValueParser::new())]
     #[arg(conflicts_with_all = ["like", "size", "no_wait"])]
     pub(crate) in_place: bool,
+    /// Finish an interrupted restore in place without asking; never starts a restore
+    #[arg(long = "continue", env = "KVS_RESTORE_CONTINUE", value_parser = BoolishValueParser::new())]
+    #[arg(conflicts_with_all = ["like", "size", "no_wait", "until", "from", "newest"])]
+    pub(crate) continues: bool,
     /// With --in-place, don't ask
-    #[arg(long, env = "KVS_RESTORE_YES", value_parser = BoolishValueParser::new(), requires = "in_place")]
+    #[arg(long, env = "KVS_RESTORE_YES", value_parser = BoolishValueParser::new(), requires = "existing")]
     pub(crate) yes: bool,
     /// Restore this time from the archive: such as 14:02, '2026-03-01 14:02:30 UTC' or '10m ago'; or latest; or before-flush
     #[arg(long, value_name = "TIME", env = "KVS_RESTORE_UNTIL", conflicts_with = "from")]

@@ -36,6 +36,8 @@ use port::ForwardedPort;
 
 /// The `fieldManager` name that this program sends with its writes.
 const FIELD_MANAGER: &str = "kubectl-kvs";
+/// The `fieldManager` name for annotations. Flux removes the fields of each manager whose name begins with `kubectl`.
+const ANNOTATION_MANAGER: &str = "kvs-client";
 /// The environment variables from which the `kube` crate reads a proxy if the kubeconfig has none.
 const PROXY_VARIABLES: [&str; 2] = ["HTTPS_PROXY", "https_proxy"];
 /// The maximum number of objects in a list.
@@ -136,7 +138,23 @@ impl Cluster {
 
     /// Merges fields into a store with a merge patch.
     pub(crate) async fn patch_store(&self, name: &str, fields: &Value) -> Result<Value, ClusterError> {
-        let parameters = PatchParams { field_manager: Some(FIELD_MANAGER.into()), ..PatchParams::default() };
+        self.patch_store_as(FIELD_MANAGER, name, fields).await
+    }
+
+    /// Sets or removes an annotation. The API server refuses that if `store` is not the current version.
+    pub(crate) async fn annotate(
+        &self,
+        store: &Value,
+        name: &str,
+        value: Option<String>,
+    ) -> Result<Value, ClusterError> {
+        let version = &store["metadata"]["resourceVersion"];
+        let fields = serde_json::json!({"metadata": {"resourceVersion": version, "annotations": {name: value}}});
+        self.patch_store_as(ANNOTATION_MANAGER, name_of(store), &fields).await
+    }
+
+    async fn patch_store_as(&self, manager: &str, name: &str, fields: &Value) -> Result<Value, ClusterError> {
+        let parameters = PatchParams { field_manager: Some(manager.into()), ..PatchParams::default() };
         let (stores, permission) = (self.objects(STORE).0, Permission::namespaced("patch", STORE.1, GROUP));
         self.call(permission, stores.patch(name, &parameters, &Patch::Merge(fields))).await.map(json)
     }

@@ -13,13 +13,15 @@ use kube::api::{ListParams, LogParams};
 use kvs_objects::archive::Until;
 use kvs_objects::archive::time::{self, Zone};
 use kvs_objects::origin::{self, Candidate, Origin, Wanted};
+use kvs_protocol::kubernetes::layout::TERMINATION_LOG;
+use kvs_protocol::termination::Refusal;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::collect::DEPLOYMENT_SELECTOR;
-use super::job::{self, Job, State, TERMINATION_LOG};
+use super::job::{self, Job, State};
 use super::logs::READ_LOGS;
-use super::target::Target;
+use super::target::{Access, Target};
 use crate::arguments::KubectlBackupsFlags;
 use crate::cluster::{ClusterError, StoreName};
 use crate::connection::api_server::{BACKUP, Cluster, STORE, name_of};
@@ -216,8 +218,8 @@ fn manifest(store: &Value, target: &Target, flags: &[String], image: &Value, lim
     let mut job = job::manifest(store, "kvs-backups-", CONTAINER, image, &command);
     // If this program is killed, Kubernetes ends the Job.
     job["spec"]["activeDeadlineSeconds"] = limit.as_secs().into();
+    target.grant(&mut job, Access::Read);
     let pod = &mut job["spec"]["template"]["spec"];
-    target.grant(pod);
     if Target::of_archive(store).is_some() {
         // A volume with ReadWriteOnce can be mounted only on the node of the archiver.
         let archiver = json!({"matchLabels": {"kvs.aryavarth.io/archiver": name_of(store)}});
@@ -251,19 +253,26 @@ pub(super) async fn default_image(cluster: &Cluster, store: &Value) -> Result<Va
 
 /// Waits for the Job, and returns its log.
 async fn read(cluster: &Cluster, job: &Job<'_>, target: &Target, limit: Duration) -> Result<String, Error> {
-    let failed = |cause: &str| match cause.starts_with("cannot go back") {
-        true => ClusterError::WrongState(cause.replace(&target.location(), &target.describe())),
-        false => ClusterError::WrongState(format!("cannot list {}: {cause}", target.describe())),
-    };
+    let failed = |cause: &str| ClusterError::WrongState(format!("cannot list {}: {cause}", target.describe()));
     let poll = async || match job.state().await? {
-        State::InProgress(state) => Ok(Err(state)),
+        State::InProgress(state) | State::NoNode(state) => Ok(Err(state)),
         State::Blocked(cause) | State::Failed(cause) => Err(failed(&cause).into()),
         State::Ended { pod, exit_code: 0, .. } => Ok(Ok(pod)),
+        State::Ended { message, .. } if let Some(text) = refusal_in(&message) => {
+            Err(ClusterError::WrongState(text.replace(&target.location(), &target.describe())).into())
+        }
         State::Ended { exit_code, message, .. } => Err(failed(&cause_of(exit_code, &message)).into()),
     };
     let pod = cluster.wait_or_give_up(&format!("Job {} is done", job.name), limit, poll).await?;
     let parameters = LogParams { container: Some(CONTAINER.to_owned()), ..LogParams::default() };
     Ok(cluster.call(READ_LOGS, cluster.api::<Pod>().logs(&pod, &parameters)).await?)
+}
+
+/// The text of a termination message, if the archive has refused the point.
+fn refusal_in(message: &str) -> Option<String> {
+    let error = &serde_json::from_str::<Value>(message).ok()?["error"];
+    let text = error["message"].as_str()?;
+    (error["refusal"].is_string() || Refusal::of_older_text(text).is_some()).then(|| text.to_owned())
 }
 
 /// Explains a failure of the Job's client. Its advice about `AWS_*` variables does not apply to this command.

@@ -18,6 +18,7 @@ use k8s_openapi::jiff::Timestamp;
 use kube::Api;
 use kube::api::ListParams;
 use kvs_protocol::config::ADMIN_PORT;
+use kvs_protocol::kubernetes::layout::{PEERS_VOLUME, SERVER_CONTAINER};
 use kvs_protocol::status::Status;
 use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -37,12 +38,6 @@ const MAX_BYTES: u64 = 4 * 1024 * 1024;
 pub(super) const DEPLOYMENT_SELECTOR: &str = "app.kubernetes.io/part-of=aryavarth-kvs";
 /// The name of the operator's Lease.
 const LEASE: &str = "kvs-operator";
-/// The name of the server's container.
-pub(super) const SERVER_CONTAINER: &str = "kvs-server";
-/// The data directory in the server's container.
-pub(super) const DATA_DIRECTORY: &str = "/var/lib/kvs/data";
-/// The name of the pod volume with the Secret of the members.
-const MEMBERS_SECRET_VOLUME: &str = "kvs-peers";
 /// The name of the CRD of KvsStore.
 const CRD_NAME: &str = "kvsstores.kvs.aryavarth.io";
 
@@ -163,7 +158,7 @@ fn is_running(pod: &Value) -> bool {
 async fn missing_secret(cluster: &Cluster, pods: &[Value]) -> Result<Option<String>, ClusterError> {
     let running = pods.iter().filter(|pod| pods.len() > 1 && is_running(pod));
     let mut volumes = running.flat_map(|pod| pod["spec"]["volumes"].as_array().into_iter().flatten());
-    let volume = volumes.find(|volume| volume["name"] == MEMBERS_SECRET_VOLUME);
+    let volume = volumes.find(|volume| volume["name"] == PEERS_VOLUME);
     let Some(name) = volume.and_then(|volume| volume["secret"]["secretName"].as_str()) else { return Ok(None) };
     let found = cluster.call(Permission::GET_SECRET, cluster.api::<Secret>().get_metadata_opt(name)).await?;
     Ok(found.is_none().then(|| name.to_owned()))

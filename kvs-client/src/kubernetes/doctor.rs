@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 
 use super::collect::{Collected, PART_LIMIT};
 use super::finding::Finding;
-use super::in_place::is_unfinished;
+use super::in_place;
 use super::shards::further;
 use crate::cluster::StoreName;
 use crate::connection::api_server::{Cluster, Condition, STORE, member_count};
@@ -44,11 +44,11 @@ pub(super) fn diagnose(collected: &Collected, id: &StoreName) -> Vec<Finding> {
     let reported = reported(store, id);
     // Problems that the operator can't detect come first, because they can be the cause of the problems that the
     // operator reports.
-    let lacks_pods = store["status"]["replicas"].as_u64() < Some(member_count(store)) && !wants_hibernation(store);
+    let lacks_pods = store["status"]["replicas"].as_u64() < Some(member_count(store)) && !is_stopped(store);
     let mut faults = unreported::find(collected, id, lacks_pods);
     faults.retain(|fault| reported.iter().all(|known| known.cause != fault.cause));
     // The members report only the symptoms of any other fault, such as a pod that does not run.
-    if faults.is_empty() && degraded(store, id).is_none() && !wants_hibernation(store) {
+    if faults.is_empty() && degraded(store, id).is_none() && !is_stopped(store) {
         faults.extend(members::find(collected, id));
     }
     faults.extend(reported);
@@ -73,7 +73,7 @@ pub(super) fn from_status(store: &Value, id: &StoreName) -> Vec<Finding> {
 
 /// Converts the conditions that report a problem to findings.
 fn reported(store: &Value, id: &StoreName) -> Vec<Finding> {
-    [restoring(store, id), degraded(store, id), refused_spec(store, id), archive(store, id)]
+    [degraded(store, id).or_else(|| restoring(store, id)), refused_spec(store, id), archive(store, id)]
         .into_iter()
         .flatten()
         .collect()
@@ -85,20 +85,28 @@ fn is_down(store: &Value) -> bool {
     member_count(store) > 1 && !wants_hibernation(store) && has("Available", false) && has("Degraded", true)
 }
 
-fn restoring(store: &Value, id: &StoreName) -> Option<Finding> {
-    let (description, next) =
-        ("a restore in place is running, or was interrupted", format!("{} --in-place", id.plugin("restore")));
-    is_unfinished(store).then(|| Finding::new("RestoringInPlace", description, "the KvsStore has its annotation", next))
+/// Whether the members should not run.
+fn is_stopped(store: &Value) -> bool {
+    wants_hibernation(store) || in_place::latest(store).is_some_and(|restore| restore.stops_store())
 }
 
-/// Detects an archive that does not keep up with a store that serves.
+fn restoring(store: &Value, id: &StoreName) -> Option<Finding> {
+    let restore = in_place::latest(store).filter(|restore| restore.is_unfinished())?;
+    let description = restore.plan.problem.as_deref().unwrap_or("a restore in place is running, or was interrupted");
+    Some(Finding::new("RestoringInPlace", description, restore.summary(), in_place::continuation(id)))
+}
+
+/// Detects an archive that does not keep up with a store that serves, or that has other data than the store.
 fn archive(store: &Value, id: &StoreName) -> Option<Finding> {
-    let archiving = Condition::find(store, "Archiving").filter(|found| !found.holds)?;
+    let archiving =
+        Condition::find(store, "Archiving").filter(|found| !found.holds || found.reason == "StoreReplaced")?;
     Condition::find(store, "Available").filter(|available| available.holds)?;
-    let (evidence, next) = (
-        format!("condition Archiving: {}", archiving.reason),
-        id.kubectl(&format!("logs deployment/{}-archiver", id.name)),
-    );
+    let next = match archiving.reason.as_str() {
+        "StoreReplaced" | "ArchiveHalted" => id.plugin("backups"),
+        "TokenUnusable" => create_token(store, id),
+        _ => id.kubectl(&format!("logs deployment/{}-archiver", id.name)),
+    };
+    let evidence = format!("condition Archiving: {}", archiving.reason);
     Some(Finding::new(&archiving.reason, &archiving.message, evidence, next))
 }
 
@@ -161,7 +169,10 @@ fn degraded(store: &Value, id: &StoreName) -> Option<Finding> {
         "PodRefused" => (reason, id.kubectl_on("describe statefulset")),
         "NodeLost" | "NodeSilent" | "PodNotStopping" => (reason, "kubectl get nodes".to_owned()),
         "Unschedulable" => (reason, "kubectl describe nodes".to_owned()),
-        // For compatibility, these two causes are named differently from their condition reasons.
+        // For compatibility, these causes are named differently from their condition reasons.
+        "RestoreInterrupted" | "RestoreStuck" | "RestoreAnnotationLost" => {
+            ("RestoringInPlace", in_place::continuation(id))
+        }
         "ImagePullFailed" => ("ImageMissing", id.kubectl_on(EDIT)),
         "NoStorageClass" => ("StorageClassMissing", "kubectl get storageclasses".to_owned()),
         "VolumeFull" if unreported::waits_for_restart(store) => (reason, unreported::restart(id)),
@@ -258,7 +269,7 @@ async fn examine(
     limit: Duration,
 ) -> Result<(Collected, Vec<Finding>, Option<String>), Error> {
     let store = cluster.get(STORE, &id.name).await?;
-    let others = if wants_hibernation(&store) { Vec::new() } else { further(&store, id) };
+    let others = if is_stopped(&store) { Vec::new() } else { further(&store, id) };
     let read = join_all(others.iter().map(|shard| Collected::read(cluster, &shard.name, limit)));
     let (mut collected, read) = tokio::join!(Collected::around(cluster, &id.name, store, limit), read);
     let (mut findings, mut gap) = (diagnose(&collected, id), collected.essential_gap().cloned());

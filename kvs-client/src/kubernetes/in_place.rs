@@ -8,28 +8,29 @@
 //! | start | waits until the store is ready; the servers then delete the former data | waits again |
 //!
 //! Invariants: the spec is not changed. No data is replaced until all shards are prepared. If one can't be, the store
-//! starts again with its present data.
+//! starts again with its present data. Several commands can work on one restore: each records a step only if the plan is
+//! unchanged, and otherwise follows the recorded plan.
 
 mod jobs;
 mod plan;
+mod record;
 
 use std::io::{self, IsTerminal as _, Write as _};
 
-use kvs_objects::archive::time::{self, Zone};
+use kvs_objects::archive::time;
+use kvs_protocol::kubernetes::in_place::{Plan, State, Step};
 use serde_json::{Value, json};
 
-use super::target::Target;
-use super::{shards, source};
+use super::{nodes, shards, source};
 use crate::arguments::RestoreFlags;
 use crate::cluster::{ClusterError, StoreName};
-use crate::connection::api_server::{Cluster, Condition, STORE, selector};
+use crate::connection::api_server::{Cluster, Condition, STORE, name_of, selector};
 use crate::error::Error;
 use crate::escape;
 use crate::output::{self, Output, print_info};
 
 use jobs::Ending;
-pub(super) use plan::is_unfinished;
-use plan::{ANNOTATION, Plan, Step};
+pub(super) use record::latest;
 
 /// The exit code if the user has not agreed to the plan.
 const NOT_CONFIRMED: u8 = 8;
@@ -38,33 +39,45 @@ const NOT_CONFIRMED: u8 = 8;
 pub(super) async fn run(cluster: &Cluster, id: &StoreName, flags: &RestoreFlags, output: Output) -> Result<(), Error> {
     let store = cluster.get(STORE, &id.name).await?;
     shards::require_whole(&store, id)?;
-    let (plan, lines) = Plan::find(cluster, id, &store, flags).await?;
+    let (plan, lines) = plan::find(cluster, id, &store, flags).await?;
     let object = |plan: &Plan, is_done: bool| json!({"store": id.to_string(), "plan": plan, "done": is_done});
     if output != Output::Json {
         output::write(&[escape::join(&lines).as_bytes(), b"\n"])?;
     }
-    if !flags.yes && (output == Output::Json || !agrees()) {
+    if !flags.yes && !flags.continues && (output == Output::Json || !agrees()) {
         output.report("nothing was changed; --yes runs the plan without asking", &object(&plan, false))?;
         return Err(Error::Reported(NOT_CONFIRMED));
     }
-    let earlier = Plan::of(&store);
-    if earlier.as_ref() != Some(&plan) {
-        source::last_writes(cluster, &store).await;
-        if let Some(earlier) = &earlier {
-            jobs::delete(cluster, &store, earlier).await?;
+    let earlier = record::unfinished(&store);
+    let is_new = earlier.as_ref().is_none_or(|earlier| earlier.id != plan.id);
+    if is_new {
+        if let Some(lack) = source::last_writes(cluster, &store).await {
+            print_info(&escape::line(&lack));
         }
+        // The user may have taken long to agree.
+        plan::nodes(cluster, id, &store).await?;
     }
-    let mut restore = Restore { cluster, id, store, flags, recorded: earlier };
-    let plan = restore.run(plan).await.inspect_err(|_| {
-        if restore.recorded.is_some() {
-            print_info(&format!("the restore is not finished; `{} --in-place` continues it", id.plugin("restore")));
-        }
-    })?;
-    let state = if restore.is_hibernated() { "is still hibernated, and has" } else { "is ready with" };
-    let undo =
-        plan.undo_ms.map(|at| format!("; to undo this, restore with --until latest@{}", Zone::local().exact(at)));
-    let text = format!("{id} {state} {}{}", plan.description, undo.unwrap_or_default());
+    let is_recorded = record::replace(cluster, id, earlier.as_ref(), Some(&plan)).await?;
+    if is_new && !is_recorded {
+        let cause = format!("another restore of {id} has begun or advanced meanwhile; nothing was changed");
+        return Err(ClusterError::WrongState(cause).into());
+    }
+    if let Some(earlier) = earlier.filter(|_| is_new) {
+        jobs::delete(cluster, &store, &earlier).await?;
+    }
+    let result = Run { cluster, id, flags, plan_id: &plan.id }.finish().await;
+    if result.is_err() && !cluster.get(STORE, &id.name).await.is_ok_and(|store| record::unfinished(&store).is_none()) {
+        print_info(&format!("the restore is not finished; `{}` continues it", continuation(id)));
+    }
+    let plan = result?;
+    let state = if record::is_hibernated(&store) { "is still hibernated, and has" } else { "is ready with" };
+    let text = format!("{id} {state} {}{}", plan.description, plan::undo_advice(&plan));
     output.report(&escape::line(&text), &object(&plan, true))
+}
+
+/// The command that continues a restore.
+pub(super) fn continuation(id: &StoreName) -> String {
+    format!("{} --continue", id.plugin("restore"))
 }
 
 /// Asks the user, if there is one.
@@ -75,96 +88,104 @@ fn agrees() -> bool {
         && matches!(&answer.trim().to_ascii_lowercase()[..], "y" | "yes")
 }
 
-struct Restore<'a> {
+/// The work of this command on one recorded restore.
+#[derive(Clone, Copy)]
+struct Run<'a> {
     cluster: &'a Cluster,
     id: &'a StoreName,
-    store: Value,
     flags: &'a RestoreFlags,
-    /// The plan in the annotation.
-    recorded: Option<Plan>,
+    plan_id: &'a str,
 }
 
-impl Restore<'_> {
+impl Run<'_> {
     /// Returns the finished plan.
-    async fn run(&mut self, mut plan: Plan) -> Result<Plan, Error> {
-        self.record(Some(&plan)).await?;
-        while plan.step != Step::Start {
-            let ending = match self.wait_until_stopped().await {
-                Ok(()) => jobs::run(self.cluster, self.id, &self.store, &plan).await?,
-                Err(error) => Ending::Failed(error.to_string()),
-            };
-            let mut next = plan.clone();
-            match ending {
-                Ending::Done if plan.step == Step::Prepare => next.step = Step::Swap,
-                Ending::Done => {
-                    (next.step, next.undo_ms) = (Step::Start, Target::of_archive(&self.store).map(|_| time::now()))
-                }
-                Ending::Unplaced(shard) => *next.founders.entry(shard).or_default() += 1,
-                Ending::Failed(cause) => return self.give_up(&plan, cause).await,
+    async fn finish(self) -> Result<Plan, Error> {
+        let Self { cluster, id, .. } = self;
+        let plan = loop {
+            match self.read().await? {
+                (_, plan) if plan.step == Step::Start => break plan,
+                (_, Plan { problem: Some(problem), .. }) => return Err(ClusterError::WrongState(problem).into()),
+                (store, plan) => self.step(&store, &plan).await?,
             }
-            self.record(Some(&next)).await?;
-            if next.step != plan.step {
-                jobs::delete(self.cluster, &self.store, &plan).await?;
-            }
-            plan = next;
-        }
-        if !self.is_hibernated() {
-            let (cluster, id) = (self.cluster, self.id);
-            let is_ready = async || Ok(Condition::ready(&cluster.get(STORE, &id.name).await?));
-            cluster
-                .wait_for(&format!("{id} is ready"), self.flags.wait.limit_of_a_step(), &id.plugin("doctor"), is_ready)
-                .await?;
-        }
-        self.record(None).await.map(|()| plan)
+        };
+        let is_ready = async || {
+            let (store, plan) = self.read().await?;
+            let started = if record::is_hibernated(&store) { Ok(()) } else { Condition::ready(&store).map(drop) };
+            Ok(record::confirmed(&store, &plan).and(started))
+        };
+        let limit = self.flags.wait.limit_of_a_step();
+        cluster.wait_for(&format!("{id} is ready"), limit, &id.plugin("doctor"), is_ready).await?;
+        record::replace(cluster, id, Some(&plan), None).await.map(|_| plan)
     }
 
-    /// Ends a step that has failed. If no data was replaced yet, the store starts again.
-    async fn give_up(&mut self, plan: &Plan, mut cause: String) -> Result<Plan, Error> {
-        jobs::delete(self.cluster, &self.store, plan).await?;
-        if plan.step == Step::Prepare {
-            self.record(None).await?;
-            cause = format!("{cause}; nothing was replaced, and {} starts with its present data", self.id);
-        }
+    /// Reads the store and the recorded plan. Fails if the restore was cancelled or replaced.
+    async fn read(self) -> Result<(Value, Plan), Error> {
+        let (id, store) = (self.id, self.cluster.get(STORE, &self.id.name).await?);
+        let cause = match latest(&store) {
+            Some(other) if other.plan.id != self.plan_id && other.is_unfinished() => {
+                format!("another restore of {id} has replaced this one")
+            }
+            Some(own) if own.plan.id == self.plan_id => match own.state {
+                State::Cancelled => format!("{}; {id} starts with its present data", own.summary()),
+                _ => return Ok((store, own.plan)),
+            },
+            _ => format!("the annotation of this restore was removed; see `{}`", id.plugin("status")),
+        };
         Err(ClusterError::WrongState(cause).into())
     }
 
-    fn is_hibernated(&self) -> bool {
-        self.store["spec"]["desiredState"] == "Hibernated"
-    }
-
-    /// Replaces the annotation, unless another run has changed it.
-    async fn record(&mut self, plan: Option<&Plan>) -> Result<(), Error> {
-        self.store = self.cluster.get(STORE, &self.id.name).await?;
-        if Plan::of(&self.store) != self.recorded {
-            return Err(ClusterError::WrongState(format!(
-                "the annotation {ANNOTATION} of {} has changed meanwhile",
-                self.id
-            ))
-            .into());
+    /// Runs one step, and records its result. If it fails before any data was replaced, the store starts again.
+    async fn step(self, store: &Value, plan: &Plan) -> Result<(), Error> {
+        let Self { cluster, id, .. } = self;
+        let ending = match self.wait_until_stopped(plan).await {
+            Ok(true) => jobs::run(cluster, id, store, plan).await?,
+            Ok(false) => Ending::Outdated,
+            Err(error) => Ending::Failed(error.to_string()),
+        };
+        let mut next = plan.clone();
+        match ending {
+            Ending::Done if plan.step == Step::Prepare => (next.step, next.has_swapped) = (Step::Swap, true),
+            Ending::Done => (next.step, next.undo_ms) = (Step::Start, jobs::archive(store, plan).map(|_| time::now())),
+            Ending::Unplaced(shard) => {
+                (next.step, *next.founders.entry(shard).or_default()) = (Step::Prepare, plan.founder(shard) + 1)
+            }
+            Ending::Failed(cause) => next.problem = Some(cause),
+            Ending::Outdated => {}
         }
-        let value = plan.map(|plan| json!(plan).to_string());
-        self.cluster.patch_store(&self.id.name, &json!({"metadata": {"annotations": {ANNOTATION: value}}})).await?;
-        self.recorded = plan.cloned();
-        Ok(())
+        let cancellation = next.problem.as_ref().filter(|_| plan.can_cancel());
+        let is_recorded = record::replace(cluster, id, Some(plan), cancellation.is_none().then_some(&next)).await?;
+        let current = record::unfinished(&cluster.get(STORE, &id.name).await?);
+        if !current.is_some_and(|it| it.id == plan.id && it.step == plan.step && it.problem.is_none()) {
+            jobs::delete(cluster, store, plan).await?;
+        }
+        cancellation.filter(|_| is_recorded).map_or(Ok(()), |cause| {
+            let cause = format!("{cause}; nothing was replaced, and {id} starts with its present data");
+            Err(ClusterError::WrongState(cause).into())
+        })
     }
 
-    /// Waits until the operator has seen the annotation, and no member of any shard has a pod.
-    async fn wait_until_stopped(&self) -> Result<(), Error> {
-        let Self { cluster, id, .. } = *self;
+    /// Waits until the operator has read the plan, and no member of any shard has a pod. Returns false if the recorded
+    /// plan has changed instead.
+    async fn wait_until_stopped(self, plan: &Plan) -> Result<bool, Error> {
+        let Self { cluster, id, .. } = self;
         let poll = async || {
             let store = cluster.get(STORE, &id.name).await?;
+            if record::unfinished(&store).as_ref() != Some(plan) {
+                return Ok(Ok(false));
+            }
             if Condition::find(&store, "Progressing").is_none_or(|found| found.reason != "RestoringInPlace") {
-                return Ok(Err(
-                    "the operator has not stopped the store yet (is it running, and as new as this program?)"
-                        .to_owned(),
-                ));
+                let state = "the operator has not stopped the store yet (is it running, and as new as this program?)";
+                return Ok(Err(state.to_owned()));
             }
             for (_, name) in shards::all(&store) {
-                if !cluster.pods(&selector(&Value::Null, &name)).await?.is_empty() {
-                    return Ok(Err("the members are stopping".to_owned()));
+                if let Some(pod) = cluster.pods(&selector(&Value::Null, &name)).await?.first() {
+                    let Some(cause) = nodes::silence(cluster, pod).await else {
+                        return Ok(Err("the members are stopping".to_owned()));
+                    };
+                    return Err(ClusterError::WrongState(format!("{} can't stop: {cause}", name_of(pod))).into());
                 }
             }
-            Ok(Ok(()))
+            Ok(record::confirmed(&store, plan).map(|()| true))
         };
         cluster
             .wait_for(&format!("{id} has stopped"), self.flags.wait.limit_of_a_step(), &id.plugin("status"), poll)

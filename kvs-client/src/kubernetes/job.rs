@@ -7,23 +7,20 @@
 use k8s_openapi::api::batch::v1 as batch;
 use k8s_openapi::api::core::v1::Event;
 use kube::api::{DeleteParams, ListParams, PostParams};
+use kvs_protocol::kubernetes::layout::{DATA_MOUNT, TERMINATION_LOG, USER_ID};
 use kvs_protocol::termination::TerminationMessage;
 use serde_json::{Value, json};
 
+use super::nodes;
 use crate::cluster::{ClusterError, Permission};
 use crate::connection::api_server::{Cluster, name_of};
 
-/// The file from which Kubernetes reads a container's termination message.
-pub(super) const TERMINATION_LOG: &str = "/dev/termination-log";
-/// The mount path of a member's volume. The data directory is on that volume.
-const DATA_MOUNT: &str = "/var/lib/kvs";
-/// The user id and group id of the images.
-const USER_ID: i64 = 65532;
 /// The time for which a finished Job is kept, in seconds, so that its log can be read.
 const KEPT_SECONDS: i64 = 3_600;
 /// The reasons for a waiting container that need a user's action.
 const BLOCKING_REASONS: [&str; 4] =
     ["CreateContainerConfigError", "ErrImageNeverPull", "ImagePullBackOff", "InvalidImageName"];
+const POD_DELETED: &str = "its pod was deleted";
 const CREATE_JOB: Permission = Permission::namespaced("create", "jobs", "batch");
 const GET_JOB: Permission = Permission::namespaced("get", "jobs", "batch");
 const DELETE_JOB: Permission = Permission::namespaced("delete", "jobs", "batch");
@@ -32,6 +29,8 @@ const DELETE_JOB: Permission = Permission::namespaced("delete", "jobs", "batch")
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum State {
     InProgress(String),
+    /// The pod finds no node, or its node does not respond.
+    NoNode(String),
     /// The pod can't start without a user's action.
     Blocked(String),
     /// The Job failed before its container exited.
@@ -92,10 +91,13 @@ pub(super) fn manifest(store: &Value, prefix: &str, component: &str, image: &Val
     })
 }
 
+/// Appends to a list, which may be missing.
+pub(super) fn append(list: &mut Value, item: Value) {
+    *list = list.as_array().into_iter().flatten().cloned().chain([item]).collect();
+}
+
 /// Mounts the volume of a member in a Job's pod, which then runs where the member can, and as the same user.
 pub(super) fn mount_data(pod: &mut Value, store: &Value, member: &str) {
-    let append =
-        |list: &mut Value, item| *list = list.as_array().into_iter().flatten().cloned().chain([item]).collect();
     pod["affinity"] = store["spec"]["scheduling"]["affinity"].clone();
     let overrides = store["spec"]["podTemplate"]["spec"]["securityContext"].as_object();
     overrides.into_iter().flatten().for_each(|(name, value)| pod["securityContext"][name] = value.clone());
@@ -147,10 +149,9 @@ impl<'a> Job<'a> {
     pub(super) async fn create_once(cluster: &'a Cluster, manifest: Value) -> Result<Self, ClusterError> {
         let container = manifest["spec"]["template"]["spec"]["containers"][0]["name"].as_str().unwrap_or_default();
         let job = Self::named(cluster, name_of(&manifest).to_owned(), container);
-        match cluster.call(GET_JOB, cluster.api::<batch::Job>().get_opt(&job.name)).await? {
-            Some(_) => Ok(job),
-            None => Self::create(cluster, manifest).await,
-        }
+        let Err(error) = Self::create(cluster, manifest).await else { return Ok(job) };
+        let found = cluster.call(GET_JOB, cluster.api::<batch::Job>().get_opt(&job.name)).await?;
+        found.map(|_| job).ok_or(error)
     }
 
     /// A Job that may exist.
@@ -173,14 +174,25 @@ impl<'a> Job<'a> {
     /// Reads the state of the Job and its pod.
     pub(super) async fn state(&self) -> Result<State, ClusterError> {
         // Read the Job before its pod. If the Job has already failed, the pod status that is read next is final.
-        let job = self.cluster.call(GET_JOB, self.cluster.api::<batch::Job>().get(&self.name)).await?;
-        let has_failed = job.status.and_then(|status| status.failed).is_some_and(|count| count > 0);
-        let state = match self.cluster.pods(&self.selector()).await?.pop() {
-            Some(pod) => state_of(&pod, &self.container),
+        let job = self.cluster.call(GET_JOB, self.cluster.api::<batch::Job>().get_opt(&self.name)).await?;
+        let Some(job) = job else { return Ok(State::Failed(format!("Job {} was deleted", self.name))) };
+        let (status, uid) = (job.status.unwrap_or_default(), json!(job.metadata.uid));
+        let has_failed = status.failed > Some(0);
+        let mut pods = self.cluster.pods(&self.selector()).await?;
+        // The pod of a deleted Job with the same name may still exist.
+        pods.retain(|pod| pod["metadata"]["ownerReferences"][0]["uid"] == uid);
+        let state = match pods.pop() {
+            Some(pod) => match state_of(&pod, &self.container) {
+                state @ State::InProgress(_) => nodes::silence(self.cluster, &pod).await.map_or(state, State::NoNode),
+                state => state,
+            },
+            None if has_failed || status.succeeded > Some(0) => State::Failed(POD_DELETED.to_owned()),
             None => self.refusal().await.map_or_else(|| State::InProgress("it has no pod".to_owned()), State::Blocked),
         };
         Ok(match state {
-            State::InProgress(cause) | State::Blocked(cause) if has_failed => State::Failed(cause),
+            State::InProgress(cause) | State::NoNode(cause) | State::Blocked(cause) if has_failed => {
+                State::Failed(cause)
+            }
             state => state,
         })
     }
@@ -205,6 +217,11 @@ fn state_of(pod: &Value, container: &str) -> State {
     let status = &pod["status"];
     let mut containers = status["containerStatuses"].as_array().into_iter().flatten();
     let state = &containers.find(|found| found["name"] == container).unwrap_or(&Value::Null)["state"];
+    let is_deleted = pod["metadata"]["deletionTimestamp"].is_string();
+    if is_deleted && state["terminated"]["exitCode"] != 0 {
+        let node = pod["spec"]["nodeName"].as_str().map(|node| format!(" from node {node}"));
+        return State::Failed(format!("{POD_DELETED}{}", node.unwrap_or_default()));
+    }
     if let Some(exit_code) = state["terminated"]["exitCode"].as_i64() {
         let message = state["terminated"]["message"].as_str().unwrap_or_default().to_owned();
         return State::Ended { pod: name_of(pod).to_owned(), exit_code, message };
@@ -219,7 +236,11 @@ fn state_of(pod: &Value, container: &str) -> State {
     let words = format!("{reason} {message}").trim_end().to_owned();
     // Only the scheduler's message says that a PVC does not exist.
     let lacks_claim = message.contains("persistentvolumeclaim \"") && message.contains("not found");
-    if lacks_claim || BLOCKING_REASONS.contains(&reason) { State::Blocked(words) } else { State::InProgress(words) }
+    match reason {
+        _ if lacks_claim || BLOCKING_REASONS.contains(&reason) => State::Blocked(words),
+        "Unschedulable" => State::NoNode(words),
+        _ => State::InProgress(words),
+    }
 }
 
 #[cfg(test)]
@@ -240,6 +261,8 @@ mod tests {
         assert_eq!(beside_sidecar(json!({"running": {}})), State::InProgress("its pod is running".into()));
         let ended = State::Ended { pod: "p".into(), exit_code: 7, message: "why".into() };
         assert_eq!(beside_sidecar(json!({"terminated": {"exitCode": 7, "message": "why"}})), ended);
+        let deleted = json!({"metadata": {"deletionTimestamp": "now"}, "spec": {"nodeName": "a"}});
+        assert_eq!(state_of(&deleted, "ours"), State::Failed("its pod was deleted from node a".into()));
         let evicted = state(json!({"phase": "Failed", "reason": "Evicted", "message": "the node has no memory"}));
         assert_eq!(evicted, State::InProgress("Evicted the node has no memory".into()));
     }

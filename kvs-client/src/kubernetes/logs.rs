@@ -6,9 +6,9 @@ use std::io::IsTerminal as _;
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::LogParams;
+use kvs_protocol::kubernetes::layout::SERVER_CONTAINER;
 use serde_json::Value;
 
-use super::collect::SERVER_CONTAINER;
 use super::shards;
 use crate::arguments::LogsFlags;
 use crate::cluster::{ClusterError, Permission, StoreName};

@@ -10,11 +10,12 @@ use std::time::Duration;
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{AttachParams, DeleteParams};
+use kvs_protocol::kubernetes::layout::{DATA_DIRECTORY, SERVER_CONTAINER};
 use kvs_protocol::status::Status;
 use serde_json::{Value, json};
 use tokio::io::AsyncReadExt as _;
 
-use super::collect::{DATA_DIRECTORY, SERVER_CONTAINER, server_status};
+use super::collect::server_status;
 use super::group::{Group, Member};
 use super::shards;
 use crate::cluster::{ClusterError, Permission, StoreName};

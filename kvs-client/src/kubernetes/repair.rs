@@ -8,10 +8,10 @@
 
 use std::time::Duration;
 
+use kvs_protocol::kubernetes::layout::{DATA_DIRECTORY, TERMINATION_LOG};
 use serde_json::{Value, json};
 
-use super::collect::DATA_DIRECTORY;
-use super::job::{self, Job, State, TERMINATION_LOG};
+use super::job::{self, Job, State};
 use super::shards;
 use crate::arguments::RepairFlags;
 use crate::cluster::{ClusterError, StoreName};
@@ -108,7 +108,7 @@ async fn run_job(cluster: &Cluster, id: &StoreName, manifest: Value, limit: Dura
     let poll = async || match job.state().await? {
         State::Ended { message, .. } => Ok(Ok(message)),
         State::Failed(cause) => Err(failed(&cause).into()),
-        State::InProgress(state) | State::Blocked(state) => Ok(Err(state)),
+        State::InProgress(state) | State::NoNode(state) | State::Blocked(state) => Ok(Err(state)),
     };
     let message = cluster.wait_for(&format!("Job {name} is done"), limit, &describe, poll).await?;
     let report = serde_json::from_str::<Value>(&message).ok().filter(Value::is_object);

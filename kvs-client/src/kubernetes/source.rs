@@ -65,42 +65,60 @@ pub(super) async fn point(
         match until {
             Until::Time(at) if at <= time::now() => drop(drain(reader.cluster, reader.store, at, IDLE_WAIT).await),
             Until::Time(_) | Until::LatestBy(_) => {}
-            Until::Latest | Until::BeforeFlush(_) => last_writes(reader.cluster, reader.store).await,
+            Until::Latest | Until::BeforeFlush(_) => match last_writes(reader.cluster, reader.store).await {
+                Some(lack) if matches!(until, Until::BeforeFlush(None)) => {
+                    let cause = format!(
+                        "{lack}, so it may lack the last flush; wait until it has caught up, or name a time that `{}` lists",
+                        id.plugin("backups")
+                    );
+                    return Err(ClusterError::WrongState(cause).into());
+                }
+                lack => lack.iter().for_each(|lack| print_info(&escape::line(lack))),
+            },
         }
     }
     reader.resolve(target, until, id, from_store).await
 }
 
-/// Waits until the archive of a store has its last changes.
-pub(super) async fn last_writes(cluster: &Cluster, store: &Value) {
-    drain(cluster, store, time::now(), CHANGES_WAIT).await;
+/// Waits until the archive of a store has its last changes. Returns what the archive lacks if it does not keep up.
+pub(super) async fn last_writes(cluster: &Cluster, store: &Value) -> Option<String> {
+    drain(cluster, store, time::now(), CHANGES_WAIT).await
 }
 
-/// Waits until the archive of a running store reaches the time `at`, or has not advanced for `limit`. Returns where it
-/// ends.
-async fn drain(cluster: &Cluster, store: &Value, at: u64, limit: Duration) -> Option<u64> {
-    Condition::find(store, "Archiving")
-        .filter(|found| found.holds || ["NoBase", "ArchiveLate"].contains(&&found.reason[..]))?;
+/// What the archive of a store lacks now, if it does not keep up.
+pub(super) async fn lack(cluster: &Cluster, store: &Value) -> Option<String> {
+    drain(cluster, store, time::now(), Duration::ZERO).await
+}
+
+/// Waits until the archive of a running store reaches the time `at`, or has not advanced for `limit`. Returns what the
+/// archive lacks if it is late or has a problem.
+async fn drain(cluster: &Cluster, store: &Value, at: u64, limit: Duration) -> Option<String> {
+    let archiving = Condition::find(store, "Archiving").filter(|found| found.reason != "Hibernated")?;
+    let reported = (!archiving.holds).then(|| format!("the archive is not current ({})", archiving.summary()));
     let members = store["status"]["members"].as_array().into_iter().flatten();
     let ready = members.filter(|member| member["ready"] == true).find_map(|member| member["name"].as_str());
     let (pod, mut retry) = (ready.map_or_else(|| format!("{}-0", name_of(store)), str::to_owned), Retry::new(limit));
     let mut known = None;
     loop {
-        let archive = server_status(cluster, &pod).await.ok()?.replication?.archive?;
+        let Ok(status) = server_status(cluster, &pod).await else { return reported };
+        let archive = status.replication.and_then(|replication| replication.archive).unwrap_or_default();
         let end = archive.range_ms.map(|(_, end)| end);
-        if end >= Some(at) {
-            return end;
+        if end >= Some(at) && !archive.is_halted {
+            return None;
         }
         if std::mem::replace(&mut known, end) < end {
             retry.restart();
         }
-        retry.announce("the archive gets the last writes");
         if !retry.pause().await {
-            if let Some(problem) = archive.problem {
-                print_info(&format!("the archive lacks the last writes: {}", escape::line(&problem)));
-            }
-            return end;
+            let Some(end) = end.filter(|_| !archive.is_halted) else {
+                return reported.or_else(|| archive.fault(time::now()));
+            };
+            let cause = archive.fault(time::now()).map(|_| "the archiver does not report".to_owned());
+            let cause = archive.problem.or(cause)?;
+            let seconds = time::now().saturating_sub(end).div_ceil(1000);
+            return Some(format!("the archive lacks the writes of the last {seconds} s ({cause})"));
         }
+        retry.announce("the archive gets the last writes");
     }
 }
 

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::doctor::from_status;
-use super::shards;
+use super::{in_place, shards};
 use crate::cluster::StoreName;
 use crate::connection::api_server::{Cluster, Condition, STORE, name_of};
 use crate::error::Error;
@@ -34,7 +34,11 @@ fn print(store: &Value, id: &StoreName, output: Output) -> Result<(), Error> {
 
 /// The next command to type, in one line.
 fn next(store: &Value, id: &StoreName) -> String {
-    if Condition::ready(store).is_ok() && Condition::find(store, "Archiving").is_none_or(|found| found.holds) {
+    let has_reason = |name, reason: &str| Condition::find(store, name).is_some_and(|found| found.reason == reason);
+    let needs_action = Condition::find(store, "Archiving").is_some_and(|found| !found.holds)
+        || has_reason("Archiving", "StoreReplaced")
+        || has_reason("StorageResized", "GrowthRefused");
+    if Condition::ready(store).is_ok() && !needs_action {
         return "nothing".to_owned();
     }
     from_status(store, id).into_iter().next().map_or_else(|| id.plugin("doctor"), |cause| cause.next)
@@ -59,10 +63,11 @@ pub(super) fn text(store: &Value, id: &StoreName) -> String {
     ];
     let restored = &store["status"]["restored"];
     let backup = restored["newestPath"].as_str().or(restored["path"].as_str());
-    lines.extend(backup.map(|path| match restored["point"].as_str() {
+    let bootstrap = backup.map(|path| match restored["point"].as_str() {
         Some(point) => format!("restored from the archive in {path}, to {point}"),
         None => format!("restored from the backup {path}"),
-    }));
+    });
+    lines.extend(in_place::latest(store).map(|restore| restore.summary()).or(bootstrap));
     lines.extend(shards::lines(store));
     for member in store["status"]["members"].as_array().into_iter().flatten() {
         let at = |field: &str| member[field].as_str().unwrap_or("-");

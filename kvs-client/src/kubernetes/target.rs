@@ -1,6 +1,7 @@
 //! `Target`: the PVC or bucket that holds backups. It comes from the flags of a command, or from the store's schedules
 //! and backups in the cluster.
 
+use kvs_protocol::kubernetes::layout::{BACKUP_MOUNT, BUCKET_CA_MOUNT};
 use serde_json::{Value, json};
 
 use crate::arguments::TargetFlags;
@@ -9,12 +10,17 @@ use crate::error::Error;
 
 const VOLUME: &str = "persistentVolumeClaim";
 const BUCKET: &str = "objectStorage";
-/// The mount path of the PVC in a pod.
-const VOLUME_MOUNT: &str = "/backups";
-/// The mount path of the endpoint's CA in a pod.
-const CA_MOUNT: &str = "/etc/kvs-bucket";
 /// The key of the CA in the Secret of `--ca-secret`, and its file name in a pod.
 const CA_KEY: &str = "ca.crt";
+
+/// What a Job does with a target.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Access {
+    Read,
+    Write,
+    /// The Job must start even if a Secret of the target is missing.
+    WriteIfPossible,
+}
 
 /// A PVC or a bucket, optionally with a directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -140,26 +146,40 @@ impl Target {
     /// The directory or URL under which a pod finds the target after [`Self::grant`].
     pub(super) fn location(&self) -> String {
         let root =
-            self.fields["bucket"].as_str().map_or_else(|| VOLUME_MOUNT.into(), |bucket| format!("s3://{bucket}"));
+            self.fields["bucket"].as_str().map_or_else(|| BACKUP_MOUNT.into(), |bucket| format!("s3://{bucket}"));
         self.path().map_or_else(|| root.clone(), |path| format!("{root}/{path}"))
     }
 
-    /// Lets the first container of a pod read the target.
-    pub(super) fn grant(&self, pod: &mut Value) {
-        let fields = &self.fields;
+    pub(super) fn is_bucket(&self) -> bool {
+        self.kind == BUCKET
+    }
+
+    /// Whether both are directories of the same PVC or bucket.
+    pub(super) fn is_beside(&self, other: &Self) -> bool {
+        ["claimName", "bucket", "endpoint"].iter().all(|field| self.fields[field] == other.fields[field])
+    }
+
+    /// Gives the container of a Job access to the target.
+    pub(super) fn grant(&self, job: &mut Value, access: Access) {
+        let (fields, template) = (&self.fields, &mut job["spec"]["template"]);
+        // The egress policies of users let pods with this label reach the bucket.
+        template["metadata"]["labels"]["app.kubernetes.io/component"] = "backup".into();
+        let (pod, is_optional) = (&mut template["spec"], access == Access::WriteIfPossible);
+        let is_read_only = access == Access::Read || self.is_bucket();
         let mut mount = |path: &str, volume: Value| {
             pod["volumes"] = json!([volume]);
-            pod["containers"][0]["volumeMounts"] = json!([{"name": "target", "mountPath": path, "readOnly": true}]);
+            pod["containers"][0]["volumeMounts"] =
+                json!([{"name": "target", "mountPath": path, "readOnly": is_read_only}]);
         };
         if self.kind == VOLUME {
-            mount(VOLUME_MOUNT, json!({"name": "target", VOLUME: {"claimName": fields["claimName"]}}));
+            mount(BACKUP_MOUNT, json!({"name": "target", VOLUME: {"claimName": fields["claimName"]}}));
             return;
         }
         let mut variables = Vec::new();
         if let Some(ca) = fields.get("caSecretRef") {
-            let secret = json!({"secretName": ca["name"], "items": [{"key": ca["key"], "path": CA_KEY}]});
-            mount(CA_MOUNT, json!({"name": "target", "secret": secret}));
-            variables.push(json!({"name": "AWS_CA_BUNDLE", "value": format!("{CA_MOUNT}/{CA_KEY}")}));
+            let secret = json!({"secretName": ca["name"], "items": [{"key": ca["key"], "path": CA_KEY}], "optional": is_optional});
+            mount(BUCKET_CA_MOUNT, json!({"name": "target", "secret": secret}));
+            variables.push(json!({"name": "AWS_CA_BUNDLE", "value": format!("{BUCKET_CA_MOUNT}/{CA_KEY}")}));
         }
         for (name, field) in [("AWS_ENDPOINT_URL", "endpoint"), ("AWS_REGION", "region")] {
             variables.extend(fields.get(field).map(|value| json!({"name": name, "value": value})));
@@ -167,7 +187,7 @@ impl Target {
         if let Some(secret) = fields.get("credentialsSecretRef") {
             let keys = [("AWS_ACCESS_KEY_ID", false), ("AWS_SECRET_ACCESS_KEY", false), ("AWS_SESSION_TOKEN", true)];
             variables.extend(keys.map(|(key, optional)| {
-                let reference = json!({"name": secret["name"], "key": key, "optional": optional});
+                let reference = json!({"name": secret["name"], "key": key, "optional": optional || is_optional});
                 json!({"name": key, "valueFrom": {"secretKeyRef": reference}})
             }));
         }

@@ -206,6 +206,7 @@ impl RedisConnection {
             // The limits of a store's token.
             "NOPERM" if text.contains("this token") => Error::Security(refusal),
             "WRONGPASS" | "NOPERM" => Error::Security(format!("{refusal}; check user and password")),
+            "LOADING" => Error::Loading(refusal),
             "READONLY" => Error::Data(format!("{refusal}; use the address of the primary")),
             "MOVED" => Error::Data(format!("{refusal}; the key belongs to another primary of a Redis Cluster")),
             _ => Error::Data(refusal),

@@ -19,7 +19,10 @@ pub(super) fn add_findings(findings: &mut Vec<Finding>, mut of_shard: Vec<Findin
     }
     let named =
         |found: Finding| Finding { description: format!("shard {}: {}", shard.name, found.description), ..found };
-    findings.extend(of_shard.into_iter().map(named));
+    for found in of_shard.into_iter().map(named) {
+        findings.retain(|known| known.description != found.description);
+        findings.push(found);
+    }
 }
 
 /// Detects slots that no shard serves. The operator calls the store degraded for that only after a deadline.

@@ -397,3 +397,25 @@ fn a_deleted_secret_and_a_shared_node_are_found_while_the_store_is_ready() {
     assert_eq!(causes(&collected), ["MembersSecretMissing", "MajorityOnOneNode"]);
     assert!(find(&collected)[0].next.contains("delete pods --selector"));
 }
+
+#[test]
+fn an_old_refusal_of_a_pod_does_not_hide_a_restore() {
+    let mut collected = healthy();
+    let event =
+        json!({"reason": "FailedCreate", "involvedObject": {"kind": "StatefulSet"}, "lastTimestamp": "2026-03"});
+    (collected.events, collected.store["status"]["replicas"]) = (Ok(vec![event]), 0.into());
+    assert_eq!(causes(&collected), ["PodRefused"]);
+    collected.store["status"]["restoreInPlace"] =
+        json!({"state": "Unfinished", "plan": r#"{"step":"swap","shards":1}"#});
+    assert_eq!(causes(&collected), ["RestoringInPlace"]);
+}
+
+#[test]
+fn a_halted_archive_and_former_data_are_findings() {
+    for (status, reason) in [("False", "ArchiveHalted"), ("True", "StoreReplaced")] {
+        let mut collected = healthy();
+        set(&mut collected, "Available", "True", "Serving", "");
+        set(&mut collected, "Archiving", status, reason, "");
+        assert_eq!(causes(&collected), [reason]);
+    }
+}

@@ -7,17 +7,18 @@ use std::time::{Duration, Instant};
 
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::api::ListParams;
+use kvs_protocol::kubernetes::in_place::{CONTAINER, Plan, Step};
+use kvs_protocol::kubernetes::layout::{DATA_DIRECTORY, TERMINATION_LOG};
 use serde_json::{Value, json};
 
-use super::plan::{Plan, Step};
+use super::record;
 use crate::cluster::StoreName;
-use crate::connection::api_server::{Cluster, member_count, name_of};
+use crate::connection::api_server::{Cluster, STORE, member_count, name_of};
 use crate::error::Error;
 use crate::kubernetes::backups::name_on_volumes;
-use crate::kubernetes::collect::DATA_DIRECTORY;
-use crate::kubernetes::job::{self, Job, State, TERMINATION_LOG};
+use crate::kubernetes::job::{self, Job, State};
 use crate::kubernetes::shards;
-use crate::kubernetes::target::Target;
+use crate::kubernetes::target::{Access, Target};
 
 /// The store is down meanwhile, so the command does not give up on a Job that still works.
 const LIMIT: Duration = Duration::from_hours(24);
@@ -25,9 +26,8 @@ const LIMIT: Duration = Duration::from_hours(24);
 const SCHEDULING_LIMIT: Duration = Duration::from_secs(15);
 /// The largest number of members that a group can have had.
 const MAX_MEMBERS: u32 = 5;
-const CONTAINER: &str = "restore";
 
-/// A member with a volume.
+/// A member that a shard may have.
 struct Member {
     shard: u32,
     /// The name of its KvsStore.
@@ -35,40 +35,65 @@ struct Member {
     number: u32,
 }
 
+impl Member {
+    fn pod(&self) -> String {
+        format!("{}-{}", self.store, self.number)
+    }
+}
+
 /// How the Jobs of a step have ended.
 pub(super) enum Ending {
     Done,
-    /// No node can mount both the backup and the volume of this shard's founder. Its Job is deleted.
+    /// No node can mount both the backup and the volume of this shard's founder.
     Unplaced(u32),
     Failed(String),
+    /// The recorded plan has changed meanwhile.
+    Outdated,
 }
 
 /// Runs the Jobs of the plan's step.
 pub(super) async fn run(cluster: &Cluster, id: &StoreName, store: &Value, plan: &Plan) -> Result<Ending, Error> {
-    let mut jobs = Vec::new();
-    for member in members(cluster, store, plan).await? {
+    let (mut chosen, mut jobs, count) = (Vec::new(), Vec::new(), member_count(store));
+    let has_successor = |member: &Member| u64::from(member.number + 1) < count;
+    for member in members(store) {
+        let is_founder = member.number == plan.founder(member.shard);
+        // A removed member could return with its old data, so the swap covers each PVC.
+        if (is_founder || plan.step == Step::Swap) && has_volume(cluster, &member, is_founder).await? {
+            chosen.push(member);
+        } else if !is_founder {
+            // A Job that has waited for a deleted PVC would run on the member's next one.
+            Job::named(cluster, name(plan, &member), CONTAINER).delete_if_any().await?;
+        } else if has_successor(&member) {
+            return Ok(Ending::Unplaced(member.shard));
+        } else {
+            return Ok(Ending::Failed(format!("{} has no PVC; create it, or restore into a new store", member.pod())));
+        }
+    }
+    for member in chosen {
         jobs.push((Job::create_once(cluster, manifest(id, store, plan, &member)).await?, member));
     }
-    let (members, mut unschedulable_since) = (member_count(store), BTreeMap::new());
+    let mounts_backup = plan.step == Step::Prepare && !Target::of_spec(&plan.target).is_bucket();
+    let mut without_node_since = BTreeMap::new();
     let poll = async || {
+        if record::unfinished(&cluster.get(STORE, &id.name).await?).as_ref() != Some(plan) {
+            return Ok(Ok(Ending::Outdated));
+        }
         let mut progress = None;
-        for (job, Member { shard, store, number }) in &jobs {
-            let mut waits_in_vain =
-                || unschedulable_since.entry(*shard).or_insert_with(Instant::now).elapsed() > SCHEDULING_LIMIT;
+        for (job, member) in &jobs {
+            let mut waited = || without_node_since.entry(member.pod()).or_insert_with(Instant::now).elapsed();
             let cause = match job.state().await? {
                 State::Ended { exit_code: 0, .. } => continue,
-                State::InProgress(state)
-                    if plan.step == Step::Prepare && state.starts_with("Unschedulable") && waits_in_vain() =>
-                {
-                    if u64::from(number + 1) < members {
-                        job.delete_if_any().await?;
-                        return Ok(Ok(Ending::Unplaced(*shard)));
-                    }
-                    format!(
-                        "no node can run its Job; if the backup is on a volume of another node or zone, restore into a new store ({state})"
-                    )
+                State::NoNode(state) if waited() > SCHEDULING_LIMIT => {
+                    let advice = match mounts_backup {
+                        true if has_successor(member) => return Ok(Ok(Ending::Unplaced(member.shard))),
+                        true => {
+                            "if the backup is on a volume of another node or zone, restore into a new store".to_owned()
+                        }
+                        false => plan.way_out(&member.pod(), &id.namespace, count > 1),
+                    };
+                    format!("no node can run Job {} ({state}); {advice}", job.name)
                 }
-                State::InProgress(state) => {
+                State::InProgress(state) | State::NoNode(state) => {
                     progress.get_or_insert_with(|| format!("Job {}: {state}", job.name));
                     continue;
                 }
@@ -78,7 +103,7 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, store: &Value, plan: 
                 State::Ended { message, .. } => job::server_failure(&message),
                 State::Blocked(cause) | State::Failed(cause) => cause,
             };
-            return Ok(Ok(Ending::Failed(format!("the restore failed on the volume of {store}-{number}: {cause}"))));
+            return Ok(Ok(Ending::Failed(format!("the restore failed on the volume of {}: {cause}", member.pod()))));
         }
         Ok(progress.map_or(Ok(Ending::Done), Err))
     };
@@ -87,30 +112,30 @@ pub(super) async fn run(cluster: &Cluster, id: &StoreName, store: &Value, plan: 
 
 /// Deletes the Jobs of the plan's step.
 pub(super) async fn delete(cluster: &Cluster, store: &Value, plan: &Plan) -> Result<(), Error> {
-    for member in members(cluster, store, plan).await? {
+    for member in members(store) {
         Job::named(cluster, name(plan, &member), CONTAINER).delete_if_any().await?;
     }
     Ok(())
 }
 
-/// The founder of each shard and, for the swap, each other member that has a PVC. A removed member could return
-/// with its old data.
-async fn members(cluster: &Cluster, store: &Value, plan: &Plan) -> Result<Vec<Member>, Error> {
-    let mut members = Vec::new();
-    for (shard, store) in shards::all(store).into_iter().filter(|_| plan.step != Step::Start) {
-        members.push(Member { shard, store: store.clone(), number: plan.founder(shard) });
-        for number in (0..MAX_MEMBERS).filter(|number| plan.step == Step::Swap && *number != plan.founder(shard)) {
-            let named = ListParams::default().fields(&format!("metadata.name=data-{store}-{number}"));
-            let claims = cluster.list(cluster.api::<PersistentVolumeClaim>(), named).await?;
-            if claims
-                .iter()
-                .any(|claim| claim["status"]["phase"] == "Bound" && claim["metadata"]["deletionTimestamp"].is_null())
-            {
-                members.push(Member { shard, store: store.clone(), number });
-            }
-        }
-    }
-    Ok(members)
+/// The archive that gets the rest of the members' logs.
+pub(super) fn archive(store: &Value, plan: &Plan) -> Option<Target> {
+    Target::of_archive(store).filter(|_| !plan.lacks_archive)
+}
+
+fn members(store: &Value) -> Vec<Member> {
+    let of_shard = |(shard, store): (u32, String)| {
+        (0..MAX_MEMBERS).map(move |number| Member { shard, store: store.clone(), number })
+    };
+    shards::all(store).into_iter().flat_map(of_shard).collect()
+}
+
+/// Whether a member has a PVC for a Job. An unbound PVC has no data to set aside, but can take the data of a founder.
+async fn has_volume(cluster: &Cluster, member: &Member, is_founder: bool) -> Result<bool, Error> {
+    let named = ListParams::default().fields(&format!("metadata.name=data-{}", member.pod()));
+    let claims = cluster.list(cluster.api::<PersistentVolumeClaim>(), named).await?;
+    let mut kept = claims.iter().filter(|claim| claim["metadata"]["deletionTimestamp"].is_null());
+    Ok(kept.any(|claim| is_founder || claim["status"]["phase"] == "Bound"))
 }
 
 fn word(plan: &Plan, member: &Member) -> &'static str {
@@ -136,10 +161,40 @@ fn manifest(id: &StoreName, store: &Value, plan: &Plan, member: &Member) -> Valu
     );
     let mut job = job::manifest(store, name_of(store), CONTAINER, &plan.image, &command);
     job["metadata"]["name"] = json!(name(plan, member));
-    let pod = &mut job["spec"]["template"]["spec"];
-    if plan.step == Step::Prepare {
-        target.grant(pod);
+    // A pod has the keys of one bucket, and another PVC could leave it without a node.
+    let prepares = plan.step == Step::Prepare;
+    let archive = archive(store, plan).filter(|it| if prepares { it.is_beside(&target) } else { it.is_bucket() });
+    match (prepares, &archive) {
+        (true, Some(_)) => target.grant(&mut job, Access::Write),
+        (true, None) => target.grant(&mut job, Access::Read),
+        (false, Some(archive)) => archive.grant(&mut job, Access::WriteIfPossible),
+        (false, None) => {}
     }
-    job::mount_data(pod, store, &format!("{}-{}", member.store, member.number));
+    let pod = &mut job["spec"]["template"]["spec"];
+    if let Some(archive) = archive {
+        let variable = json!({"name": "KVS_RESTORE_ARCHIVE", "value": archive.location()});
+        job::append(&mut pod["containers"][0]["env"], variable);
+    }
+    job::mount_data(pod, store, &member.pod());
     job
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_job_gets_the_archive_unless_it_needs_another_volume_for_that() {
+        let template = |target: &Value, step| {
+            let store = json!({"metadata": {"name": "orders"}, "spec": {"archive": {"target": target}}});
+            let plan = Plan { step, target: target.clone(), ..Plan::default() };
+            manifest(&"shop/orders".parse().unwrap(), &store, &plan, &members(&store)[1])["spec"]["template"].take()
+        };
+        let with_bucket = template(&json!({"objectStorage": {"bucket": "shop"}}), Step::Swap);
+        assert_eq!(with_bucket["spec"]["containers"][0]["env"][0]["value"], "s3://shop/orders");
+        assert_eq!(with_bucket["metadata"]["labels"]["app.kubernetes.io/component"], "backup");
+        let volume = json!({"persistentVolumeClaim": {"claimName": "archive"}});
+        assert_eq!(template(&volume, Step::Prepare)["spec"]["containers"][0]["volumeMounts"][0]["readOnly"], false);
+        assert_eq!(template(&volume, Step::Swap)["spec"]["volumes"][0]["name"], "data");
+    }
 }

@@ -1,56 +1,27 @@
-//! Defines `Plan`, which says what a restore in place does and how far it has come. It is checked against the store
-//! before anything changes.
+//! Makes the plan of a restore in place, and checks it against the store before anything changes.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use futures::future::join_all;
 use k8s_openapi::jiff::Timestamp;
 use kvs_objects::archive::time::{self, Zone};
-use serde::{Deserialize, Serialize};
+use kvs_protocol::kubernetes::in_place::{Plan, Step};
 use serde_json::Value;
 
+use super::record;
 use crate::arguments::{RestoreFlags, time_left};
 use crate::cluster::{ClusterError, StoreName};
-use crate::connection::api_server::{BACKUP, Cluster, Condition, member_count};
+use crate::connection::api_server::{BACKUP, Cluster, Condition, STORE, member_count, name_of, selector};
+use crate::connection::retry::Retry;
 use crate::error::Error;
 use crate::kubernetes::backups::{Reader, default_image};
 use crate::kubernetes::collect::server_status;
 use crate::kubernetes::target::Target;
-use crate::kubernetes::{shards, source};
+use crate::kubernetes::{nodes, shards, source};
 
-/// The annotation of a KvsStore that holds the plan. The operator reads `step` and `shards`.
-pub(super) const ANNOTATION: &str = "kvs.aryavarth.io/restore-in-place";
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) enum Step {
-    Prepare,
-    Swap,
-    Start,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct Plan {
-    /// A part of the names of the Jobs.
-    pub(super) id: String,
-    pub(super) step: Step,
-    /// The flags that have named the data, as they were typed.
-    asked: String,
-    /// The data, for messages.
-    pub(super) description: String,
-    /// The directory of the backup or of the archive, as in `spec.bootstrap`.
-    pub(super) target: Value,
-    /// The further flags of `kvs-server restore`.
-    pub(super) flags: Vec<String>,
-    /// The number of shards that have a part in the data.
-    shards: u32,
-    pub(super) image: Value,
-    /// The member of each shard that gets the data, unless it is member 0. The others copy from it.
-    pub(super) founders: BTreeMap<u32, u32>,
-    /// For a store with an archive: a time after its former data, and before the restored data.
-    pub(super) undo_ms: Option<u64>,
-}
+/// A member that only restarts has a pod on a node again within this time.
+const RESTART_LIMIT: Duration = Duration::from_secs(5);
 
 /// The data to restore.
 struct Data {
@@ -64,82 +35,117 @@ struct Data {
     at_ms: Option<u64>,
 }
 
-/// Whether a store has the annotation of a restore.
-pub(crate) fn is_unfinished(store: &Value) -> bool {
-    Plan::of(store).is_some()
+/// The plan of an unfinished restore with the same flags or without any, or else a new one. Also returns its text.
+pub(super) async fn find(
+    cluster: &Cluster,
+    id: &StoreName,
+    store: &Value,
+    flags: &RestoreFlags,
+) -> Result<(Plan, Vec<String>), Error> {
+    let refuse = |cause: String| Err(ClusterError::WrongState(cause).into());
+    if store["spec"]["reconcilePolicy"] == "Paused" {
+        return refuse(format!("{id} is paused, so the operator would not stop it; first `{}`", id.plugin("unpause")));
+    }
+    if store["spec"]["engine"] == "sled" {
+        return refuse(format!("{id} has the engine sled, which does not support backups"));
+    }
+    let named = [&flags.from, &flags.until, &flags.target.path, &flags.from_store].into_iter().flatten();
+    let asked = named.map(String::as_str).chain(flags.newest.then_some("newest")).collect::<Vec<_>>().join(" ");
+    let (earlier, place) = (record::unfinished(store), Target::of_flags(&flags.target)?);
+    let has_swapped = earlier.as_ref().is_some_and(|plan| !plan.can_cancel());
+    let is_meant = |plan: &Plan| {
+        (asked.is_empty() || asked == plan.asked)
+            && place.as_ref().is_none_or(|place| place.is_beside(&Target::of_spec(&plan.target)))
+    };
+    if let Some(plan) = earlier.clone().filter(|plan| flags.continues || is_meant(plan)) {
+        let line = format!("plan: finish the interrupted restore of {id} with {}", plan.description);
+        return Ok((Plan { problem: None, has_swapped, ..plan }, vec![line]));
+    }
+    if flags.continues {
+        let last = record::latest(store).map(|last| format!("; {}{}", last.summary(), undo_advice(&last.plan)));
+        return refuse(format!("{id} has no restore to continue, so nothing was changed{}", last.unwrap_or_default()));
+    }
+    let nodes = nodes(cluster, id, store).await?;
+    let image = default_image(cluster, store).await?;
+    let reader = Reader { cluster, store, image: image.as_str(), limit: flags.wait.limit_of_a_step() };
+    let data = Data::find(&reader, id, flags).await?;
+    let existing = shards::all(store).len();
+    if data.shards as usize > existing || data.shards > 1 && store["spec"]["shards"].is_null() {
+        return refuse(format!("the data has {0} shards; set spec.shards of {id} to {0} first", data.shards));
+    }
+    // The archiver may have reported meanwhile.
+    let store = &cluster.get(STORE, &id.name).await?;
+    let mut lines = data.check(cluster, id, store).await?;
+    lines.extend(
+        earlier.as_ref().map(|old| format!("note: this replaces the interrupted restore with {}", old.description)),
+    );
+    let Data { description, target, flags, shards, .. } = data;
+    let plan = Plan {
+        id: format!("{:08x}", time::now() & 0xffff_ffff),
+        asked,
+        description,
+        target: target.to_spec(),
+        flags,
+        shards,
+        image,
+        nodes,
+        lacks_archive: usable_archive(store).is_none(),
+        has_swapped: has_swapped && earlier.is_some_and(|old| old.step != Step::Start),
+        ..Plan::default()
+    };
+    Ok((plan, lines))
 }
 
-impl Plan {
-    /// The plan in the annotation of a store.
-    pub(super) fn of(store: &Value) -> Option<Self> {
-        serde_json::from_str(store["metadata"]["annotations"][ANNOTATION].as_str()?).ok()
-    }
+/// The end of a message about a finished restore.
+pub(super) fn undo_advice(plan: &Plan) -> String {
+    let advice = |at| format!("; to undo this, restore with --until latest@{}", Zone::local().exact(at));
+    plan.undo_ms.map(advice).unwrap_or_default()
+}
 
-    pub(super) fn founder(&self, shard: u32) -> u32 {
-        self.founders.get(&shard).copied().unwrap_or(0)
+/// The node of each member. Refuses a store with a member that could not start again, because the restore needs the
+/// volumes of all members.
+pub(super) async fn nodes(cluster: &Cluster, id: &StoreName, store: &Value) -> Result<BTreeMap<String, String>, Error> {
+    if let Some(earlier) = record::latest(store).filter(|earlier| earlier.stops_store()) {
+        return Ok(earlier.plan.nodes);
     }
+    let mut found = BTreeMap::new();
+    for shard in [id.clone()].into_iter().chain(shards::further(store, id)).filter(|_| !record::is_hibernated(store)) {
+        let own = cluster.get(STORE, &shard.name).await?;
+        for member in own["status"]["members"].as_array().into_iter().flatten().filter_map(|it| it["name"].as_str()) {
+            found.insert(member.to_owned(), node_of(cluster, id, &own, member).await?);
+        }
+    }
+    Ok(found)
+}
 
-    /// The plan of an interrupted run with the same flags or without any, or else a new one. Also returns its text.
-    pub(super) async fn find(
-        cluster: &Cluster,
-        id: &StoreName,
-        store: &Value,
-        flags: &RestoreFlags,
-    ) -> Result<(Self, Vec<String>), Error> {
-        let refuse = |cause: String| Err(ClusterError::WrongState(cause).into());
-        if store["spec"]["reconcilePolicy"] == "Paused" {
-            return refuse(format!(
-                "{id} is paused, so the operator would not stop it; first `{}`",
-                id.plugin("unpause")
-            ));
+async fn node_of(cluster: &Cluster, id: &StoreName, shard: &Value, member: &str) -> Result<String, Error> {
+    let mut retry = Retry::new(RESTART_LIMIT);
+    let cause = loop {
+        let cause =
+            match cluster.pods(&selector(shard, name_of(shard))).await?.iter().find(|pod| name_of(pod) == member) {
+                None => format!("it has no pod (see `{}`)", id.plugin("doctor")),
+                Some(pod) => match nodes::obstacle(cluster, pod).await {
+                    None => return Ok(pod["spec"]["nodeName"].as_str().unwrap_or_default().to_owned()),
+                    Some(cause) => cause,
+                },
+            };
+        if !retry.pause().await {
+            break cause;
         }
-        if store["spec"]["engine"] == "sled" {
-            return refuse(format!("{id} has the engine sled, which does not support backups"));
-        }
-        let named = [&flags.from, &flags.until, &flags.target.path, &flags.from_store].into_iter().flatten();
-        let asked = named.map(String::as_str).chain(flags.newest.then_some("newest")).collect::<Vec<_>>().join(" ");
-        match Self::of(store) {
-            Some(plan) if asked.is_empty() || asked == plan.asked => {
-                let line = format!("plan: finish the interrupted restore of {id} with {}", plan.description);
-                return Ok((plan, vec![line]));
-            }
-            Some(plan) if plan.step == Step::Swap => {
-                return refuse(format!(
-                    "an interrupted restore has begun to replace the data; first `{} --in-place`",
-                    id.plugin("restore")
-                ));
-            }
-            _ => {}
-        }
-        let image = default_image(cluster, store).await?;
-        let reader = Reader { cluster, store, image: image.as_str(), limit: flags.wait.limit_of_a_step() };
-        let data = Data::find(&reader, id, flags).await?;
-        let existing = shards::all(store).len();
-        if data.shards as usize > existing || data.shards > 1 && store["spec"]["shards"].is_null() {
-            return refuse(format!("the data has {0} shards; set spec.shards of {id} to {0} first", data.shards));
-        }
-        let mut lines = data.check(cluster, id, store).await?;
-        lines.extend(
-            Self::of(store).map(|old| format!("note: this replaces the interrupted restore with {}", old.description)),
-        );
-        let Data { description, target, flags, shards, .. } = data;
-        let id = format!("{:08x}", time::now() & 0xffff_ffff);
-        Ok((
-            Self {
-                id,
-                step: Step::Prepare,
-                asked,
-                description,
-                target: target.to_spec(),
-                flags,
-                shards,
-                image,
-                founders: BTreeMap::new(),
-                undo_ms: None,
-            },
-            lines,
-        ))
-    }
+    };
+    let delete = id.kubectl(&format!("delete pvc/data-{member} pod/{member}"));
+    let has_copies = member_count(shard) > 1 && Condition::find(shard, "Available").is_some_and(|found| found.holds);
+    let replace = if has_copies { format!(", move the member to another node with `{delete}`") } else { String::new() };
+    let advice = format!("make its node available again{replace}, or restore into a new store");
+    let cause = format!("a restore in place needs every member, but {member} could not start again: {cause}");
+    Err(ClusterError::WrongState(format!("{cause}; nothing was stopped; {advice}")).into())
+}
+
+/// The archive of a store, unless its condition says that it can't take the present data.
+fn usable_archive(store: &Value) -> Option<Target> {
+    let found = Condition::find(store, "Archiving")?;
+    Target::of_archive(store)
+        .filter(|_| found.holds || ["Hibernated", "ArchiveLate", "NoBase"].contains(&&found.reason[..]))
 }
 
 impl Data {
@@ -190,6 +196,20 @@ impl Data {
         Ok(Self { description, target, flags: sha256.into_iter().collect(), shards, bytes, at_ms })
     }
 
+    /// Says which of the lost writes another restore can bring back.
+    async fn undo(&self, cluster: &Cluster, id: &StoreName, store: &Value) -> String {
+        let backup = format!("to keep these writes, run `{}` first", id.plugin("backup"));
+        let Some(archive) = usable_archive(store) else { return format!("the store has no current archive; {backup}") };
+        let can_add = archive.is_bucket() || archive.is_beside(&self.target);
+        let rest = if can_add { ", and this restore tries to add the rest" } else { "" };
+        match source::lack(cluster, store).await {
+            Some(lack) => format!("{lack}{rest}; {backup}"),
+            None => format!(
+                "the archive keeps these writes up to 5 s before the stop{rest}, so another restore can bring them back"
+            ),
+        }
+    }
+
     /// Refuses data that does not fit beside the present data. Returns the text of the plan.
     async fn check(&self, cluster: &Cluster, id: &StoreName, store: &Value) -> Result<Vec<String>, Error> {
         let (members, mut keys) = (member_count(store), Some(0));
@@ -213,20 +233,10 @@ impl Data {
         }
         let since = self.at_ms.map(|at| format!(" of the last {}", time_left(time::now().saturating_sub(at))));
         let present = keys.map(|keys| format!("; the store has {keys} keys now"));
-        let undo = match Target::of_archive(store) {
-            Some(_)
-                if Condition::find(store, "Archiving")
-                    .is_some_and(|found| found.holds || found.reason == "Hibernated") =>
-            {
-                "the archive keeps these writes up to 5 s before the stop, so another restore can bring them back"
-                    .to_owned()
-            }
-            _ => format!("the store has no current archive; to keep these writes, run `{}` first", id.plugin("backup")),
-        };
         Ok(vec![
             format!("plan: replace the data of {id} with {}", self.description),
             format!("lost: all writes{}{}", since.unwrap_or_default(), present.unwrap_or_default()),
-            format!("undo: {undo}"),
+            format!("undo: {}", self.undo(cluster, id, store).await),
             "down: all members stop until the data is restored; the Service and the Secrets stay".to_owned(),
         ])
     }

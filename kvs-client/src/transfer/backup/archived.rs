@@ -6,6 +6,7 @@ use kvs_objects::archive::time::Zone;
 use kvs_objects::archive::{Catalogue, Timeline, Until};
 use kvs_objects::origin::Wanted;
 use kvs_protocol::archive::Flush;
+use kvs_protocol::termination::Refusal;
 use serde::{Deserialize, Serialize};
 
 use crate::arguments::BackupsFlags;
@@ -99,8 +100,12 @@ impl Resolved {
         let wanted = flags.from_store.as_deref().map_or(Wanted::Own(flags.own_store.as_deref()), Wanted::Named);
         let zone = flags.zone.as_deref().and_then(Zone::named).unwrap_or_else(Zone::local);
         let point = read(target)?.of_store(wanted).and_then(|catalogue| catalogue.resolve(until, &zone));
-        let point =
-            point.map_err(|cause| Error::Data(format!("cannot go back with the archive in {target}: {cause}")))?;
+        let point = point.map_err(|cause| {
+            Error::NotRestorable(
+                Refusal::TimeNotArchived,
+                format!("cannot go back with the archive in {target}: {cause}"),
+            )
+        })?;
         let bytes = point.parts.iter().map(|part| part.base.bytes).max().unwrap_or(0);
         let store = point.parts.first().and_then(|part| part.base.store.clone());
         Ok(Self {

@@ -111,7 +111,7 @@ impl Follower<'_> {
             let error = match self.follow(session, storer).await {
                 Err(error @ (Error::Connect { .. } | Error::Broken { .. } | Error::Timeout { .. })) => error,
                 Err(Error::AfterSending(error)) if matches!(*error, Error::Connect { .. }) => *error,
-                Err(Error::Data(text)) if text.contains("refused: LOADING") => Error::Data(text),
+                Err(error @ Error::Loading(_)) => error,
                 result => return result,
             };
             if self.in_step_at.take().is_some() || storer.progress.keys > 0 {

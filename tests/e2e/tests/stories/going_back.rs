@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::PathBuf;
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use kvs_e2e::namespace::Namespace;
 use kvs_e2e::process::{Background, Program};
@@ -17,6 +17,7 @@ use tokio::time::sleep;
 use crate::backup::{BACKUP_LIMIT, back_up_orders, create_backup_pvc, wait_for_backup_reason};
 use crate::doctor::{json_of, plugin};
 use crate::group::{first_with_role, kill_leader, members, wait_for_voters};
+use crate::incidents::wait_until_degraded;
 use crate::s3_server::S3Server;
 use crate::shards::settle;
 
@@ -70,6 +71,7 @@ async fn undo_flush(store: &Store, application: &mut Application) -> TestResult 
     application.ask("progress").await?;
     assert_eq!(application.ask("missing").await?, 0);
     assert_eq!(store.read().await?.metadata.generation, generation, "the spec must stay");
+    assert!(restore(store, &["--continue"]).fail().await?.stderr.contains("is finished"));
     Ok(())
 }
 
@@ -97,10 +99,93 @@ pub(super) async fn backup_is_restored_in_place(namespace: Namespace) -> TestRes
     })
     .await?;
     drop(interrupted);
+    wait_until_degraded(&store, "RestoreInterrupted").await?;
     let report = json_of(&plugin(&store, "doctor", &["orders", "--output=json"]).fail().await?.stdout)?;
     assert_eq!(report["findings"][0]["cause"], "RestoringInPlace", "{report}");
     assert!(restore(&store, &["--yes"]).succeed().await?.contains("finish the interrupted restore"));
     assert_eq!((store.get("order").await?, identities().await?), ("monday".to_owned(), before));
+
+    // A restore that is interrupted in its last step ends by itself, and the next one is a new one.
+    interrupt_at(&store, &["--yes"], "start").await?;
+    store.ready().await?;
+    store.set("order", "wednesday").await?;
+    restore(&store, &["--continue"]).fail().await?;
+    restore(&store, &["--yes"]).succeed().await?;
+    assert_eq!(store.get("order").await?, "monday");
+    Ok(())
+}
+
+/// A node is away before a restore, and again in its swap, where the annotation is lost too. That node has the only
+/// restored copy. Two users then finish the restore at once.
+pub(super) async fn node_is_away(namespace: Namespace) -> TestResult {
+    let (_server, store) = archived(&namespace, json!({"replicas": 3})).await?;
+    store.set("order", "kept").await?;
+    store.client(["redis", "FLUSHALL"]).succeed().await?;
+    let node = store.pod().await?.spec.and_then(|spec| spec.node_name).unwrap_or_default();
+    let (flags, kubectl) =
+        (["--until", "before-flush", "--yes"], |verb| namespace.kubectl([verb, node.as_str()]).succeed());
+    let result = async {
+        kubectl("cordon").await?;
+        let refusal = restore(&store, &flags).fail().await?.stderr;
+        kubectl("uncordon").await?;
+        interrupt_at(&store, &flags, "swap").await?;
+        kubectl("cordon").await?;
+        namespace.kubectl(["delete", "jobs", "--all"]).succeed().await?;
+        namespace.kubectl(["annotate", "kvsstore/orders", "kvs.aryavarth.io/restore-in-place-"]).succeed().await?;
+        wait_until_degraded(&store, "RestoreAnnotationLost").await?;
+        let failure = restore(&store, &["--continue"]).fail().await?.stderr;
+        let degraded = wait_until_degraded(&store, "RestoreStuck").await?;
+        let report = plugin(&store, "doctor", &["orders"]).fail().await?.stdout;
+        namespace.kubectl(["delete", "pvc", "data-orders-0"]).succeed().await?;
+        let finish = || restore(&store, &["--continue"]).succeed();
+        tokio::try_join!(finish(), finish())?;
+        Ok::<_, Failure>([refusal, failure, degraded, report])
+    }
+    .await;
+    kubectl("uncordon").await?;
+    for text in result? {
+        eprintln!("    {text}");
+        assert!(text.contains(&node) && text.contains("data-orders-0"));
+    }
+    assert_eq!(store.get("order").await?, "kept");
+    assert_eq!(namespace.kubectl(["get", "jobs", "--output=name"]).succeed().await?.trim(), "");
+    Ok(())
+}
+
+/// Starts a restore, and kills the command when the operator has read this step.
+async fn interrupt_at(store: &Store, flags: &[&str], step: &str) -> TestResult {
+    let _command = restore(store, flags).start()?;
+    until(format!("the restore is in the step {step}"), RESTORE_LIMIT, async || {
+        let noted = store.read().await?.data["status"]["restoreInPlace"].take();
+        let is_there =
+            noted["state"] == "Unfinished" && json_of(noted["plan"].as_str().unwrap_or_default())?["step"] == step;
+        if is_there { Ok(()) } else { Err(NotYet(noted.to_string())) }
+    })
+    .await
+}
+
+/// The bucket refuses the keys with which the archiver has started. The same process takes new ones from the Secret.
+pub(super) async fn changed_keys_are_used(namespace: Namespace) -> TestResult {
+    let (server, store) = archived(&namespace, json!({})).await?;
+    let (archiver, revoked) =
+        ("--selector=kvs.aryavarth.io/archiver", r#"{"stringData": {"AWS_ACCESS_KEY_ID": "revoked"}}"#);
+    namespace.kubectl(["patch", "secret/s3-keys", "--patch", revoked]).succeed().await?;
+    namespace.kubectl(["delete", "pods", archiver]).succeed().await?;
+    store.set("order", "kept").await?;
+    let says = async |words: &str| {
+        until(format!("Archiving says {words}"), Duration::from_secs(150), async || {
+            let found = condition(&store.read().await?, "Archiving").to_string();
+            if found.contains(words) { Ok(()) } else { Err(NotYet(found)) }
+        })
+        .await
+    };
+    says("denied access").await?;
+    let container = || namespace.kubectl(["get", "pods", archiver, "--output=jsonpath={..containerID}"]).succeed();
+    let (before, began) = (container().await?, Instant::now());
+    server.create_secret(&namespace).await?;
+    says("keeps up").await?;
+    eprintln!("    the new keys were in use after {} s", began.elapsed().as_secs());
+    assert_eq!(container().await?, before);
     Ok(())
 }
 

@@ -137,6 +137,8 @@ fn more_parallel_tests() -> Vec<Test> {
         Test::new("fitting_in_aliases_and_prefixes", fitting_in::aliases_and_prefixes_name_the_right_objects),
         Test::new("going_back_after_an_outage_of_the_bucket", going_back::flush_is_undone_after_an_outage)
             .with_limit(PAGE_LIMIT),
+        Test::new("going_back_after_the_keys_of_the_bucket_have_changed", going_back::changed_keys_are_used)
+            .with_limit(PAGE_LIMIT),
         Test::new("going_back_with_shards_and_a_move", going_back::flush_of_shards_is_undone).with_limit(PAGE_LIMIT),
         Test::new("going_back_with_shards_from_a_volume", going_back::shards_are_restored_from_a_volume)
             .with_limit(PAGE_LIMIT),
@@ -179,6 +181,7 @@ fn node_tests() -> Vec<Test> {
         Test::new("a_group_fails_no_request_in_a_rolling_update_and_in_drains", maintenance::no_request_fails).long(),
         Test::new("a_group_serves_kvs_client_when_a_node_is_lost", maintenance::node_is_lost).long(),
         Test::new("members_are_spread_and_a_shared_majority_is_reported", placement::members_are_spread).long(),
+        Test::new("going_back_survives_the_loss_of_a_node", going_back::node_is_away).with_limit(PAGE_LIMIT).long(),
         Test::new("a_deleted_pod_on_a_dead_node_stays_diagnosed", group_faults::node_dies).long(),
     ];
     if is_torture() {

@@ -1,0 +1,61 @@
+//! Finds out whether the node of a pod works. Without the permission to read nodes, only the pod is examined.
+
+use k8s_openapi::api::core::v1::Node;
+use kube::Api;
+use serde_json::Value;
+
+use crate::cluster::Permission;
+use crate::connection::api_server::{Cluster, json};
+
+const GET_NODE: Permission = Permission { verb: "get", resource: "nodes", group: "", is_cluster_wide: true };
+
+/// Names the node of a pod if that node is not ready.
+pub(super) async fn silence(cluster: &Cluster, pod: &Value) -> Option<String> {
+    let name = pod["spec"]["nodeName"].as_str()?;
+    is_silent(pod, &read(cluster, name).await).then(|| format!("node {name} is not ready"))
+}
+
+/// Why a pod, once it has stopped, could not start again in its place.
+pub(super) async fn obstacle(cluster: &Cluster, pod: &Value) -> Option<String> {
+    let Some(name) = pod["spec"]["nodeName"].as_str() else {
+        let cause = condition(pod, "PodScheduled")["message"].as_str().unwrap_or("it is not scheduled yet");
+        return Some(format!("its pod has no node ({cause})"));
+    };
+    let node = read(cluster, name).await;
+    if is_silent(pod, &node) {
+        return Some(format!("node {name} is not ready"));
+    }
+    let is_tolerated = |taint| items(&pod["spec"]["tolerations"]).any(|toleration| tolerates(toleration, taint));
+    let taint =
+        items(&node["spec"]["taints"]).find(|taint| taint["effect"] == "NoSchedule" && !is_tolerated(*taint))?;
+    Some(format!("node {name} takes no new pods, because it has the taint {}", taint["key"].as_str()?))
+}
+
+/// Null if the node can't be read.
+async fn read(cluster: &Cluster, name: &str) -> Value {
+    cluster.call(GET_NODE, Api::<Node>::all(cluster.client.clone()).get(name)).await.map(json).unwrap_or_default()
+}
+
+fn is_silent(pod: &Value, node: &Value) -> bool {
+    if let Some(status) = condition(node, "Ready")["status"].as_str() {
+        return status != "True";
+    }
+    // The node controller marks the pod as not ready, while the node's last report about the containers stays.
+    let ready = condition(pod, "Ready");
+    ready["status"] == "False"
+        && ready["reason"] != "ReadinessGatesNotReady"
+        && condition(pod, "ContainersReady")["status"] == "True"
+}
+
+fn tolerates(toleration: &Value, taint: &Value) -> bool {
+    let covers = |field: &str| toleration[field].is_null() || toleration[field] == taint[field];
+    covers("key") && covers("effect") && (toleration["operator"] == "Exists" || toleration["value"] == taint["value"])
+}
+
+fn condition<'a>(object: &'a Value, name: &str) -> &'a Value {
+    items(&object["status"]["conditions"]).find(|condition| condition["type"] == name).unwrap_or(&Value::Null)
+}
+
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
