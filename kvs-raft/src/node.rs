@@ -24,6 +24,7 @@ use crate::peers::local_member::LocalMember;
 use crate::peers::network::Network;
 use crate::requests::frontend::Frontend;
 use crate::requests::outbox::Outbox;
+use crate::storage::founding_mark::FoundingMark;
 use crate::storage::leadership::MAX_LAG_ENTRIES;
 use crate::storage::local_state::LocalState;
 use crate::storage::log::RaftLog;
@@ -52,6 +53,7 @@ pub(crate) struct Node {
     rounds_time: Mutex<(Duration, Option<Instant>)>,
     /// Why this member can't found, join or change its group.
     pub(crate) problem: Mutex<Option<String>>,
+    pub(crate) founding: FoundingMark,
 }
 
 /// The leader of the group: this member (`Local`), another member (`Remote`), or no usable leader.
@@ -77,6 +79,7 @@ impl Node {
     ) -> io::Result<Arc<Self>> {
         let config = Arc::new(own.timing.config().validate().map_err(io::Error::other)?);
         let Frontend { store, log, leadership, .. } = &*frontend;
+        let founding = FoundingMark::read(&store.data)?;
         let state = State::open(Arc::clone(store), Arc::clone(leadership))?;
         let log = RaftLog::new(log.clone(), Arc::clone(&store.local), Arc::clone(leadership));
         // If the vote named a winner, openraft would refuse all elections for one lease after the start. That protects
@@ -99,11 +102,19 @@ impl Node {
             requested_term: AtomicU64::new(0),
             rounds_time: Mutex::default(),
             problem: Mutex::default(),
+            founding,
         }))
     }
 
     pub(crate) fn local(&self) -> &LocalState {
         &self.frontend.store.local
+    }
+
+    /// Whether this member has founded a group of several members, and must not write while it is the only voter.
+    pub(crate) fn awaits_majority(&self) -> bool {
+        self.founding.is_set()
+            && self.own.members.len() > 1
+            && self.raft.metrics().borrow_watched().membership_config.membership().voter_ids().count() == 1
     }
 
     /// Whether this member is still processing operations that another member has forwarded.

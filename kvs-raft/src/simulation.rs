@@ -9,6 +9,7 @@ pub(crate) mod bank;
 mod chance;
 mod collections;
 mod exactly_once;
+mod founding;
 mod late_messages;
 mod pipeline;
 mod rounds;

@@ -20,9 +20,9 @@ use kvs_protocol::status;
 use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
 
-use crate::data_dir::DataDir;
 use crate::data_dir::identity::Identity;
 use crate::data_dir::last_failure::LastFailure;
+use crate::data_dir::{DataDir, restored};
 use crate::error::ServerError;
 use crate::handler::group_log::ReadLog;
 use crate::settings::{ReplicationSettings, Settings, cache};
@@ -86,7 +86,7 @@ pub(crate) fn open(
         (EngineName::Kvs, Some(group)) => {
             let shards = settings.shards.as_ref();
             let (store, source, read_log, shard) =
-                open_member(path, options, group, shards, Arc::clone(&scripts), Arc::clone(&channels))?;
+                open_member(data_dir, options, group, shards, Arc::clone(&scripts), Arc::clone(&channels))?;
             (store, Some(((source, read_log), Arc::new(shard))))
         }
         (EngineName::Kvs, None) => {
@@ -105,6 +105,7 @@ pub(crate) fn open(
     });
     // Writing the identity is safe here, because the open engine holds the lock on the directory.
     let identity = Some(Identity::establish(path, data_dir.engine, settings.store.as_deref())?);
+    restored::record_opened(path);
     settings.notify_keyspace_events.as_ref().inspect(|classes| channels.configure_notifications(classes));
     crate::data_dir::notifications::keep(path, &channels);
     Ok((store, Opened { identity, took, last_failure_s, replication, read_log, shard, scripts, channels }))
@@ -126,7 +127,7 @@ type Member = (Arc<dyn Store>, ReplicationSource, ReadLog, shards::Member);
 
 #[cfg(feature = "replication")]
 fn open_member(
-    path: &Path,
+    data_dir: &DataDir,
     options: Options,
     settings: &ReplicationSettings,
     shards: Option<&ShardsConfig>,
@@ -145,6 +146,12 @@ fn open_member(
             Err(error) => Ok(Box::new(kvs_engine::collection::Sweep::from_json(json).ok_or(error)?)),
         });
     let shard = shards::for_replication(shards, &group.secrets)?;
+    let path = &data_dir.path;
+    // Otherwise the data would count as that of a single server that grows, which does not wait for a majority.
+    if !data_dir.is_member() && restored::is_unopened(path) {
+        kvs_raft::found_at_next_start(path)
+            .map_err(|error| ServerError::io(format!("cannot write into {}", path.display()), error))?;
+    }
     let member = kvs_raft::ReplicatedStore::open_shard(path, options, group, round_trip, domain, read_batch, shard)?;
     if settings.archived == Some(true) {
         member.expect_archive();
@@ -163,7 +170,7 @@ fn open_member(
 
 #[cfg(not(feature = "replication"))]
 fn open_member(
-    _path: &Path,
+    _data_dir: &DataDir,
     _options: Options,
     _settings: &ReplicationSettings,
     _: Option<&ShardsConfig>,

@@ -25,6 +25,7 @@ use std::time::Instant;
 
 use kvs_engine::dynamic::Store;
 use kvs_engine::{KvsEngine, Observer};
+use kvs_protocol::config::AWAIT_MEMBERS_VARIABLE;
 use kvs_protocol::names::EngineName;
 use kvs_protocol::version::commit;
 use tokio::net::TcpListener;
@@ -85,6 +86,13 @@ pub fn run(settings: Settings, source: Source, stop: &Stop) -> Result<(), Server
     let data_dir = DataDir::choose(&settings)?;
     let mut server = Server::bind(settings.clone(), data_dir.engine, &data_dir.path)?;
     server.listen_to_signals(stop).map_err(|source| ServerError::io("cannot listen to signals", source))?;
+    if std::env::var_os(AWAIT_MEMBERS_VARIABLE).is_some_and(|value| value == "true") {
+        tracing::info!(
+            "the data is restored; waiting for the operator to restart this server as a member of its group"
+        );
+        server.runtime.block_on(stop.requested(Urgency::Drain));
+        return Ok(());
+    }
     server.reloader.watch_settings(source, settings.clone());
     let options = settings.engine_options(server.observer());
     let open = move || opening::open(&data_dir, &settings, options);

@@ -20,6 +20,7 @@ use super::evidence::Evidence;
 use super::fallback::Fallback;
 use super::group::{Group, View, is_replicated, pod_at};
 use super::observe::Observed;
+use super::restore::awaits_members;
 use super::validate::ValidStore;
 use crate::crd::{MemberRole, RolloutMode, UpdateStrategy};
 use crate::diagnosis::{explain, has_never_run, has_started, is_on_silent_node, is_ready};
@@ -55,8 +56,11 @@ pub(super) fn next_restart_with<'a>(
     }
     let members = Members { store, observed, evidence, revision: update_revision(observed)? };
     let outdated = || reachable().filter(|pod| members.is_outdated(pod));
-    let is_down =
-        |pod: &&Pod| has_never_run(pod) || explain(pod, None).is_some_and(|problem| problem.effect != Effect::Waits);
+    let is_down = |pod: &&Pod| {
+        has_never_run(pod)
+            || awaits_members(pod)
+            || explain(pod, None).is_some_and(|problem| problem.effect != Effect::Waits)
+    };
     let is_spare = |pod: &&Pod| !is_ready(pod) && members.majority_serves();
     // During a scale-down, a member that leaves the group stays unready after its restart. Restart the remaining
     // members first, so that they can serve clients while the removed members leave.
@@ -94,7 +98,9 @@ impl Members<'_> {
     /// Whether the group has a leader, and a majority of its voters is ready and confirms that.
     fn majority_serves(&self) -> bool {
         let Some(group) = &self.observed.reports.group else { return false };
-        let serves = |pod: &&Pod| is_ready(pod) && self.view(pod).is_some_and(View::has_leader);
+        // The founder of a new group is not ready until the others vote, and they may need the new template for that.
+        let is_alone = group.voters().count() == 1;
+        let serves = |pod: &&Pod| (is_ready(pod) || is_alone) && self.view(pod).is_some_and(View::has_leader);
         let serving: Vec<String> = self.observed.pods.iter().filter(serves).map(ResourceExt::name_any).collect();
         group.voters().filter(|voter| serving.iter().any(|pod| pod == voter)).count() * 2 > group.voters().count()
     }

@@ -11,20 +11,24 @@
 //! * A restore that has started continues even if the KvsBackup is deleted or recreated.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{Container, ContainerStatus, Pod, PodSpec, PodTemplateSpec};
+use k8s_openapi::api::core::v1::{Container, ContainerStatus, EnvVar, Pod, PodSpec, PodTemplateSpec};
 use kube::ResourceExt;
+use kvs_protocol::config::AWAIT_MEMBERS_VARIABLE;
 use kvs_protocol::termination::TerminationMessage;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::bucket;
 use super::validate::ValidStore;
-use crate::crd::{BackupDirectory, Bootstrap, KvsBackup, KvsBackupStatus, KvsStore, ObjectStorage, Restored};
+use crate::crd::{
+    BackupDirectory, Bootstrap, KvsBackup, KvsBackupStatus, KvsStore, ObjectStorage, Restored, RolloutMode,
+    UpdateStrategy,
+};
 use crate::diagnosis::last_exit;
 use crate::error::Error;
 use crate::pod_layout::{
     BACKUP_MOUNT, BACKUP_VOLUME, DATA_DIRECTORY, DATA_MOUNT, DATA_VOLUME, RESTORE_CONTAINER, SERVER_BINARY,
-    TERMINATION_LOG, backup_volume, mount, mount_read_only,
+    SERVER_CONTAINER, TERMINATION_LOG, backup_volume, mount, mount_read_only,
 };
 use crate::problem::Problem;
 use crate::runtime::cluster::Cluster;
@@ -198,6 +202,9 @@ impl BootstrapSource {
         let Some(spec) = &mut set.spec else { return };
         let mut template = spec.template.clone();
         add_container(&mut template, store, source);
+        if matches!(self, Self::Backup(_)) {
+            hold_server(&mut template, store);
+        }
         let has_identity = source.object_storage.as_ref().is_some_and(|storage| storage.service_account_name.is_some());
         if matches!(self, Self::Backup(_)) || !has_identity && is_in_use(source, &template, live, pods) {
             spec.template = template;
@@ -348,6 +355,27 @@ fn add_container(template: &mut PodTemplateSpec, store: &ValidStore, source: &Re
         template.spec.get_or_insert_default().volumes.get_or_insert_default().push(backup_volume(&source.claim_name));
     }
     template.spec.get_or_insert_default().init_containers.get_or_insert_default().insert(0, container);
+}
+
+/// Keeps the first of several members from serving the restored data alone, if the operator will replace its pod.
+fn hold_server(template: &mut PodTemplateSpec, store: &ValidStore) {
+    let update = store.spec.update;
+    if store.spec.replicas == 1
+        || (update.strategy, update.rollout) != (UpdateStrategy::LeaderLast, RolloutMode::Active)
+    {
+        return;
+    }
+    let mut containers = template.spec.iter_mut().flat_map(|pod| &mut pod.containers);
+    if let Some(server) = containers.find(|container| container.name == SERVER_CONTAINER) {
+        let (name, value) = (AWAIT_MEMBERS_VARIABLE.to_owned(), Some("true".to_owned()));
+        server.env.get_or_insert_default().push(EnvVar { name, value, value_from: None });
+    }
+}
+
+/// Whether the server of a pod does not serve, because it waits to be restarted as a member.
+pub(super) fn awaits_members(pod: &Pod) -> bool {
+    let containers = pod.spec.iter().flat_map(|pod| &pod.containers);
+    containers.flat_map(|container| container.env.iter().flatten()).any(|it| it.name == AWAIT_MEMBERS_VARIABLE)
 }
 
 fn command(store: &ValidStore, source: &Restored) -> Vec<String> {

@@ -74,7 +74,7 @@ async fn send(
     });
     match leader {
         _ if batch.is_empty() => Ok(()),
-        _ if node.local().failure().is_some() => Err(batch),
+        _ if node.local().failure().is_some() || node.awaits_majority() => Err(batch),
         Leader::Local { term } if node.frontend.leadership.leader_term() == Some(term) => {
             if forwarder.close() || batch.is_forwarded() { proposer.propose(term, batch).await } else { Err(batch) }
         }

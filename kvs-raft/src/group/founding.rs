@@ -2,14 +2,17 @@
 //! This module queries all members over the network. On the founder, it writes a new group id to the store and starts
 //! Raft with the founder as the only voter. `membership.rs` then adds the other members.
 //!
-//! Invariant: a group is founded only when every configured member responds, has the same member list, and belongs to
-//! no group.
+//! Invariants:
+//! * a group is founded only when every configured member responds, has the same member list, and belongs to no group;
+//! * a new, restored or recovered group acknowledges no write before the other members vote. Only a single server that
+//!   grows into a group continues to write to one disk meanwhile.
 
 use std::collections::BTreeMap;
 use std::io;
 
 use kvs_engine::{Error, KvsEngine as _};
 use openraft::BasicNode;
+use openraft::async_runtime::watch::WatchReceiver as _;
 
 use crate::base::group_id::GroupId;
 use crate::base::platform;
@@ -48,11 +51,29 @@ pub(crate) async fn found(node: &Node) -> Result<(), String> {
         node.local().fail(Error::io("all members have lost their data", io::Error::other(advice)));
         return Ok(());
     }
-    found_as_only_voter(node).await.map_err(|error| format!("can't found the group: {error}"))
+    found_as_only_voter(node, with_data.is_empty()).await.map_err(|error| format!("can't found the group: {error}"))
 }
 
-async fn found_as_only_voter(node: &Node) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
+/// Deletes the mark of the founding once the group has its voters, so that the group serves if it later shrinks and
+/// grows again.
+pub(crate) fn finish_founding(node: &Node) -> Result<(), String> {
+    let has_voters = || {
+        let metrics = node.raft.metrics().borrow_watched().clone();
+        let members = &metrics.membership_config;
+        members.membership().voter_ids().count() > 1 && *members.log_id() <= metrics.last_applied
+    };
+    if node.founding.is_set() && (node.own.members.len() == 1 || has_voters()) {
+        node.founding.set(false).map_err(|error| format!("can't finish the founding of the group: {error}"))?;
+    }
+    Ok(())
+}
+
+async fn found_as_only_voter(node: &Node, is_empty: bool) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
     let metadata = node.local().metadata();
+    if node.own.members.len() > 1 && (is_empty || metadata.former_group.is_some()) {
+        node.founding.set(true)?;
+        tracing::info!("founding a group; writes wait until the other members have their copies of the store");
+    }
     let store = node.frontend.store.get();
     store.set(GROUP_KEY, GroupId::new(metadata.former_group.as_ref()).0)?;
     // Fsync the store first. Otherwise a power failure could undo the removal of a previous group's log position from

@@ -20,6 +20,7 @@ use crate::node::Node;
 const MAX_CLOCK_OFFSET_MS: u64 = 1_000;
 /// How often the measurements are checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+const FOUNDING: &str = "the group is new, and accepts writes when the other members have their copies of the store";
 
 /// The fields of `/status` that complement [`Status`](crate::Status).
 #[derive(Debug, Clone, Serialize)]
@@ -57,7 +58,7 @@ impl Health {
             },
             level: Node::lowest_level(&metrics, |at| Some(node.network.contact(at)?.hello.level()))
                 .unwrap_or(FIRST_LEVEL),
-            problem: node.problem.locked().clone(),
+            problem: node.problem.locked().clone().or_else(|| node.awaits_majority().then(|| FOUNDING.to_owned())),
             unreachable: node.network.unreachable(),
             peers: peers.collect(),
             elections: node.elections.load(Ordering::Relaxed),
@@ -99,6 +100,9 @@ pub(crate) fn report(node: &Node) -> Replication {
 pub(crate) fn not_ready(node: &Node) -> Option<&'static str> {
     let is_voter = is_voter(node.raft.metrics().borrow_watched().membership_config.membership(), *node.raft.node_id());
     let is_member = is_voter && node.own.members.contains(&node.own.address) && node.local().failure().is_none();
+    if is_member && node.awaits_majority() {
+        return Some("waiting for a majority");
+    }
     if is_member && node.own.liveness.is_outage() {
         return Some("no leader");
     }

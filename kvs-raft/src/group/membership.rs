@@ -8,7 +8,7 @@
 //! * new members become voters together, when all of them have caught up. A group that grows from one voter to three
 //!   therefore never has exactly two voters;
 //! * while a member does not respond, the voters keep their addresses. A member with a new disk still replaces the
-//!   voter at its address.
+//!   voter at its address. As an exception, a founder that waits for a majority makes a lost learner a voter too.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use openraft::{BasicNode, ChangeMembers};
 
 use crate::base::lock::Lock as _;
 use crate::base::tasks::{sleep, timeout};
-use crate::group::founding::found;
+use crate::group::founding::{finish_founding, found};
 use crate::group::log_compaction::purge_first_entries;
 use crate::node::{Node, has_caught_up};
 use crate::peers::hello::Hello;
@@ -28,6 +28,8 @@ use crate::storage::types::Membership;
 
 /// How often the membership is compared with the configured member list.
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
+/// Replaces `CHECK_INTERVAL` while clients wait for the first majority.
+const FOUNDING_INTERVAL: Duration = Duration::from_millis(40);
 
 /// The [`Hello`] of each member that responds, by address.
 type Hellos = BTreeMap<String, Hello>;
@@ -87,11 +89,12 @@ pub(crate) async fn converge(node: Arc<Node>) {
         } else {
             found(&node).await.err()
         };
+        let problem = finish_founding(&node).err().or(problem);
         let before = std::mem::replace(&mut *node.problem.locked(), problem.clone());
         if let Some(problem) = problem.filter(|problem| Some(problem) != before.as_ref()) {
             tracing::warn!("{problem}");
         }
-        sleep(CHECK_INTERVAL).await;
+        sleep(if node.awaits_majority() { FOUNDING_INTERVAL } else { CHECK_INTERVAL }).await;
     }
 }
 
@@ -120,18 +123,25 @@ async fn take_next_step(node: &Node) -> Result<(), String> {
     // replace a member that lost its disk, because the replacement has the same address.
     let addresses = if agreed.is_ok() { node.own.members.clone() } else { voter_addresses(members) };
     let (mut wanted, mut unresponsive) = (BTreeMap::new(), None);
+    let has_first_majority =
+        node.awaits_majority() && 2 * addresses.iter().filter(|at| hellos.contains_key(*at)).count() > addresses.len();
     for address in &addresses {
         let member = match hellos.get(address) {
             Some(hello) => Some(check_data(node, members, address, hello).map(|()| hello.node)?),
             None => {
                 unresponsive = Some(address);
-                members.voter_ids().find(|voter| members.get_node(voter).is_some_and(|at| at.addr == *address))
+                let learners = members.non_write_voter_ids().filter(|_| has_first_majority);
+                members
+                    .voter_ids()
+                    .chain(learners)
+                    .find(|id| members.get_node(id).is_some_and(|at| at.addr == *address))
             }
         };
         wanted.extend(member.map(|member| (member, address.clone())));
     }
-    let may_change =
-        unresponsive.is_none() || BTreeSet::from_iter(&addresses) == voter_addresses(members).iter().collect();
+    let may_change = unresponsive.is_none()
+        || has_first_majority && wanted.len() == addresses.len()
+        || BTreeSet::from_iter(&addresses) == voter_addresses(members).iter().collect();
     let has_caught_up = |member: u64| {
         may_change
             && (member == metrics.id || !hellos.contains_key(&wanted[&member]) || has_caught_up(&metrics, member))

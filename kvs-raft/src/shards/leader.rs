@@ -65,9 +65,13 @@ impl Failure {
 }
 
 impl Leader {
-    /// `None` unless this member is the leader, and has applied all entries of earlier terms.
+    /// `None` unless this member is the leader, may write, and has applied all entries of earlier terms.
     pub(super) fn of(node: &Arc<Node>) -> Option<Self> {
-        node.frontend.leadership.leader_term().map(|term| Self { node: Arc::clone(node), term })
+        node.frontend
+            .leadership
+            .leader_term()
+            .filter(|_| !node.awaits_majority())
+            .map(|term| Self { node: Arc::clone(node), term })
     }
 
     pub(super) fn ownership(&self) -> &Ownership {

@@ -37,7 +37,7 @@ pub(super) fn with_group(members: usize, seeds: u64, scenario: impl AsyncFn(&Ser
     }
 }
 
-async fn write(servers: &Servers, machine: usize) -> bool {
+pub(super) async fn write(servers: &Servers, machine: usize) -> bool {
     let set = Operation::Set { key: b"key".into(), value: b"value".into() };
     servers.execute(machine, set).await == Some(Ok(Outcome::Done))
 }
@@ -61,7 +61,7 @@ pub(super) fn isolate(machine: usize) {
 }
 
 /// The time until a write on `machine` succeeds.
-async fn pause_of_writes(servers: &Servers, machine: usize) -> Duration {
+pub(super) async fn pause_of_writes(servers: &Servers, machine: usize) -> Duration {
     let began = Instant::now();
     while !write(servers, machine).await {
         assert!(began.elapsed() < ms(60_000), "writes never resume");

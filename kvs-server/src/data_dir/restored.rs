@@ -75,6 +75,9 @@ struct Note {
     /// For an archive: the point that `--until` has led to, and the shards that have a part in it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     point: Option<(String, Vec<u32>)>,
+    /// Whether the directory has restored data that no server has opened yet.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_unopened: bool,
 }
 
 /// The source and target of a restore.
@@ -208,7 +211,12 @@ impl RestoreRequest<'_> {
         }
         // Write `restored.json` last, because it marks the directory as complete. All other files are already durable.
         let point = choice.point.as_ref().map(|point| (point.until.to_string(), point.shards()));
-        small_file::write_json(scratch, MARKER_NAME, &Note { version: VERSION, backup: id, point }).map_err(failed)?;
+        small_file::write_json(
+            scratch,
+            MARKER_NAME,
+            &Note { version: VERSION, backup: id, point, is_unopened: restored.is_some() },
+        )
+        .map_err(failed)?;
         Ok((restored, replayed))
     }
 
@@ -282,6 +290,21 @@ impl RestoreRequest<'_> {
 /// The point of the archive that a directory was restored to, and the shards that have a part in it.
 pub(crate) fn point_of(directory: &Path) -> Option<(String, Vec<u32>)> {
     note(directory).ok()??.point
+}
+
+/// Whether a directory has restored data that no server has opened yet.
+#[cfg(feature = "replication")]
+pub(crate) fn is_unopened(directory: &Path) -> bool {
+    note(directory).ok().flatten().is_some_and(|note| note.is_unopened)
+}
+
+/// Records that a server has opened a directory. A failure, as on a full volume, must not prevent the start.
+pub(crate) fn record_opened(directory: &Path) {
+    if let Some(note) = note(directory).ok().flatten().filter(|note| note.is_unopened)
+        && let Err(error) = small_file::write_json(directory, MARKER_NAME, &Note { is_unopened: false, ..note })
+    {
+        tracing::warn!(%error, "cannot update {MARKER_NAME}");
+    }
 }
 
 /// Adds the size that the operator grows a volume to, if the error is a full volume. Each attempt asks for more.
