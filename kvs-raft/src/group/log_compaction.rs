@@ -2,10 +2,13 @@
 //!
 //! Each compaction keeps the entries that were appended after the previous compaction. A member with a short outage can
 //! therefore catch up from the log.
+//!
+//! Invariant: a restart or a new member purges no entry that the archive lacks. Only further writes or a full volume do.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use openraft::Instant as _;
 use openraft::async_runtime::watch::WatchReceiver as _;
 
 use crate::base::tasks::sleep;
@@ -17,22 +20,30 @@ const LOG_BYTES: u64 = 120 * 1024 * 1024;
 const MAX_LOG_BYTES: u64 = 16 * LOG_BYTES;
 /// How often the size of the log is checked. The log can grow by several MiB in this time.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// How long after the start an archiver has to report, if the settings do not declare one.
+const ARCHIVER_GRACE: Duration = Duration::from_secs(120);
 
 /// Compacts the log periodically. Runs until the member stops.
 pub(crate) async fn compact_log(node: Arc<Node>) {
-    let (initial_bytes, mut appended_at_last_compaction) = (node.frontend.log.stats().disk_bytes, 0);
+    let (mut initial_bytes, mut appended_at_last_compaction) = (node.frontend.log.stats().disk_bytes, 0);
     loop {
         sleep(CHECK_INTERVAL).await;
-        let appended = initial_bytes + node.frontend.log.stats().appended_bytes;
+        let (appended, is_archive_behind) = (node.frontend.log.stats().appended_bytes, is_archive_behind(&node));
+        // The first snapshot is the state at the start, so the first compaction purges all earlier entries. They count
+        // only once the archive has them, or the volume is full.
+        let may_have_archive =
+            node.frontend.store.notes.archive().is_none() && node.started_at.elapsed() < ARCHIVER_GRACE;
+        let inherited =
+            if (is_archive_behind || may_have_archive) && node.frontend.has_space() { 0 } else { initial_bytes };
         // Keep more entries while a member receives a snapshot, because that member needs all entries after the
         // snapshot, and while the archive lags. Cap the limit at `free space / 4` bytes, so that the store has space to
         // grow.
-        let limit = if is_sending_snapshot(&node) || is_archive_behind(&node) { MAX_LOG_BYTES } else { LOG_BYTES };
+        let limit = if is_sending_snapshot(&node) || is_archive_behind { MAX_LOG_BYTES } else { LOG_BYTES };
         let limit = limit.min(node.local().free_bytes() / 4).max(1);
-        if appended - appended_at_last_compaction < limit {
+        if inherited + appended - appended_at_last_compaction < limit {
             continue;
         }
-        appended_at_last_compaction = appended;
+        (initial_bytes, appended_at_last_compaction) = (0, appended);
         let previous = node.raft.metrics().borrow_watched().snapshot;
         let compacted = async {
             if let Some(previous) = previous {
@@ -46,13 +57,13 @@ pub(crate) async fn compact_log(node: Arc<Node>) {
     }
 }
 
-/// Deletes the log entries up to the last snapshot. If there is no snapshot, starts building one, so that the next call
-/// can purge.
+/// Deletes the two entries that have founded the group, which no archive needs. If there is no snapshot, starts building
+/// one, so that the next call can purge.
 pub(crate) async fn purge_first_entries(node: &Node) -> Result<(), String> {
     let snapshot = node.raft.metrics().borrow_watched().snapshot;
     let done = match snapshot {
         None => node.raft.trigger().snapshot().await,
-        Some(last) => node.raft.trigger().purge_log(last.index()).await,
+        Some(_) => node.raft.trigger().purge_log(1).await,
     };
     done.map_err(|error| error.to_string())
 }

@@ -67,6 +67,8 @@ fn a_store_that_grows_writes_during_the_copies() {
             }
             lose_learners(&servers).await;
             assert!(write(&servers, 0).await);
+            let purged = servers.node(0).unwrap().local().metadata().purged().unwrap();
+            assert_eq!(purged.index(), 1, "the archive may need the later entries");
             assert_eq!(not_ready(&servers.node(0).unwrap()), None);
         });
     }

@@ -21,7 +21,6 @@ use crate::base::platform::{self, Process, random};
 use crate::base::tasks::{sleep, spawn, timeout};
 use crate::base::timing::{DEFAULT_ROUND_TRIP, Timing};
 use crate::group::health::not_ready;
-use crate::group::log_compaction::purge_first_entries;
 use crate::member::{Group, Member};
 use crate::node::{Leader, Node};
 use crate::ownership::ShardSettings;
@@ -233,7 +232,7 @@ impl Servers {
         drop(spawn(process.run(async move {
             node.raft.trigger().snapshot().await.ok()?;
             sleep(Duration::from_millis(20)).await;
-            purge_first_entries(&node).await.ok()
+            node.raft.trigger().purge_log(u64::MAX).await.ok()
         })));
     }
 
