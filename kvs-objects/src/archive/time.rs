@@ -42,11 +42,18 @@ impl Zone {
         Self(of_variable.or_else(|| of_file("/etc/localtime")).unwrap_or(TimeZone::UTC))
     }
 
-    /// The zone with a name such as `Asia/Kolkata`, or with an offset such as `+05:30`.
+    /// The zone with a name such as `Asia/Kolkata`, or with an offset such as `+05:30` or `UTC+2`, which is east of
+    /// Greenwich. Other names with an offset, such as `Etc/GMT+2` and `CET-1`, are refused, because their sign is reversed.
     #[must_use]
     pub fn named(name: &str) -> Option<Self> {
-        let name = if name.eq_ignore_ascii_case("z") { "UTC" } else { name };
-        DateTimeParser::new().parse_time_zone(name).ok().map(Self)
+        let name = name.to_ascii_uppercase().replace(' ', "");
+        if !name.contains(|character: char| character.is_ascii_digit()) {
+            return TimeZone::get(if name == "Z" { "UTC" } else { &name }).ok().map(Self);
+        }
+        let offset = ["UTC", "GMT"].iter().find_map(|base| name.strip_prefix(base)).unwrap_or(&name);
+        let (sign, digits) = offset.split_at_checked(1).filter(|(sign, _)| ["+", "-"].contains(sign))?;
+        let padding = if digits.split(':').next()?.len() == 1 { "0" } else { "" };
+        DateTimeParser::new().parse_time_zone(format!("{sign}{padding}{digits}")).ok().map(Self)
     }
 
     /// A time for people, such as `2026-03-01 14:02:30 IST (+05:30)`.
@@ -143,7 +150,11 @@ fn parse_time(text: &str, zone: &TimeZone, now: Timestamp) -> Result<Timestamp, 
     // `plain` prints the offset in parentheses, after the abbreviation of the zone.
     let (text, zone) = match text.strip_suffix(')').and_then(|text| text.rsplit_once(" (")) {
         Some((rest, offset)) => {
-            (rest.rsplit_once(' ').map_or(rest, |(rest, _)| rest), Zone::named(offset).ok_or(EXAMPLES)?.0)
+            let is_name = |word: &str| word.len() > "pm".len() && word.chars().all(char::is_alphabetic);
+            (
+                rest.rsplit_once(' ').filter(|(_, word)| is_name(word)).map_or(rest, |(rest, _)| rest),
+                Zone::named(offset).ok_or(EXAMPLES)?.0,
+            )
         }
         None => split_zone(text).unwrap_or_else(|| (text, zone.clone())),
     };
@@ -173,6 +184,36 @@ fn parse_time(text: &str, zone: &TimeZone, now: Timestamp) -> Result<Timestamp, 
 /// Splits a zone off the end of a time, as in `14:02 UTC`, `14:02Z` or `14:02+05:30`.
 fn split_zone(text: &str) -> Option<(&str, TimeZone)> {
     let clock = text.find(':')?;
-    let starts = text.match_indices([' ', '+', '-', 'Z', 'z']).map(|(start, _)| start).filter(|start| *start > clock);
+    let starts = text
+        .match_indices([' ', '+', '-', 'Z', 'z', 'U', 'u', 'G', 'g'])
+        .map(|(start, _)| start)
+        .filter(|start| *start > clock);
     starts.map(|start| text.split_at(start)).find_map(|(rest, name)| Some((rest, Zone::named(name.trim())?.0)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_positive_offset_is_east_of_greenwich_or_is_refused() {
+        let parse = |text: &str| parse_time(&format!("2026-03-01 {text}"), &TimeZone::UTC, Timestamp::UNIX_EPOCH);
+        let noon = "2026-03-01T12:00:00Z".parse().unwrap();
+        for text in [
+            "14:00 UTC+2",
+            "14:00utc+02",
+            "2:00pm GMT +2",
+            "7:00 GMT-5",
+            "17:30 UTC+5:30",
+            "14:00 GMT+0200",
+            "14:00 +2",
+            "14:00 (UTC+2)",
+            "2:00 pm (UTC+2)",
+        ] {
+            assert_eq!(parse(text), Ok(noon), "{text}");
+        }
+        for text in ["14:00 Etc/GMT+2", "14:00 CET+1", "14:00 UTC2", "14:00 UTC+5.5", "14:00 UTC+99"] {
+            assert!(parse(text).is_err(), "{text}");
+        }
+    }
 }
