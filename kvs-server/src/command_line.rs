@@ -1,6 +1,6 @@
 //! Parses the command line and the environment variables of this process into a `CommandLine`.
 //!
-//! Invariants: empty environment variables are ignored; an error message has one line.
+//! Invariants: empty environment variables set nothing; an error message has one line.
 
 mod manual;
 

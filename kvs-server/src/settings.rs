@@ -7,6 +7,7 @@ pub(crate) mod fields;
 pub(crate) mod files;
 pub(crate) mod limits;
 pub(crate) mod programs;
+mod protections;
 pub(crate) mod replication;
 pub(crate) mod shards;
 mod tls;

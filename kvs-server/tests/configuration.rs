@@ -48,6 +48,12 @@ fn config_check_validates_the_file_and_the_files_it_references() {
         ("tls: {cert: cert.pem, key: missing.pem}\n", &["tls-key missing.pem", "os error 2"]),
         ("tls: {cert: key.pem, key: key.pem}\n", &["tls-cert key.pem", "PEM"]),
         ("authTokens: kvs.yaml\n", &["auth-tokens kvs.yaml", "line 1"]),
+        ("store: shop/orders\nauthTokens:\n", &["kvs.yaml", "authTokens is empty"]),
+        ("authTokens: ''\n", &["authTokens is empty"]),
+        ("tls: {cert: ~, key: ~}\n", &["tls.cert is empty"]),
+        ("tls: {cert: cert.pem, key: key.pem, clientCa: null}\n", &["tls.clientCa is empty"]),
+        ("allowFlush:\n", &["allowFlush is empty"]),
+        ("replication: {members: 'a:1', self: 'a:1', secretFile: missing}\n", &["replication-secret-file missing"]),
         ("a: [\n", &["line"]),
         ("no fields at all\n", &["line 1 column 1"]),
     ] {
@@ -273,6 +279,15 @@ fn an_empty_environment_variable_counts_as_unset() {
     let (code, out, error) = printed(&all);
     assert_eq!((code, error.as_str()), (Some(0), ""));
     assert_eq!(out, printed(&[]).1);
+}
+
+#[test]
+fn an_empty_environment_variable_turns_no_protection_off() {
+    for name in ["KVS_AUTH_TOKENS", "KVS_TLS_CERT", "KVS_TLS_CLIENT_CA", "KVS_ALLOW_FLUSH"] {
+        // Without the check, the server would exit because of its directory.
+        let (code, _, error) = output(command().args(["--data-dir", "/dev/null/data"]).env(name, ""));
+        assert!(code == Some(2) && error.contains(&format!("{name} is empty")), "{error}");
+    }
 }
 
 #[test]

@@ -25,7 +25,7 @@ pub struct Config {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Check a configuration file, and the certificates and tokens that it names
+    /// Check a configuration file, and the certificates, tokens and secrets that it names
     ///
     /// Flags and environment variables are ignored. Exit code 0: the file is valid, 2: it is invalid.
     #[command(
@@ -61,6 +61,10 @@ fn check(file: &Path, out: &mut dyn Write) -> Result<Verdict, ServerError> {
     let settings = Arguments::of_file(file.to_owned()).settings()?;
     settings.tls.as_ref().map(tls::load_files).transpose()?;
     settings.auth_tokens.as_deref().map(Credentials::read).transpose()?;
+    #[cfg(feature = "replication")]
+    if let Some(replication) = &settings.replication {
+        crate::shards::for_replication(settings.shards.as_ref(), &replication.secrets()?)?;
+    }
     succeed(out, &format!("{}: the configuration is valid", file.display()))
 }
 

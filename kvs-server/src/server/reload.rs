@@ -50,6 +50,7 @@ impl Source {
     /// # Errors
     /// Like [`Arguments::settings`].
     pub fn settings(&self) -> Result<Settings, ServerError> {
+        self.arguments.check_variables()?;
         self.arguments.settings()
     }
 }

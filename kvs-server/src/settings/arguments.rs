@@ -11,9 +11,9 @@ use clap::{Arg, ArgMatches, Args, Command, FromArgMatches, value_parser};
 use kvs_protocol::config::ServerConfig;
 use serde_yaml::{Mapping, Value};
 
-use super::Settings;
 use super::config::ConfigFile;
 use super::fields::{FIELDS, Field};
+use super::{Settings, protections};
 use crate::error::ServerError;
 
 /// The clap argument id, the flag and the environment variable of each setting. The names are static, because clap
@@ -103,7 +103,9 @@ impl Arguments {
 
     /// The content of the configuration file, or the defaults if no file is set.
     pub(crate) fn read_file(&self) -> Result<ServerConfig, ServerError> {
-        self.config.as_ref().map_or_else(|| Ok(ServerConfig::default()), ConfigFile::read)
+        self.config
+            .as_ref()
+            .map_or_else(|| Ok(ServerConfig::default()), |file| file.read(|path| self.given(path).is_some()))
     }
 
     /// The settings of the server. Reads the file each time.
@@ -119,6 +121,11 @@ impl Arguments {
                 _ => error,
             }
         })
+    }
+
+    /// Refuses an empty environment variable that would leave a server without a protection.
+    pub(crate) fn check_variables(&self) -> Result<(), ServerError> {
+        protections::check_variables(&self.apply_to(&self.read_file()?)).map_err(ServerError::Configuration)
     }
 
     /// The flag or environment variable that this setting comes from.

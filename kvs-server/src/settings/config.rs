@@ -10,7 +10,7 @@ use std::sync::OnceLock;
 use kvs_protocol::config::ServerConfig;
 
 use super::files::{is_pipe, read_again, read_bounded, text_of};
-use super::yaml;
+use super::{protections, yaml};
 use crate::error::ServerError;
 
 /// A configuration file.
@@ -28,16 +28,17 @@ impl ConfigFile {
         Self { path, piped: OnceLock::new() }
     }
 
-    /// Reads and parses the file.
-    pub(super) fn read(&self) -> Result<ServerConfig, ServerError> {
+    /// Reads and parses the file. `is_overridden` says whether a flag or a variable replaces the setting with a path.
+    pub(super) fn read(&self, is_overridden: impl Fn(&str) -> bool) -> Result<ServerConfig, ServerError> {
         let text = self.text().map_err(|cause| self.error(cause))?;
-        ServerConfig::from_yaml(&text).map_err(|error| {
+        let config = ServerConfig::from_yaml(&text).map_err(|error| {
             let cause = error.to_string().replace('\n', " ");
             // The parser's message omits the position if the error is at the beginning of the file.
             let is_at_start = error.location().is_some_and(|place| (place.line(), place.column()) == (1, 1));
             let place = if is_at_start { " at line 1 column 1" } else { "" };
             self.error(format!("{cause}{place}{}", yaml::advice(&text)))
-        })
+        })?;
+        protections::check_file(&text, is_overridden).map(|()| config).map_err(|cause| self.error(cause))
     }
 
     /// Finds the setting `terminationLog` without parsing the YAML, so that even a syntax error can be written to the

@@ -210,7 +210,7 @@ mod tests {
         let (_open, path) = pipe(vec![b'#'; usize::try_from(MAX_FILE_BYTES).unwrap() + 100]);
         let file = ConfigFile::new(path);
         for _ in 0..2 {
-            assert!(file.read().unwrap_err().to_string().contains(&MAX_FILE_BYTES.to_string()));
+            assert!(file.read(|_| false).unwrap_err().to_string().contains(&MAX_FILE_BYTES.to_string()));
         }
     }
 
