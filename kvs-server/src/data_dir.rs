@@ -15,6 +15,7 @@ pub(crate) mod replaced;
 pub(crate) mod replay;
 pub(crate) mod restored;
 mod small_file;
+mod swap;
 pub(crate) mod volume;
 
 use std::path::{Path, PathBuf};
@@ -28,7 +29,7 @@ use crate::error::ServerError;
 use crate::settings::Settings;
 
 use identity::Identity;
-use in_place::MEMBER_FILE;
+use swap::MEMBER_FILE;
 
 /// A data directory and the engine that opens it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -58,8 +59,7 @@ impl DataDir {
                 directory.path.display()
             )));
         }
-        replaced::refuse_interrupted(&directory.path)?;
-        in_place::refuse_interrupted(&directory.path)?;
+        swap::refuse_interrupted(&directory.path)?;
         if let Some(identity) = Identity::read(&directory.path)? {
             identity.check_store(&directory.path, settings.store.as_deref())?;
         }
