@@ -17,6 +17,7 @@ use std::time::{Duration, Instant};
 
 use kvs_engine::database::split;
 use kvs_engine::feed::{Event, Feed, Subscriptions};
+use kvs_protocol::channels::{HIDDEN, SHARD};
 use kvs_protocol::resp::Pattern;
 use kvs_protocol::resp::write::{write_array, write_bulk};
 
@@ -28,10 +29,6 @@ use tracking::Tracking;
 
 use crate::scope::Scope;
 
-/// Shard channels are channels whose names get this prefix. Patterns never match them.
-const SHARD: &[u8] = b"\0kvs/shard/";
-/// The channels on which members send messages to each other begin with these bytes. Clients can't use them.
-pub(crate) const HIDDEN: &[u8] = b"\0kvs/shard/\0";
 /// How long `CONFIG SET` waits for the other members. A member of an older version never adopts the setting.
 const ADOPTION_TIMEOUT: Duration = Duration::from_secs(1);
 

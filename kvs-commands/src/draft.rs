@@ -8,10 +8,11 @@ use kvs_engine::database::{OWN, is_internal, split, stored_key};
 use kvs_engine::{
     Action, ChangedKey, Error, Expected, Held, KeyPage, Kind, Operation, Outcome, Source as _, WRONG_TYPE,
 };
+use kvs_protocol::channels::KEYSPACE;
 
 use crate::args::Key;
 use crate::channels::Channels;
-use crate::channels::notifications::{CARRIER, Classes, Notification};
+use crate::channels::notifications::{Classes, Notification};
 use crate::credit::Taken;
 use crate::lua::Scripts;
 use crate::scope::Scope;
@@ -165,7 +166,7 @@ impl<'a, 's> Draft<'a, 's> {
         if self.notified.is_empty() || !self.notified.has(class) {
             return Ok(());
         }
-        self.publish(CARRIER.into(), Notification { class, event, key }.encode())
+        self.publish(KEYSPACE.into(), Notification { class, event, key }.encode())
     }
 
     /// See [`collection::estimate_bytes`].

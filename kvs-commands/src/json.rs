@@ -12,16 +12,11 @@ pub use operations::{batch, operation_of};
 
 use crate::args::check_name;
 use crate::label::Label;
-use crate::row::{MANAGE, Pace, READ, Row, Run};
+use crate::row::{MANAGE, READ, Row, Run};
 use crate::table::named;
 
 /// A backup needs the role `write`, because it exposes overwritten and removed values and keeps the disk busy.
 pub const BACKUP: &Row = &Row::new("backup", 1, MANAGE, Run::Help, "Streams a backup.").label(Label::Backup);
-/// The row of a `log`, which exposes as much as a backup.
-pub(crate) const LOG: &Row = &Row::new("log", 2, MANAGE, Run::Help, "Streams the Raft log.").label(Label::Backup);
-/// The row of a `forfeit`.
-pub(crate) const FORFEIT: &Row =
-    &Row::new("forfeit", 2, MANAGE, Run::Help, "Gives up the keys of a lost shard.").pace(Pace::AllKeys);
 /// The row of a `watch`. The metrics count its start.
 pub const WATCH: &Row = &Row::new("watch", 1, READ, Run::Help, "Streams changes.").label(Label::Scan);
 /// The row of a `get`.

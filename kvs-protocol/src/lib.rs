@@ -23,6 +23,8 @@
 pub mod archive;
 pub mod backup_record;
 pub mod certificate;
+#[doc(hidden)]
+pub mod channels;
 mod client;
 pub mod config;
 #[cfg(feature = "tls")]

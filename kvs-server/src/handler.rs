@@ -2,7 +2,8 @@
 //! batch of commands. The handler answers the others itself. All client requests pass through this module.
 //!
 //! Invariants:
-//! * `access` authorizes a request before any part of it runs: in [`Handler::handle`], or in `connection::fast_path`;
+//! * `access` authorizes a request before any part of it runs: in [`Handler::handle`], in [`Handler::maintain`], or
+//!   in `connection::fast_path`;
 //! * [slow](Handler::is_slow) requests, such as `scan` and `clear`, run on threads that the `Handler` starts for them,
 //!   so that they do not block the threads that serve clients.
 
@@ -25,10 +26,11 @@ use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Instant;
 
-use kvs_commands::json::operation_of;
-use kvs_commands::{Batch, Channels, Request, Scripts, Value, to_outcome};
+use kvs_commands::json::{BACKUP, operation_of};
+use kvs_commands::{Batch, Channels, Request, Scope, Scripts, Value, to_outcome};
 use kvs_engine::dynamic::Store;
 use kvs_engine::{Completion, DiskRead, Outcome, PlainSet, Program as _, Work};
+use kvs_protocol::maintenance::Maintenance;
 use kvs_protocol::watch::Watch;
 use kvs_protocol::{Answer, ErrorCode, Verb, WireError};
 use tokio::sync::Semaphore;
@@ -151,7 +153,8 @@ impl Handler {
         &self,
         requests: impl Iterator<Item = &'a WaitingRequest> + 'a,
     ) -> Option<Box<dyn DiskRead>> {
-        let unread = requests.filter(|(request, _)| !request.has_waited_for_disk).flat_map(|(_, work)| work);
+        let unread =
+            requests.filter(|(request, _)| !request.has_waited_for_disk).filter_map(|(_, work)| work.request());
         self.store.disk_read_for(&mut unread.flat_map(Request::keys))
     }
 
@@ -167,7 +170,7 @@ impl Handler {
         session: &Session,
     ) -> Option<Box<dyn DiskRead>> {
         let read_for = |(pending, work): &mut WaitingRequest| {
-            let request = work.as_ref().ok().filter(|request| request.has_rehearsal())?;
+            let request = work.request().filter(|request| request.has_rehearsal())?;
             // A rehearsal that finds nothing, or that panics, is not repeated.
             let waits_left = std::mem::take(&mut pending.page_waits_left).checked_sub(1)?;
             if !session.permits(request.role(), || request.scope()) {
@@ -224,7 +227,7 @@ impl Handler {
     /// eviction of the cache is behind.
     #[inline]
     pub(crate) fn may_begin(&self, (pending, work): &WaitingRequest, responses: &ResponseQueue) -> bool {
-        let Ok(request) = work else { return true };
+        let Some(request) = work.request() else { return true };
         if self.writes.is_of_group() && self.is_slow(request) && responses.has_running() {
             return false;
         }
@@ -275,9 +278,6 @@ impl Handler {
         let next = match request {
             Request::Verb(verb, database) => self.prepare_verb(verb, database, way, number, session, responses),
             Request::Watch(watch) => self.prepare_watch(*watch, way, number, responses),
-            request if let Some(request) = request.maintenance() => {
-                Next::Reply(GroupLog::serve(self.group_log.as_ref(), request, self.server_info.shards.as_deref()))
-            }
             request => self.prepare_command(request, way, number, session, responses),
         };
         match next {
@@ -287,6 +287,15 @@ impl Handler {
                 session.delay(move || responses.finish(number, reply));
             }
             Next::Reply(reply) => responses.finish(number, reply),
+        }
+    }
+
+    /// Runs a request about the whole group. The log exposes as much as a backup, and a forfeit is like a flush.
+    pub(crate) fn maintain(&self, request: Maintenance, session: &Session) -> Reply {
+        let scope = if matches!(request, Maintenance::Log(_)) { Scope::DATABASES } else { Scope::ALL };
+        match session.authorize(BACKUP.role(), || scope, || "this command") {
+            Ok(()) => GroupLog::serve(self.group_log.as_ref(), request, self.server_info.shards.as_deref()),
+            Err(refusal) => Reply::Refused(refusal),
         }
     }
 

@@ -9,9 +9,8 @@ use std::time::UNIX_EPOCH;
 
 use kvs_engine::cache::EVICTED_CHANNEL;
 use kvs_engine::feed::{Event, Subscriptions};
+use kvs_protocol::channels::KEYSPACE;
 
-/// The channel of a notification on its way to the members. Older members find no subscriber for it.
-pub(crate) const CARRIER: &[u8] = b"\0kvs/shard/\0keyspace";
 /// The channels of notifications begin with these bytes. Until a client chooses the classes, only a pattern that begins
 /// with them too receives notifications. So a subscriber of `*` gets none that it would not get from a new Redis.
 pub(super) const PREFIX: &str = "__key";
@@ -175,7 +174,7 @@ pub(crate) struct Notification<'a> {
 }
 
 impl<'a> Notification<'a> {
-    /// The payload for the [`CARRIER`].
+    /// The payload for the channel [`KEYSPACE`].
     pub(crate) fn encode(self) -> Vec<u8> {
         [&[self.class], self.event.as_bytes(), b" ", self.key].concat()
     }
@@ -196,7 +195,7 @@ impl<'a> Notification<'a> {
                 Some(Self { class: b'e', event: "evicted", key })
             }
             Event::Message { channel, payload } => {
-                let notification = Self::decode(payload).filter(|_| channel == CARRIER)?;
+                let notification = Self::decode(payload).filter(|_| channel == KEYSPACE)?;
                 if matches!(notification.event, "del" | "rename_from" | "move_from" | FLUSHED) {
                     reported.insert(notification.key);
                 }

@@ -9,7 +9,7 @@ use kvs_protocol::watch::Watch;
 
 use crate::command::Command;
 use crate::host::Host;
-use crate::json::{FORFEIT, LOG, WATCH, row_of};
+use crate::json::{WATCH, row_of};
 use crate::label::Label;
 use crate::lua::Scripts;
 use crate::replies::Format;
@@ -104,13 +104,6 @@ impl Request {
             Self::Verb(Verb::Clear { .. }, database) => Scope::database(*database).and(Scope::FLUSH),
             Self::Verb(_, database) => Scope::database(self.key_of_verb().map_or(*database, |key| split(key).0)),
             Self::Watch(watch) => Scope::database(watch.database),
-            _ if let Some(command) = self.maintenance_command() => {
-                if command.row.id == LOG.id {
-                    Scope::DATABASES
-                } else {
-                    Scope::ALL
-                }
-            }
             _ => self.commands().iter().map(Command::scope).fold(Scope::NOTHING, Scope::and),
         }
     }
@@ -147,17 +140,6 @@ impl Request {
         matches!(self, Self::Verb(Verb::Backup, _) | Self::Watch(_))
             || matches!(self.control(), Some(Control::Hello | Control::Reset | Control::Subscribe | Control::Tracking))
             || self.blocking().is_some()
-            || self.maintenance_command().is_some()
-    }
-
-    /// The command that carries a JSON request about a whole group.
-    #[inline]
-    pub(crate) fn maintenance_command(&self) -> Option<&Command> {
-        if let Self::Command(command) = self {
-            [LOG.id, FORFEIT.id].contains(&command.row.id).then_some(command)
-        } else {
-            None
-        }
     }
 
     /// The command, if its result may be a [`Wait`](crate::Wait).

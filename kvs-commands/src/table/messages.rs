@@ -2,9 +2,11 @@
 //! and it reaches the subscribers on all members. The confirmations of a subscription go through the client's inbox,
 //! so the functions' own replies are not written.
 
+use kvs_protocol::channels::HIDDEN;
+
 use crate::args::{Args, NO_KEY};
+use crate::channels::Channels;
 use crate::channels::Topic::{self, Channel, Pattern, Shard};
-use crate::channels::{Channels, HIDDEN};
 use crate::draft::Draft;
 use crate::host::Host;
 use crate::label::Label;

@@ -1,5 +1,5 @@
 //! Encodes and decodes the requests that only `kvs-client` sends: `{"log":{…},"shard":0}` and
-//! `{"forfeit":{},"shard":1}`. Also names the channels on which a member writes notes for them into its Raft log.
+//! `{"forfeit":{},"shard":1}`.
 
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
@@ -8,17 +8,6 @@ use crate::archive::LogRequest;
 use crate::error_code::ErrorCode;
 use crate::id::RequestId;
 use crate::response::{Response, WireError};
-
-/// The start of the channels of notes. Clients can't publish on them, and older members find no subscriber.
-pub const NOTES: &[u8] = b"\0kvs/shard/\0note/";
-/// The channel of a [`Flush`](crate::archive::Flush).
-pub const FLUSH_NOTE: &[u8] = b"\0kvs/shard/\0note/flush";
-/// The channel of a [`Progress`](crate::archive::Progress).
-pub const PROGRESS_NOTE: &[u8] = b"\0kvs/shard/\0note/archive";
-/// The channel of the [`Lead`](crate::archive::Lead) of an entry, in milliseconds.
-pub const LEAD_NOTE: &[u8] = b"\0kvs/shard/\0note/lead";
-/// The channel of [`Maintenance::Forfeit`].
-pub const FORFEIT_NOTE: &[u8] = b"\0kvs/shard/\0note/forfeit";
 
 /// A request about a whole group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -7,7 +7,7 @@ use kvs_engine::log::ReadLimits;
 use kvs_engine::moving::SHARD_KEY;
 use kvs_engine::{Error, Result};
 use kvs_protocol::archive::{EntryName, Event, Mark, Page};
-use kvs_protocol::maintenance::FLUSH_NOTE;
+use kvs_protocol::channels::FLUSH_NOTE;
 use kvs_protocol::shards::Slots;
 use serde::Deserialize;
 use serde_json::value::RawValue;

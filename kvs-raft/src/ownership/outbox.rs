@@ -3,6 +3,7 @@
 use std::sync::Mutex;
 
 use kvs_engine::feed::Event;
+use kvs_protocol::channels;
 use tokio::sync::Notify;
 
 use crate::base::lock::Lock as _;
@@ -10,8 +11,6 @@ use crate::base::lock::Lock as _;
 const MAX_BYTES: usize = 8 * 1024 * 1024;
 /// The memory of a message besides its channel and its payload.
 const OVERHEAD_BYTES: usize = 64;
-/// Shard channels, keyspace notifications and receipts have channels with this prefix. They stay in their shard.
-const LOCAL: &[u8] = b"\0kvs/shard/";
 
 /// The channel and the payload of each message.
 type Messages = Vec<(Vec<u8>, Vec<u8>)>;
@@ -28,7 +27,7 @@ impl Outbox {
         for event in events {
             let Event::Message { channel, payload } = event else { continue };
             let (messages, bytes) = &mut *self.queued.locked();
-            if !channel.starts_with(LOCAL) && *bytes < MAX_BYTES {
+            if !channel.starts_with(channels::SHARD) && *bytes < MAX_BYTES {
                 *bytes += channel.len() + payload.len() + OVERHEAD_BYTES;
                 messages.push((channel.clone(), payload.clone()));
                 self.filled.notify_one();

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use arc_swap::ArcSwapOption;
 use kvs_protocol::archive::Progress;
-use kvs_protocol::maintenance::{FORFEIT_NOTE, NOTES, PROGRESS_NOTE};
+use kvs_protocol::channels::{FORFEIT_NOTE, PROGRESS_NOTE};
 
 use crate::storage::proposal::Message;
 
@@ -18,14 +18,12 @@ pub(crate) struct Notes {
 }
 
 impl Notes {
-    /// Takes the notes out of the messages of a committed entry.
-    pub(crate) fn collect(&self, messages: &mut Vec<Message>) {
-        for Message { channel, payload, .. } in messages.extract_if(.., |message| message.channel.starts_with(NOTES)) {
-            match &channel[..] {
-                PROGRESS_NOTE => self.archive.store(serde_json::from_slice(&payload).ok().map(Arc::new)),
-                FORFEIT_NOTE => self.is_forfeited.store(true, Ordering::Relaxed),
-                _ => {}
-            }
+    /// Records a note of a committed entry.
+    pub(crate) fn record(&self, Message { channel, payload, .. }: &Message) {
+        match &channel[..] {
+            PROGRESS_NOTE => self.archive.store(serde_json::from_slice(payload).ok().map(Arc::new)),
+            FORFEIT_NOTE => self.is_forfeited.store(true, Ordering::Relaxed),
+            _ => {}
         }
     }
 

@@ -12,13 +12,12 @@ use std::ops::Range;
 use std::sync::Mutex;
 
 use kvs_engine::{Outcome, Result};
+use kvs_protocol::channels::RECEIPTS;
 
 use crate::base::lock::Lock as _;
 use crate::storage::proposal::Message;
 use crate::storage::wire_result::WireResult;
 
-/// The channel of a connection's receipts is this prefix and its id.
-const CHANNEL: &str = "\0kvs/shard/\0receipts/";
 /// A longer result would make its entry too large, so its receipt only shows that the request has run.
 const MAX_RESULT_BYTES: usize = 8 * 1024 * 1024;
 /// A request without an effect gets a receipt only for a result of up to this size, because it can usually run again.
@@ -52,7 +51,7 @@ impl Issued {
 }
 
 fn channel_of(connection: u64) -> Vec<u8> {
-    format!("{CHANNEL}{connection:x}").into_bytes()
+    [RECEIPTS, format!("{connection:x}").as_bytes()].concat()
 }
 
 /// What became of a forwarded request whose response is lost.
@@ -97,17 +96,15 @@ impl Receipts {
         state.known_from = state.pending.end;
     }
 
-    /// Takes the receipts out of the messages of a committed entry.
-    pub(crate) fn collect(&self, messages: &mut Vec<Message>) {
-        for message in messages.extract_if(.., |message| message.channel.starts_with(CHANNEL.as_bytes())) {
-            let State { channel, pending, known_from, results } = &mut *self.0.locked();
-            if message.channel != *channel || pending.is_empty() {
-                continue;
-            }
-            match serde_json::from_slice::<Vec<(u64, WireResult)>>(&message.payload) {
-                Ok(receipts) => results.extend(receipts.into_iter().filter(|(number, _)| pending.contains(number))),
-                Err(_) => *known_from = pending.end,
-            }
+    /// Records a message with receipts of a committed entry.
+    pub(crate) fn record(&self, message: &Message) {
+        let State { channel, pending, known_from, results } = &mut *self.0.locked();
+        if message.channel != *channel || pending.is_empty() {
+            return;
+        }
+        match serde_json::from_slice::<Vec<(u64, WireResult)>>(&message.payload) {
+            Ok(receipts) => results.extend(receipts.into_iter().filter(|(number, _)| pending.contains(number))),
+            Err(_) => *known_from = pending.end,
         }
     }
 
@@ -139,10 +136,7 @@ mod tests {
         for (connection, number) in [(7, 0), (7, 2), (8, 3)] {
             issued.add(Ticket { connection, number }, &Ok(Outcome::Number(number.cast_signed())), true);
         }
-        let mut messages =
-            issued.into_messages().map(|(channel, payload)| Message { after: 0, channel, payload }).collect();
-        receipts.collect(&mut messages);
-        assert_eq!(messages, []);
+        issued.into_messages().for_each(|(channel, payload)| receipts.record(&Message { after: 0, channel, payload }));
         assert!(matches!(receipts.end(true)[..], [Fate::Unknown, Fate::Ran(Ok(Outcome::Number(2))), Fate::NoEffect]));
     }
 }

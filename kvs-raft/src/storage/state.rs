@@ -13,6 +13,7 @@ use std::sync::Arc;
 use futures::{Stream, StreamExt as _};
 use kvs_engine::feed::Event;
 use kvs_engine::{Effects, Error, KvStore, KvsEngine as _, Limits, Operation, Outcome, Step};
+use kvs_protocol::channels::{NOTES, RECEIPTS};
 use openraft::alias::{SnapshotMetaOf, SnapshotOf};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder as _};
@@ -25,7 +26,7 @@ use crate::storage::element::Element;
 use crate::storage::entry::Members;
 use crate::storage::events::Announced;
 use crate::storage::leadership::Leadership;
-use crate::storage::proposal::Batch;
+use crate::storage::proposal::{Batch, Message};
 use crate::storage::snapshot::{Builder, Snapshot};
 use crate::storage::stalls::Attempts;
 use crate::storage::store::CurrentStore;
@@ -138,8 +139,7 @@ impl Write {
 fn write(store: &CurrentStore, entry: &Entry, before: Position) -> io::Result<Result<Written, Error>> {
     let mut announced = Announced::default();
     let write = Write::of(entry, before, |batch, now| {
-        store.receipts.collect(&mut batch.messages);
-        store.notes.collect(&mut batch.messages);
+        batch.messages.retain(|message| !take_hidden(store, message));
         announced = Announced::of(batch, now);
     })?;
     let (position, is_raw) = (write.position, write.is_raw);
@@ -151,6 +151,16 @@ fn write(store: &CurrentStore, entry: &Entry, before: Position) -> io::Result<Re
     store.ownership.count_keys(|| store.has_keys());
     let events = announced.into_events(&store.feed, &results, effects);
     Ok(Ok(Written { position, results, events, is_raw }))
+}
+
+/// Records a message that is for the member itself. Returns `false` for a message that is for the feed.
+fn take_hidden(store: &CurrentStore, message: &Message) -> bool {
+    match &message.channel {
+        channel if channel.starts_with(RECEIPTS) => store.receipts.record(message),
+        channel if channel.starts_with(NOTES) => store.notes.record(message),
+        _ => return false,
+    }
+    true
 }
 
 impl State {

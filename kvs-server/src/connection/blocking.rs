@@ -15,7 +15,7 @@ use kvs_engine::Outcome;
 use kvs_protocol::ErrorCode;
 
 use super::pipeline::Pipeline;
-use crate::responses::pending::PendingRequest;
+use crate::responses::pending::{PendingRequest, Task};
 use crate::responses::reply::Reply;
 use crate::waiting::waiters::{Line, Ticket, Waiter, Waiters};
 
@@ -100,7 +100,7 @@ impl Blocking {
         }
         let request = PendingRequest { received: now, ..self.parked.take().expect("the request is parked") };
         if !is_over {
-            pipeline.waiting.push_back((request, Ok(Request::Command(self.command.clone()))));
+            pipeline.waiting.push_back((request, Task::Run(Request::Command(self.command.clone()))));
         } else if unblocked == Some(true) {
             let text = "UNBLOCKED client unblocked via CLIENT UNBLOCK".to_owned();
             pipeline.responses.answer(request, Reply::Failed(Failure { code: ErrorCode::InvalidRequest, text }), now);

@@ -10,6 +10,7 @@ use super::fast_path::{self, Rest};
 use super::job::{Job, queue_is_full};
 use super::pipeline::Pipeline;
 use crate::limits::{IN_FLIGHT_RETRY, QUEUE_DEADLINE, QUEUE_RETRY};
+use crate::responses::pending::Task;
 
 /// Starts the jobs of one connection.
 pub(super) struct Dispatcher {
@@ -77,8 +78,10 @@ impl Dispatcher {
         if gives_up {
             shared.metrics.pool.refused();
             for (_, work) in &mut pipeline.waiting {
-                if work.as_ref().is_ok_and(|request| !request.has_taken_effect()) {
-                    *work = Err(queue_is_full());
+                if matches!(work, Task::Maintain(_))
+                    || work.request().is_some_and(|request| !request.has_taken_effect())
+                {
+                    *work = Task::Refuse(queue_is_full());
                 }
             }
             pipeline.complete_refused(now);

@@ -21,7 +21,7 @@ use super::reader::Received;
 use super::{clock, fast_path, shards};
 use crate::close_reason::CloseReason;
 use crate::handler::write_coalescer;
-use crate::responses::pending::ResponseFormat;
+use crate::responses::pending::{ResponseFormat, Task};
 use crate::socket::canonical;
 use kvs_commands::{Label, Session};
 
@@ -93,7 +93,7 @@ impl Intake {
         self.close_reason = Some(reason);
         self.request_began = None;
         buffers.reader.discard();
-        buffers.pipeline.push(Err(error), format, now);
+        buffers.pipeline.push(Task::Refuse(error), format, now);
     }
 
     /// Decides what happens to the next input, and reserves the memory for a long request. `is_backing_off` means that
@@ -223,20 +223,20 @@ impl Intake {
                     if let Some(command) = request.blocking() {
                         buffers.blocking = Some(Blocking::new(command, &self.client.shared.handler.waiting().waiters));
                     }
-                    buffers.pipeline.push(Ok(request), format, now);
+                    buffers.pipeline.push(Task::Run(request), format, now);
                 }
                 Received::Json(request, shard, format) => {
                     // The handler refuses a client that has not authenticated, and tells it nothing about shards.
                     let own = self.client.shared.handler.server_info().shards.as_deref();
                     let checked = if is_authenticated { shards::check(&request, shard, own) } else { Ok(()) };
-                    buffers.pipeline.push(checked.map(|()| request), format, now);
+                    buffers.pipeline.push(checked.map_or_else(Task::Refuse, |()| request), format, now);
                 }
-                Received::Refused(error, format) => buffers.pipeline.push(Err(error), format, now),
+                Received::Refused(error, format) => buffers.pipeline.push(Task::Refuse(error), format, now),
                 Received::Unsupported(name, request, format) => {
                     if is_authenticated && let Some(client) = buffers.pipeline.responses.resp_client.get() {
                         self.client.shared.unsupported.note(name, &client.library(), self.client.number);
                     }
-                    buffers.pipeline.push(Ok(request), format, now);
+                    buffers.pipeline.push(Task::Run(request), format, now);
                 }
                 Received::Unreadable(error, format) => {
                     self.end_with(buffers, CloseReason::Protocol, error, format, now)

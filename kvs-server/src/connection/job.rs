@@ -10,6 +10,7 @@ use std::time::Instant;
 
 use kvs_commands::Request;
 use kvs_engine::DiskRead;
+use kvs_protocol::maintenance::Maintenance;
 use kvs_protocol::{ErrorCode, Verb, WireError};
 
 use super::client::Client;
@@ -17,7 +18,7 @@ use crate::access::Session;
 use crate::handler::{Handler, PREFETCHED_REQUESTS};
 use crate::limits::TURN_TIME;
 use crate::responses::ResponseQueue;
-use crate::responses::pending::WaitingRequests;
+use crate::responses::pending::{Task, WaitingRequests};
 use crate::responses::reply::{Reply, internal_error};
 
 /// A job that runs the waiting requests of one connection.
@@ -48,12 +49,21 @@ impl Job {
                 if let Some(read) = self.next_disk_read() {
                     return self.end_after(read);
                 }
-                self.handler.prefetch(self.waiting.iter().take(PREFETCHED_REQUESTS).flat_map(|(_, work)| work));
+                self.handler
+                    .prefetch(self.waiting.iter().take(PREFETCHED_REQUESTS).filter_map(|(_, work)| work.request()));
             }
             let (request, work) = match self.waiting.pop_front_if(|next| self.handler.may_begin(next, &self.responses))
             {
-                Some((request, Ok(work))) => (request, work),
-                Some((request, Err(error))) => {
+                Some((request, Task::Run(work))) => (request, work),
+                Some((request, Task::Maintain(work))) => {
+                    let number = *self.current.insert(request.number);
+                    self.responses.begin(request, now);
+                    return match work {
+                        Maintenance::Log(_) => self.maintain(number, work),
+                        Maintenance::Forfeit {} => self.run_slowly(move |job| job.maintain(number, work)),
+                    };
+                }
+                Some((request, Task::Refuse(error))) => {
                     self.responses.refuse(request, error, now);
                     continue;
                 }
@@ -63,7 +73,7 @@ impl Job {
             self.responses.begin(request, now);
             self.current = Some(number);
             if self.handler.is_slow(&work) {
-                return self.run_slowly(number, work);
+                return self.run_slowly(move |job| job.do_request(number, work));
             }
             // Skip `has_room` after a `set`. The check takes a lock, and the response to a `set` contains no value.
             let has_value = !matches!(work, Request::Verb(Verb::Set { .. }, _));
@@ -93,6 +103,11 @@ impl Job {
         self.current = None;
     }
 
+    fn maintain(&mut self, number: u64, work: Maintenance) {
+        self.responses.finish(number, self.handler.maintain(work, &self.session));
+        self.current = None;
+    }
+
     /// Ends the job after `read`, which is for its next requests. The thread that waits does not run them, because
     /// other reads of its batch would wait meanwhile.
     pub(super) fn end_after(mut self, read: Box<dyn DiskRead>) {
@@ -112,10 +127,10 @@ impl Job {
     }
 
     /// Runs a request that may wait for the disk, on a thread that may block. Later requests wait for the next job.
-    fn run_slowly(mut self, number: u64, work: Request) {
+    fn run_slowly(mut self, run: impl FnOnce(&mut Self) + Send + 'static) {
         self.handler.writes.commit();
         let handler = Arc::clone(&self.handler);
-        handler.spawn_slow(move || self.do_request(number, work));
+        handler.spawn_slow(move || run(&mut self));
     }
 }
 

@@ -9,13 +9,14 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use kvs_engine::Completion;
-use kvs_protocol::{Verb, WireError};
+use kvs_protocol::Verb;
+use kvs_protocol::maintenance::Maintenance;
 
 use super::payload::payload_bytes;
 use crate::diagnostics::slowlog::Times;
 use crate::limits::MAX_PAGE_WAITS;
 use crate::responses::ResponseQueue;
-use crate::responses::pending::{PendingRequest, ResponseFormat, WaitingRequests};
+use crate::responses::pending::{PendingRequest, ResponseFormat, Task, WaitingRequests};
 use crate::responses::reply::Reply;
 use kvs_commands::{Format, Label, Request};
 
@@ -52,13 +53,17 @@ impl Pipeline {
         }
     }
 
-    /// Adds a request. A refused request is queued too, as an `Err`, so that its error response is sent in order.
-    pub(super) fn push(&mut self, work: Result<Request, WireError>, format: ResponseFormat, received: Instant) {
-        let (operation, weight) = work.as_ref().map_or((Label::Invalid, 1), Request::label);
-        let is_write = work.as_ref().is_ok_and(Request::is_write);
-        let bytes = REQUEST_OVERHEAD_BYTES + work.as_ref().map_or_else(|error| error.message.len(), payload_bytes);
+    /// Adds a request. A refused request is queued too, so that its error response is sent in order.
+    pub(super) fn push(&mut self, work: Task, format: ResponseFormat, received: Instant) {
+        let ((operation, weight), payload_bytes, is_barrier) = match &work {
+            Task::Run(request) => (request.label(), payload_bytes(request), request.is_barrier()),
+            Task::Maintain(Maintenance::Log(_)) => ((Label::Backup, 1), 0, true),
+            Task::Maintain(Maintenance::Forfeit {}) => ((Label::Info, 1), 0, true),
+            Task::Refuse(error) => ((Label::Invalid, 1), error.message.len(), false),
+        };
+        let (is_write, bytes) = (work.request().is_some_and(Request::is_write), REQUEST_OVERHEAD_BYTES + payload_bytes);
         self.last += 1;
-        self.last_is_barrier = work.as_ref().is_ok_and(Request::is_barrier);
+        self.last_is_barrier = is_barrier;
         self.len += 1;
         self.bytes += bytes;
         let request = PendingRequest {
@@ -67,7 +72,7 @@ impl Pipeline {
             operation,
             weight,
             is_write,
-            has_open_reply: work.as_ref().is_ok_and(Request::has_open_reply),
+            has_open_reply: work.request().is_some_and(Request::has_open_reply),
             has_waited_for_disk: false,
             page_waits_left: MAX_PAGE_WAITS,
             is_confirmed: None,
@@ -143,14 +148,14 @@ impl Pipeline {
     /// Completes the refused requests at the front, which need no job.
     pub(super) fn complete_refused(&mut self, now: Instant) {
         while self.is_first_refused()
-            && let Some((request, Err(error))) = self.waiting.pop_front()
+            && let Some((request, Task::Refuse(error))) = self.waiting.pop_front()
         {
             self.responses.refuse(request, error, now);
         }
     }
 
     fn is_first_refused(&self) -> bool {
-        self.lent.is_none() && self.waiting.front().is_some_and(|(_, verb)| verb.is_err())
+        self.lent.is_none() && self.waiting.front().is_some_and(|(_, work)| matches!(work, Task::Refuse(_)))
     }
 
     /// Takes the first request, if it is completed.
@@ -170,7 +175,7 @@ impl Pipeline {
         self.waiting.range(first..).map_while(move |(request, work)| match (work, &request.format) {
             _ if request.is_confirmed != is_confirmed => None,
             (_, ResponseFormat::Resp(format)) if !format.is_plain_value() => None,
-            (Ok(Request::Verb(Verb::Get { key }, _)), _) => Some(key.as_slice()),
+            (Task::Run(Request::Verb(Verb::Get { key }, _)), _) => Some(key.as_slice()),
             _ => None,
         })
     }

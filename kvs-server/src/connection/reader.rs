@@ -13,7 +13,7 @@ use kvs_protocol::{ErrorCode, FrameBuffer, Response, Verb, WireError};
 
 use crate::limits::{CONNECTION_ALLOWANCE_BYTES, READ_AHEAD_BYTES, UNAUTHENTICATED_FRAME_BYTES};
 use crate::protocol::{NO_HTTP, Protocol, without_preamble};
-use crate::responses::pending::ResponseFormat;
+use crate::responses::pending::{ResponseFormat, Task};
 
 /// Maximum amount of white space before the JSON object on a line, in bytes. The reader rescans this white space after
 /// each read, so an unlimited amount would waste CPU time.
@@ -46,7 +46,7 @@ pub(super) struct RequestReader {
 pub(super) enum Received {
     Request(Request, ResponseFormat),
     /// A request in JSON, with the shard that it names.
-    Json(Request, Option<u32>, ResponseFormat),
+    Json(Task, Option<u32>, ResponseFormat),
     /// A request that gets an error.
     Refused(WireError, ResponseFormat),
     /// A Redis command that this server does not support, with its name.
@@ -72,13 +72,13 @@ impl Received {
         let refusal = match is_unknown.then(|| Watch::decode_in_shard(line)).flatten().unwrap_or(Err(refusal)) {
             Ok((watch, shard)) => {
                 let format = ResponseFormat::Json(watch.id.clone(), Shape::Whole);
-                return Self::Json(Request::Watch(Box::new(watch)), shard, format);
+                return Self::Json(Task::Run(Request::Watch(Box::new(watch))), shard, format);
             }
             Err(refusal) => refusal,
         };
         let refusal = match is_unknown.then(|| Maintenance::decode(line)).flatten().unwrap_or(Err(refusal)) {
             Ok((request, shard, id)) => {
-                return Self::Json(Request::of_maintenance(&request), shard, ResponseFormat::Json(id, Shape::Whole));
+                return Self::Json(Task::Maintain(request), shard, ResponseFormat::Json(id, Shape::Whole));
             }
             Err(refusal) => refusal,
         };
@@ -182,7 +182,7 @@ impl RequestReader {
                     Ok((kvs_protocol::Request { mut verb, id }, database, shard)) => {
                         let format = ResponseFormat::Json(id, Shape::of(&verb));
                         match store_keys_in(database, &mut verb) {
-                            Ok(()) => Received::Json(Request::Verb(verb, database), shard, format),
+                            Ok(()) => Received::Json(Task::Run(Request::Verb(verb, database)), shard, format),
                             Err(error) => Received::Refused(error, format),
                         }
                     }
@@ -202,7 +202,7 @@ impl RequestReader {
             }
         };
         self.received += 1;
-        if matches!(received, Received::Json(Request::Verb(Verb::Auth { .. }, _), ..)) {
+        if matches!(received, Received::Json(Task::Run(Request::Verb(Verb::Auth { .. }, _)), ..)) {
             self.frames.wipe_taken();
         }
         Some(received)

@@ -7,11 +7,13 @@ use kvs_commands::{Request, Shards};
 use kvs_protocol::shards::NEEDS_SHARD;
 use kvs_protocol::{ErrorCode, WireError};
 
+use crate::responses::pending::Task;
+
 /// Refuses a request that names another shard, or that must name a shard and does not. A store without shards is
 /// shard 0.
 #[inline]
-pub(super) fn check(request: &Request, named: Option<u32>, shards: Option<&Shards>) -> Result<(), WireError> {
-    let covers_shard = || !matches!(request, Request::Verb(verb, _) if !verb.covers_shard());
+pub(super) fn check(task: &Task, named: Option<u32>, shards: Option<&Shards>) -> Result<(), WireError> {
+    let covers_shard = || !matches!(task, Task::Run(Request::Verb(verb, _)) if !verb.covers_shard());
     let message = match named {
         None if shards.is_some_and(|shards| covers_shard() && shards.is_split()) => NEEDS_SHARD.to_owned(),
         None => return Ok(()),

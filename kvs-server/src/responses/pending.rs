@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use kvs_commands::json::Shape;
 use kvs_commands::{Format, Label, Request};
+use kvs_protocol::maintenance::Maintenance;
 use kvs_protocol::{RequestId, WireError};
 
 /// A request without a response.
@@ -33,8 +34,22 @@ pub(crate) struct PendingRequest {
     pub(crate) received: Instant,
 }
 
-/// A request that has not begun, with its work, or with an error if it is refused.
-pub(crate) type WaitingRequest = (PendingRequest, Result<Request, WireError>);
+/// What the server does for a request.
+pub(crate) enum Task {
+    Run(Request),
+    /// Serves a request about the whole group.
+    Maintain(Maintenance),
+    Refuse(WireError),
+}
+
+impl Task {
+    pub(crate) const fn request(&self) -> Option<&Request> {
+        if let Self::Run(request) = self { Some(request) } else { None }
+    }
+}
+
+/// A request that has not begun.
+pub(crate) type WaitingRequest = (PendingRequest, Task);
 /// Requests that have not begun, in order.
 pub(crate) type WaitingRequests = VecDeque<WaitingRequest>;
 

@@ -1,0 +1,19 @@
+//! Lists the channels on which servers put messages for each other into the log. Clients can't use these channels, and
+//! older members find no subscriber for them. The engine, which does not depend on this crate, adds `EVICTED_CHANNEL`.
+
+/// The start of the channels whose messages stay in their shard: those of `SPUBLISH`, and the hidden ones.
+pub const SHARD: &[u8] = b"\0kvs/shard/";
+/// The start of all hidden channels.
+pub const HIDDEN: &[u8] = b"\0kvs/shard/\0";
+/// The channel of a keyspace notification.
+pub const KEYSPACE: &[u8] = b"\0kvs/shard/\0keyspace";
+/// The start of the channels with the results of forwarded requests. The id of their connection follows.
+pub const RECEIPTS: &[u8] = b"\0kvs/shard/\0receipts/";
+/// The start of the channels of notes.
+pub const NOTES: &[u8] = b"\0kvs/shard/\0note/";
+/// The channel of a [`Flush`](crate::archive::Flush).
+pub const FLUSH_NOTE: &[u8] = b"\0kvs/shard/\0note/flush";
+/// The channel of a [`Progress`](crate::archive::Progress).
+pub const PROGRESS_NOTE: &[u8] = b"\0kvs/shard/\0note/archive";
+/// The channel of the request `forfeit`.
+pub const FORFEIT_NOTE: &[u8] = b"\0kvs/shard/\0note/forfeit";
