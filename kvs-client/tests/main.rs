@@ -25,6 +25,7 @@ mod security;
 mod shard_backups;
 mod shards;
 #[cfg(feature = "kubernetes")]
+mod status;
 mod store;
 mod support;
 mod terminal;

@@ -116,7 +116,10 @@ fn an_export_has_all_shards_or_fails() {
     let (copy, _directory) = server();
     assert!(copy.succeed(&format!("import --from-redis {}", servers[0].addr)).contains("one node of a cluster"));
 
+    servers[0].succeed("check");
     servers.pop().unwrap().kill();
+    // The first key of a check is in a random shard.
+    (0..6).for_each(|_| assert_ne!(run(&servers[0], "check --timeout 1").code, Some(0)));
     let file = here.path().join("part.jsonl");
     for line in [&format!("export {}", file.display()), "count", "scan", "clear --prefix key --yes"] {
         run(&servers[0], line).assert_fails(3);

@@ -110,6 +110,9 @@ pub struct Replication {
     pub level: u32,
     /// Why the member can't found, join or change its group.
     pub problem: Option<String>,
+    /// Everything that the group or its archive lacks, as far as this member can tell, in sentences for users.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
     /// The other members that do not respond.
     pub unreachable: Vec<Unreachable>,
     /// The other members that respond.

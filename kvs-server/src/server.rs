@@ -269,6 +269,7 @@ impl Server {
         let options = PoolOptions { threads: settings.threads, queue_jobs: settings.limits.queue_jobs, observer };
         let shards = shards::for_commands(settings, opened.shard.as_deref());
         shards.iter().for_each(|shards| opened.scripts.report_to(shards));
+        let state = Arc::downgrade(&self.state);
         let info = ServerInfo {
             metrics: Arc::clone(metrics),
             started: self.state.started,
@@ -277,6 +278,7 @@ impl Server {
             replication: Box::new(opened.replication_status()),
             read_log: opened.read_log.clone(),
             shards,
+            has_missing_files: Box::new(move || state.upgrade().is_some_and(|state| state.missing_file().is_some())),
             allows_flush: settings.allow_flush != Some(false),
             is_durable: settings.sync == kvs_protocol::names::SyncMode::Always,
         };

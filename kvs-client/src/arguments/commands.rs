@@ -22,7 +22,7 @@ use super::transfer::{ExportFlags, ImportFlags};
 pub(crate) enum Command {
     #[command(flatten)]
     Data(DataCommand),
-    /// Test a server: set, read, compare and remove a key
+    /// Test a store: set, read, compare and remove a key in each shard
     #[command(after_help = "Examples:\n  kvs-client check\n  kvs-client check --store default/quickstart")]
     Check,
     /// Store the entries of a file (JSON such as {"key":"k","value":"v"}, CSV, RDB or AOF) or of a Redis server

@@ -9,6 +9,7 @@ use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use kvs_protocol::limits::MAX_BATCH_CHANGES;
+use kvs_protocol::shards::slot_of;
 use kvs_protocol::{Answer, BatchInput, Change, ErrorCode, Verb, WireError};
 use serde_json::json;
 
@@ -201,12 +202,31 @@ async fn changes_of_input(input: Input) -> Result<Vec<Change>, Error> {
     Ok(batch.into_changes())
 }
 
-/// Checks that a server stores, returns and removes a value. The key is unique to this run and is removed afterwards.
+/// Checks that each shard stores, returns and removes a value. The keys are unique to this run and are removed afterwards.
 pub(crate) async fn check(session: &mut Router, output: Output) -> Result<(), Error> {
     let begin = Instant::now();
     let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let name = format!("kvs-client/check/{}/{}", std::process::id(), since_epoch.as_nanos());
-    let key = name.clone().into_bytes();
+    check_key(session, &name).await?;
+    session.layout().await?;
+    let map = session.map().cloned().unwrap_or_default();
+    for shard in map.owners().filter(|shard| !shard.slots.contains(slot_of(name.as_bytes()))) {
+        let mut names = (0_u64..).map(|number| format!("{name}/{number}"));
+        let name = names.find(|name| shard.slots.contains(slot_of(name.as_bytes()))).expect("each slot has keys");
+        check_key(session, &name).await?;
+    }
+    let (place, took) = (session.place(), begin.elapsed());
+    match status::survey(session).await {
+        Ok(survey) => survey.warnings.iter().for_each(|warning| print_info(&format!("warning: {warning}"))),
+        Err(Error::Refused { error, .. }) if error.code == ErrorCode::UnknownVerb => {}
+        Err(error) => return Err(error),
+    }
+    let text = format!("ok: {place} set, read, compared and removed a key in {} ms", took.as_millis());
+    output.report(&text, &json!({"ok": true, "place": place, "milliseconds": took.as_secs_f64() * 1e3}))
+}
+
+async fn check_key(session: &mut Router, name: &str) -> Result<(), Error> {
+    let key = name.as_bytes().to_vec();
     // The value contains every possible byte, because a text protocol could corrupt control characters, quotes or
     // invalid UTF-8.
     let value: Vec<u8> = (0..=255).chain(name.bytes()).collect();
@@ -222,10 +242,7 @@ pub(crate) async fn check(session: &mut Router, output: Output) -> Result<(), Er
     if get(session, &key).await?.is_some() {
         return Err(wrong_data(session, &format!("still has '{name}' after it was removed")));
     }
-    let place = session.place();
-    let milliseconds = begin.elapsed().as_millis();
-    let text = format!("ok: {place} set, read, compared and removed a key in {milliseconds} ms");
-    output.report(&text, &json!({"ok": true, "place": place, "milliseconds": begin.elapsed().as_secs_f64() * 1e3}))
+    Ok(())
 }
 
 /// An error for a server that returns wrong data.

@@ -4,12 +4,13 @@ mod format;
 mod sections;
 mod shards;
 mod slow;
+mod survey;
 mod watch;
 
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use kvs_protocol::{ErrorCode, Verb};
+use kvs_protocol::Verb;
 use serde_json::{Value, json};
 
 use crate::connection::databases;
@@ -18,15 +19,13 @@ use crate::error::Error;
 use crate::escape;
 use crate::output::Output;
 
-use format::plain;
 use sections::describe;
 pub(crate) use slow::slow;
+use survey::Survey;
 pub(crate) use watch::watch;
 
-/// The section of `info` with the state of a member.
-const REPLICATION: &str = "replication";
-
-/// Queries the server and prints its state. Fails if a member of a replicated store or a shard is not ready.
+/// Queries the server and prints its state. Fails if a member of a replicated store or a shard is not ready. A
+/// degraded store is no failure, because health checks would otherwise restart the members that still serve.
 pub(crate) async fn run(session: &mut Router, output: Output) -> Result<(), Error> {
     // The first request includes connecting and may include the search for a pod. The second request measures the
     // response time alone.
@@ -34,39 +33,40 @@ pub(crate) async fn run(session: &mut Router, output: Output) -> Result<(), Erro
     let begin = Instant::now();
     session.call(Verb::Ping).await?;
     let milliseconds = begin.elapsed().as_secs_f64() * 1e3;
-    let (mut info, place) = (session.info(None).await?, session.place());
-    let mut replication = replication(session).await?;
-    let (not_ready, causes) = (replication.remove("notReady"), replication.remove("causes"));
-    if !replication.is_empty() {
-        info.sections.insert(REPLICATION.to_owned(), replication);
-    }
-    let of_shards = match session.discover().await? {
-        Some(own) => shards::describe(session, own, &mut info).await,
-        None => Vec::new(),
-    };
-    let not_ready = not_ready.or_else(|| (!of_shards.is_empty()).then(|| of_shards.join(". ").into()));
+    let (Survey { mut info, outages, warnings }, place) = (survey(session).await?, session.place());
     // A member that is not ready can't count. An engine that reports no keys would have to read all of them.
-    if not_ready.is_none() && info.get("store", "keys").is_some() {
+    if outages.is_empty() && info.get("store", "keys").is_some() {
         let counts = keys_by_database(session).await?;
         info.sections.extend(counts.map(|counts| ("databases".to_owned(), counts)));
     }
-    let verdict = if not_ready.is_none() { "ok" } else { "not ready" };
-    let text = format!("{verdict}: {place} answers in {milliseconds:.1} ms{}", describe(&info));
-    let report = json!({"ok": not_ready.is_none(), "place": place, "milliseconds": milliseconds, "info": info});
+    let is_ok = outages.is_empty() && warnings.is_empty();
+    let verdict = if is_ok {
+        "ok"
+    } else if outages.is_empty() {
+        "degraded"
+    } else {
+        "not ready"
+    };
+    let mut text = format!("{verdict}: {place} answers in {milliseconds:.1} ms{}", describe(&info));
+    text.extend(warnings.iter().map(|warning| format!("\nwarning: {}", escape::line(warning))));
+    let mut report = json!({"ok": is_ok, "place": place, "milliseconds": milliseconds, "info": info});
+    if !warnings.is_empty() {
+        report["warnings"] = warnings.into();
+    }
     output.report(&text, &report)?;
-    let Some(reason) = not_ready else { return Ok(()) };
-    let causes = causes.iter().filter_map(Value::as_array).flatten();
-    let causes: Vec<String> = [&reason].into_iter().chain(causes).map(plain).collect();
-    Err(Error::NotReady { place, causes: escape::line(&causes.join(". ")).to_string() })
+    if outages.is_empty() {
+        return Ok(());
+    }
+    Err(Error::NotReady { place, causes: escape::line(&outages.join(". ")).to_string() })
 }
 
-/// The replication state of a member; empty if the server is not replicated, or is too old to report it.
-async fn replication(session: &mut Router) -> Result<BTreeMap<String, Value>, Error> {
-    match session.info(Some(REPLICATION)).await {
-        Ok(mut info) => Ok(info.sections.remove(REPLICATION).unwrap_or_default()),
-        Err(Error::Refused { error, .. }) if error.code == ErrorCode::InvalidRequest => Ok(BTreeMap::new()),
-        Err(error) => Err(error),
+/// Queries the server, and one member of each other shard.
+pub(crate) async fn survey(session: &mut Router) -> Result<Survey, Error> {
+    let mut survey = Survey::of(session).await?;
+    if let Some(own) = session.discover().await? {
+        shards::describe(session, own, &mut survey).await;
     }
+    Ok(survey)
 }
 
 /// The number of keys in each database that has keys, such as `db1`. Returns `None` if only database 0 has keys, or if

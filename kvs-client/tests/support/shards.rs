@@ -50,8 +50,9 @@ impl Shards {
 
     /// Whether a server reports that all shards serve their share of the slots.
     pub fn is_settled(&self, server: &Server) -> bool {
-        let status: Value = serde_json::from_slice(&server.run(["status", "-o", "json"]).output).unwrap_or_default();
+        let outcome = server.run(["status", "-o", "json"]);
+        let status: Value = serde_json::from_slice(&outcome.output).unwrap_or_default();
         let (info, last) = (&status["info"], format!("shard{}", self.clients.len() - 1));
-        status["ok"] == true && info["shards"]["settled"] == true && info[last].is_object()
+        outcome.code == Some(0) && info["shards"]["settled"] == true && info[last].is_object()
     }
 }

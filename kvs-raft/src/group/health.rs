@@ -14,7 +14,8 @@ use crate::base::level::FIRST_LEVEL;
 use crate::base::lock::Lock as _;
 use crate::base::tasks::sleep;
 use crate::group::status::{MemberStatus, Role, Status, is_voter};
-use crate::node::Node;
+use crate::node::{Leader, Node};
+use crate::storage::leadership::MAX_LAG_ENTRIES;
 
 /// A larger difference between the clocks of two machines causes a warning, in milliseconds.
 const MAX_CLOCK_OFFSET_MS: u64 = 1_000;
@@ -72,7 +73,7 @@ pub(crate) fn report(node: &Node) -> Replication {
     let Status { role, leader, term, last_entry, spare_members, members } = Status::of(node);
     let Health { not_ready, lag, level, problem, unreachable, peers, elections, failed_proposals } = Health::of(node);
     let member = |MemberStatus { address, votes, missing_entries }| status::Member { address, votes, missing_entries };
-    Replication {
+    let report = Replication {
         address: node.own.address.clone(),
         role: match role {
             Role::Leader => status::Role::Leader,
@@ -93,7 +94,42 @@ pub(crate) fn report(node: &Node) -> Replication {
         elections,
         failed_proposals,
         archive: node.frontend.store.notes.archive().as_deref().cloned(),
+        warnings: Vec::new(),
+    };
+    Replication { warnings: warnings(node, &report), ..report }
+}
+
+/// Everything that the group or its archive lacks.
+fn warnings(node: &Node, report: &Replication) -> Vec<String> {
+    let mut warnings: Vec<_> = report.unreachable.iter().map(|member| member.message.clone()).collect();
+    // The problem usually repeats a member that does not respond.
+    warnings.extend(report.problem.clone().filter(|problem| !warnings.contains(problem)));
+    if report.leader.is_none() {
+        warnings.push("the group has no leader".to_owned());
+    } else {
+        warnings.extend(node.own.members.iter().filter_map(|address| warning_about(node, address)));
     }
+    warnings.extend(report.archive.as_ref().and_then(|archive| archive.fault(node.own.clock.machine_time())));
+    warnings
+}
+
+/// Why a member that responds does not store the writes of the group.
+fn warning_about(node: &Node, address: &str) -> Option<String> {
+    let id = match node.network.contact(address) {
+        _ if address == node.own.address => *node.raft.node_id(),
+        Some(contact) if !contact.hello.has_space => return Some(format!("{address} has no space for writes")),
+        contact => contact?.hello.node,
+    };
+    if !is_voter(node.raft.metrics().borrow_watched().membership_config.membership(), id) {
+        return Some(format!("{address} does not vote yet"));
+    }
+    // A follower has the leader's figures from its probes.
+    let lead = match node.leader() {
+        Leader::Remote { address, .. } => node.network.contact(&address)?.hello.lead.clone()?,
+        _ => node.own.lead()?,
+    };
+    let missing = lead.committed?.1.saturating_sub(lead.acknowledged.get(&id).map_or(0, |(_, index)| *index));
+    (missing > MAX_LAG_ENTRIES).then(|| format!("{address} lacks {missing} entries of the log"))
 }
 
 /// Why clients should not use this member; `None` if they can.

@@ -56,7 +56,7 @@ impl AdminState {
 
     /// A file that has disappeared from the data directory but is needed at the next start. Returns `None` unless the
     /// server is in the state `Ready`.
-    fn missing_file(&self) -> Option<PathBuf> {
+    pub(crate) fn missing_file(&self) -> Option<PathBuf> {
         let open = self.open.get().filter(|_| self.health.state() == State::Ready)?;
         open.volume.state().missing.into_iter().next()
     }

@@ -181,6 +181,7 @@ fn server_of(engine: impl KvsEngine, limits: Limits, credentials: Option<Credent
         store_id: Box::new(|| None),
         replication: Box::new(|| None),
         read_log: None,
+        has_missing_files: Box::new(|| false),
         shards: None,
         allows_flush: true,
         is_durable: true,

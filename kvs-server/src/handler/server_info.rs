@@ -1,6 +1,6 @@
 //! Builds the response to the request `info`.
 //!
-//! Invariant: the response contains no key, value, secret or path.
+//! Invariant: the response contains no key, value, secret or path of the server.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -35,6 +35,8 @@ pub(crate) struct ServerInfo {
     pub(crate) read_log: Option<ReadLog>,
     /// `None` unless the server serves cluster clients.
     pub(crate) shards: Option<Arc<Shards>>,
+    /// Returns whether files have disappeared from the data directory.
+    pub(crate) has_missing_files: Box<dyn Fn() -> bool + Send + Sync>,
     /// The setting `allowFlush`.
     pub(crate) allows_flush: bool,
     /// Whether each write is fsynced before it is acknowledged.
@@ -49,7 +51,10 @@ impl ServerInfo {
             let section = match name {
                 "clients" => json!({ "connectedClients": self.metrics.clients.open.get() }),
                 "server" => self.server_section(),
-                "store" => Value::Object(store.stats().figures()),
+                "store" => {
+                    let missing = (self.has_missing_files)().then(|| ("missingFiles".to_owned(), true.into()));
+                    Value::Object(store.stats().figures().into_iter().chain(missing).collect())
+                }
                 "slowlog" => slow_log.section(),
                 "load" => load_section(&self.metrics, self.threads),
                 "replication" => (self.replication)().map_or_else(|| json!({}), |status| replication_section(&status)),
@@ -110,6 +115,12 @@ fn replication_section(status: &Replication) -> Value {
         let causes: BTreeSet<_> =
             status.unreachable.iter().map(|member| &member.message).chain(&status.problem).collect();
         (section["notReady"], section["causes"]) = (json!(not_ready), json!(causes));
+    }
+    if !status.warnings.is_empty() {
+        section["warnings"] = json!(status.warnings);
+    }
+    if let Some(archive) = &status.archive {
+        section["archive"] = json!(archive);
     }
     section
 }

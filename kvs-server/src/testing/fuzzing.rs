@@ -65,6 +65,7 @@ impl Bench {
             store_id: Box::new(|| None),
             replication: Box::new(|| None),
             read_log: None,
+            has_missing_files: Box::new(|| false),
             shards: None,
             allows_flush: true,
             is_durable: true,

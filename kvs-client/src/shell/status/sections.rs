@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use kvs_objects::archive::time::Zone;
 use kvs_protocol::Info;
+use kvs_protocol::archive::Progress;
 use serde_json::Value;
 
 use super::format::{plain, size};
@@ -15,6 +17,7 @@ pub(super) fn describe(info: &Info) -> String {
     let line = |(section, fields): (&String, &Fields)| {
         let named = |name: &str| Some(format!("{name} {}", plain(fields.get(name)?)));
         let parts = match &section[..] {
+            "archive" => archive(fields),
             "clients" => vec![fields.get("connectedClients").map(|count| format!("{} connected", plain(count)))],
             "server" => {
                 ["version", "commit", "engine", "pool", "sync"].map(named).into_iter().chain([uptime(fields)]).collect()
@@ -27,6 +30,20 @@ pub(super) fn describe(info: &Info) -> String {
         format!("\n{}", escape::line(&format!("{section}: {}", parts.join(", "))))
     };
     info.sections.iter().map(line).collect()
+}
+
+fn archive(fields: &Fields) -> Vec<Option<String>> {
+    let progress: Progress = serde_json::from_value(Value::from_iter(fields.clone())).unwrap_or_default();
+    let time = |at| Zone::local().plain(at);
+    let range = progress.range_ms.map(|(start, end)| format!("from {} to {}", time(start), time(end)));
+    vec![
+        range.or_else(|| Some("no range reported".to_owned())),
+        Some(format!("gaps {}", progress.gaps)),
+        progress
+            .former_data_ms
+            .map(|end| format!("the store has started empty, and its former data ends at {}", time(end))),
+        progress.problem.map(|problem| format!("last error: {problem}")),
+    ]
 }
 
 fn uptime(fields: &Fields) -> Option<String> {

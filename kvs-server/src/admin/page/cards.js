@@ -134,17 +134,21 @@ export function compaction(status, metrics) {
 /** @param {Status} status */
 export function archive({ replication }) {
   if (!replication?.archive) return undefined;
-  const { rangeMs, gaps, lastGapMs, problem } = replication.archive;
+  const { rangeMs, gaps, lastGapMs, isHalted, formerDataMs, problem } = replication.archive;
+  const fault = isHalted ? "halted" : rangeMs ? "late" : "no base yet";
   /** @param {number | undefined} at */
   const time = (at) => (at ? new Date(at).toLocaleString(undefined, { timeZoneName: "short" }) : "none");
   return card(
     "Archive",
-    [isLate(replication.archive) ? dot("warn", rangeMs ? "late" : "no base yet") : dot("good", "current")],
+    [isLate(replication.archive) ? dot("warn", fault) : dot("good", "current")],
     facts([
       ["earliest restore", time(rangeMs?.[0])],
       ["latest restore", time(rangeMs?.[1])],
       ["gaps", gaps ? dot("warn", `${count(gaps)}, the last after ${time(lastGapMs?.[0])}`) : "none"],
     ]),
+    formerDataMs
+      ? element("p", "", `The store has started empty. Its former data can be restored up to ${time(formerDataMs)}.`)
+      : undefined,
     problem && element("p", "", problem),
   );
 }

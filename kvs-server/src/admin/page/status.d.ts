@@ -37,11 +37,14 @@ export interface Replication {
   lag: number;
   problem: string | null;
   unreachable: { address: string; message: string }[];
+  warnings?: string[];
   archive?: Archive;
 }
 
 export interface Archive {
   rangeMs: [number, number] | null;
+  isHalted?: boolean;
+  formerDataMs?: number | null;
   gaps: number;
   lastGapMs: [number, number] | null;
   problem: string | null;

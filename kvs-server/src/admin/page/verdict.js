@@ -8,8 +8,8 @@ import { counted, percent } from "./format.js";
 /** From this share of the volume on, the page warns, as the alert KvsDiskSpaceLow does. */
 export const VOLUME_WARNING = 0.85;
 
-/** Whether an archive has not advanced for 2 minutes. @param {import("./status").Archive} archive */
-export const isLate = ({ rangeMs }) => !rangeMs || Date.now() - rangeMs[1] > 120_000;
+/** Whether an archive lacks the present data. @param {import("./status").Archive} archive */
+export const isLate = ({ rangeMs, isHalted }) => isHalted || !rangeMs || Date.now() - rangeMs[1] > 120_000;
 
 /** @type {Record<string, Verdict>} */
 const STATES = {
@@ -39,6 +39,7 @@ export function judge({ state, replication, shards, readOnly, damagedSegments, v
   if (replication?.problem) return ["warn", "Ready, but the group needs attention", replication.problem];
   if (replication?.archive && isLate(replication.archive))
     return ["warn", "Ready, but the archive is behind", replication.archive.problem ?? "Is the archiver running?"];
+  if (replication?.warnings) return ["warn", "Ready, but the store needs attention", ...replication.warnings];
   const where = (replication?.members.length ?? 0) > 1 ? "on the disks of most members" : "on disk";
   const isDurable = sync === "always" || replication;
   return [

@@ -1,0 +1,57 @@
+//! Defines `Survey`, the state of one server and of its group, with everything that they lack.
+
+use std::collections::BTreeMap;
+
+use kvs_protocol::{ErrorCode, Info};
+use serde_json::Value;
+
+use super::format::plain;
+use crate::connection::session::Session;
+use crate::error::Error;
+
+/// The section of `info` with the state of a member.
+const REPLICATION: &str = "replication";
+/// The fields of the section `store` that are 0, false or missing in a healthy store.
+const STORE_WARNINGS: [(&str, &str); 3] = [
+    ("readOnly", "the volume is full, so writes that add data are refused"),
+    ("damagedSegments", "data files are damaged; see the server's log"),
+    ("missingFiles", "data files are missing; back up the store now, because the next start would fail"),
+];
+
+pub(crate) struct Survey {
+    pub(super) info: Info,
+    /// Why requests fail; empty if they are served.
+    pub(super) outages: Vec<String>,
+    /// The problems that need attention although requests are served.
+    pub(crate) warnings: Vec<String>,
+}
+
+impl Survey {
+    pub(super) async fn of(session: &mut Session) -> Result<Self, Error> {
+        let (mut info, mut replication) = (session.info(None).await?, replication(session).await?);
+        let mut take = |field: &str| match replication.remove(field) {
+            Some(Value::Array(texts)) => texts.iter().map(plain).collect(),
+            text => Vec::from_iter(text.as_ref().map(plain)),
+        };
+        let (outages, mut warnings) = ([take("notReady"), take("causes")].concat(), take("warnings"));
+        let is_set = |field: &str| info.get("store", field).is_some_and(|it| it == true || it.as_u64() > Some(0));
+        warnings.extend(STORE_WARNINGS.into_iter().filter(|(field, _)| is_set(field)).map(|(_, text)| text.to_owned()));
+        warnings.retain(|warning| !outages.contains(warning));
+        if let Some(Value::Object(archive)) = replication.remove("archive") {
+            info.sections.insert("archive".to_owned(), archive.into_iter().collect());
+        }
+        if !replication.is_empty() {
+            info.sections.insert(REPLICATION.to_owned(), replication);
+        }
+        Ok(Self { info, outages, warnings })
+    }
+}
+
+/// The replication state of a member; empty if the server is not replicated, or is too old to report it.
+async fn replication(session: &mut Session) -> Result<BTreeMap<String, Value>, Error> {
+    match session.info(Some(REPLICATION)).await {
+        Ok(mut info) => Ok(info.sections.remove(REPLICATION).unwrap_or_default()),
+        Err(Error::Refused { error, .. }) if error.code == ErrorCode::InvalidRequest => Ok(BTreeMap::new()),
+        Err(error) => Err(error),
+    }
+}

@@ -1,0 +1,42 @@
+//! Tests that `status` and `check` name what a store lacks while it serves.
+#![allow(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
+
+use std::path::Path;
+
+use tempfile::tempdir;
+
+use crate::support::{Server, free_address, server, until};
+
+fn member(here: &Path, peers: &[String], number: usize, flags: &[&str]) -> Server {
+    let group = ["--replication-members", &peers.join(","), "--replication-self", &peers[number]];
+    Server::start_with(&here.join(number.to_string()), &[&group[..], flags].concat())
+}
+
+fn wait_for_status(server: &Server, verdict: &str, words: &str) {
+    until(words, || {
+        let status = server.run(["status"]);
+        (status.code == Some(0) && status.text().starts_with(verdict) && status.text().contains(words)).then_some(())
+    });
+}
+
+#[test]
+fn each_member_names_a_lost_one() {
+    let (here, peers) = (tempdir().unwrap(), [(); 3].map(|()| free_address().to_string()));
+    let [first, second, lost] = [0, 1, 2].map(|number| member(here.path(), &peers, number, &[]));
+    wait_for_status(&second, "ok: ", "members 3");
+    lost.kill();
+    let warning = format!("warning: {} does not respond", peers[2]);
+    for server in [&first, &second] {
+        wait_for_status(server, "degraded: ", &warning);
+        assert!(server.run(["check"]).errors.contains(&warning));
+    }
+}
+
+#[test]
+fn a_missing_archive_and_missing_files_are_named() {
+    let ((alone, directory), here) = (server(), tempdir().unwrap());
+    std::fs::remove_file(directory.path().join("data/MANIFEST")).unwrap();
+    let archived = member(here.path(), &[free_address().to_string()], 0, &["--replication-archived"]);
+    wait_for_status(&archived, "degraded: ", "warning: the archiver");
+    wait_for_status(&alone, "degraded: ", "warning: data files are missing");
+}
