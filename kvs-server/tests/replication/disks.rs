@@ -13,7 +13,7 @@ use rustix::process::Signal;
 use serde_json::json;
 
 use crate::replication::clients::{Client, command, work_during};
-use crate::replication::group::{MEMBERS, Members};
+use crate::replication::group::{MEMBERS, Members, poll};
 use crate::support::{say, until};
 use kvs_testing::resp::{bulk, ok};
 
@@ -152,4 +152,30 @@ fn a_member_without_space_for_a_copy_deletes_its_outdated_store() {
     members.start_one(1);
     members.wait_until_ready();
     members.catch_up();
+}
+
+#[test]
+#[ignore = "needs root, to mount file systems"]
+fn restarts_keep_the_entries_that_the_archive_lacks() {
+    let directory = tempfile::tempdir().unwrap();
+    let _disk = disk_for(&directory.path().join("0"));
+    let mut members = Members::new(directory, None, 1);
+    members.arguments = vec!["--replication-archived", "true"];
+    members.start_all();
+    let has_purged =
+        || !std::fs::read_to_string(members.data(0).join("raft/member.json")).unwrap().contains(r#""purged":null"#);
+    // The log is now larger than a quarter of the free space.
+    let filler = File::create(members.data(0).join("../filler")).unwrap();
+    let volume = rustix::fs::fstatvfs(&filler).unwrap();
+    fallocate(&filler, FallocateFlags::empty(), 0, volume.f_bavail * volume.f_frsize - (60 << 20)).unwrap();
+    for _ in 0..2 {
+        command(&members, 0, &["SET", "key", "value"]);
+        members.take(0).stop();
+        members.start_all();
+        // The size of the log is checked three times meanwhile.
+        std::thread::sleep(std::time::Duration::from_millis(300));
+        assert!(!has_purged());
+    }
+    Client::new(&members, 0).ask(&json!({"log": {"progress": {"index": 1_000}}}));
+    poll("the archived entries are purged", || has_purged().then_some(()));
 }

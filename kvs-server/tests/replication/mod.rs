@@ -7,6 +7,7 @@ mod clocks;
 mod counting;
 mod disks;
 mod failovers;
+mod founding;
 mod group;
 mod identity;
 mod impairments;

@@ -93,3 +93,18 @@ fn no_pod_is_replaced_while_its_successor_could_not_mount_the_secret() {
     world.evidence.missing_secret = Some(members_secret::missing(&world.valid, "orders-peers-1"));
     assert_eq!(next(&world), None);
 }
+
+#[test]
+fn pods_that_wait_for_their_group_do_not_block_a_rollout() {
+    let mut founding = World::new(&["old"; 3], Some(0));
+    founding.observed.pods = (0..3).map(|ordinal| pod(ordinal, "old", false)).collect();
+    founding.observed.reports.group.as_mut().unwrap().members[1..].iter_mut().for_each(|member| member.votes = false);
+    assert!(next(&founding).is_some());
+
+    let mut restored = World::new(&["old", "new", "new"], None);
+    restored.evidence.views.remove("orders-0");
+    assert_eq!(next(&restored), None);
+    let env = serde_json::json!([{"name": kvs_protocol::config::AWAIT_MEMBERS_VARIABLE, "value": "true"}]);
+    restored.observed.pods[0].spec.as_mut().unwrap().containers[0].env = serde_json::from_value(env).unwrap();
+    assert_eq!(next(&restored).as_deref(), Some("orders-0"));
+}
