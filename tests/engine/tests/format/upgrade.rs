@@ -29,6 +29,7 @@ const FORMATS: &[(&str, u32)] = &[
     ("format-8", 8),
     ("release-0f4df981", 8),
     ("format-9", 9),
+    ("release-1a017e27", 9),
 ];
 
 pub(crate) fn directory_of(format: &str) -> PathBuf {
