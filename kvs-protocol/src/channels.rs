@@ -15,5 +15,7 @@ pub const NOTES: &[u8] = b"\0kvs/shard/\0note/";
 pub const FLUSH_NOTE: &[u8] = b"\0kvs/shard/\0note/flush";
 /// The channel of a [`Progress`](crate::archive::Progress).
 pub const PROGRESS_NOTE: &[u8] = b"\0kvs/shard/\0note/archive";
+/// The channel of the [`Lead`](crate::archive::Lead) of an entry, in milliseconds.
+pub const LEAD_NOTE: &[u8] = b"\0kvs/shard/\0note/lead";
 /// The channel of the request `forfeit`.
 pub const FORFEIT_NOTE: &[u8] = b"\0kvs/shard/\0note/forfeit";

@@ -99,6 +99,8 @@ mod storage;
 #[doc(hidden)]
 pub use archive::replay::{Replay, Replayed};
 #[doc(hidden)]
+pub use archive::stopped::StoppedLog;
+#[doc(hidden)]
 pub use group::health::Health;
 #[doc(hidden)]
 pub use group::recover::found_at_next_start;
@@ -110,5 +112,7 @@ pub use ownership::{ShardSettings, Wanted};
 pub use replicated::ReplicatedStore;
 #[doc(hidden)]
 pub use requests::work::ReadProgram;
+#[doc(hidden)]
+pub use storage::source::record_replaced;
 #[doc(hidden)]
 pub use storage::verify::verify_member;

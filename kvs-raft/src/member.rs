@@ -31,6 +31,7 @@ use crate::requests::frontend::Frontend;
 use crate::requests::pending::Origin;
 use crate::requests::queue::Queue;
 use crate::storage::local_state::{DIRECTORY, LOG_DIRECTORY, LocalState, Metadata};
+use crate::storage::source;
 use crate::storage::store::CurrentStore;
 
 /// The replication settings: the members of the group, and how they authenticate each other.
@@ -86,6 +87,7 @@ impl Member {
             clock,
             liveness,
             metrics,
+            client_address: OnceLock::new(),
             subscriptions_changed: Notify::new(),
         });
         let network = Network::open(&own);
@@ -143,6 +145,7 @@ async fn open_files(
     leave_if_requested(&raft, open_log, &store).await?;
     if local.metadata().vote().is_none() {
         // The store may contain the Raft state of a former group, for example after a restore. Remove that state.
+        source::record_parent(&store).map_err(failed("writing into", &raft))?;
         store.get().leave_group()?;
         if log_directory.exists() {
             fs::remove_dir_all(&log_directory).map_err(failed("removing", &log_directory))?;

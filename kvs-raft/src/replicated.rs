@@ -172,6 +172,12 @@ impl ReplicatedStore {
         self.shared.frontend.store.notes.expect_archive();
     }
 
+    /// Names the address on which the server listens, so that the other members can send the archiver there.
+    #[doc(hidden)]
+    pub fn set_client_address(&self, listener: std::net::SocketAddr) {
+        self.shared.node.own.set_client_address(listener);
+    }
+
     /// Waits for all earlier writes, and passes the next entries after `after` to `send`, one on each line.
     ///
     /// # Errors
@@ -183,8 +189,10 @@ impl ReplicatedStore {
         send: &mut dyn FnMut(&[u8]) -> io::Result<()>,
     ) -> Result<archive::Page> {
         self.catch_up()?;
-        let members = self.shared.node.own.members.len();
-        page::read(&self.shared.frontend, after, send).map(|page| archive::Page { members, ..page })
+        let Node { own, network, .. } = &*self.shared.node;
+        let others = network.contacts().into_values().filter_map(|contact| contact.hello.client_address.clone());
+        let (members, addresses) = (own.members.len(), others.chain(own.client_address.get().cloned()).collect());
+        page::read(&self.shared.frontend, after, send).map(|page| archive::Page { members, addresses, ..page })
     }
 
     /// The content of the founding member's `identity.json`, which arrives with a snapshot. `None` if this member has

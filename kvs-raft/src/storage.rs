@@ -12,6 +12,7 @@ pub(crate) mod notes;
 pub(crate) mod proposal;
 pub(crate) mod receipts;
 pub(crate) mod snapshot;
+pub(crate) mod source;
 pub(crate) mod stalls;
 pub(crate) mod state;
 pub(crate) mod store;

@@ -14,7 +14,6 @@ use std::time::{Duration, Instant};
 use kvs_commands::{Channels, Scripts};
 use kvs_engine::dynamic::Store;
 use kvs_engine::{KvStore, Options};
-use kvs_protocol::config::ShardsConfig;
 use kvs_protocol::names::EngineName;
 use kvs_protocol::status;
 use tokio::runtime::Runtime;
@@ -84,9 +83,8 @@ pub(crate) fn open(
         }
         (EngineName::Sled, _) => (open_sled(path, options)?, None),
         (EngineName::Kvs, Some(group)) => {
-            let shards = settings.shards.as_ref();
             let (store, source, read_log, shard) =
-                open_member(data_dir, options, group, shards, Arc::clone(&scripts), Arc::clone(&channels))?;
+                open_member(data_dir, options, group, settings, Arc::clone(&scripts), Arc::clone(&channels))?;
             (store, Some(((source, read_log), Arc::new(shard))))
         }
         (EngineName::Kvs, None) => {
@@ -130,7 +128,7 @@ fn open_member(
     data_dir: &DataDir,
     options: Options,
     settings: &ReplicationSettings,
-    shards: Option<&ShardsConfig>,
+    server: &Settings,
     scripts: Arc<Scripts>,
     channels: Arc<Channels>,
 ) -> Result<Member, ServerError> {
@@ -145,7 +143,7 @@ fn open_member(
             Err(_) if let Some(retire) = kvs_engine::collection::Retire::from_json(json) => Ok(Box::new(retire)),
             Err(error) => Ok(Box::new(kvs_engine::collection::Sweep::from_json(json).ok_or(error)?)),
         });
-    let shard = shards::for_replication(shards, &group.secrets)?;
+    let shard = shards::for_replication(server.shards.as_ref(), &group.secrets)?;
     let path = &data_dir.path;
     // Otherwise the data would count as that of a single server that grows, which does not wait for a majority.
     if !data_dir.is_member() && restored::is_unopened(path) {
@@ -153,12 +151,17 @@ fn open_member(
             .map_err(|error| ServerError::io(format!("cannot write into {}", path.display()), error))?;
     }
     let member = kvs_raft::ReplicatedStore::open_shard(path, options, group, round_trip, domain, read_batch, shard)?;
+    member.set_client_address(server.addr);
     if settings.archived == Some(true) {
         member.expect_archive();
     }
     let (store, reloaded, read) = (Arc::new(member.clone()), member.clone(), member.clone());
-    let read_log: ReadLog = Arc::new(move |after, send| read.read_log(after, send));
-    let reload = Box::new(move |config: &ShardsConfig| reloaded.want_shards(shards::wanted(Some(config))));
+    let name = server.store.clone().or_else(|| Identity::read(path).ok()??.store);
+    let read_log: ReadLog = Arc::new(move |after, send| {
+        Ok(kvs_protocol::archive::Page { store: name.clone(), ..read.read_log(after, send)? })
+    });
+    let reload =
+        Box::new(move |config: &kvs_protocol::config::ShardsConfig| reloaded.want_shards(shards::wanted(Some(config))));
     let shard = shards::Member { status: member.shard_status(), reload };
     let source = move || {
         let identity = member.received_identity().and_then(|text| serde_json::from_slice::<Identity>(&text).ok());
@@ -173,7 +176,7 @@ fn open_member(
     _data_dir: &DataDir,
     _options: Options,
     _settings: &ReplicationSettings,
-    _: Option<&ShardsConfig>,
+    _: &Settings,
     _: Arc<Scripts>,
     _: Arc<Channels>,
 ) -> Result<Member, ServerError> {

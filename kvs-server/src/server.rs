@@ -95,6 +95,7 @@ pub fn run(settings: Settings, source: Source, stop: &Stop) -> Result<(), Server
     }
     server.reloader.watch_settings(source, settings.clone());
     let options = settings.engine_options(server.observer());
+    let settings = Settings { addr: server.addr(), ..settings };
     let open = move || opening::open(&data_dir, &settings, options);
     let Some((store, opened)) = opening::unless_stopped(&server.runtime, stop, open)? else {
         tracing::info!("stopped before the store was open");

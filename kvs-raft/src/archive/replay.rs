@@ -16,12 +16,16 @@ use crate::base::keys::RESERVED_PREFIX;
 use crate::storage::entry;
 use crate::storage::state::{Position, Write};
 
+/// The replay waits for the disk after entries of this size, in bytes. The store would queue 128 MiB.
+const MAX_QUEUED_BYTES: usize = 8 << 20;
+
 /// A restored backup of a member, while entries are applied to it.
 pub struct Replay {
     pub(crate) store: KvStore,
     clock: Clock,
     group: u64,
     position: Position,
+    queued_bytes: usize,
 }
 
 /// The result of a [`Replay`].
@@ -49,7 +53,7 @@ impl Replay {
         };
         let store = KvStore::open_with(directory, options)?;
         let (group, position) = (group_number(&store)?, Position::of(&store)?.unwrap_or_default());
-        Ok(Self { store, clock, group, position })
+        Ok(Self { store, clock, group, position, queued_bytes: 0 })
     }
 
     /// The last entry that the store contains.
@@ -73,7 +77,11 @@ impl Replay {
         }
         write.apply(&self.store)?;
         self.clock.advance_to(position.at);
-        self.position = position;
+        (self.position, self.queued_bytes) = (position, self.queued_bytes + line.len());
+        if self.queued_bytes >= MAX_QUEUED_BYTES {
+            self.queued_bytes = 0;
+            self.store.flush()?;
+        }
         Ok(true)
     }
 

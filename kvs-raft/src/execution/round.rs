@@ -10,6 +10,8 @@ use std::time::Duration;
 use kvs_engine::database::{is_internal, split};
 use kvs_engine::feed::Event;
 use kvs_engine::{Admission, CacheUpdate, Error, KvsEngine as _, Operation, Outcome, Ran, Result, Work, Writing};
+use kvs_protocol::archive::Lead;
+use kvs_protocol::channels::LEAD_NOTE;
 
 use crate::base::keys::POSITION_KEY;
 use crate::base::level::{Feature, JOURNAL_LEVEL};
@@ -51,7 +53,8 @@ impl Round {
     /// [`Error::Corruption`] if a request has met damaged data.
     pub(crate) fn run(node: &Node, overlay: &Overlay, batch: &PendingBatch) -> Result<Self> {
         let (store, options) = (node.frontend.store.get(), &node.frontend.store.options);
-        let (now, elapsed, space) = (options.clock.now(), platform::stopwatch(), node.frontend.check_space());
+        let (now, machine_time) = (options.clock.now(), options.clock.machine_time());
+        let (elapsed, space) = (platform::stopwatch(), node.frontend.check_space());
         let may_use = [Feature::Databases, Feature::Collections, Feature::Groups]
             .map(|it| LazyCell::new(move || check_levels(node, it)));
         let admit_key =
@@ -99,8 +102,9 @@ impl Round {
             results.push(result);
             have_effects.push(has_effect);
         }
-        let receipts = receipts.into_messages().map(|(channel, payload)| Event::Message { channel, payload });
-        let (events, changes) = (round.history.into_events().chain(receipts), Changes::from_iter(round.changes));
+        let hidden = receipts.into_messages().chain(lead_note(now.saturating_sub(machine_time)));
+        let hidden = hidden.map(|(channel, payload)| Event::Message { channel, payload });
+        let (events, changes) = (round.history.into_events().chain(hidden), Changes::from_iter(round.changes));
         let reads_position = results.iter().any(Option::is_none);
         let mut entry = batch_of(events, &changes, now, options.limits.value_bytes, reads_position);
         entry
@@ -126,6 +130,12 @@ impl Round {
     pub(crate) fn is_empty(&self) -> bool {
         self.changes.is_empty() && !self.have_effects.contains(&true)
     }
+}
+
+/// The time of the entries never goes back, so it stays ahead of a clock that was set back. This note lets a restore
+/// find an entry by the time of that clock. A lead around the threshold must not look like a change in each entry.
+fn lead_note(lead_ms: u64) -> Option<(Vec<u8>, Vec<u8>)> {
+    (lead_ms >= Lead::TOLERANCE_MS / 2).then(|| (LEAD_NOTE.to_vec(), lead_ms.to_string().into_bytes()))
 }
 
 /// Checks that the group may use a feature.

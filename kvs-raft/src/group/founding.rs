@@ -17,6 +17,7 @@ use openraft::async_runtime::watch::WatchReceiver as _;
 use crate::base::group_id::GroupId;
 use crate::base::platform;
 use crate::node::Node;
+use crate::storage::source;
 use crate::storage::store::GROUP_KEY;
 
 /// Founds the group if this member is the founder. On failure, returns a message that tells the user what to fix. If
@@ -75,9 +76,11 @@ async fn found_as_only_voter(node: &Node, is_empty: bool) -> Result<(), Box<dyn 
         tracing::info!("founding a group; writes wait until the other members have their copies of the store");
     }
     let store = node.frontend.store.get();
-    store.set(GROUP_KEY, GroupId::new(metadata.former_group.as_ref()).0)?;
+    store.set(GROUP_KEY, GroupId::new(metadata.former_group.as_ref(), &source::founding(&node.frontend.store)).0)?;
     // Fsync the store first. Otherwise a power failure could undo the removal of a previous group's log position from
     // the store.
     platform::sync_store(&store)?;
-    Ok(node.raft.initialize(BTreeMap::from([(metadata.node, BasicNode::new(&node.own.address))])).await?)
+    node.raft.initialize(BTreeMap::from([(metadata.node, BasicNode::new(&node.own.address))])).await?;
+    source::forget(&node.frontend.store.data);
+    Ok(())
 }

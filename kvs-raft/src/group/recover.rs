@@ -51,7 +51,7 @@ pub fn found_at_next_start(data: &Path) -> io::Result<()> {
     if !directory.exists() {
         kvs_engine::storage::create_directory(&directory, data)?;
     }
-    LocalState::new(directory, None).leave_group(None, Some(GroupId::new(None)))?;
+    LocalState::new(directory, None).leave_group(None, Some(GroupId::unused()))?;
     File::open(data)?.sync_all()
 }
 

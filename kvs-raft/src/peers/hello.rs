@@ -50,6 +50,9 @@ pub(crate) struct Hello {
     /// The subscriptions of the member's clients; `None` if it has no subscriber.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) subscriptions: Option<Subscriptions>,
+    /// The address at which clients reach the member.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) client_address: Option<String>,
 }
 
 impl Hello {

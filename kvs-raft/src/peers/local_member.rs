@@ -1,6 +1,7 @@
 //! Defines `LocalMember`: the settings and the state of this member that its connections need. The threads of the
 //! probes read it too, so none of its methods waits for the Raft thread.
 
+use std::net::{IpAddr, SocketAddr};
 use std::sync::OnceLock;
 
 use kvs_engine::Clock;
@@ -15,6 +16,8 @@ use crate::storage::types::{Metrics, entry_id};
 
 pub(crate) struct LocalMember {
     pub(crate) address: String,
+    /// The address at which clients reach this member, once the server has named it.
+    pub(crate) client_address: OnceLock<String>,
     pub(crate) security: Security,
     /// The addresses of all members that the group should have.
     pub(crate) members: Vec<String>,
@@ -33,6 +36,20 @@ pub(crate) struct LocalMember {
 }
 
 impl LocalMember {
+    /// Derives the address for clients from the one on which the server listens.
+    pub(crate) fn set_client_address(&self, listener: SocketAddr) {
+        let host = self.address.rsplit_once(':').map_or("", |(host, _)| host);
+        let is_local =
+            host == "localhost" || host.trim_matches(['[', ']']).parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+        let address = match listener.ip() {
+            ip if ip.is_unspecified() => format!("{host}:{}", listener.port()),
+            // On another machine, that address belongs to another server.
+            ip if ip.is_loopback() && !is_local => return,
+            _ => listener.to_string(),
+        };
+        let _ = self.client_address.set(address);
+    }
+
     /// The state of this member as the leader; `None` if it is not the leader.
     pub(crate) fn lead(&self) -> Option<Lead> {
         let metrics = self.metrics.get()?.borrow_watched();

@@ -32,6 +32,13 @@ pub(crate) struct Members {
     addresses: BTreeMap<u64, String>,
 }
 
+impl Members {
+    /// The number of members, including learners.
+    pub(crate) fn count(&self) -> usize {
+        self.addresses.len()
+    }
+}
+
 impl From<&Membership> for Members {
     fn from(members: &Membership) -> Self {
         let addresses = members.nodes().map(|(node, at)| (*node, at.addr.clone())).collect();

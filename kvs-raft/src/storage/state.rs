@@ -94,6 +94,12 @@ impl Position {
     }
 }
 
+/// The number of members as of the last entry that a store contains.
+pub(crate) fn count_members(store: &KvStore) -> kvs_engine::Result<usize> {
+    let stored = serde_json::from_slice::<StoredMembers>(&store.get(MEMBERS_KEY)?.unwrap_or_default());
+    stored.map(|stored| stored.members.count()).map_err(|error| Error::io("reading the members", error.into()))
+}
+
 /// What an entry writes to the store.
 pub(crate) struct Write {
     /// The position after the entry.
