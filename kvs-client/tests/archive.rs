@@ -1,18 +1,22 @@
 //! Archives running stores, and restores them to a time.
 #![expect(clippy::unwrap_used, reason = "a panic fails the test and names the line")]
 
+mod model;
+
 use std::fs;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use kvs_objects::archive::{Until, time};
+use kvs_protocol::archive::Progress;
 use kvs_testing::Running;
 use serde_json::Value;
 
-use crate::support::s3::S3;
+use crate::support::s3::{KEY, S3, SECRET};
 use crate::support::shards::Shards;
-use crate::support::{Outcome, Server, free_address, programs, run, until};
+use crate::support::{Outcome, Server, client, free_address, programs, run, until};
 
 /// A directory with data directories and an archive, which may be in a bucket instead.
 struct Scene {
@@ -56,10 +60,13 @@ impl Scene {
         ready(Server::start_with(&self.path(name), &["--replication-members", &peer, "--replication-self", &peer]))
     }
 
+    fn start_archiver(&self, addr: SocketAddr, flags: &str) -> Running {
+        spawn(&mut self.command(&format!("kvs-client --addr {addr} archive TARGET {flags}")))
+    }
+
     /// Starts an archiver, and waits until the archive covers the present.
     fn archive(&self, server: &Server, keep: &str) -> Running {
-        let line = format!("kvs-client --addr {} archive TARGET --interval 50ms --keep {keep}", server.addr);
-        let archiver = Running(self.command(&line).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
+        let archiver = self.start_archiver(server.addr, &format!("--interval 50ms --keep {keep}"));
         self.wait_until_archived();
         archiver
     }
@@ -126,6 +133,16 @@ const WRITES: [&str; 7] = [
     "DEL before",
 ];
 
+fn spawn(archiver: &mut Command) -> Running {
+    Running(archiver.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap())
+}
+
+/// The last report of the archiver to a server.
+fn progress(addr: SocketAddr) -> Option<Progress> {
+    let status = run(&mut client(format!("--addr {addr} -o json status").split(' ')));
+    serde_json::from_value(serde_json::from_str::<Value>(status.text()).ok()?["info"]["archive"].take()).ok()
+}
+
 fn ready(server: Server) -> Server {
     until("the server is ready", || (server.run(["count"]).code == Some(0)).then_some(()));
     server
@@ -179,16 +196,19 @@ fn a_restore_in_place_can_be_undone() {
     };
     let server = scene.member("data");
     let archiver = scene.archive(&server, "1d");
+    // The restore itself archives these writes.
+    drop(archiver);
     ["set order kept", "redis FLUSHALL", "set later write"].iter().for_each(|line| drop(server.succeed(line)));
     let flushed = content(&server);
-    scene.wait_until_archived();
-    drop(archiver);
     let after_the_flush = format!("latest@{}", moment());
 
     let server = replace(server, "before-flush");
     server.run(["get", "order"]).assert_prints("kept\n");
     drop(scene.archive(&server, "1d"));
     assert_eq!(scene.restored("latest"), content(&server));
+    assert_eq!(scene.restored("before-flush"), content(&server));
+    let listed = scene.succeed("kvs-client backups TARGET");
+    assert!(listed.contains("the store was restored") && !listed.contains("gap"), "{listed}");
     assert_eq!(content(&replace(server, &after_the_flush)), flushed);
 }
 
@@ -257,6 +277,107 @@ fn a_target_that_is_away_delays_no_write_and_leaves_no_gap() {
     link_target("volume");
     scene.wait_until_archived();
     assert_eq!((scene.ranges().len(), scene.restored(&during)), (1, expected));
+}
+
+#[test]
+fn a_restore_names_the_writes_that_it_cannot_archive() {
+    let scene = Scene::new(None);
+    let server = scene.member("data");
+    let archiver = scene.archive(&server, "1d");
+    ["set trial 1", "redis FLUSHALL"].iter().for_each(|line| drop(server.succeed(line)));
+    let archived = moment();
+    scene.wait_until_archived();
+    drop((archiver, server));
+    let replace =
+        |until| scene.run(&format!("kvs-server restore --replace --from TARGET --until {until} --data-dir data"));
+    assert_eq!(replace("latest").code, Some(0));
+    // No archiver sees the restored store.
+    let server = scene.member("data");
+    ["set order 1", "redis FLUSHALL"].iter().for_each(|line| drop(server.succeed(line)));
+    server.kill();
+    for (until, code, words) in
+        [("before-flush", 2, "the last flush"), ("latest", 2, "the latest writes"), (&archived, 0, "verified")]
+    {
+        let outcome = replace(until);
+        let said = format!("{}{}", outcome.text(), outcome.errors);
+        assert!(
+            outcome.code == Some(code) && said.contains(words) && said.contains("the archive lacks up to"),
+            "{said}"
+        );
+    }
+}
+
+#[test]
+fn a_second_store_takes_over_a_silent_path_but_is_never_restored_unasked() {
+    let scene = Scene::new(None);
+    let first = scene.member("data");
+    let archiver = scene.archive(&first, "1d");
+    scene.succeed("kvs-server restore --from TARGET --until latest --data-dir staging");
+    let second = scene.member("staging");
+    first.succeed("set owner production");
+    second.succeed("set owner staging");
+    scene.wait_until_archived();
+    drop(archiver);
+    let _archivers = [scene.archive(&second, "1d"), scene.start_archiver(first.addr, "--interval 500ms")];
+    until("the first store reports its loss", || {
+        progress(first.addr)?.problem.filter(|it| it.contains("another store"))
+    });
+    let refusal = scene.run("kvs-server restore --from TARGET --until latest --data-dir copy").errors;
+    let choices = refusal.split(' ').filter(|word| word.starts_with("latest@"));
+    assert_eq!(Vec::from_iter(choices.map(|it| scene.restored(it))), [content(&first), content(&second)], "{refusal}");
+}
+
+#[test]
+fn a_damaged_base_leads_to_the_one_before_it() {
+    let scene = Scene::new(None);
+    let server = scene.member("data");
+    server.succeed("set key value");
+    let _archiver = scene.archive(&server, "1d");
+    let bases = scene.objects()[0].ancestors().nth(3).unwrap().join("bases");
+    let manifests = || {
+        let files = fs::read_dir(&bases).unwrap().map(|entry| entry.unwrap().path().join("MANIFEST"));
+        files.filter(|file| file.exists() && file.parent().unwrap().extension().is_none()).max()
+    };
+    // The archiver replaces a base that lacks a file.
+    let first = manifests().unwrap();
+    fs::rename(&first, scene.path("aside")).unwrap();
+    scene.wait_until_archived();
+    let second = manifests().unwrap();
+    fs::rename(scene.path("aside"), first).unwrap();
+    fs::write(&second, fs::read(&second).unwrap().to_ascii_uppercase()).unwrap();
+    assert_eq!(scene.restored("latest"), content(&server));
+}
+
+#[test]
+fn the_archiver_goes_on_without_the_member_that_it_was_given() {
+    let (scene, peers) = (Scene::new(None), [(); 3].map(|()| free_address().to_string()));
+    let start = |peer: &String| {
+        Server::start_with(&scene.path(peer), &["--replication-members", &peers.join(","), "--replication-self", peer])
+    };
+    let [named, other, _third] = peers.each_ref().map(start).map(ready);
+    let (archiver, addr) = (scene.archive(&named, "1d"), named.addr);
+    named.kill();
+    other.succeed("set without the-member");
+    scene.wait_until_archived();
+    drop(archiver);
+    other.succeed("set without the-archiver");
+    let _archiver = scene.start_archiver(addr, "--interval 50ms");
+    scene.wait_until_archived();
+    assert_eq!((scene.ranges().len(), scene.restored("latest")), (1, content(&other)));
+}
+
+#[test]
+#[ignore = "needs an S3 server"]
+fn the_archiver_reads_changed_keys_of_its_bucket() {
+    let scene = Scene::new(Some(S3::start(&[])));
+    let server = scene.member("data");
+    fs::write(scene.path("AWS_ACCESS_KEY_ID"), format!("{KEY}\n")).unwrap();
+    fs::write(scene.path("AWS_SECRET_ACCESS_KEY"), "revoked").unwrap();
+    let line = format!("kvs-client --addr {} archive TARGET --interval 50ms", server.addr);
+    let _archiver = spawn(scene.command(&line).env("KVS_BUCKET_KEYS_DIR", scene.here.path()));
+    until("the store reports the keys", || progress(server.addr)?.problem.filter(|it| it.contains("denied access")));
+    fs::write(scene.path("AWS_SECRET_ACCESS_KEY"), SECRET).unwrap();
+    scene.wait_until_archived();
 }
 
 #[test]

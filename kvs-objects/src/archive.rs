@@ -1,27 +1,38 @@
-//! Reads the archive of a store's Raft logs, and chooses what a restore to a time needs. `kvs-client archive` writes
-//! it. Each group of each shard has a *timeline*:
+//! Reads and writes the archive of a store's Raft logs, and chooses what a restore to a time needs. A *timeline* is the
+//! log of one group, and the timelines of a shard follow each other in its *history*:
 //!
 //! ```text
+//! archive/shard-0-GROUP/BEGIN                       its place in the history, and the data that it continues
 //! archive/shard-0-GROUP/bases/FROM/                 an ordinary backup, with FROM.sha256 beside it
-//! archive/shard-0-GROUP/log/HOUR/FIRST-LAST-AT.gz   the entries FIRST to LAST; AT is the time of LAST
-//! archive/shard-0-GROUP/marks/INDEX.KIND            a complete base, a flush, or a change of the slots
+//! archive/shard-0-GROUP/log/HOUR/FIRST-LAST-AT.gz   the entries FIRST to LAST, which are all entries before the time AT
+//! archive/shard-0-GROUP/marks/INDEX.KIND            a complete base, a flush, a change of the slots or of the clock
+//! archive/shard-0-GROUP/END                         another timeline has taken over
 //! ```
 //!
 //! Invariants:
+//! * A restore gives a state that the store had at the named time, or refuses and names the choices.
 //! * An object is never changed. Objects of the log may overlap, and then have the same entries.
 //! * The marks of an object of the log are written before it, and the mark of a base after it.
 //! * A restore founds a new group, so it never replaces a part of the archive.
 
 mod catalogue;
+mod history;
 mod layout;
 mod log;
 mod point;
+mod records;
+mod spans;
 #[cfg(test)]
 mod tests;
 pub mod time;
+mod timeline;
+mod write;
 
-pub use catalogue::{Catalogue, Item, Run, Timeline};
-pub use layout::{Directory, ObjectName, TimelineId};
-pub use log::{LogWriter, read_log};
-pub use point::{Part, Point};
+pub use catalogue::Catalogue;
+pub use history::{FOUNDING_INDEX, History};
+pub use layout::{Directory, MarkKind, ObjectName, TimelineId};
+pub use log::{LogWriter, checksum_of_entry, read_log};
+pub use point::{Flushed, Part, Point};
+pub use records::{Begin, End, Start};
 pub use time::Until;
+pub use timeline::{Item, Run, Timeline};

@@ -39,7 +39,7 @@ pub trait Bucket: Send + Sync {
     fn open(&self, key: &str) -> io::Result<Reader>;
 
     /// Writes a small object atomically.
-    fn put(&self, key: &str, bytes: &[u8]) -> io::Result<()>;
+    fn put(&self, key: &str, bytes: Vec<u8>) -> io::Result<()>;
 
     /// Deletes objects, in any order. A missing object is not an error.
     fn delete(&self, keys: &[String]) -> io::Result<()>;

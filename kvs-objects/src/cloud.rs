@@ -2,6 +2,7 @@
 
 mod download;
 mod failure;
+mod key_files;
 mod listing;
 mod providers;
 mod service;
@@ -11,7 +12,7 @@ mod upload;
 use std::io;
 use std::sync::Arc;
 
-use object_store::{ObjectMeta, ObjectStoreExt as _};
+use object_store::{ObjectMeta, ObjectStoreExt as _, PutPayload};
 
 use crate::bucket::{Bucket, Entry, FileInfo, Reader, Upload};
 use crate::error::InvalidLocation;
@@ -42,9 +43,9 @@ impl Bucket for Service {
         Ok(Reader { bytes: object.meta.size, content: Box::new(Download::new(self.clone(), object)) })
     }
 
-    fn put(&self, key: &str, bytes: &[u8]) -> io::Result<()> {
-        let path = path_of(key)?;
-        self.write(|store| self.request(store.put(&path, bytes.to_vec().into())).map(drop))
+    fn put(&self, key: &str, bytes: Vec<u8>) -> io::Result<()> {
+        let (path, payload) = (path_of(key)?, PutPayload::from(bytes));
+        self.write(|store| self.request(store.put(&path, payload.clone())).map(drop))
     }
 
     fn delete(&self, keys: &[String]) -> io::Result<()> {

@@ -44,6 +44,12 @@ impl ServiceError {
     }
 }
 
+/// Whether a read has failed because of the service, and not because of its object. An object in cold storage or of
+/// another user is refused like a wrong key.
+pub(crate) fn is_outage(error: &io::Error) -> bool {
+    ServiceError::within(error).is_some_and(|error| !matches!(error.cause, None | Some(Cause::AccessDenied)))
+}
+
 /// The description of a cause, and the next step.
 const fn words(cause: Option<Cause>) -> (&'static str, &'static str) {
     match cause {

@@ -9,6 +9,8 @@ mod download;
 pub(crate) mod identity;
 pub(crate) mod in_place;
 pub(crate) mod last_failure;
+#[cfg(feature = "replication")]
+pub(crate) mod last_writes;
 pub(crate) mod notifications;
 pub(crate) mod parts;
 pub(crate) mod replaced;

@@ -110,7 +110,12 @@ impl Session {
 
     /// A session with the same target and database, and a separate connection.
     pub(crate) fn another(&self) -> Self {
-        Self { database: self.database, shard: self.shard, ..Self::new(self.target.clone(), self.timeout) }
+        self.at(self.target.clone())
+    }
+
+    /// Like [`another`](Self::another), with another server of the same shard.
+    pub(crate) fn at(&self, target: Target) -> Self {
+        Self { database: self.database, shard: self.shard, ..Self::new(target, self.timeout) }
     }
 
     /// A session with the same database and time limit, for the shard with this number at `target`.

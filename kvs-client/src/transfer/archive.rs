@@ -7,11 +7,13 @@
 //! * The servers never wait for it. A failure is retried and reported to them, unless only a user can end it.
 
 mod base;
+mod claim;
+mod members;
 mod page;
+mod progress;
 mod retention;
 mod state;
 mod tail;
-mod write;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,6 +29,8 @@ use crate::connection::shards::{session_of, status};
 use crate::error::Error;
 use crate::output::print_info;
 
+use base::Bases;
+use members::Members;
 use state::{State, in_thread};
 use tail::Tail;
 
@@ -38,27 +42,31 @@ pub(crate) async fn run(session: &mut Session, flags: &ArchiveFlags) -> Result<(
     let target = Location::parse(&flags.target)?;
     print_info(&format!("archiving {} into {target}", session.target_name()));
     let state = Arc::new(State::new(target, flags.keep, flags.interval));
-    let _retention = in_thread({
+    in_thread({
         let state = Arc::clone(&state);
         async move || retention::run(&state).await
     })?;
+    let (bases, mut members) = (Bases::start(Arc::clone(&state))?, Members::new(session.another()));
     let mut tails: BTreeMap<u32, oneshot::Receiver<Error>> = BTreeMap::new();
     loop {
-        match shards(session).await {
+        match shards(session, &mut members).await {
             Ok(shards) => {
-                state.succeed("the store");
+                state.report("the store", None::<Error>);
                 // A tail ends when its receiver is dropped.
                 tails.retain(|number, _| shards.contains_key(number));
                 for (number, session) in
                     shards.into_iter().filter(|(number, _)| !tails.contains_key(number)).collect::<Vec<_>>()
                 {
-                    let (state, (sender, failure)) = (Arc::clone(&state), oneshot::channel());
-                    in_thread(async move || Tail::new(state, number, session).run(is_final, sender).await)?;
+                    let (state, bases, (sender, failure)) = (Arc::clone(&state), bases.clone(), oneshot::channel());
+                    in_thread(async move || Tail::new(state, bases, number, session).run(is_final, sender).await)?;
                     tails.insert(number, failure);
                 }
             }
-            Err(error) if is_final(&error) => return Err(error),
-            Err(error) => state.fail("the store", &error),
+            Err(error) if is_final(&error) && members.is_at_home() => return Err(error),
+            Err(error) => {
+                state.report("the store", Some(error));
+                members.move_on(&state.addresses(&members.name()));
+            }
         }
         for failure in tails.values_mut() {
             match failure.try_recv() {
@@ -72,8 +80,8 @@ pub(crate) async fn run(session: &mut Session, flags: &ArchiveFlags) -> Result<(
 }
 
 /// A session with each shard that runs. A store without shards is shard 0.
-async fn shards(session: &mut Session) -> Result<BTreeMap<u32, Session>, Error> {
-    let status = status(session).await?.unwrap_or_default();
+async fn shards(session: &Session, members: &mut Members) -> Result<BTreeMap<u32, Session>, Error> {
+    let status = status(&mut members.session).await?.unwrap_or_default();
     let listed = status.map.iter().flat_map(|map| &map.shards).filter(|shard| !shard.address.is_empty());
     let numbers = listed.map(|shard| shard.number).chain([status.number]);
     numbers.map(|number| Ok((number, session_of(session, &status, number)?))).collect()

@@ -1,118 +1,167 @@
-//! Defines `Catalogue`, the summary of an archive. Its size depends on the number of marks and holes, and not on the
-//! number of objects.
+//! Defines `Catalogue`, the summary of an archive, and lists it.
+//!
+//! Invariant: an object that can't be read affects only the times that need it. An outage fails the whole listing.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
+use std::io::{self, ErrorKind};
 
-use kvs_protocol::archive::{Base, Event, Mark};
+use kvs_protocol::archive::{Event, Lead, Mark};
+use serde::de::DeserializeOwned;
 
-use super::layout::{Directory, ObjectName, PARALLEL, TimelineId, at_once};
+use super::history::History;
+use super::layout::{Directory, MarkKind, ObjectName, PARALLEL, TimelineId, at_once};
+use super::timeline::{Item, Timeline};
+use crate::error::is_outage;
 use crate::location::Location;
 use crate::origin::{Wanted, choose_owner};
 
+/// The maximum size of a mark, in bytes. Its slots may be thousands of ranges.
+const MAX_RECORD_BYTES: u64 = 1024 * 1024;
+
 /// The timelines of an archive.
 #[derive(Debug, Clone, Default)]
-pub struct Catalogue(pub BTreeMap<TimelineId, Timeline>);
-
-/// What an archive has of one group.
-#[derive(Debug, Clone, Default)]
-pub struct Timeline {
-    /// The stretches of the log, oldest first. There is a hole between any two.
-    pub runs: Vec<Run>,
-    /// The marks, in the order of their entries.
-    pub marks: Vec<Mark>,
-    /// The size of the objects after the last base, in bytes.
-    pub bytes_since_base: u64,
-}
-
-/// Entries without a hole. They are described like one object.
-pub type Run = ObjectName;
-
-/// Something that was written to a timeline.
-#[derive(Debug, Clone)]
-pub enum Item {
-    /// An object of the log, and its size.
-    Object(ObjectName, u64),
-    /// A mark.
-    Mark(Mark),
+pub struct Catalogue {
+    /// The timelines that have any object.
+    pub timelines: BTreeMap<TimelineId, Timeline>,
+    /// Each object that can't be used, with the cause.
+    pub damage: Vec<String>,
 }
 
 impl Catalogue {
-    /// Lists the archive in a target. A base without its checksum file counts as missing.
+    /// Lists the archive in a target.
     pub fn read(target: &Location) -> io::Result<Self> {
         let mut catalogue = Self::default();
         for directory in Directory::all(target)? {
-            let timeline = catalogue.0.entry(directory.id).or_default();
-            // Marks are written before their objects, so in this order no listed object lacks its marks.
-            let mut objects = Timeline::default();
-            let mut sizes = Vec::new();
-            for hours in directory.hours(0)?.chunks(PARALLEL) {
-                for hour in at_once(hours, Directory::objects)? {
-                    sizes.extend(hour.first().map(|(name, _)| (name.first, hour.iter().map(|it| it.1).sum::<u64>())));
-                    hour.into_iter().for_each(|(name, bytes)| objects.add(Item::Object(name, bytes)));
-                }
+            let timeline = catalogue.read_timeline(&directory)?;
+            if timeline.begin.is_some() || !timeline.runs.is_empty() || !timeline.marks.is_empty() {
+                catalogue.timelines.insert(timeline.id, timeline);
             }
-            let (marks, bases) = (directory.marks()?, directory.bases()?);
-            let exists = |mark: &Mark| !matches!(&mark.event, Event::Base(base) if !bases.contains(&(base.from, true)));
-            marks.into_iter().filter(exists).for_each(|mark| timeline.add(Item::Mark(mark)));
-            let base = timeline.bases().next_back().map_or(0, |(mark, _)| mark.index);
-            timeline.bytes_since_base = sizes.iter().filter(|(first, _)| *first > base).map(|(_, bytes)| bytes).sum();
-            timeline.runs = objects.runs;
         }
         Ok(catalogue)
     }
 
+    /// Takes note of something that was written since the listing.
+    pub fn add(&mut self, id: TimelineId, item: Item) {
+        self.timelines.entry(id).or_insert_with(|| Timeline::new(id)).add(item);
+    }
+
     /// Leaves out the timelines of other stores. The error tells the user how to name a store.
-    pub fn of_store(mut self, wanted: Wanted<'_>) -> Result<Self, String> {
-        let owners: BTreeSet<&str> = self.0.values().filter_map(Timeline::store).collect();
-        if let Some(owner) = choose_owner(&owners, wanted)? {
-            self.0.retain(|_, timeline| timeline.store().is_none_or(|store| store == owner));
+    pub fn of_store(self, wanted: Wanted<'_>) -> Result<Self, String> {
+        let owners: BTreeSet<&str> = self.timelines.values().filter_map(Timeline::store).collect();
+        Ok(self.named(choose_owner(&owners, wanted)?))
+    }
+
+    /// The timelines that may be of this store. Only two names tell two stores apart.
+    #[must_use]
+    pub fn named(&self, store: Option<&str>) -> Self {
+        let mut own = self.clone();
+        own.timelines.retain(|_, timeline| timeline.store().zip(store).is_none_or(|(one, other)| one == other));
+        own
+    }
+
+    /// The history of a shard.
+    #[must_use]
+    pub fn history(&self, shard: u32) -> History<'_> {
+        History::new(self.timelines.values().filter(|timeline| timeline.id.shard == shard).collect())
+    }
+
+    /// The history of each shard, in the order of the shards.
+    pub fn histories(&self) -> impl Iterator<Item = History<'_>> {
+        BTreeSet::from_iter(self.timelines.keys().map(|id| id.shard)).into_iter().map(|shard| self.history(shard))
+    }
+
+    fn read_timeline(&mut self, directory: &Directory) -> io::Result<Timeline> {
+        // Marks are written before their objects, so in this order no listed object lacks its marks.
+        let (mut timeline, sizes) = read_objects(directory, &[])?;
+        let (mut items, mut damaged, bases) = (Vec::new(), Vec::new(), directory.bases()?);
+        for marks in directory.marks()?.chunks(PARALLEL) {
+            for (&(index, kind), read) in marks.iter().zip(at_once(marks, |it| Ok(read_mark(directory, *it, &bases)))?)
+            {
+                match self.unless_damaged(&directory.mark(index, kind), read)? {
+                    Some(item) => items.extend(item),
+                    None => damaged.extend((kind != MarkKind::Base).then_some((index, kind))),
+                }
+            }
         }
-        Ok(self)
+        if !damaged.is_empty() {
+            let last = timeline.runs.last().copied();
+            timeline = read_objects(directory, &damaged)?.0;
+            // The marks of the objects since the first listing were not read.
+            timeline.runs.retain(|run| last.is_some_and(|last| run.first <= last.last));
+            if let Some((run, last)) = timeline.runs.last_mut().zip(last) {
+                (run.last, run.at) = (run.last.min(last.last), run.at.min(last.at));
+            }
+        }
+        items.into_iter().for_each(|item| timeline.add(item));
+        let base = timeline.bases().next_back().map_or(0, |(mark, _)| mark.index);
+        timeline.bytes_since_base = sizes.iter().filter(|(first, _)| *first > base).map(|(_, bytes)| bytes).sum();
+        let begin = self.unless_damaged(&directory.begin(), read_json(&directory.begin()))?;
+        (timeline.is_begin_damaged, timeline.begin) = (begin.is_none(), begin.flatten());
+        let end = self.unless_damaged(&directory.end(), read_json(&directory.end()))?;
+        timeline.end = end.unwrap_or_else(|| Some(Default::default()));
+        Ok(timeline)
+    }
+
+    /// Records the failure of a single object, and returns `None` for it.
+    fn unless_damaged<T>(&mut self, object: &Location, read: io::Result<T>) -> io::Result<Option<T>> {
+        match read {
+            Err(error) if !is_outage(&error) => {
+                self.damage.push(format!("{object}: {error}"));
+                Ok(None)
+            }
+            read => read.map(Some),
+        }
     }
 }
 
-impl Timeline {
-    /// Takes note of an item. Objects must be added in the order of their entries, and may be added twice.
-    pub fn add(&mut self, item: Item) {
-        match item {
-            Item::Object(name, bytes) => {
-                self.bytes_since_base += bytes;
-                match self.runs.last_mut() {
-                    Some(run) if name.last <= run.last => {}
-                    Some(run) if name.first <= run.last + 1 => (run.last, run.at) = (name.last, name.at.max(run.at)),
-                    _ => self.runs.push(name),
+/// Lists the log. Also returns the first entry and the size of each hour. Without the slots or the clock of an entry,
+/// no later time can be trusted, so such a `damaged` mark is a hole until the next base.
+fn read_objects(directory: &Directory, damaged: &[(u64, MarkKind)]) -> io::Result<(Timeline, Vec<(u64, u64)>)> {
+    let (mut timeline, mut sizes) = (Timeline::new(directory.id), Vec::new());
+    for hours in directory.hours(0)?.chunks(PARALLEL) {
+        for hour in at_once(hours, Directory::objects)? {
+            sizes.extend(hour.first().map(|(name, _)| (name.first, hour.iter().map(|it| it.1).sum())));
+            for (mut name, bytes) in hour {
+                let ObjectName { first, last, .. } = name;
+                for (index, kind) in damaged.iter().filter(|(index, _)| (first..=last).contains(index)) {
+                    match kind {
+                        MarkKind::Flush => timeline.damaged_flushes.push(name),
+                        _ => name.first = index + 1,
+                    }
                 }
-            }
-            Item::Mark(mark) if self.marks.contains(&mark) => {}
-            Item::Mark(mark) => {
-                if matches!(mark.event, Event::Base(_)) {
-                    self.bytes_since_base = 0;
-                }
-                self.marks.insert(self.marks.partition_point(|known| known.index <= mark.index), mark);
+                timeline.add(Item::Object(name, bytes));
             }
         }
     }
+    Ok((timeline, sizes))
+}
 
-    /// The bases, oldest first.
-    pub fn bases(&self) -> impl DoubleEndedIterator<Item = (&Mark, &Base)> {
-        self.marks.iter().filter_map(|mark| if let Event::Base(base) = &mark.event { Some((mark, base)) } else { None })
+/// Reads a mark; `None` if it or its base is being deleted.
+fn read_mark(directory: &Directory, (index, kind): (u64, MarkKind), bases: &[(u64, bool)]) -> io::Result<Option<Item>> {
+    let (object, invalid) = (directory.mark(index, kind), |cause| Err(io::Error::new(ErrorKind::InvalidData, cause)));
+    if kind == MarkKind::Clock {
+        return Ok(read_json::<Lead>(&object)?.map(Item::Lead));
     }
-
-    /// The bases from which a run can be replayed, oldest first.
-    pub fn bases_in(&self, run: Run) -> impl DoubleEndedIterator<Item = (&Mark, &Base)> {
-        self.bases().filter(move |(mark, base)| run.first <= base.from + 1 && mark.index <= run.last)
+    let Some(mark) = read_json::<Mark>(&object)? else { return Ok(None) };
+    if (mark.index, MarkKind::of(&mark.event)) != (index, kind) {
+        return invalid("it has the content of another mark".to_owned());
     }
-
-    /// The `namespace/name` of the store; `None` before the first base, and for a store without a name.
-    #[must_use]
-    pub fn store(&self) -> Option<&str> {
-        self.bases().next_back()?.1.store.as_deref()
+    if let Event::Base(base) = &mark.event {
+        if !bases.contains(&(base.from, true)) {
+            return Ok(None);
+        }
+        let files = directory.base(base.from).list()?.into_iter().filter_map(|entry| entry.file);
+        if let bytes @ 1.. = base.bytes.saturating_sub(files.map(|file| file.bytes).sum()) {
+            return invalid(format!("the files of its base lack {bytes} bytes"));
+        }
     }
+    Ok(Some(Item::Mark(mark)))
+}
 
-    /// The times before and after each hole of the log. A gap lasts until the next base; `None` if there is none yet.
-    pub fn gaps(&self) -> impl Iterator<Item = (u64, Option<u64>)> {
-        let start = |run: Run| self.bases_in(run).next().map(|(mark, _)| mark.at);
-        self.runs.windows(2).map(move |pair| (pair[0].at, start(pair[1])))
+/// Reads a small object; `None` if it is missing.
+fn read_json<T: DeserializeOwned>(object: &Location) -> io::Result<Option<T>> {
+    match object.read(MAX_RECORD_BYTES) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        text => Ok(Some(serde_json::from_slice(&text?)?)),
     }
 }

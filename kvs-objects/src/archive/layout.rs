@@ -1,10 +1,12 @@
 //! Names and lists the objects of an archive. Names that don't fit are ignored.
 
+use std::fmt;
 use std::io::{self, ErrorKind};
 use std::thread;
 
-use kvs_protocol::archive::{Event, Mark};
+use kvs_protocol::archive::Event;
 use kvs_protocol::backup_record::CHECKSUMS_SUFFIX;
+use serde::{Deserialize, Serialize};
 
 use super::time;
 use crate::bucket::Entry;
@@ -14,16 +16,67 @@ use crate::location::Location;
 const ROOT: &str = "archive";
 /// The number of requests that run at the same time.
 pub(super) const PARALLEL: usize = 16;
-/// The maximum size of a mark, in bytes. Its slots may be thousands of ranges.
-const MAX_MARK_BYTES: u64 = 1024 * 1024;
 
 /// Names the log of one group.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(into = "String", try_from = "String")]
 pub struct TimelineId {
     /// The number of the shard; 0 in a store without shards.
     pub shard: u32,
     /// The number of the group.
     pub group: u64,
+    /// 0 for the first timeline of the group. A later one has the time of its start.
+    pub branch: u64,
+}
+
+impl fmt::Display for TimelineId {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "shard-{}-{}", self.shard, self.group)?;
+        if self.branch == 0 { Ok(()) } else { write!(formatter, "-{}", self.branch) }
+    }
+}
+
+impl From<TimelineId> for String {
+    fn from(id: TimelineId) -> Self {
+        id.to_string()
+    }
+}
+
+impl TryFrom<String> for TimelineId {
+    type Error = &'static str;
+
+    fn try_from(name: String) -> Result<Self, Self::Error> {
+        let parse = || {
+            let (shard, rest) = name.strip_prefix("shard-")?.split_once('-')?;
+            let (group, branch) = rest.split_once('-').unwrap_or((rest, "0"));
+            Some(Self { shard: shard.parse().ok()?, group: group.parse().ok()?, branch: branch.parse().ok()? })
+        };
+        parse().ok_or("expected shard-SHARD-GROUP")
+    }
+}
+
+/// The extension of a mark's name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, strum::Display, strum::EnumString)]
+#[strum(serialize_all = "lowercase")]
+pub enum MarkKind {
+    /// A change of the clock's lead.
+    Clock,
+    /// A flush.
+    Flush,
+    /// A change of the slots.
+    Slots,
+    /// A complete base.
+    Base,
+}
+
+impl MarkKind {
+    pub(super) const fn of(event: &Event) -> Self {
+        match event {
+            Event::Flush(_) => Self::Flush,
+            Event::Slots(_) => Self::Slots,
+            Event::Base(_) => Self::Base,
+        }
+    }
 }
 
 /// Names an object of the log.
@@ -33,7 +86,7 @@ pub struct ObjectName {
     pub first: u64,
     /// The index of its last entry.
     pub last: u64,
-    /// The time of its last entry.
+    /// The time of its last entry, or a later one at which the log still ended there.
     pub at: u64,
 }
 
@@ -50,16 +103,25 @@ impl Directory {
     /// The directory of a timeline in a target.
     #[must_use]
     pub fn new(target: &Location, id: TimelineId) -> Self {
-        Self { id, location: target.join(ROOT).join(&format!("shard-{}-{}", id.shard, id.group)) }
+        Self { id, location: target.join(ROOT).join(&id.to_string()) }
     }
 
     /// The directories of all timelines in a target.
     pub(super) fn all(target: &Location) -> io::Result<Vec<Self>> {
-        let id_of = |entry: Entry| {
-            let (shard, group) = entry.name.strip_prefix("shard-")?.split_once('-')?;
-            Some(TimelineId { shard: shard.parse().ok()?, group: group.parse().ok()? })
-        };
+        let id_of = |entry: Entry| entry.name.try_into().ok();
         Ok(list(&target.join(ROOT))?.into_iter().filter_map(id_of).map(|id| Self::new(target, id)).collect())
+    }
+
+    /// The object that says what the timeline continues.
+    #[must_use]
+    pub fn begin(&self) -> Location {
+        self.location.join("BEGIN")
+    }
+
+    /// The object that ends the timeline.
+    #[must_use]
+    pub fn end(&self) -> Location {
+        self.location.join("END")
     }
 
     /// The backup that has all entries up to `from`.
@@ -77,25 +139,19 @@ impl Directory {
 
     /// The object of a mark.
     #[must_use]
-    pub fn mark(&self, Mark { index, event, .. }: &Mark) -> Location {
-        let kind = match event {
-            Event::Flush(_) => "flush",
-            Event::Slots(_) => "slots",
-            Event::Base(_) => "base",
-        };
+    pub fn mark(&self, index: u64, kind: MarkKind) -> Location {
         self.location.join("marks").join(&format!("{index:012}.{kind}"))
     }
 
-    /// Reads all marks. A damaged one counts as missing.
-    pub(super) fn marks(&self) -> io::Result<Vec<Mark>> {
-        let directory = self.location.join("marks");
-        let read = |entry: &Entry| match directory.join(&entry.name).read(MAX_MARK_BYTES) {
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-            text => Ok(serde_json::from_slice::<Mark>(&text?).ok().filter(|mark| self.mark(mark).name() == entry.name)),
+    /// The entry and the kind of each mark, in the order of the entries.
+    pub fn marks(&self) -> io::Result<Vec<(u64, MarkKind)>> {
+        let mark_of = |Entry { name, .. }| {
+            let (index, kind) = name.split_once('.')?;
+            Some((index.parse().ok()?, kind.parse().ok()?))
         };
-        let entries = list(&directory)?;
-        let marks = entries.chunks(PARALLEL).map(|some| at_once(some, read)).collect::<io::Result<Vec<_>>>()?;
-        Ok(marks.into_iter().flatten().flatten().collect())
+        let mut marks: Vec<_> = list(&self.location.join("marks"))?.into_iter().filter_map(mark_of).collect();
+        marks.sort_unstable();
+        Ok(marks)
     }
 
     /// An object of the log. The hours keep each listing short.
@@ -111,6 +167,17 @@ impl Directory {
         let mut names: Vec<String> = directories.map(|entry| entry.name).collect();
         names.sort_unstable();
         Ok(names.iter().map(|name| log.join(name)).collect())
+    }
+
+    /// The last object of the log that begins at or before an entry.
+    pub fn last_object(&self, by: u64) -> io::Result<Option<ObjectName>> {
+        for hour in self.hours(0)?.iter().rev() {
+            let names = Self::objects(hour)?.into_iter().map(|(name, _)| name);
+            if let Some(name) = names.filter(|name| name.first <= by).max_by_key(|name| name.last) {
+                return Ok(Some(name));
+            }
+        }
+        Ok(None)
     }
 
     /// The objects of an hour in the order of their entries, each with its size.

@@ -10,9 +10,16 @@ use flate2::write::GzEncoder;
 
 use super::layout::{Directory, ObjectName, PARALLEL, TimelineId, at_once};
 use super::time::Zone;
+use crate::error::is_outage;
+
+/// A replay downloads objects together only up to this size, in bytes.
+const READ_AHEAD_BYTES: u64 = 8 << 20;
+/// The address space of an object in the archiver, in bytes. glibc maps a block of this size by itself, and returns
+/// it when it is freed. A smaller one would stay with the thread, and each shard has a thread.
+const BUFFER_BYTES: usize = 33 << 20;
 
 /// The first line of an object. It shows if an object has the name of another one.
-fn header(TimelineId { shard, group }: TimelineId, first: u64) -> String {
+fn header(TimelineId { shard, group, .. }: TimelineId, first: u64) -> String {
     format!("{{\"archive\":1,\"shard\":{shard},\"group\":{group},\"first\":{first}}}\n")
 }
 
@@ -23,7 +30,7 @@ impl LogWriter {
     /// Begins the object whose first entry has the index `first`.
     #[must_use]
     pub fn new(id: TimelineId, first: u64) -> Self {
-        let mut writer = Self(GzEncoder::new(Vec::new(), Compression::fast()));
+        let mut writer = Self(GzEncoder::new(Vec::with_capacity(BUFFER_BYTES), Compression::fast()));
         writer.write(header(id, first).as_bytes());
         writer
     }
@@ -34,55 +41,81 @@ impl LogWriter {
     }
 
     /// The content of the object.
-    #[must_use]
-    pub fn finish(self) -> Vec<u8> {
+    pub(super) fn finish(self) -> Vec<u8> {
         self.0.finish().expect("writing into memory does not fail")
     }
 }
 
-/// Passes the entries after the index `after` to `apply`, those of one object at a time, until it returns `false`.
-/// `since` is a time at or before these entries.
+/// Passes the entries after the index `base` to `apply`, those of one object at a time, until it returns `false`.
+/// `since` is a time at or before these entries, and `lead_ms` its lead over the wall clock.
 ///
 /// The outer error is that of the archive: `InvalidData` if an object is damaged, or if the log has a hole or ends.
 pub fn read_log<E>(
     directory: &Directory,
-    (mut after, since): (u64, u64),
+    (base, since, lead_ms): (u64, u64, u64),
     mut apply: impl FnMut(&[&[u8]]) -> Result<bool, E>,
 ) -> io::Result<Result<(), E>> {
     let invalid = |cause: String| io::Error::new(ErrorKind::InvalidData, cause);
     let missing = |after: u64| invalid(format!("the object with entry {} is missing", after + 1));
-    let mut sound_until = None;
+    let (mut after, mut checksum, mut sound_until, mut text) = (base, None, None, Vec::new());
     for hour in directory.hours(since)? {
-        let names = Directory::objects(&hour)?.into_iter().map(|(name, _)| name);
-        for names in names.filter(|name| name.last > after).collect::<Vec<_>>().chunks(PARALLEL) {
+        let mut listed = Directory::objects(&hour)?;
+        listed.retain(|(name, _)| name.last > base);
+        for names in batches(&listed) {
             // An object after the end of the replay may fail.
-            let objects = at_once(names, |name| Ok(directory.object(*name).read(u64::MAX)))?;
-            for (&name, compressed) in names.iter().zip(objects) {
+            let objects = at_once(names, |(name, _)| Ok(directory.object(*name).read(u64::MAX)))?;
+            for (&(name, _), compressed) in names.iter().zip(objects) {
                 let skipped = (after + 1).checked_sub(name.first).ok_or_else(|| missing(after))?;
-                let damaged = || {
-                    let earlier =
-                        sound_until.map(|at| format!(", so this log works only up to {}", Zone::local().exact(at)));
-                    invalid(format!(
-                        "the object {} is damaged{}",
-                        directory.object(name).name(),
-                        earlier.unwrap_or_default()
-                    ))
+                let refused = |cause: &str| {
+                    let works = |at| format!(", so this log works only up to {}", Zone::local().exact(at));
+                    let earlier = sound_until.map(works).unwrap_or_default();
+                    invalid(format!("the object {} {cause}{earlier}", directory.object(name).name()))
                 };
-                let mut text = Vec::new();
-                GzDecoder::new(&compressed?[..]).read_to_end(&mut text).map_err(|_| damaged())?;
-                let entries = entries_of(&text, directory.id, name).ok_or_else(damaged)?;
-                match apply(entries.get(usize::try_from(skipped).unwrap_or(usize::MAX)..).unwrap_or_default()) {
-                    Ok(true) => (after, sound_until) = (after.max(name.last), Some(name.at.saturating_sub(1))),
+                let entries =
+                    decode(&compressed?, &mut text, directory.id, name).ok_or_else(|| refused("is damaged"))?;
+                let Some((known, new)) = usize::try_from(skipped).ok().and_then(|it| entries.split_at_checked(it))
+                else {
+                    continue;
+                };
+                if known.last().zip(checksum).is_some_and(|(entry, checksum)| crc32c::crc32c(entry) != checksum) {
+                    return Err(refused("is of another copy of the store than the one before it"));
+                }
+                match apply(new) {
+                    Ok(true) => checksum = entries.last().map(|entry| crc32c::crc32c(entry)),
                     ended => return Ok(ended.map(drop)),
                 }
+                (after, sound_until) = (name.last, Some(name.at.saturating_sub(lead_ms + 1)));
             }
         }
     }
     Err(missing(after))
 }
 
-/// The entries in the text of an object; `None` if the text does not fit the name.
-fn entries_of(text: &[u8], id: TimelineId, name: ObjectName) -> Option<Vec<&[u8]>> {
+/// The CRC-32C of an archived entry; `None` if its object is missing or damaged.
+pub fn checksum_of_entry(directory: &Directory, index: u64) -> io::Result<Option<u32>> {
+    let Some(name) = directory.last_object(index)? else { return Ok(None) };
+    let [mut compressed, mut text] = [BUFFER_BYTES; 2].map(Vec::with_capacity);
+    match directory.object(name).open().and_then(|mut object| object.content.read_to_end(&mut compressed)) {
+        Err(error) if !is_outage(&error) => return Ok(None),
+        read => read?,
+    };
+    let entries = decode(&compressed, &mut text, directory.id, name).unwrap_or_default();
+    Ok((name.first..).zip(entries).find(|(found, _)| *found == index).map(|(_, entry)| crc32c::crc32c(entry)))
+}
+
+/// Splits objects into those that are downloaded together.
+fn batches(mut objects: &[(ObjectName, u64)]) -> impl Iterator<Item = &[(ObjectName, u64)]> {
+    std::iter::from_fn(move || {
+        let fits = |count: &usize| objects[..*count].iter().map(|(_, bytes)| bytes).sum::<u64>() <= READ_AHEAD_BYTES;
+        let count = (1..=objects.len().min(PARALLEL)).rfind(fits).unwrap_or(1);
+        objects.split_off(..count)
+    })
+}
+
+/// Decompresses an object into `text`, and returns its entries; `None` if it is damaged, or does not fit its name.
+fn decode<'a>(compressed: &[u8], text: &'a mut Vec<u8>, id: TimelineId, name: ObjectName) -> Option<Vec<&'a [u8]>> {
+    text.clear();
+    GzDecoder::new(compressed).read_to_end(text).ok()?;
     let lines = text.strip_prefix(header(id, name.first).as_bytes())?.strip_suffix(b"\n")?;
     let entries: Vec<&[u8]> = lines.split(|byte| *byte == b'\n').collect();
     (entries.len() as u64 == name.last - name.first + 1).then_some(entries)

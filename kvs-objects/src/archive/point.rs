@@ -1,29 +1,27 @@
-//! Finds the times to which an archive can restore a store, and what each shard replays for one of them. These
-//! functions have no effects.
+//! Finds the point that `--until` names, and what each shard replays for it. These functions have no effects.
 //!
-//! Invariants:
-//! * A time can be restored if the shards that have a base and a log for it own each slot exactly once. So a time
-//!   during a handover of slots is refused.
-//! * A run covers a time only if it has a later entry. All entries of that time are then in the archive.
+//! Invariant: if two points are plausible, none is chosen. The refusal names each in a form that `--until` takes.
 
-use kvs_protocol::archive::{Base, Event, Flush, Mark};
-use kvs_protocol::shards::Slots;
+use kvs_protocol::archive::{Base, Event, Flush};
+use kvs_protocol::termination::Refusal;
 
-use super::catalogue::{Catalogue, Run, Timeline};
+use super::catalogue::Catalogue;
+use super::history::Break;
 use super::layout::TimelineId;
+use super::records::Start;
+use super::spans::{Span, Spans};
 use super::time::{Until, Zone};
-use crate::shards::{self, own_each_slot_once};
+use super::timeline::Timeline;
 
 /// Flushes that follow each other within this time count as one. A client flushes one shard or database at a time.
 const SAME_FLUSH_MS: u64 = 10_000;
-
-/// A flush of one shard.
-type Flushed<'a> = (TimelineId, &'a Mark, Flush);
+/// A refusal names at most this many timelines of former data.
+const MAX_CHOICES: usize = 4;
 
 /// A state to which a store can be restored.
 #[derive(Debug, Clone)]
 pub struct Point {
-    /// The time.
+    /// The time of the wall clock.
     pub at: u64,
     /// Names this point for good, unlike `latest`.
     pub until: Until,
@@ -38,170 +36,210 @@ pub struct Point {
 pub struct Part {
     /// The log.
     pub timeline: TimelineId,
-    /// The backup to begin with.
-    pub base: Base,
-    /// The last entry before a flush. Without it, the replay ends at the time of the point.
-    pub last: Option<u64>,
+    /// The backups to begin with, newest first. There is at least one, and any of them gives the same state.
+    pub bases: Vec<Base>,
+    /// The replay ends after this entry.
+    pub last: u64,
+    /// The replay also ends before the first entry with a later time than this one.
+    pub until: u64,
 }
 
-/// A time in which one shard can be restored and has the same slots.
-struct Span<'a> {
-    id: TimelineId,
-    timeline: &'a Timeline,
-    run: Run,
-    times: std::ops::Range<u64>,
-    slots: &'a Slots,
+/// Why `--until` leads to no point, for programs and for users.
+type Refused = (Refusal, String);
+
+/// A flush of one shard.
+#[derive(Debug, Clone, Copy)]
+pub struct Flushed {
+    /// The log.
+    pub timeline: TimelineId,
+    /// The last entry before the flush.
+    index: u64,
+    /// The time of the wall clock.
+    pub at: u64,
+    /// What it has removed.
+    pub flush: Flush,
 }
 
 impl Catalogue {
-    /// The first and the last time of each stretch to which the store can be restored, oldest first.
+    /// The flushes, in the order of the shards, and then of their entries.
     #[must_use]
-    pub fn ranges(&self) -> Vec<(u64, u64)> {
+    pub fn flushes(&self) -> Vec<Flushed> {
+        let timelines = self.histories().flat_map(|history| history.0);
+        let marks = timelines.flat_map(|timeline| timeline.marks.iter().map(move |mark| (timeline, mark)));
+        let flushes = marks.filter_map(|(timeline, mark)| {
+            let (Event::Flush(flush), index) = (&mark.event, mark.index) else { return None };
+            Some(Flushed { timeline: timeline.id, index, at: timeline.wall_time(index, mark.at), flush: *flush })
+        });
+        flushes.collect()
+    }
+
+    /// If the present data does not continue the former data: the last time of the former data.
+    #[must_use]
+    pub fn former_data(&self) -> Option<u64> {
+        Some(self.last_break()?.former.first()?.last_time())
+    }
+
+    /// Finds the point that a user has asked for. A refusal has its times in `zone`.
+    pub fn resolve(&self, until: Until, zone: &Zone) -> Result<Point, Refused> {
         let spans = self.spans();
-        let mut borders: Vec<u64> = spans.iter().flat_map(|span| [span.times.start, span.times.end]).collect();
-        borders.sort_unstable();
-        borders.dedup();
-        let mut ranges: Vec<(u64, u64)> = Vec::new();
-        for pair in borders.windows(2).filter(|pair| is_whole(&covering(&spans, pair[0]))) {
-            match ranges.last_mut() {
-                Some((_, last)) if *last + 1 == pair[0] => *last = pair[1] - 1,
-                _ => ranges.push((pair[0], pair[1] - 1)),
-            }
+        Resolver { catalogue: self, ranges: spans.ranges(), spans, zone }.resolve(until)
+    }
+
+    fn last_break(&self) -> Option<Break<'_>> {
+        // A restore to fewer shards leaves the last timelines of the others behind.
+        let since = self.history(0).last().map_or(0, Timeline::first_time);
+        let is_in_use = |last: &&Timeline| last.id.shard == 0 || last.last_time() >= since;
+        self.histories().find_map(|history| history.last_break(history.last().filter(is_in_use)?))
+    }
+}
+
+struct Resolver<'a> {
+    catalogue: &'a Catalogue,
+    spans: Spans<'a>,
+    ranges: Vec<(u64, u64)>,
+    zone: &'a Zone,
+}
+
+impl Resolver<'_> {
+    fn resolve(&self, until: Until) -> Result<Point, Refused> {
+        if self.catalogue.timelines.is_empty() {
+            return Err(self.missing("there is no archive; check the path"));
         }
-        ranges
-    }
-
-    /// The first and the last time after the last range, if a hole keeps these writes from being restored.
-    #[must_use]
-    pub fn open_gap(&self) -> Option<(u64, u64)> {
-        let (end, last) = (self.ranges().last()?.1, self.last_time()?);
-        (!self.ends_at(&self.spans(), end)).then_some((end + 1, last))
-    }
-
-    /// The flushes of all shards, oldest first, each with its time.
-    #[must_use]
-    pub fn flushes(&self) -> Vec<Flushed<'_>> {
-        let marks = self.0.iter().flat_map(|(id, timeline)| timeline.marks.iter().map(move |mark| (*id, mark)));
-        let mut flushes: Vec<_> = marks
-            .filter_map(|(id, mark)| if let Event::Flush(flush) = mark.event { Some((id, mark, flush)) } else { None })
-            .collect();
-        flushes.sort_by_key(|(_, mark, _)| (mark.at, mark.index));
-        flushes
-    }
-
-    /// Finds the point that a user has asked for. The error names the nearest times that work, in `zone`.
-    pub fn resolve(&self, until: Until, zone: &Zone) -> Result<Point, String> {
-        let (spans, ranges) = (self.spans(), self.ranges());
-        let Some(&(_, end)) = ranges.last() else {
-            let cause = if self.0.is_empty() {
-                "there is no archive; check the path"
-            } else {
-                "it has no complete base with a log after it"
-            };
-            return Err(overlap(&spans, None).unwrap_or_else(|| cause.to_owned()));
-        };
         let (at, flushes) = match until {
-            Until::Time(at) => (at, Vec::new()),
-            Until::Latest => (self.open_gap().map_or(end, |(_, last)| last), Vec::new()),
+            Until::Time(at) => (self.check_time(at).map(|()| at)?, Vec::new()),
+            Until::Latest => (self.latest()?, Vec::new()),
             Until::LatestBy(by) => {
-                (ranges.iter().rfind(|(first, _)| *first <= by).map_or(by, |(_, last)| by.min(*last)), Vec::new())
+                (self.ranges.iter().rfind(|(first, _)| *first <= by).map_or(by, |(_, last)| by.min(*last)), Vec::new())
             }
-            Until::BeforeFlush(by) => self.last_flush(&spans, by).ok_or_else(|| self.no_flush(&ranges, zone))?,
+            Until::BeforeFlush(by) => self.last_flush(by).map(|flushes| (flushes[0].at, flushes))?,
         };
-        let owners = covering(&spans, at);
-        let part_of = |span: &&Span<'_>| {
-            let last = flushes.iter().find(|(id, ..)| *id == span.id).map(|(_, mark, _)| mark.index);
-            let fits = |(mark, _): &(&Mark, _)| mark.at <= at && last.is_none_or(|last| mark.index <= last);
-            Some(Part { timeline: span.id, base: span.timeline.bases_in(span.run).rfind(fits)?.1.clone(), last })
-        };
-        let Some(parts) = owners.iter().map(part_of).collect::<Option<Vec<_>>>().filter(|_| is_whole(&owners)) else {
-            return Err(overlap(&spans, Some(at)).unwrap_or_else(|| refusal(at, &ranges, zone)));
-        };
-        let flush = flushes.iter().map(|(.., flush)| *flush).reduce(|one, other| Flush {
+        let parts_of = |owners: Vec<_>| owners.into_iter().map(|span| part_of(span, at, &flushes)).collect();
+        let parts = self.spans.owners(at).and_then(parts_of).ok_or_else(|| self.uncovered(at))?;
+        let flush = flushes.iter().map(|flushed| flushed.flush).reduce(|one, other| Flush {
             database: one.database.filter(|_| one.database == other.database),
             keys: one.keys + other.keys,
         });
-        let until = flushes.last().map_or(Until::Time(at), |(_, mark, _)| Until::BeforeFlush(Some(mark.at)));
+        let until = match flushes.last() {
+            Some(last) => Until::BeforeFlush(Some(last.at)),
+            None => self.check_time(at).map_or(Until::LatestBy(at), |()| Until::Time(at)),
+        };
         Ok(Point { at, until, flush, parts })
     }
 
-    fn spans(&self) -> Vec<Span<'_>> {
-        let mut spans = Vec::new();
-        for (&id, timeline) in &self.0 {
-            for &run in &timeline.runs {
-                let Some((first, base)) = timeline.bases_in(run).next() else { continue };
-                let mut span = Span { id, timeline, run, times: first.at..run.at, slots: &base.slots };
-                for mark in timeline.marks.iter().filter(|mark| (first.index + 1..=run.last).contains(&mark.index)) {
-                    let Event::Slots(slots) = &mark.event else { continue };
-                    spans.push(Span { times: span.times.start..mark.at, ..span });
-                    span = Span { times: mark.at.max(span.times.start)..run.at, slots, ..span };
-                }
-                spans.push(span);
-            }
+    /// Refuses a time that has two states, or that may be of another store.
+    fn check_time(&self, at: u64) -> Result<(), Refused> {
+        let (Some(owners), time) = (self.spans.owners(at), self.zone.exact(at)) else { return Ok(()) };
+        if self.spans.overlap(at).is_some() {
+            let cause = format!("the store's clock has shown {time} twice; latest@{time} restores the second state");
+            return Err((Refusal::BackupAmbiguous, cause));
         }
-        spans.retain(|span| !span.times.is_empty());
-        spans
+        let second = owners.iter().find_map(|span| self.second_store(span.timeline));
+        second.map_or(Ok(()), |found| Err(self.choices(&found, Until::LatestBy(at))))
     }
 
-    /// The error for a flush without a mark.
-    fn no_flush(&self, ranges: &[(u64, u64)], zone: &Zone) -> String {
-        let flush = self.flushes().first().map(|(_, mark, _)| format!("its first one is at {}", zone.exact(mark.at)));
-        let gap = ranges.iter().nth_back(1).map(|(_, end)| format!("its last gap begins after {}", zone.exact(*end)));
-        format!("it has no such flush; {}", flush.or(gap).unwrap_or_else(|| "name a time".to_owned()))
+    /// The break at which the store of a timeline has taken the path from a store that ran beside it.
+    fn second_store<'t>(&'t self, timeline: &'t Timeline) -> Option<Break<'t>> {
+        let found = self.catalogue.history(timeline.id.shard).last_break(timeline);
+        found.filter(|found| matches!(found.start, Start::Beside | Start::Returned))
     }
 
-    /// The time of the newest entry.
-    fn last_time(&self) -> Option<u64> {
-        self.0.values().filter_map(|timeline| Some(timeline.runs.last()?.at.saturating_sub(1))).max()
+    fn latest(&self) -> Result<u64, Refused> {
+        let last = self.catalogue.histories().filter_map(|history| history.last()).map(Timeline::last_time).max();
+        let at = self.catalogue.latest().ok_or_else(|| self.uncovered(last.unwrap_or(0)))?;
+        self.catalogue.last_break().map_or(Ok(at), |found| Err(self.choices(&found, Until::LatestBy(at))))
     }
 
-    /// Whether all entries after `end` belong to runs that also cover `end`. Otherwise a hole hides newer writes.
-    fn ends_at(&self, spans: &[Span<'_>], end: u64) -> bool {
-        let is_in_use = |id, run| spans.iter().any(|it| (it.id, it.run) == (id, run) && it.times.contains(&end));
-        let last_runs = self.0.iter().filter_map(|(id, timeline)| Some((*id, *timeline.runs.last()?)));
-        last_runs.filter(|(_, run)| run.at > end + 1).all(|(id, run)| is_in_use(id, run))
-    }
-
-    /// The last flush up to the second of `by`: when it began, and its marks.
-    fn last_flush(&self, spans: &[Span<'_>], by: Option<u64>) -> Option<(u64, Vec<Flushed<'_>>)> {
-        let mut flushes = self.flushes();
-        flushes.retain(|(_, mark, _)| by.is_none_or(|by| mark.at / 1000 <= by / 1000));
-        let &(last_id, last, _) = flushes.last()?;
+    /// The last flush up to the second of `by`, and those that count as the same one, oldest first.
+    fn last_flush(&self, by: Option<u64>) -> Result<Vec<Flushed>, Refused> {
+        let mut flushes = self.catalogue.flushes();
+        flushes.retain(|flushed| by.is_none_or(|by| flushed.at / 1000 <= by / 1000));
+        // Without a time, the order of the log decides, because the clock may have been set back.
+        let of_shards = flushes.chunk_by(|one, next| by.is_none() && one.timeline.shard == next.timeline.shard);
+        let last = *of_shards.filter_map(<[_]>::last).max_by_key(|it| it.at).ok_or_else(|| self.no_flush())?;
+        let blind = self.catalogue.histories().flat_map(|history| Vec::from_iter(history.blind_times()));
+        if let Some(blind) = blind.filter(|time| (last.at..by.unwrap_or(u64::MAX)).contains(time)).min() {
+            let [blind, flush] = [blind, last.at].map(|time| self.zone.exact(time));
+            return Err((
+                Refusal::BackupAmbiguous,
+                format!(
+                    "its log is interrupted at {blind}, so it may lack the last flush; before-flush@{flush} restores the \
+                 data before the last flush that it has, and latest@{blind} the data before the interruption"
+                ),
+            ));
+        }
+        if let Some(found) = self.second_store(&self.catalogue.timelines[&last.timeline]).filter(|_| by.is_none()) {
+            return Err(self.choices(&found, Until::BeforeFlush(Some(last.at))));
+        }
         // A flush from before a restore is another one.
-        flushes.retain(|(id, ..)| *id == last_id || covering(spans, last.at).iter().any(|span| span.id == *id));
-        let together = flushes.chunk_by(|(_, one, _), (_, next, _)| next.at - one.at <= SAME_FLUSH_MS).next_back()?;
-        Some((together[0].1.at, together.to_vec()))
+        let owners = self.spans.owners(last.at).unwrap_or_default();
+        let is_owner = |id| id == last.timeline || owners.iter().any(|span| span.timeline.id == id);
+        flushes.retain(|flushed| flushed.at <= last.at && is_owner(flushed.timeline));
+        flushes.sort_by_key(|flushed| (flushed.at, flushed.index));
+        Ok(flushes.chunk_by(|one, next| next.at - one.at <= SAME_FLUSH_MS).next_back().unwrap_or(&[last]).to_vec())
+    }
+
+    /// The refusal for a point after a break. `asked` names that point.
+    fn choices(&self, Break { timeline, start, former }: &Break<'_>, asked: Until) -> Refused {
+        let choice = |former: &&Timeline| {
+            let (last, first) = (self.zone.exact(former.last_time()), self.zone.exact(former.first_time()));
+            format!("latest@{last} restores the former data (archived since {first}), ")
+        };
+        let former: String = former.iter().take(MAX_CHOICES).map(choice).collect();
+        let (start, time) = (start.describe(), self.zone.exact(timeline.first_time()));
+        (
+            Refusal::BackupAmbiguous,
+            format!("{start} at {time}; name one: {former}and {asked} the data after that start"),
+        )
+    }
+
+    /// The refusal for a flush without a mark.
+    fn no_flush(&self) -> Refused {
+        let first = self.catalogue.flushes().iter().map(|flushed| flushed.at).min();
+        let flush = first.map(|at| format!("its first one is at {}", self.zone.exact(at)));
+        let gap =
+            self.ranges.iter().nth_back(1).map(|it| format!("its last gap begins after {}", self.zone.exact(it.1)));
+        self.missing(&format!("it has no such flush; {}", flush.or(gap).unwrap_or_else(|| "name a time".to_owned())))
+    }
+
+    /// The refusal for a time outside of all ranges.
+    fn uncovered(&self, at: u64) -> Refused {
+        if let Some([one, other]) = self.spans.overlap(at).map(|both| both.map(|it| it.id)).filter(|it| it[0] != it[1])
+        {
+            let advice = "move one of them out of the archive";
+            return self.missing(&format!("two stores have written {one} and {other} at the same time; {advice}"));
+        }
+        let before = self.ranges.iter().map(|(_, last)| *last).rfind(|last| *last < at);
+        let after = self.ranges.iter().map(|(first, _)| *first).find(|first| *first > at);
+        let nearest: Vec<String> = before.into_iter().chain(after).map(|time| self.zone.exact(time)).collect();
+        let verb = match nearest.len() {
+            0 => return self.missing("it has no complete base with a log after it"),
+            1 => "time that works is",
+            _ => "times that work are",
+        };
+        self.missing(&format!(
+            "it does not cover {}; the nearest {verb} {}",
+            self.zone.exact(at),
+            nearest.join(" and ")
+        ))
+    }
+
+    fn missing(&self, cause: &str) -> Refused {
+        let damage = self.catalogue.damage.last().map(|damage| format!("; it can't use {damage}"));
+        (Refusal::TimeNotArchived, format!("{cause}{}", damage.unwrap_or_default()))
     }
 }
 
-/// The error for two groups of one shard that cover the same time; `at` is `None` for any time.
-fn overlap(spans: &[Span<'_>], at: Option<u64>) -> Option<String> {
-    let overlaps = |at| {
-        let owners = covering(spans, at);
-        let pair = owners.windows(2).find(|pair| pair[0].id.shard == pair[1].id.shard)?;
-        let [one, other] = [pair[0].id, pair[1].id].map(|id| format!("shard-{}-{}", id.shard, id.group));
-        Some(format!("two stores have written {one} and {other} at the same time; move one of them out of the archive"))
+/// What the shard of a span replays for the time `at`, or up to its first flush among `flushes`.
+fn part_of(span: &Span<'_>, at: u64, flushes: &[Flushed]) -> Option<Part> {
+    let Span { timeline, run, lead_ms, .. } = *span;
+    let (last, until) = match flushes.iter().find(|flushed| flushed.timeline.shard == timeline.id.shard) {
+        Some(flushed) if flushed.timeline != timeline.id => return None,
+        Some(flushed) => (flushed.index, u64::MAX),
+        None => (run.last, at + lead_ms),
     };
-    at.map_or_else(|| spans.iter().find_map(|span| overlaps(span.times.start)), overlaps)
-}
-
-/// The spans with slots at a time, in the order of their shards.
-fn covering<'s, 'a>(spans: &'s [Span<'a>], at: u64) -> Vec<&'s Span<'a>> {
-    spans.iter().filter(|span| span.times.contains(&at) && !span.slots.is_empty()).collect()
-}
-
-fn is_whole(owners: &[&Span<'_>]) -> bool {
-    let parts = owners.iter().map(|span| shards::Part { shard: span.id.shard, slots: span.slots.clone() });
-    own_each_slot_once(&parts.collect::<Vec<_>>())
-}
-
-/// The error for a time outside of all ranges.
-fn refusal(at: u64, ranges: &[(u64, u64)], zone: &Zone) -> String {
-    let before = ranges.iter().map(|(_, last)| *last).rfind(|last| *last < at);
-    let after = ranges.iter().map(|(first, _)| *first).find(|first| *first > at);
-    let nearest: Vec<String> = before.into_iter().chain(after).map(|time| zone.exact(time)).collect();
-    let verb = if nearest.len() == 1 { "time that works is" } else { "times that work are" };
-    format!("it does not cover {}; the nearest {verb} {}", zone.exact(at), nearest.join(" and "))
+    let fitting = timeline.bases_in(run).rev().filter(|(mark, _)| mark.at <= until && mark.index <= last);
+    let bases: Vec<Base> = fitting.map(|(_, base)| base.clone()).collect();
+    (!bases.is_empty()).then_some(Part { timeline: timeline.id, bases, last, until })
 }
 
 impl Point {

@@ -71,11 +71,15 @@ fn flush(index: u64) -> (u64, Event) {
 }
 
 fn catalogue(timelines: Vec<(u32, Timeline)>) -> Catalogue {
-    Catalogue((0..).zip(timelines).map(|(group, (shard, timeline))| (TimelineId { shard, group }, timeline)).collect())
+    let named = (0..).zip(timelines).map(|(group, (shard, timeline))| {
+        let id = TimelineId { shard, group, branch: 0 };
+        (id, Timeline { id, ..timeline })
+    });
+    Catalogue { timelines: named.collect(), damage: Vec::new() }
 }
 
 fn resolve(catalogue: &Catalogue, until: Until) -> Result<Point, String> {
-    catalogue.resolve(until, &Zone::named("UTC").unwrap())
+    catalogue.resolve(until, &Zone::named("UTC").unwrap()).map_err(|(_, text)| text)
 }
 
 #[test]
@@ -83,8 +87,8 @@ fn a_hole_is_a_gap_until_the_next_base_and_hides_no_write_from_latest() {
     let (runs, all) = ([(10, 15), (12, 20), (31, 50)], "0-16383");
     let archive = catalogue(vec![(0, timeline(&runs, vec![base(11, all), base(18, all), base(40, all)]))]);
     assert_eq!(archive.ranges(), [(11_000, 19_999), (40_000, 49_999)]);
-    assert_eq!(resolve(&archive, Until::Time(17_999)).unwrap().parts[0].base.from, 10);
-    assert_eq!(resolve(&archive, Until::Time(18_000)).unwrap().parts[0].base.from, 17);
+    assert_eq!(resolve(&archive, Until::Time(17_999)).unwrap().parts[0].bases[0].from, 10);
+    assert_eq!(resolve(&archive, Until::Time(18_000)).unwrap().parts[0].bases[0].from, 17);
     assert_eq!(resolve(&archive, Until::Latest).unwrap().until, Until::Time(49_999));
     assert_eq!(resolve(&archive, Until::LatestBy(35_000)).unwrap().until, Until::Time(19_999));
     assert_eq!(resolve(&archive, Until::LatestBy(45_000)).unwrap().until, Until::Time(45_000));
@@ -107,7 +111,7 @@ fn shards_are_restored_only_while_they_own_each_slot_once() {
     assert_eq!(resolve(&archive, Until::Latest).unwrap().at, 79_999);
 
     let point = resolve(&archive, Until::BeforeFlush(None)).unwrap();
-    assert_eq!(point.parts.iter().map(|part| part.last).collect::<Vec<_>>(), [Some(60), Some(61)]);
+    assert_eq!(point.parts.iter().map(|part| part.last).collect::<Vec<_>>(), [60, 61]);
     assert_eq!((point.flush.unwrap().keys, resolve(&archive, point.until).unwrap().at), (10, 60_000));
     assert_eq!(resolve(&archive, Until::BeforeFlush(Some(59_000))).unwrap().at, 40_000);
 }

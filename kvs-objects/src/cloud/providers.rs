@@ -15,6 +15,7 @@ use rustls::RootCertStore;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 
+use super::key_files::{self, KeyFiles};
 use super::service::Service;
 use super::transport::Transport;
 use crate::error::InvalidLocation;
@@ -60,7 +61,10 @@ pub(super) fn service(scheme: &str, name: &str) -> Result<Service, InvalidLocati
     Ok(service)
 }
 
-fn s3(builder: AmazonS3Builder) -> object_store::Result<Service> {
+fn s3(mut builder: AmazonS3Builder) -> object_store::Result<Service> {
+    if let Some(directory) = variable(key_files::VARIABLE) {
+        builder = builder.with_credentials(Arc::new(KeyFiles(directory.into())));
+    }
     let store = builder.clone().build()?;
     let credentials = Arc::clone(store.credentials());
     let with_checksums =

@@ -17,6 +17,8 @@ use serde_json::json;
 use super::data_dir::{DataDirArguments, require_kvs};
 use super::result::{Verdict, succeed, to_json};
 use crate::data_dir::in_place::{self, InPlace};
+#[cfg(feature = "replication")]
+use crate::data_dir::last_writes::LastWrites;
 use crate::data_dir::replay::Replayed;
 use crate::data_dir::restored::{MARKER_NAME, Outcome, RestoreRequest, point_of};
 use crate::error::ServerError;
@@ -46,6 +48,10 @@ pub struct Restore {
     /// a server serves the restored data
     #[arg(long)]
     replace: bool,
+
+    /// With --replace, the store's archive, which first gets the writes that it lacks [default: --from, with --until]
+    #[arg(long, value_name = "DIR", env = "KVS_RESTORE_ARCHIVE", hide_env_values = true)]
+    archive: Option<PathBuf>,
 
     /// Do only one step of --replace. `kubectl kvs restore` does each step on all shards before the next one
     #[arg(long, hide = true, requires = "replace")]
@@ -147,7 +153,15 @@ impl Restore {
         if self.only.is_none() {
             in_place::require_store(data_dir)?;
         }
+        // The later steps have no access to the source.
+        let source = self.until.and(Some(&self.from)).filter(|_| self.only.is_none_or(|step| step == Step::Prepare));
+        #[cfg_attr(not(feature = "replication"), expect(unused_variables, reason = "only a member has a log"))]
+        let archive = self.archive.as_ref().or(source).map(|archive| locate(archive)).transpose()?;
+        #[cfg(feature = "replication")]
+        let last_writes = LastWrites::archive(data_dir, archive.as_ref());
         let in_place = InPlace::lock(data_dir)?;
+        #[cfg(feature = "replication")]
+        last_writes.check(self.until)?;
         match self.only {
             Some(Step::Swap) => return in_place.swap().map(|()| "the restored data is in place".to_owned()),
             Some(Step::Empty) => return in_place.set_aside().map(|()| "the data was set aside".to_owned()),
@@ -155,6 +169,8 @@ impl Restore {
         }
         let beside = in_place.prepare()?;
         let line = self.restore(&beside, data_dir).inspect_err(|_| drop(std::fs::remove_dir_all(&beside)))?;
+        #[cfg(feature = "replication")]
+        last_writes.record_in(&beside)?;
         if self.only.is_some() {
             return Ok(line);
         }
@@ -171,7 +187,7 @@ impl Restore {
     /// Fills the directory `to`, which will be the data directory `data_dir`. Returns the line to print.
     fn restore(&self, to: &Path, data_dir: &Path) -> Result<String, ServerError> {
         let (sha256, store, name) = (self.sha256.as_deref(), self.store.as_deref(), data_dir.display());
-        let from = Location::parse(&self.from).map_err(|error| ServerError::Configuration(error.to_string()))?;
+        let from = locate(&self.from)?;
         let (newest, until, from_store, shard) = (self.newest, self.until, self.from_store.as_deref(), self.shard);
         let request = RestoreRequest { from: &from, newest, until, from_store, to, sha256, store, shard };
         let Some(Outcome { backup, shards, totals, point, replayed }) = request.run()? else {
@@ -211,6 +227,10 @@ impl Restore {
             let _ = std::fs::write(file, format!("{}\n", to_json(choice)));
         }
     }
+}
+
+fn locate(argument: &Path) -> Result<Location, ServerError> {
+    Location::parse(argument).map_err(|error| ServerError::Configuration(error.to_string()))
 }
 
 fn describe(point: &Point, Replayed { entries, keys, expired_keys }: Replayed) -> String {

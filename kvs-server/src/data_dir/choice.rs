@@ -20,10 +20,10 @@ pub(super) struct Choice {
     pub(super) location: Location,
     /// The shards that have a part in it; empty for a store without shards.
     pub(super) shards: Vec<u32>,
-    /// The ordinary backup that this shard restores; `None` if the shard starts empty.
+    /// The ordinary backup that this shard restores; `None` if the shard starts empty, and for an archive.
     pub(super) part: Option<(Location, Checksums)>,
     pub(super) point: Option<Point>,
-    /// The entries that follow `part`.
+    /// The bases and the entries of this shard in an archive.
     pub(super) log: Option<Log>,
 }
 
@@ -50,22 +50,20 @@ impl Choice {
             catalogue.of_store(store).map_err(|cause| refused(Refusal::BackupAmbiguous, "choose a backup", cause))?;
         let point = catalogue
             .resolve(until, &Zone::local())
-            .map_err(|cause| refused(Refusal::TimeNotArchived, "go back with the archive", cause))?;
+            .map_err(|(refusal, cause)| refused(refusal, "go back with the archive", cause))?;
         let shards = point.shards();
         if shard.is_none() && !shards.is_empty() {
             return Err(Source::needs_shard(target, &shards));
         }
         let own = point.parts.iter().find(|part| part.timeline.shard == shard.unwrap_or(0));
-        let log =
-            own.map(|part| Log { directory: Directory::new(target, part.timeline), part: part.clone(), at: point.at });
-        let base = log.as_ref().map(|log| Source::open(log.directory.base(log.part.base.from), None)?.part(None));
-        Ok(Self { location: target.clone(), shards, part: base.transpose()?.flatten(), point: Some(point), log })
+        let log = own.map(|part| Log { directory: Directory::new(target, part.timeline), part: part.clone() });
+        Ok(Self { location: target.clone(), shards, part: None, point: Some(point), log })
     }
 
     /// The size of the part, in bytes; 0 if it can't be listed.
     pub(super) fn bytes(&self) -> u64 {
         let files = self.part.iter().flat_map(|(part, _)| part.list().unwrap_or_default());
-        files.filter_map(|entry| entry.file).map(|file| file.bytes).sum()
+        files.filter_map(|entry| entry.file).map(|file| file.bytes).chain(self.log.iter().map(Log::bytes)).sum()
     }
 }
 

@@ -1,4 +1,4 @@
-//! Restores a backup from a bucket. The engine reads the objects through `BucketStorage`, and copies and checks them as
+//! Copies and checks the files of a backup. The engine reads the objects of a bucket through `BucketStorage`, and copies and checks them as
 //! it does for a directory. The SHA-256 checksums are then compared with the copy, so the data is downloaded only once.
 //!
 //! Invariant: only the engine creates files, and it refuses names that contain a path.
@@ -19,6 +19,10 @@ use crate::error::ServerError;
 
 /// Restores `backup` into the directory `scratch`, and checks every byte.
 pub(super) fn restore(backup: &Location, checksums: &Checksums, scratch: &Path) -> Result<Restored, ServerError> {
+    if let Location::Local(path) = backup {
+        verify(backup, checksums, |name| backup.join(name))?;
+        return Ok(kvs_engine::backup::restore(path, scratch)?);
+    }
     // Check the file list first, because it decides which files are created. It is the only file that is not copied.
     let (mut list, mut others) = (Checksums::default(), checksums.clone());
     list.0.extend(others.0.remove_entry(LIST_NAME));

@@ -1,21 +1,23 @@
-//! Applies the log of an archive to its restored base.
+//! Restores a base of an archive, and applies the log to it.
 //!
 //! Invariant: a replay succeeds only if it has reached its last entry, or has seen an entry after its time.
 
+use std::fs;
 use std::path::Path;
 
+use kvs_engine::backup::Restored;
 use kvs_objects::archive::{Directory, Part};
+use kvs_protocol::archive::Base;
 use serde::Serialize;
 
+use super::download;
+use super::parts::Source;
 use crate::error::ServerError;
 
 /// The entries that one shard replays.
-#[cfg_attr(not(feature = "replication"), expect(dead_code, reason = "only a server with replication replays a log"))]
 pub(super) struct Log {
     pub(super) directory: Directory,
     pub(super) part: Part,
-    /// The time of the restore point.
-    pub(super) at: u64,
 }
 
 /// The result of a replay.
@@ -30,19 +32,41 @@ pub(crate) struct Replayed {
 }
 
 impl Log {
+    /// The size of the newest base, in bytes.
+    pub(super) fn bytes(&self) -> u64 {
+        self.part.bases.first().map_or(0, |base| base.bytes)
+    }
+
+    /// Fills a directory from the newest base that is sound. If none is, the error is that of the newest one.
+    pub(super) fn restore(&self, scratch: &Path) -> Result<(Restored, Replayed), ServerError> {
+        let mut first_error = None;
+        for base in &self.part.bases {
+            let copied = Source::open(self.directory.base(base.from), None).and_then(|source| {
+                let (backup, checksums) = source.part(None)?.expect("a whole backup is its own part");
+                download::restore(&backup, &checksums, scratch)
+            });
+            match copied {
+                Ok(restored) => return Ok((restored, self.replay(base, scratch)?)),
+                Err(error) => first_error = first_error.or(Some(error)),
+            }
+            // The next attempt reports a file that is left.
+            fs::read_dir(scratch).into_iter().flatten().flatten().for_each(|file| drop(fs::remove_file(file.path())));
+        }
+        Err(first_error.expect("a part has a base"))
+    }
+
     /// Replays the entries onto the store in a directory.
     #[cfg(feature = "replication")]
-    pub(super) fn replay(&self, store: &Path) -> Result<Replayed, ServerError> {
+    fn replay(&self, base: &Base, store: &Path) -> Result<Replayed, ServerError> {
         use kvs_objects::archive::{read_log, time};
 
-        let Self { directory, part: Part { timeline, base, last }, at } = self;
+        let (directory, Part { timeline, last, until, .. }) = (&self.directory, self.part.clone());
         let damaged = |reason| ServerError::DamagedBackup { file: directory.location.shown(), reason };
         let mut replay = kvs_raft::Replay::open(store)?;
         let first = replay.last();
         if first.group != timeline.group || first.index < base.from {
             return Err(damaged(format!("the base {} is not the one that its mark describes", base.from)));
         }
-        let (until, last) = last.map_or((*at, u64::MAX), |last| (u64::MAX, last));
         let apply = |entries: &[&[u8]]| {
             for entry in entries {
                 if replay.last().index >= last || !replay.apply(entry, until)? {
@@ -52,17 +76,21 @@ impl Log {
             replay.write_out();
             Ok::<_, kvs_engine::Error>(replay.last().index < last)
         };
-        read_log(directory, (first.index, base.from_at), apply).map_err(|error| match error.kind() {
-            std::io::ErrorKind::InvalidData => damaged(error.to_string()),
-            _ => ServerError::io(format!("cannot read {}", directory.location), error),
-        })??;
+        if first.index < last {
+            read_log(directory, (first.index, base.from_at, base.lead_ms), apply).map_err(|error| {
+                match error.kind() {
+                    std::io::ErrorKind::InvalidData => damaged(error.to_string()),
+                    _ => ServerError::io(format!("cannot read {}", directory.location), error),
+                }
+            })??;
+        }
         let entries = replay.last().index - first.index;
         let kvs_raft::Replayed { keys, expired_keys } = replay.finish(time::now())?;
         Ok(Replayed { entries, keys, expired_keys })
     }
 
     #[cfg(not(feature = "replication"))]
-    pub(super) fn replay(&self, _store: &Path) -> Result<Replayed, ServerError> {
+    fn replay(&self, _base: &Base, _store: &Path) -> Result<Replayed, ServerError> {
         Err(ServerError::Configuration("this server was built without replication, which --until needs".into()))
     }
 }

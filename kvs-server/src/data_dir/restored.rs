@@ -195,15 +195,11 @@ impl RestoreRequest<'_> {
         id: String,
     ) -> Result<(Option<Restored>, Option<Replayed>), ServerError> {
         let failed = failed("cannot write into", scratch);
-        let restored = match &choice.part {
-            Some((backup @ Location::Local(path), checksums)) => {
-                checksums::verify(backup, checksums, |name| backup.join(name))?;
-                Some(kvs_engine::backup::restore(path, scratch)?)
-            }
-            Some((backup, checksums)) => Some(download::restore(backup, checksums, scratch)?),
-            None => RealStorage::create(scratch).map(|_| None).map_err(&failed)?,
+        let (restored, replayed) = match (&choice.part, &choice.log) {
+            (Some((backup, checksums)), _) => (Some(download::restore(backup, checksums, scratch)?), None),
+            (None, Some(log)) => Some(log.restore(scratch)?).unzip(),
+            (None, None) => RealStorage::create(scratch).map(|_| (None, None)).map_err(&failed)?,
         };
-        let replayed = choice.log.as_ref().map(|log| log.replay(scratch)).transpose()?;
         if let Some(store) = self.store.filter(|_| restored.is_some()) {
             // The data goes to a different store, which needs its own ids.
             if_exists(fs::remove_file(scratch.join(IDENTITY_NAME))).map_err(&failed)?;

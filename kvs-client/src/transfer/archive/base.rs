@@ -1,18 +1,22 @@
 //! Makes the *bases* of an archive: ordinary backups of one shard, each with a mark that places it in the log.
 //!
-//! Invariant: a backup is made between two reads of the position, so it has all entries up to the first position, and
-//! none after the second.
+//! Invariants:
+//! * A backup is made between two reads of the position, so it has all entries up to the first position, and none after
+//!   the second.
+//! * One thread makes the bases of all shards in turn, because an upload takes up to 50 MiB of memory.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use kvs_objects::Location;
-use kvs_objects::archive::{Timeline, TimelineId};
+use kvs_objects::archive::{Item, Timeline};
 use kvs_objects::origin::{Origin, whole_store};
 use kvs_protocol::archive::{Base, Event, LogRequest, Mark};
+use tokio::sync::{mpsc, oneshot};
 
-use super::page;
-use super::state::State;
-use super::write::put_mark;
+use super::members::Members;
+use super::page::{self, Position};
+use super::state::{State, in_thread};
 use crate::connection::session::Session;
 use crate::error::{Error, cannot_read};
 use crate::output::print_info;
@@ -33,32 +37,65 @@ pub(super) fn is_due(timeline: &Timeline, keep: Duration, now: u64) -> bool {
     })
 }
 
+/// The queue of the bases to make. Each shard has at most one request in it.
+#[derive(Clone)]
+pub(super) struct Bases(mpsc::UnboundedSender<(Request, oneshot::Sender<()>)>);
+
+struct Request {
+    /// An entry that the backup will have.
+    from: Position,
+    session: Session,
+    /// The named address of the shard.
+    name: String,
+}
+
+impl Bases {
+    /// Starts the thread.
+    pub(super) fn start(state: Arc<State>) -> Result<Self, Error> {
+        let (queue, mut requests) = mpsc::unbounded_channel::<(Request, oneshot::Sender<()>)>();
+        in_thread(async move || {
+            while let Some((request, done)) = requests.recv().await {
+                let task = format!("base of shard {}", request.from.id.shard);
+                let error = make(&state, request).await.err();
+                if error.is_some() {
+                    // The shard repeats its request only after this pause.
+                    let pause = tokio::time::sleep(state.idle_period() / 2);
+                    tokio::spawn(async {
+                        pause.await;
+                        drop(done);
+                    });
+                }
+                state.report(&task, error);
+            }
+        })?;
+        Ok(Self(queue))
+    }
+
+    /// Asks for a base. The channel closes when the shard may ask again.
+    pub(super) fn request(&self, from: Position, members: &Members) -> oneshot::Receiver<()> {
+        let (done, receiver) = oneshot::channel();
+        let _ = self.0.send((Request { from, session: members.for_backup(), name: members.name() }, done));
+        receiver
+    }
+}
+
 /// Makes a base, and prints it.
-pub(super) async fn make(state: &State, shard: u32, session: &mut Session) -> Result<(), Error> {
-    let before = page::fetch(session, LogRequest::default(), |_| ()).await?;
-    let id = TimelineId { shard, group: before.head.group };
-    let location = state.directory(id).base(before.head.index);
+async fn make(state: &State, Request { from, mut session, name }: Request) -> Result<(), Error> {
+    let (shard, location) = (from.id.shard, state.directory(from.id).base(from.index));
     if let Location::Local(path) = &location {
         directory::make_parents(path)?;
     }
-    let bytes = backup::download_one(session, &location).await?.bytes;
-    let after = page::fetch(session, LogRequest::default(), |_| ()).await?;
-    if after.head.group != id.group {
-        return Err(Error::Data("the store was restored during its backup".to_owned()));
+    let bytes = backup::download_one(&mut session, &location).await?.bytes;
+    let after = page::fetch(&mut session, LogRequest { after: Some(from.entry()), progress: None }, |_| ()).await?;
+    if !from.is_in(&after) {
+        return Err(Error::Data("the store got other data during its backup".to_owned()));
     }
     let Origin { store, store_id, .. } =
         Origin::of(&location).map_err(|error| cannot_read(location.shown(), &error))?;
     let store = store.map(|store| whole_store(&store, shard).to_owned());
-    let base = Base {
-        from: before.head.index,
-        from_at: before.head_at,
-        slots: after.slots,
-        bytes,
-        store,
-        store_id,
-        ..Base::default()
-    };
-    put_mark(state, id, Mark { index: after.head.index, at: after.head_at, event: Event::Base(base) })?;
+    let (slots, lead_ms, addresses) = (after.slots, after.lead_ms, state.addresses(&name));
+    let base = Base { from: from.index, from_at: from.at, slots, bytes, store, store_id, lead_ms, addresses };
+    state.put(from.id, Item::Mark(Mark { index: after.head.index, at: after.head_at, event: Event::Base(base) }))?;
     print_info(&format!("shard {shard}: made the base {location} of {bytes} bytes"));
     Ok(())
 }

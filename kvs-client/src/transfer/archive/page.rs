@@ -1,12 +1,47 @@
 //! Asks a member for a page of its Raft log.
 
-use kvs_protocol::archive::{ENTRIES_FILE, LogRequest, Page};
+use kvs_objects::archive::TimelineId;
+use kvs_objects::origin::whole_store;
+use kvs_protocol::archive::{ENTRIES_FILE, EntryName, LogRequest, Page};
 use kvs_protocol::maintenance::Maintenance;
 use kvs_protocol::{BackupPart, ErrorCode, WireError};
 
 use crate::connection::session::Session;
 use crate::error::Error;
 use crate::transfer::backup::stream;
+
+/// An entry of a timeline.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Position {
+    pub(super) id: TimelineId,
+    pub(super) index: u64,
+    pub(super) at: u64,
+    /// `None` if the content is unknown.
+    pub(super) crc32c: Option<u32>,
+}
+
+impl Position {
+    pub(super) const fn of_head(id: TimelineId, page: &Page) -> Self {
+        Self { id, index: page.head.index, at: page.head_at, crc32c: page.head_crc32c }
+    }
+
+    pub(super) const fn entry(&self) -> EntryName {
+        EntryName { group: self.id.group, index: self.index }
+    }
+
+    /// Whether the page after this entry is of the same log. A disk that was put back has a shorter log, or another
+    /// entry at this index.
+    pub(super) fn is_in(&self, page: &Page) -> bool {
+        page.head.group == self.id.group
+            && page.head.index >= self.index
+            && self.crc32c.zip(page.after_crc32c).is_none_or(|(known, found)| known == found)
+    }
+}
+
+/// The name of the whole store of a page.
+pub(super) fn store(page: &Page, shard: u32) -> Option<&str> {
+    page.store.as_deref().map(|store| whole_store(store, shard))
+}
 
 /// Passes the bytes of the entries to `write`, and returns their description.
 pub(super) async fn fetch(

@@ -3,20 +3,21 @@
 //! Invariants:
 //! * The newest base before that time stays, with everything after it. The bases after a flush are empty and valid, so
 //!   their number says nothing.
-//! * The timelines of other data stay. They may be the last copy of a store that has started empty.
+//! * Only the timelines that the running store has continued or replaced are deleted. Another one may be the last copy
+//!   of a store that has started empty.
 //! * A base is deleted before its log.
 
+use std::fs;
 use std::time::Duration;
 
 use kvs_objects::Location;
-use kvs_objects::archive::{Catalogue, Directory, Timeline, TimelineId, time};
-use kvs_protocol::archive::{Base, Event};
+use kvs_objects::archive::{Catalogue, Directory, Timeline, time};
 use kvs_protocol::shards::Slots;
 
 use super::state::State;
-use super::write::delete;
-use crate::error::{Error, cannot_read};
-use crate::transfer::backup;
+use crate::error::{Error, cannot_read, cannot_write};
+use crate::output::print_info;
+use crate::transfer::{backup, files};
 
 /// The longest time between two listings.
 const MAX_INTERVAL: Duration = Duration::from_hours(1);
@@ -29,12 +30,9 @@ const TASK: &str = "listing";
 pub(super) async fn run(state: &State) {
     loop {
         let listed = state.list();
-        // Nothing is archived before the first listing, and a failed deletion can wait.
-        let pause = listed.as_ref().map_or(state.interval, |(catalogue, _)| pause_after(state, catalogue));
-        match listed.and_then(|(catalogue, running)| clean_up(state, &catalogue, &running)) {
-            Ok(()) => state.succeed(TASK),
-            Err(error) => state.fail(TASK, &error),
-        }
+        // A failed deletion can wait.
+        let pause = listed.as_ref().map_or(state.interval, |catalogue| pause_after(state, catalogue));
+        state.report(TASK, listed.and_then(|catalogue| clean_up(state, &catalogue, &state.running())).err());
         tokio::time::sleep(pause).await;
     }
 }
@@ -45,49 +43,56 @@ fn pause_after(state: &State, catalogue: &Catalogue) -> Duration {
     by_cost.min(MAX_INTERVAL).min(state.keep / 4).max(state.interval)
 }
 
-fn clean_up(state: &State, catalogue: &Catalogue, running: &[TimelineId]) -> Result<(), Error> {
+fn clean_up(state: &State, catalogue: &Catalogue, running: &[Timeline]) -> Result<(), Error> {
+    let Some(catalogue) = running.first().map(|own| catalogue.named(own.store())) else { return Ok(()) };
     // A dead store must not lose its archive, and neither must one whose archiver has a wrong clock.
-    let Some(&(_, end)) = catalogue.ranges().last() else { return Ok(()) };
-    let oldest = end.min(time::now()).saturating_sub(u64::try_from(state.keep.as_millis()).unwrap_or(u64::MAX));
+    let keep_ms = u64::try_from(state.keep.as_millis()).unwrap_or(u64::MAX);
+    let oldest = catalogue.end().unwrap_or(0).min(time::now()).saturating_sub(keep_ms);
+    let is_running = |timeline: &Timeline| running.iter().any(|own| own.id == timeline.id);
+    // A shard that was removed has given away its slots.
+    let is_own = |last: &&Timeline| is_running(last) || last.slots_at(u64::MAX).is_some_and(Slots::is_empty);
+    let own = catalogue.histories().filter_map(|history| Some(history.lineage(history.last().filter(is_own)?.id)));
     let mut has_deleted = false;
-    for (id, timeline) in catalogue.0.iter().filter(|(id, _)| is_own(catalogue, running, **id)) {
-        if let Some(needed) = first_needed(timeline, running.contains(id), oldest) {
-            has_deleted |= delete_before(&state.directory(*id), timeline, needed)?;
+    for timeline in own.flatten() {
+        let directory = state.directory(timeline.id);
+        if !is_running(timeline) && timeline.last_time() < oldest {
+            delete_whole(&directory)?;
+            print_info(&format!("deleted {}, which is older than --keep", timeline.id));
+            has_deleted = true;
+        } else if let Some(from) = first_needed(timeline, oldest, keep_ms)
+            && delete_before(&directory, from)?
+        {
+            print_info(&format!("deleted the entries of {} up to {from}, which are older than --keep", timeline.id));
+            has_deleted = true;
         }
     }
-    if has_deleted { state.list().map(drop) } else { Ok(()) }
+    if has_deleted {
+        state.list()?;
+    }
+    running.iter().try_for_each(|own| state.end_predecessors(own.id))
 }
 
-/// Whether a timeline has the data of the running store. A restore in place keeps the store's id.
-fn is_own(catalogue: &Catalogue, running: &[TimelineId], id: TimelineId) -> bool {
-    let last_base = |id: &TimelineId| Some(catalogue.0.get(id)?.bases().next_back()?.1);
-    let Some(own) = last_base(&id) else { return false };
-    match running.iter().find(|running| running.shard == id.shard) {
-        Some(running) => last_base(running).is_some_and(|base| base.store_id == own.store_id),
-        // A shard that was removed has given away its slots.
-        None => {
-            let timeline = &catalogue.0[&id];
-            let slots = timeline.marks.iter().rev().find_map(|mark| match &mark.event {
-                Event::Slots(slots) | Event::Base(Base { slots, .. }) => Some(slots),
-                Event::Flush(_) => None,
-            });
-            slots.is_some_and(Slots::is_empty) && running.iter().filter_map(last_base).any(|it| it.store == own.store)
-        }
-    }
-}
-
-/// The `from` of the first base that a restore to the time `oldest` needs; `None` if everything is needed.
-fn first_needed(timeline: &Timeline, is_running: bool, oldest: u64) -> Option<u64> {
-    if !is_running && timeline.runs.last().is_none_or(|run| run.at < oldest) {
-        return Some(u64::MAX);
-    }
+/// The `from` of the first base that a restore to the time `oldest` needs; `None` if everything is needed. It must be
+/// old enough by the wall clock and by the times of the entries, because either may have jumped.
+fn first_needed(timeline: &Timeline, oldest: u64, keep_ms: u64) -> Option<u64> {
+    let oldest_entry = timeline.runs.last()?.at.saturating_sub(keep_ms);
     let mut usable = timeline.runs.iter().flat_map(|run| timeline.bases_in(*run));
-    usable.rfind(|(mark, _)| mark.at <= oldest).map(|(_, base)| base.from)
+    let old = usable.rfind(|(mark, _)| timeline.wall_time(mark.index, mark.at) <= oldest && mark.at <= oldest_entry);
+    old.map(|(_, base)| base.from)
+}
+
+/// Deletes a timeline. `BEGIN` is last, so that the next listing finds what an interruption has left.
+fn delete_whole(directory: &Directory) -> Result<(), Error> {
+    delete_before(directory, u64::MAX)?;
+    for entry in directory.location.list().unwrap_or_default().iter().filter(|entry| entry.file.is_none()) {
+        delete(&directory.location.join(&entry.name), std::iter::empty())?;
+    }
+    delete(&directory.location, [directory.end().name(), directory.begin().name()].into_iter())
 }
 
 /// Deletes the bases before the one with the entries up to `from`, and the log that only they need. Returns whether
 /// there was any.
-fn delete_before(directory: &Directory, timeline: &Timeline, from: u64) -> Result<bool, Error> {
+fn delete_before(directory: &Directory, from: u64) -> Result<bool, Error> {
     let unreadable = |error| cannot_read(directory.location.shown(), &error);
     let mut bases: Vec<u64> = directory.bases().map_err(unreadable)?.into_iter().map(|(from, _)| from).collect();
     bases.sort_unstable();
@@ -103,8 +108,19 @@ fn delete_before(directory: &Directory, timeline: &Timeline, from: u64) -> Resul
             break;
         }
     }
-    let marks: Vec<_> =
-        timeline.marks.iter().filter(|mark| mark.index <= from).map(|mark| directory.mark(mark)).collect();
+    let old = directory.marks().map_err(unreadable)?.into_iter().filter(|(index, _)| *index <= from);
+    let marks: Vec<_> = old.map(|(index, kind)| directory.mark(index, kind)).collect();
     marks.first().into_iter().try_for_each(|first| delete(&first.parent(), marks.iter().map(Location::name)))?;
     Ok(has_deleted)
+}
+
+/// Deletes some objects of a directory, and the directory if it is empty then.
+fn delete(directory: &Location, mut names: impl Iterator<Item = String>) -> Result<(), Error> {
+    let deleted = match directory {
+        Location::Local(path) => {
+            names.try_for_each(|name| files::remove(&path.join(name))).map(|()| drop(fs::remove_dir(path)))
+        }
+        Location::Remote(object) => object.bucket.delete(&names.map(|name| object.key_of(&name)).collect::<Vec<_>>()),
+    };
+    deleted.map_err(|error| cannot_write(directory.shown(), &error))
 }

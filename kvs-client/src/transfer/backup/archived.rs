@@ -3,7 +3,7 @@
 
 use kvs_objects::Location;
 use kvs_objects::archive::time::Zone;
-use kvs_objects::archive::{Catalogue, Timeline, Until};
+use kvs_objects::archive::{Begin, Catalogue, Start, Timeline, TimelineId, Until};
 use kvs_objects::origin::Wanted;
 use kvs_protocol::archive::Flush;
 use kvs_protocol::termination::Refusal;
@@ -23,6 +23,28 @@ pub(crate) struct Summary {
     #[serde(skip_serializing_if = "Option::is_none")]
     open_gap_ms: Option<(u64, u64)>,
     flushes: Vec<ListedFlush>,
+    #[serde(default)]
+    starts: Vec<ListedStart>,
+    /// The objects that can't be used.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    damage: Vec<String>,
+}
+
+/// The start of a timeline that follows another one.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct ListedStart {
+    at_ms: u64,
+    timeline: TimelineId,
+    start: Start,
+    keys: u64,
+}
+
+impl ListedStart {
+    fn of(timeline: &Timeline) -> Option<Self> {
+        let &Begin { at, start, keys, .. } = timeline.begin.as_ref()?;
+        Some(Self { at_ms: at, timeline: timeline.id, start, keys })
+    }
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -54,41 +76,55 @@ impl Summary {
     pub(super) fn all(target: &Location) -> Result<Vec<Self>, Error> {
         let catalogue = read(target)?;
         let mut stores: Vec<Option<&str>> =
-            catalogue.0.values().filter(|it| it.bases().next().is_some()).map(Timeline::store).collect();
+            catalogue.timelines.values().filter(|it| it.bases().next().is_some()).map(Timeline::store).collect();
         stores.sort_unstable();
         stores.dedup();
         let summary = |store: Option<&str>| {
             let mut own = catalogue.clone();
-            own.0.retain(|_, timeline| timeline.store() == store);
-            let flushes = own.flushes().into_iter().map(|(id, mark, flush)| ListedFlush {
-                at_ms: mark.at,
-                shard: id.shard,
-                flush,
-            });
+            own.timelines.retain(|_, timeline| timeline.store() == store);
+            let flushes = own.flushes().into_iter();
+            let mut flushes: Vec<_> =
+                flushes.map(|it| ListedFlush { at_ms: it.at, shard: it.timeline.shard, flush: it.flush }).collect();
+            flushes.sort_by_key(|flush| flush.at_ms);
+            let later = own.histories().flat_map(|history| history.0.into_iter().skip(1));
             Self {
                 store: store.map(str::to_owned),
                 ranges_ms: own.ranges(),
                 open_gap_ms: own.open_gap(),
-                flushes: flushes.collect(),
+                flushes,
+                starts: later.filter_map(ListedStart::of).collect(),
+                damage: catalogue.damage.clone(),
             }
         };
         Ok(stores.into_iter().map(summary).collect())
     }
 
-    /// The ranges, the gaps between them, and the flushes, in the order of their times.
+    /// The ranges, the starts or gaps between them, and the flushes, in the order of their times.
     pub(crate) fn lines(&self, zone: &Zone) -> Vec<String> {
         let stretch = |word: &str, first: u64, last: u64| {
             (first, format!("  {word:5}  {} to {}", zone.exact(first), zone.exact(last)))
         };
         let ranges = self.ranges_ms.iter().map(|(first, last)| stretch("range", *first, *last));
         let gaps = self.ranges_ms.windows(2).map(|pair| (pair[0].1 + 1, pair[1].0 - 1)).chain(self.open_gap_ms);
+        let gaps = gaps.filter(|(first, last)| !self.starts.iter().any(|it| (*first..=*last + 1).contains(&it.at_ms)));
+        let starts = self.starts.iter().map(|ListedStart { at_ms, timeline, start, keys }| {
+            (
+                *at_ms,
+                format!(
+                    "  start  {}, {} ({keys} keys at that time, in {timeline})",
+                    zone.exact(*at_ms),
+                    start.describe()
+                ),
+            )
+        });
+        let damage = self.damage.iter().map(|damage| (u64::MAX, format!("  error  {damage}")));
         let gaps = gaps.map(|(first, last)| stretch("gap", first, last));
         let has_shards = self.flushes.iter().any(|listed| listed.shard > 0);
         let flushes = self.flushes.iter().map(|ListedFlush { at_ms, shard, flush }| {
             let shard = if has_shards { format!(" in shard {shard}") } else { String::new() };
             (*at_ms, format!("  flush  {}, {}{shard}", zone.exact(*at_ms), describe(*flush)))
         });
-        let mut lines: Vec<_> = ranges.chain(gaps).chain(flushes).collect();
+        let mut lines: Vec<_> = starts.chain(ranges).chain(gaps).chain(flushes).chain(damage).collect();
         lines.sort_by_key(|(at, _)| *at);
         let title = format!("archive{}:", self.store.as_ref().map(|store| format!(" of {store}")).unwrap_or_default());
         [title].into_iter().chain(lines.into_iter().map(|(_, line)| line)).collect()
@@ -99,15 +135,12 @@ impl Resolved {
     pub(super) fn find(target: &Location, until: Until, flags: &BackupsFlags) -> Result<Self, Error> {
         let wanted = flags.from_store.as_deref().map_or(Wanted::Own(flags.own_store.as_deref()), Wanted::Named);
         let zone = flags.zone.as_deref().and_then(Zone::named).unwrap_or_else(Zone::local);
-        let point = read(target)?.of_store(wanted).and_then(|catalogue| catalogue.resolve(until, &zone));
-        let point = point.map_err(|cause| {
-            Error::NotRestorable(
-                Refusal::TimeNotArchived,
-                format!("cannot go back with the archive in {target}: {cause}"),
-            )
+        let own = read(target)?.of_store(wanted).map_err(|cause| (Refusal::BackupAmbiguous, cause));
+        let point = own.and_then(|catalogue| catalogue.resolve(until, &zone)).map_err(|(refusal, cause)| {
+            Error::NotRestorable(refusal, format!("cannot go back with the archive in {target}: {cause}"))
         })?;
-        let bytes = point.parts.iter().map(|part| part.base.bytes).max().unwrap_or(0);
-        let store = point.parts.first().and_then(|part| part.base.store.clone());
+        let bytes = point.parts.iter().map(|part| part.bases[0].bytes).max().unwrap_or(0);
+        let store = point.parts.first().and_then(|part| part.bases[0].store.clone());
         Ok(Self {
             until: point.until.to_string(),
             at_ms: point.at,

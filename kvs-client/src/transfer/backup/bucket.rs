@@ -70,7 +70,7 @@ pub(super) fn remove(backup: &Object) -> io::Result<()> {
 }
 
 fn mark_partial(backup: &Object, has_checksums: bool) -> io::Result<()> {
-    backup.bucket.put(&format!("{}{PARTIAL_SUFFIX}", backup.key), b"")?;
+    backup.bucket.put(&format!("{}{PARTIAL_SUFFIX}", backup.key), Vec::new())?;
     if has_checksums { delete_beside(backup, CHECKSUMS_SUFFIX) } else { Ok(()) }
 }
 
@@ -137,7 +137,7 @@ impl Sink for PartialObjects {
         }
         self.may_be_complete = true;
         let key = format!("{}{CHECKSUMS_SUFFIX}", self.backup.key);
-        self.backup.bucket.put(&key, checksums.as_bytes()).map_err(|error| self.failed(&error))?;
+        self.backup.bucket.put(&key, checksums.into()).map_err(|error| self.failed(&error))?;
         // The backup is complete, even if its key lacks the permission to delete.
         let _ = delete_beside(&self.backup, PARTIAL_SUFFIX);
         Ok(())

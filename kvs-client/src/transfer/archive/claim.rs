@@ -1,0 +1,190 @@
+//! Defines `Claim`, which finds the timeline for the log of a shard: it continues the last one, begins a new one, or
+//! waits while another store writes the path.
+//!
+//! Invariants:
+//! * A timeline is continued only by a log that has its last entry, or that has purged it.
+//! * A new timeline begins only if the last one has ended, was replaced by this store, or has been silent.
+
+use std::time::{Duration, Instant};
+
+use kvs_objects::archive::{
+    Begin, FOUNDING_INDEX, History, Item, Start, Timeline, TimelineId, checksum_of_entry, time,
+};
+use kvs_protocol::archive::{Founding, LogRequest, Page};
+
+use super::members::Members;
+use super::page::{self, Position};
+use super::state::State;
+use crate::error::Error;
+use crate::output::print_info;
+
+/// Another archiver may take over after this many idle periods without an upload.
+const SILENT_PERIODS: u32 = 3;
+
+pub(super) struct Claim {
+    shard: u32,
+    /// The timeline that this archiver wrote until it found another log at its store's address.
+    pub(super) left: Option<TimelineId>,
+    watch: Option<Watch>,
+}
+
+/// The timeline of another store, while this archiver waits for its silence.
+struct Watch {
+    id: TimelineId,
+    /// The group that waits.
+    group: u64,
+    last: Option<u64>,
+    silence: Duration,
+    free_at: Instant,
+}
+
+impl Claim {
+    pub(super) const fn new(shard: u32) -> Self {
+        Self { shard, left: None, watch: None }
+    }
+
+    /// Why this archiver waits.
+    pub(super) fn obstacle(&self) -> Option<String> {
+        self.watch.as_ref().map(|Watch { id, silence, .. }| {
+            format!(
+                "the path belongs to another store, which writes {id}, so nothing is archived; give this store a path of \
+                 its own, or stop the other one, and this one takes over after {:.0} s",
+                silence.as_secs_f64().ceil()
+            )
+        })
+    }
+
+    /// Where to archive the log that `head` describes; `None` while the path belongs to another store.
+    pub(super) async fn find(
+        &mut self,
+        state: &State,
+        members: &mut Members,
+        head: &Page,
+    ) -> Result<Option<Position>, Error> {
+        // After a failure, the wait begins again: an outage of the bucket silences the other archiver too.
+        let mut watch = self.watch.take().filter(|watch| watch.group == head.head.group);
+        if watch.as_mut().map_or(Ok(false), |watch| watch.goes_on(state))? {
+            self.watch = watch;
+            return Ok(None);
+        }
+        let catalogue = state.list()?.named(page::store(head, self.shard));
+        let history = catalogue.history(self.shard);
+        let own = history.of_group(head.head.group);
+        let replaced = head.founding.and_then(|founding| history.of_group(founding.replaced?)).map(|it| it.id);
+        if !members.is_at_home() && own.is_none() && replaced.is_none() {
+            return Err(Error::NotReady {
+                place: members.session.place(),
+                causes: "it is of another group".to_owned(),
+            });
+        }
+        let resumed = match own {
+            Some(own) => resume(state, members, own, head).await?,
+            None => None,
+        };
+        let begin = self.describe(state, &history, head, resumed.as_ref(), members.session.store_id().await?);
+        if let Some(last) = history.last().filter(|last| last.end.is_none()) {
+            let resumed = resumed.filter(|position| position.id == last.id);
+            // A copy of the disk has the same log, until one of the two stores uploads its next entry.
+            let is_known =
+                last.last_base().is_none_or(|it| it.addresses.is_empty() || it.addresses.contains(&members.name()));
+            let is_own = [self.left, replaced].contains(&Some(last.id)) || resumed.is_some() && is_known;
+            let is_rival =
+                resumed.is_none() && matches!(begin.start, Start::Beside | Start::Returned | Start::OlderDisk);
+            let watch = watch.filter(|it| it.id == last.id).unwrap_or_else(|| Watch::new(state, last, head, is_rival));
+            if !is_own && Instant::now() < watch.free_at {
+                self.watch = Some(watch);
+                return Ok(None);
+            }
+            if resumed.is_some() {
+                return Ok(resumed);
+            }
+        }
+        let id = TimelineId { shard: self.shard, group: head.head.group, branch: own.map_or(0, |_| time::now()) };
+        self.begin(state, id, begin, head).map(Some)
+    }
+
+    /// The object `BEGIN` for a log. `resumed` is the end of an earlier timeline that this log continues.
+    fn describe(
+        &self,
+        state: &State,
+        history: &History<'_>,
+        head: &Page,
+        resumed: Option<&Position>,
+        store_id: Option<String>,
+    ) -> Begin {
+        let Founding { at, is_restored, has_keys, parent, replaced } = head.founding.unwrap_or_default();
+        let replaced = replaced.and_then(|group| Some(history.of_group(group)?.id));
+        let (start, parent) = match (resumed, history.last()) {
+            (Some(resumed), _) => (Start::Returned, Some((resumed.id, resumed.index))),
+            _ if history.of_group(head.head.group).is_some() => (Start::OlderDisk, None),
+            _ if head.founding.is_none() => (Start::Unknown, None),
+            (_, Some(last)) if at < last.last_time() && replaced != Some(last.id) => (Start::Beside, None),
+            _ if is_restored => (
+                Start::Restored,
+                parent.and_then(|(group, index, at)| Some((history.with_entry(group, index, at)?.id, index))),
+            ),
+            _ => (if has_keys { Start::Unknown } else { Start::Empty }, None),
+        };
+        Begin {
+            generation: history.next_generation(),
+            at: head.head_at.saturating_sub(head.lead_ms),
+            start,
+            parent,
+            replaced: replaced.filter(|_| start == Start::Restored),
+            store: page::store(head, self.shard).map(str::to_owned),
+            store_id,
+            keys: head.keys,
+            silence_ms: u64::try_from((SILENT_PERIODS * state.idle_period()).as_millis()).unwrap_or(u64::MAX),
+        }
+    }
+
+    /// Writes `BEGIN`. The listing after it finds a timeline that another archiver has begun at the same time.
+    fn begin(&self, state: &State, id: TimelineId, begin: Begin, head: &Page) -> Result<Position, Error> {
+        let (start, has_parent) = (begin.start, begin.parent.is_some());
+        state.put(id, Item::Begin(begin))?;
+        print_info(&format!("shard {}: began {id}: {}", self.shard, start.describe()));
+        state.list()?;
+        // The retention repeats this, and reports a failure.
+        let _ = state.end_predecessors(id);
+        // With all entries since a restore, the archive lacks no flush.
+        let first = Position { id, index: FOUNDING_INDEX, at: 0, crc32c: None };
+        Ok(if start == Start::Restored && has_parent { first } else { Position::of_head(id, head) })
+    }
+}
+
+impl Watch {
+    /// A store that `is_rival` has run beside the other one, and must see the whole silence itself.
+    fn new(state: &State, timeline: &Timeline, head: &Page, is_rival: bool) -> Self {
+        let recorded = timeline.begin.as_ref().map(|begin| Duration::from_millis(begin.silence_ms));
+        let silence = recorded.unwrap_or_default().max(SILENT_PERIODS * state.idle_period());
+        let passed_ms = if is_rival { 0 } else { time::now().saturating_sub(timeline.last_time()) };
+        let free_at = Instant::now() + silence.saturating_sub(Duration::from_millis(passed_ms));
+        Self {
+            id: timeline.id,
+            group: head.head.group,
+            last: timeline.runs.last().map(|run| run.last),
+            silence,
+            free_at,
+        }
+    }
+
+    /// Whether the timeline still exists, and has not been silent for long enough.
+    fn goes_on(&mut self, state: &State) -> Result<bool, Error> {
+        let last = state.read(self.id, |directory| directory.last_object(u64::MAX))?.map(|object| object.last);
+        if last > self.last {
+            self.free_at = Instant::now() + self.silence;
+        }
+        Ok(std::mem::replace(&mut self.last, last) <= last && Instant::now() < self.free_at)
+    }
+}
+
+/// Where a timeline of the same group continues; `None` if the log is another one.
+async fn resume(state: &State, members: &mut Members, own: &Timeline, head: &Page) -> Result<Option<Position>, Error> {
+    let Some(run) = own.runs.last() else { return Ok(Some(Position::of_head(own.id, head))) };
+    let crc32c = state.read(own.id, |directory| checksum_of_entry(directory, run.last))?;
+    let last = Position { id: own.id, index: run.last, at: run.at, crc32c };
+    let page =
+        page::fetch(&mut members.session, LogRequest { after: Some(last.entry()), progress: None }, |_| ()).await?;
+    // No replay gets past a damaged object. A hole after it leads to a new base.
+    Ok(last.is_in(&page).then(|| if crc32c.is_some() { last } else { Position::of_head(own.id, &page) }))
+}

@@ -1,0 +1,92 @@
+//! Writes the objects of a timeline. A file is complete and durable, or absent.
+
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, lchown};
+use std::path::Path;
+
+use kvs_protocol::archive::{Event, Mark, Page};
+use serde_json::json;
+
+use super::layout::{Directory, MarkKind, ObjectName};
+use super::log::LogWriter;
+use super::timeline::{Item, Timeline};
+use crate::location::Location;
+
+/// Only the owner can read a file, like the data files of a server.
+const FILE_MODE: u32 = 0o600;
+
+impl Directory {
+    /// Writes an item other than an object of the log.
+    pub fn put(&self, item: &Item) -> io::Result<()> {
+        let (object, content) = match item {
+            Item::Begin(begin) => (self.begin(), json!(begin)),
+            Item::End(end) => (self.end(), json!(end)),
+            Item::Lead(lead) => (self.mark(lead.index, MarkKind::Clock), json!(lead)),
+            Item::Mark(mark) => (self.mark(mark.index, MarkKind::of(&mark.event)), json!(mark)),
+            Item::Object(..) => return Err(io::ErrorKind::InvalidInput.into()),
+        };
+        put(&object, format!("{content}\n").into_bytes())
+    }
+
+    /// Writes the marks of a page that `timeline` lacks, and then its object. `after` is the index and the time of the
+    /// entry before the page. Adds the items to `timeline`, and returns them.
+    pub fn append(
+        &self,
+        timeline: &mut Timeline,
+        (after, after_at): (u64, u64),
+        page: &Page,
+        object: LogWriter,
+    ) -> io::Result<Vec<Item>> {
+        // The entries of a move between shards have no time of their own.
+        let timed =
+            |mark: &Mark| Item::Mark(Mark { at: if mark.at == 0 { after_at } else { mark.at }, ..mark.clone() });
+        let mut items = Vec::new();
+        for item in page.leads.iter().copied().map(Item::Lead).chain(page.marks.iter().map(timed)) {
+            match &item {
+                Item::Lead(lead) if !lead.differs_from(timeline.lead_at(lead.index)) => continue,
+                Item::Mark(Mark { index, event: Event::Slots(slots), .. })
+                    if timeline.slots_at(index - 1) == Some(slots) =>
+                {
+                    continue;
+                }
+                _ => self.put(&item)?,
+            }
+            timeline.add(item.clone());
+            items.push(item);
+        }
+        let name = ObjectName { first: after + 1, last: after + page.entries, at: page.at.max(after_at) };
+        let object = object.finish();
+        let item = Item::Object(name, object.len() as u64);
+        put(&self.object(name), object)?;
+        timeline.add(item.clone());
+        items.push(item);
+        Ok(items)
+    }
+}
+
+fn put(location: &Location, bytes: Vec<u8>) -> io::Result<()> {
+    let path = match location {
+        Location::Local(path) => std::path::absolute(path)?,
+        Location::Remote(object) => return object.bucket.put(&object.key, bytes),
+    };
+    let missing: Vec<&Path> = path.ancestors().skip(1).take_while(|directory| !directory.exists()).collect();
+    missing
+        .into_iter()
+        .rev()
+        .try_for_each(|directory| fs::create_dir_all(directory).and_then(|()| settle(directory)))?;
+    let new = path.with_added_extension("new");
+    // An existing name may be a link.
+    let _ = fs::remove_file(&new);
+    let mut file = File::options().write(true).create_new(true).mode(FILE_MODE).open(&new)?;
+    file.write_all(&bytes).and_then(|()| file.sync_all())?;
+    fs::rename(&new, &path).and_then(|()| settle(&path))
+}
+
+/// Makes a new name durable. It gets the owner of its directory, so that a restore by root locks no archiver out.
+fn settle(path: &Path) -> io::Result<()> {
+    let directory = File::open(path.parent().unwrap_or(path))?;
+    // Only root may do this, and only root needs to.
+    let _ = lchown(path, Some(directory.metadata()?.uid()), None);
+    directory.sync_all()
+}
