@@ -35,7 +35,7 @@ write_debian_package() {
   # Debian's zsh reads another directory than zsh's default.
   mv "$package"/usr/share/zsh/{site-functions,vendor-completions}
   gzip --no-name --best "$package"/usr/share/man/man1/*
-  install -D --mode 644 --target-directory "$package/lib/systemd/system" deploy/kvs-server.service
+  install -D --mode 644 --target-directory "$package/lib/systemd/system" deploy/*.service
   install -D --target-directory "$package/DEBIAN" scripts/dist.d/debian/*
   chmod -R u+rw,go=rX "$package"
   (cd "$package" && find lib usr -type f -print0 | LC_ALL=C sort -z | xargs -0 md5sum >DEBIAN/md5sums)
