@@ -113,13 +113,19 @@ async fn drain(cluster: &Cluster, store: &Value, at: u64, limit: Duration) -> Op
             let Some(end) = end.filter(|_| !archive.is_halted) else {
                 return reported.or_else(|| archive.fault(time::now()));
             };
-            let cause = archive.fault(time::now()).map(|_| "the archiver does not report".to_owned());
-            let cause = archive.problem.or(cause)?;
+            let is_silent = archive.fault(time::now()).is_some() || is_archiver_down(cluster, store).await;
+            let cause = archive.problem.or_else(|| is_silent.then(|| "the archiver does not report".to_owned()))?;
             let seconds = time::now().saturating_sub(end).div_ceil(1000);
             return Some(format!("the archive lacks the writes of the last {seconds} s ({cause})"));
         }
         retry.announce("the archive gets the last writes");
     }
+}
+
+/// Whether the archiver has no ready pod. For a minute, its last report can't be told from that of an idle store.
+async fn is_archiver_down(cluster: &Cluster, store: &Value) -> bool {
+    let pods = cluster.pods(&format!("kvs.aryavarth.io/archiver={}", name_of(store))).await;
+    pods.is_ok_and(|pods| !pods.iter().any(|pod| Condition::find(pod, "Ready").is_some_and(|ready| ready.holds)))
 }
 
 /// The value of `spec.bootstrap` for a point of the archive in `target`.

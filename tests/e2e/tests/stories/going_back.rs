@@ -186,6 +186,13 @@ pub(super) async fn changed_keys_are_used(namespace: Namespace) -> TestResult {
     says("keeps up").await?;
     eprintln!("    the new keys were in use after {} s", began.elapsed().as_secs());
     assert_eq!(container().await?, before);
+
+    // Without the archiver, the last flush in the archive need not be the last flush of the store.
+    plugin(&store, "pause", &["orders"]).succeed().await?;
+    namespace.kubectl(["scale", "deployment/orders-archiver", "--replicas=0"]).succeed().await?;
+    namespace.kubectl(["delete", "pods", archiver]).succeed().await?;
+    let refusal = plugin(&store, "drill", &["orders", "--until=before-flush"]).fail().await?.stderr;
+    assert!(refusal.contains("lacks the writes of the last"), "{refusal}");
     Ok(())
 }
 
