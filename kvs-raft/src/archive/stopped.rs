@@ -10,7 +10,7 @@ use kvs_protocol::archive::Page;
 
 use super::page::{self, Pages, Sink};
 use crate::storage::local_state::{DIRECTORY, LOG_DIRECTORY, LocalState, Metadata};
-use crate::storage::state::count_members;
+use crate::storage::state::{Position, count_members};
 
 /// The log of a stopped member. No server can open it meanwhile.
 pub struct StoppedLog {
@@ -29,9 +29,13 @@ impl StoppedLog {
         let raft = data.join(DIRECTORY);
         let metadata =
             Metadata::read(&raft).map_err(|error| Error::io(format!("reading {}", raft.display()), error))?;
-        let Some(metadata) = metadata.filter(|it| it.vote().is_some() && it.has_group_data()) else { return Ok(None) };
+        let Some(metadata) = metadata.filter(|it| it.vote().is_some()) else { return Ok(None) };
         let store = metadata.store.as_ref().map_or_else(|| data.to_owned(), |name| raft.join(name));
         let store = KvStore::open_to_read(store, Options::default())?;
+        // A learner has a vote before it has any data.
+        if Position::of(&store)?.is_none() {
+            return Ok(None);
+        }
         let options =
             LogOptions { payload_bytes: HIGHEST_MAX_PAYLOAD_BYTES, uses_reserve: true, ..LogOptions::default() };
         let log = FramedLog::open(raft.join(LOG_DIRECTORY), options)?;
