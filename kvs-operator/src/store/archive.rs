@@ -165,6 +165,8 @@ fn condition<'a>(store: &ValidStore, views: impl Iterator<Item = &'a View>) -> C
     let logs =
         || format!("see kubectl logs deployment/{} --namespace {}", names::archiver(&store.name), store.namespace);
     let reports = views.filter_map(|view| Some((view, view.archive.as_ref()?)));
+    // A member that has just started assumes an empty archive.
+    let reports = reports.filter(|(_, report)| **report != Progress::default());
     let Some((view, report)) =
         reports.max_by_key(|(view, report)| (view.last_entry, report.range_ms.map(|(_, end)| end)))
     else {
@@ -266,6 +268,6 @@ mod tests {
         assert!(!halted.is_true() && halted.message.ends_with("another store"), "{halted:?}");
         let replaced = of(Some(Progress { former_data_ms: Some(1_001), ..current }));
         assert!(replaced.reason == "StoreReplaced" && replaced.message.contains("latest@1970-01-01T00:00:01.001Z"));
-        assert!(of(None).message.contains("has not reported"));
+        assert!(of(Some(Progress::default())).message.contains("has not reported"));
     }
 }
