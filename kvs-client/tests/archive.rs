@@ -54,6 +54,12 @@ impl Scene {
         outcome.text().to_owned()
     }
 
+    /// Replaces a directory by a copy of another one.
+    fn copy(&self, from: &str, to: &str) {
+        let _ = fs::remove_dir_all(self.path(to));
+        assert!(Command::new("cp").arg("-a").args([from, to].map(|name| self.path(name))).status().unwrap().success());
+    }
+
     /// Starts a group of one member.
     fn member(&self, name: &str) -> Server {
         let peer = free_address().to_string();
@@ -235,7 +241,7 @@ fn a_damaged_or_missing_object_replaces_no_data() {
     let start = Until::Time(scene.ranges()[0].0).to_string();
     assert_refused("2020-01-01T00:00:00Z", &format!("the nearest time that works is {start}"));
     assert_refused("before-flush", "no such flush");
-    assert_refused("latest --shard 1", "has no part for this shard");
+    assert_refused("latest --shard 1", "is of shard 0, not of shard 1");
     let other = scene.run("kvs-server restore --replace --from TARGET --until latest --data-dir target");
     assert!(other.errors.contains("holds no store"), "{}", other.errors);
 
@@ -325,6 +331,19 @@ fn a_second_store_takes_over_a_silent_path_but_is_never_restored_unasked() {
     let refusal = scene.run("kvs-server restore --from TARGET --until latest --data-dir copy").errors;
     let choices = refusal.split(' ').filter(|word| word.starts_with("latest@"));
     assert_eq!(Vec::from_iter(choices.map(|it| scene.restored(it))), [content(&first), content(&second)], "{refusal}");
+}
+
+#[test]
+fn a_restore_in_place_of_a_copied_disk_does_not_take_the_path() {
+    let scene = Scene::new(None);
+    scene.member("data").kill();
+    scene.copy("data", "staging");
+    let first = scene.member("data");
+    let _archiver = scene.archive(&first, "1d");
+    scene.succeed("kvs-server restore --replace --from TARGET --until latest --data-dir staging");
+    let second = scene.member("staging");
+    let _second = scene.start_archiver(second.addr, "--interval 500ms");
+    until("the copy reports its mistake", || progress(second.addr)?.problem.filter(|it| it.contains("another store")));
 }
 
 #[test]
@@ -419,6 +438,11 @@ fn shards_are_restored_to_the_times_before_and_after_a_move() {
         }
         assert_eq!(content(&Shards::new(2).start_all(scene.here.path(), name)[0]), expected);
     }
+    drop(live);
+    let replace =
+        |flags: &str| scene.run(&format!("kvs-server restore --replace --from TARGET --until {flags}")).errors;
+    assert!(replace("latest --shard 0 --data-dir live-0").contains("all shards need the same exact time"));
+    assert!(replace("latest --shard 2 --data-dir monday-1").contains("has no part for this shard"));
 }
 
 #[test]

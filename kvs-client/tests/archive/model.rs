@@ -98,7 +98,7 @@ impl World {
         world.start_archiver("1d");
         world.write();
         world.server = None;
-        world.copy("data", "old");
+        world.scene.copy("data", "old");
         world.old_keys = world.keys.clone();
         world.start();
         world.write();
@@ -135,13 +135,6 @@ impl World {
         });
     }
 
-    fn copy(&self, from: &str, to: &str) {
-        let _ = fs::remove_dir_all(self.scene.path(to));
-        assert!(
-            Command::new("cp").arg("-a").args([from, to].map(|name| self.scene.path(name))).status().unwrap().success()
-        );
-    }
-
     fn record(&mut self) {
         sleep(self.margin);
         self.moments.push((time::now(), self.keys.clone()));
@@ -175,7 +168,7 @@ impl World {
                 self.replace_disk(|world| fs::remove_dir_all(world.scene.path("data")).map(|()| Keys::new()).unwrap())
             }
             PutOldDiskBack => self.replace_disk(|world| {
-                world.copy("old", "data");
+                world.scene.copy("old", "data");
                 world.old_keys.clone()
             }),
             StepClock => {
@@ -195,12 +188,19 @@ impl World {
                 self.start_archiver("1d");
             }
             Damage => {
-                let file = self.random.choice(files(&self.scene.path("target"))).unwrap();
+                // Most files are objects of the log.
+                let (mut files, is_of_log) = (files(&self.scene.path("target")), self.random.bool());
+                files.retain(|file| (file.extension() == Some("gz".as_ref())) == is_of_log);
+                let file = self.random.choice(files).unwrap();
                 eprintln!("  {}", file.display());
                 let bytes = fs::read(&file).unwrap_or_default();
                 self.is_damaged = true;
                 // The file may have been a temporary one.
-                let _ = fs::write(&file, &bytes[..bytes.len() / 2]);
+                let _ = if self.random.bool() {
+                    fs::write(&file, &bytes[..bytes.len() / 2])
+                } else {
+                    fs::remove_file(&file)
+                };
             }
         }
     }
@@ -224,7 +224,7 @@ impl World {
     fn start_copy(&mut self) {
         self.start_archiver("1d");
         if self.random.bool() || self.restored(Until::LatestBy(time::now())).is_none() {
-            self.copy("old", "copy");
+            self.scene.copy("old", "copy");
         }
         let copy = self.serve("copy", [free_address(), free_address()]);
         assert_eq!(Client::connect(copy.addr).run("SET of-the-copy value"), ok());

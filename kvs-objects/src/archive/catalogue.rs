@@ -77,7 +77,7 @@ impl Catalogue {
         for marks in directory.marks()?.chunks(PARALLEL) {
             for (&(index, kind), read) in marks.iter().zip(at_once(marks, |it| Ok(read_mark(directory, *it, &bases)))?)
             {
-                match self.unless_damaged(&directory.mark(index, kind), read)? {
+                match self.unless_damaged(&directory.mark(index, kind)[0], read)? {
                     Some(item) => items.extend(item),
                     None => damaged.extend((kind != MarkKind::Base).then_some((index, kind))),
                 }
@@ -138,11 +138,11 @@ fn read_objects(directory: &Directory, damaged: &[(u64, MarkKind)]) -> io::Resul
 
 /// Reads a mark; `None` if it or its base is being deleted.
 fn read_mark(directory: &Directory, (index, kind): (u64, MarkKind), bases: &[(u64, bool)]) -> io::Result<Option<Item>> {
-    let (object, invalid) = (directory.mark(index, kind), |cause| Err(io::Error::new(ErrorKind::InvalidData, cause)));
+    let (objects, invalid) = (directory.mark(index, kind), |cause| Err(io::Error::new(ErrorKind::InvalidData, cause)));
     if kind == MarkKind::Clock {
-        return Ok(read_json::<Lead>(&object)?.map(Item::Lead));
+        return Ok(read_any::<Lead>(&objects)?.map(Item::Lead));
     }
-    let Some(mark) = read_json::<Mark>(&object)? else { return Ok(None) };
+    let Some(mark) = read_any::<Mark>(&objects)? else { return Ok(None) };
     if (mark.index, MarkKind::of(&mark.event)) != (index, kind) {
         return invalid("it has the content of another mark".to_owned());
     }
@@ -156,6 +156,18 @@ fn read_mark(directory: &Directory, (index, kind): (u64, MarkKind), bases: &[(u6
         }
     }
     Ok(Some(Item::Mark(mark)))
+}
+
+/// Reads the first of some copies that can be read; `None` if all are missing.
+fn read_any<T: DeserializeOwned>(copies: &[Location]) -> io::Result<Option<T>> {
+    let mut failure = Ok(None);
+    for copy in copies {
+        match read_json(copy) {
+            found @ Ok(Some(_)) => return found,
+            other => failure = failure.and(other),
+        }
+    }
+    failure
 }
 
 /// Reads a small object; `None` if it is missing.

@@ -14,6 +14,8 @@ use crate::location::Location;
 
 /// The directory of the archive in a target.
 const ROOT: &str = "archive";
+/// Ends the name of the second object of a mark.
+const COPY_SUFFIX: &str = ".copy";
 /// The number of requests that run at the same time.
 pub(super) const PARALLEL: usize = 16;
 
@@ -137,20 +139,23 @@ impl Directory {
         Ok(list(&self.location.join("bases"))?.into_iter().filter_map(base_of).collect())
     }
 
-    /// The object of a mark.
+    /// The objects of a mark. No listing would notice a lost mark of an entry, so that mark has a copy.
     #[must_use]
-    pub fn mark(&self, index: u64, kind: MarkKind) -> Location {
-        self.location.join("marks").join(&format!("{index:012}.{kind}"))
+    pub fn mark(&self, index: u64, kind: MarkKind) -> Vec<Location> {
+        let object = self.location.join("marks").join(&format!("{index:012}.{kind}"));
+        let copy = (kind != MarkKind::Base).then(|| object.with_suffix(COPY_SUFFIX));
+        [object].into_iter().chain(copy).collect()
     }
 
     /// The entry and the kind of each mark, in the order of the entries.
     pub fn marks(&self) -> io::Result<Vec<(u64, MarkKind)>> {
         let mark_of = |Entry { name, .. }| {
-            let (index, kind) = name.split_once('.')?;
+            let (index, kind) = name.trim_end_matches(COPY_SUFFIX).split_once('.')?;
             Some((index.parse().ok()?, kind.parse().ok()?))
         };
         let mut marks: Vec<_> = list(&self.location.join("marks"))?.into_iter().filter_map(mark_of).collect();
         marks.sort_unstable();
+        marks.dedup();
         Ok(marks)
     }
 
@@ -185,7 +190,7 @@ impl Directory {
         let object_of = |Entry { name, file }| {
             let mut numbers = name.strip_suffix(".gz")?.split('-').map(|number| number.parse().ok());
             let name = ObjectName { first: numbers.next()??, last: numbers.next()??, at: numbers.next()?? };
-            (name.first <= name.last).then_some((name, file?.bytes))
+            (name.first <= name.last).then_some((name, file?.bytes)).filter(|(_, bytes)| *bytes > 0)
         };
         let mut objects: Vec<_> = list(hour)?.into_iter().filter_map(object_of).collect();
         objects.sort_unstable();

@@ -68,8 +68,9 @@ pub fn read_log<E>(
                 let skipped = (after + 1).checked_sub(name.first).ok_or_else(|| missing(after))?;
                 let refused = |cause: &str| {
                     let works = |at| format!(", so this log works only up to {}", Zone::local().exact(at));
+                    let advice = "if the store still runs, delete that object, and its archiver makes a new base";
                     let earlier = sound_until.map(works).unwrap_or_default();
-                    invalid(format!("the object {} {cause}{earlier}", directory.object(name).name()))
+                    invalid(format!("the object {} {cause}{earlier} ({advice})", directory.object(name).name()))
                 };
                 let entries =
                     decode(&compressed?, &mut text, directory.id, name).ok_or_else(|| refused("is damaged"))?;

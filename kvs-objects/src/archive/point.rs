@@ -27,6 +27,10 @@ pub struct Point {
     pub until: Until,
     /// The flush that follows the point, with the keys of all shards.
     pub flush: Option<Flush>,
+    /// Whether further entries of a shard would move the point.
+    pub may_move: bool,
+    /// The last time of the present data in the archive.
+    pub end: Option<u64>,
     /// The shards that own slots.
     pub parts: Vec<Part>,
 }
@@ -76,7 +80,8 @@ impl Catalogue {
     /// If the present data does not continue the former data: the last time of the former data.
     #[must_use]
     pub fn former_data(&self) -> Option<u64> {
-        Some(self.last_break()?.former.first()?.last_time())
+        let former = *self.last_break()?.former.first()?;
+        Some(self.spans().end_of(former).unwrap_or_else(|| former.last_time()))
     }
 
     /// Finds the point that a user has asked for. A refusal has its times in `zone`.
@@ -114,16 +119,18 @@ impl Resolver<'_> {
             Until::BeforeFlush(by) => self.last_flush(by).map(|flushes| (flushes[0].at, flushes))?,
         };
         let parts_of = |owners: Vec<_>| owners.into_iter().map(|span| part_of(span, at, &flushes)).collect();
-        let parts = self.spans.owners(at).and_then(parts_of).ok_or_else(|| self.uncovered(at))?;
+        let parts: Vec<Part> = self.spans.owners(at).and_then(parts_of).ok_or_else(|| self.uncovered(at))?;
         let flush = flushes.iter().map(|flushed| flushed.flush).reduce(|one, other| Flush {
             database: one.database.filter(|_| one.database == other.database),
             keys: one.keys + other.keys,
         });
+        let is_open = parts.iter().any(|part| self.catalogue.timelines[&part.timeline].end.is_none());
+        let may_move = is_open && (until == Until::Latest || matches!(until, Until::LatestBy(by) if by > at));
         let until = match flushes.last() {
             Some(last) => Until::BeforeFlush(Some(last.at)),
             None => self.check_time(at).map_or(Until::LatestBy(at), |()| Until::Time(at)),
         };
-        Ok(Point { at, until, flush, parts })
+        Ok(Point { at, until, flush, may_move, end: self.catalogue.end(), parts })
     }
 
     /// Refuses a time that has two states, or that may be of another store.
@@ -158,12 +165,12 @@ impl Resolver<'_> {
         let last = *of_shards.filter_map(<[_]>::last).max_by_key(|it| it.at).ok_or_else(|| self.no_flush())?;
         let blind = self.catalogue.histories().flat_map(|history| Vec::from_iter(history.blind_times()));
         if let Some(blind) = blind.filter(|time| (last.at..by.unwrap_or(u64::MAX)).contains(time)).min() {
-            let [blind, flush] = [blind, last.at].map(|time| self.zone.exact(time));
+            let [blind, flush] = [blind.saturating_sub(1), last.at].map(|time| self.zone.exact(time));
             return Err((
                 Refusal::BackupAmbiguous,
                 format!(
-                    "its log is interrupted at {blind}, so it may lack the last flush; before-flush@{flush} restores the \
-                 data before the last flush that it has, and latest@{blind} the data before the interruption"
+                    "a gap, a restore or another start follows its last flush; name one: before-flush@{flush} restores the \
+                     data before that flush, and latest@{blind} the last data before the interruption"
                 ),
             ));
         }
@@ -180,16 +187,15 @@ impl Resolver<'_> {
 
     /// The refusal for a point after a break. `asked` names that point.
     fn choices(&self, Break { timeline, start, former }: &Break<'_>, asked: Until) -> Refused {
-        let choice = |former: &&Timeline| {
-            let (last, first) = (self.zone.exact(former.last_time()), self.zone.exact(former.first_time()));
-            format!("latest@{last} restores the former data (archived since {first}), ")
+        let ends = former.iter().filter_map(|former| Some((former.id, self.zone.exact(self.spans.end_of(former)?))));
+        let choice = |(number, (id, end))| {
+            format!("latest@{end} restores {} data ({id}), ", if number == 0 { "the former" } else { "still older" })
         };
-        let former: String = former.iter().take(MAX_CHOICES).map(choice).collect();
+        let former: String = ends.take(MAX_CHOICES).enumerate().map(choice).collect();
         let (start, time) = (start.describe(), self.zone.exact(timeline.first_time()));
-        (
-            Refusal::BackupAmbiguous,
-            format!("{start} at {time}; name one: {former}and {asked} the data after that start"),
-        )
+        let advice = "this question ends when you restore the former data, or delete its directories";
+        let text = format!("{start} at {time}; name one: {former}and {asked} the data after that start; {advice}");
+        (Refusal::BackupAmbiguous, text)
     }
 
     /// The refusal for a flush without a mark.

@@ -106,6 +106,11 @@ impl<'a> Spans<'a> {
         pairs.find(|[one, next]| one.id.shard == next.id.shard)
     }
 
+    /// The last time of a timeline that can be restored.
+    pub(super) fn end_of(&self, timeline: &Timeline) -> Option<u64> {
+        Some(self.0.iter().rfind(|span| span.timeline.id == timeline.id)?.times.end - 1)
+    }
+
     fn covering(&self, at: u64) -> impl Iterator<Item = &Span<'a>> {
         self.0.iter().filter(move |span| span.times.contains(&at) && !span.slots.is_empty())
     }

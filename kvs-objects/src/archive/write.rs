@@ -19,14 +19,14 @@ const FILE_MODE: u32 = 0o600;
 impl Directory {
     /// Writes an item other than an object of the log.
     pub fn put(&self, item: &Item) -> io::Result<()> {
-        let (object, content) = match item {
-            Item::Begin(begin) => (self.begin(), json!(begin)),
-            Item::End(end) => (self.end(), json!(end)),
+        let (objects, content) = match item {
+            Item::Begin(begin) => (vec![self.begin()], json!(begin)),
+            Item::End(end) => (vec![self.end()], json!(end)),
             Item::Lead(lead) => (self.mark(lead.index, MarkKind::Clock), json!(lead)),
             Item::Mark(mark) => (self.mark(mark.index, MarkKind::of(&mark.event)), json!(mark)),
             Item::Object(..) => return Err(io::ErrorKind::InvalidInput.into()),
         };
-        put(&object, format!("{content}\n").into_bytes())
+        objects.iter().try_for_each(|object| put(object, format!("{content}\n").into_bytes()))
     }
 
     /// Writes the marks of a page that `timeline` lacks, and then its object. `after` is the index and the time of the

@@ -7,8 +7,9 @@ use std::path::{Path, PathBuf};
 use clap::{Args, ValueEnum};
 use kvs_engine::backup::Restored;
 use kvs_objects::Location;
-use kvs_objects::archive::time::Zone;
+use kvs_objects::archive::time::{self, Zone};
 use kvs_objects::archive::{Point, Until};
+use kvs_protocol::archive::MAX_LAG_MS;
 use kvs_protocol::backup_record::is_sha256;
 use kvs_protocol::shards::MAX_SHARDS;
 use serde::Serialize;
@@ -161,7 +162,7 @@ impl Restore {
         let last_writes = LastWrites::archive(data_dir, archive.as_ref());
         let in_place = InPlace::lock(data_dir)?;
         #[cfg(feature = "replication")]
-        last_writes.check(self.until)?;
+        last_writes.check(self.until, self.shard)?;
         match self.only {
             Some(Step::Swap) => return in_place.swap().map(|()| "the restored data is in place".to_owned()),
             Some(Step::Empty) => return in_place.set_aside().map(|()| "the data was set aside".to_owned()),
@@ -175,6 +176,9 @@ impl Restore {
             return Ok(line);
         }
         in_place.swap()?;
+        #[cfg(feature = "replication")]
+        let line =
+            last_writes.advice().filter(|_| !self.json).iter().fold(line, |line, advice| format!("{line}\n{advice}"));
         Ok(match in_place::leftovers(data_dir).first().filter(|_| !self.json) {
             Some(kept) => format!(
                 "{line}\nthe former data is in {}, which the server deletes when it serves; rename it to keep it",
@@ -204,6 +208,14 @@ impl Restore {
             let advice =
                 "nothing was replaced; to start the shard empty, restore without --replace into an empty directory";
             return Err(ServerError::Configuration(format!("{backup} has no part for this shard, so {advice}")));
+        }
+        // Each shard archives its last writes, so the next shard would get a later point.
+        if let Some(point) = point.as_ref().filter(|point| self.replace && point.may_move && !shards.is_empty()) {
+            return Err(ServerError::Configuration(format!(
+                "all shards need the same exact time, so nothing was replaced; run this command for each shard, which \
+                 archives its last writes, and then use the time that the last one names; so far it is --until {}",
+                point.until
+            )));
         }
         let until = point.as_ref().map(|point| point.until.to_string());
         let choice = Choice { backup: newest.then(|| backup.name()), until, shards };
@@ -238,7 +250,12 @@ fn describe(point: &Point, Replayed { entries, keys, expired_keys }: Replayed) -
     let expired =
         if expired_keys > 0 { format!("; {expired_keys} of the keys have expired since") } else { String::new() };
     let time = Zone::local().plain(point.at);
-    format!("{keys} keys as of {time}{flush}, from a base and {entries} entries, all verified{expired}")
+    let end = point.end.filter(|end| point.flush.is_some() && *end + MAX_LAG_MS < time::now());
+    let end =
+        end.map(|end| format!("; the archive ends at {}, so it lacks any flush since then", Zone::local().plain(end)));
+    let others = (point.parts.len() > 1).then(|| format!("; restore the other shards with --until {}", point.until));
+    let notes: String = end.into_iter().chain(others).collect();
+    format!("{keys} keys as of {time}{flush}, from a base and {entries} entries, all verified{expired}{notes}")
 }
 
 fn sha256(text: &str) -> Result<String, &'static str> {

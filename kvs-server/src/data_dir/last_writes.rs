@@ -10,14 +10,15 @@ use std::path::Path;
 use kvs_objects::Location;
 use kvs_objects::archive::{Catalogue, Directory, LogWriter, Timeline, Until, checksum_of_entry, time};
 use kvs_protocol::archive::{Event, Page};
+use kvs_protocol::shards::Slots;
 use kvs_protocol::termination::Refusal;
 use kvs_raft::StoppedLog;
 
 use super::small_file::failed;
 use crate::error::ServerError;
 
-/// The log of one of several members is taken to end this long after its last entry, in milliseconds. The archiver logs
-/// an entry every 5 s, and an idle shard must reach as far as a busy one.
+/// The log of a shard with several members is taken to end this long after its last entry, in milliseconds. The archiver
+/// logs an entry every 5 s, and an idle shard must reach as far as a busy one.
 const QUIET_MS: u64 = 10_000;
 
 /// What an archive lacks of the data that a restore replaces.
@@ -25,6 +26,10 @@ const QUIET_MS: u64 = 10_000;
 pub(crate) struct LastWrites {
     /// The group of that data, if it is known.
     group: Option<u64>,
+    /// The shard of that data, if the archive has its log.
+    shard: Option<u32>,
+    /// Whether the data is of one of several members, and the archive has no later entry of another one.
+    may_be_behind: bool,
     /// The missing writes and the cause, for messages.
     lack: Option<String>,
     /// Whether the missing writes follow the archive's last ones.
@@ -45,7 +50,11 @@ impl LastWrites {
     }
 
     /// Refuses a point that the missing writes would move. Otherwise, prints which writes no restore can bring back.
-    pub(crate) fn check(&self, until: Option<Until>) -> Result<(), ServerError> {
+    pub(crate) fn check(&self, until: Option<Until>, shard: Option<u32>) -> Result<(), ServerError> {
+        if let Some((found, wanted)) = self.shard.zip(shard).filter(|(found, wanted)| found != wanted) {
+            let cause = format!("the data directory is of shard {found}, not of shard {wanted}; nothing was replaced");
+            return Err(ServerError::Configuration(cause));
+        }
         let Some(lack) = &self.lack else { return Ok(()) };
         let missing = match until {
             Some(Until::Latest) if self.are_latest => "the latest writes",
@@ -60,6 +69,14 @@ impl LastWrites {
              until the archive has caught up, or name a time that `kvs-client backups` lists"
         );
         Err(ServerError::refused(Refusal::TimeNotArchived, text))
+    }
+
+    /// Says how to undo the restore, if the archive has the former data.
+    pub(crate) fn advice(&self) -> Option<String> {
+        self.shard.filter(|_| self.lack.is_none())?;
+        let others = "\nanother member may have later writes; before you empty it, run this command there too, which archives them";
+        let (undo, others) = (Until::LatestBy(time::now()), if self.may_be_behind { others } else { "" });
+        Some(format!("to undo this, restore with --until {undo}{others}"))
     }
 
     /// Records in the restored directory which group it replaces.
@@ -80,6 +97,7 @@ impl LastWrites {
         };
         let (directory, last) = (Directory::new(target, timeline.id), |it: &Timeline| it.runs[it.runs.len() - 1].last);
         let common = last(&timeline).min(log.head.head.index);
+        (self.shard, self.may_be_behind) = (Some(timeline.id.shard), log.head.members > 1 && common == last(&timeline));
         let cause = match log.checksum(common)?.zip(checksum_of_entry(&directory, common)?) {
             Some((own, archived)) if own != archived => return self.count(&log, 0, false, "it has another copy's log"),
             _ if timeline.end.is_some() => return self.count(&log, common, false, "another store has its path"),
@@ -104,7 +122,7 @@ impl LastWrites {
         if has_changes {
             let lack =
                 Some(format!("up to {} entries of the former data's log ({cause})", last.saturating_sub(archived)));
-            *self = Self { lack, are_latest, has_flush, group: self.group };
+            (self.lack, self.are_latest, self.has_flush) = (lack, are_latest, has_flush);
         }
         Ok(())
     }
@@ -126,13 +144,13 @@ fn append(log: &StoppedLog, directory: &Directory, timeline: &mut Timeline) -> R
         }
         let is_last = after + page.entries == head;
         if is_last {
-            // A clock that leads continues at the time of the last entry if the server starts again.
-            let quiet_ms = if page.lead_ms > 0 {
-                0
-            } else if page.members > 1 {
-                QUIET_MS
-            } else {
-                u64::MAX
+            let quiet_ms = match page.members {
+                // A clock that leads continues at the time of the last entry if the server starts again.
+                _ if page.lead_ms > 0 => 0,
+                1 => u64::MAX,
+                // The other members may have gone on.
+                _ if page.slots == Slots::all() => 0,
+                _ => QUIET_MS,
             };
             let at = page.at.max(page.head_at);
             page.at = at.saturating_add(quiet_ms).min(time::now()).max(at + 1);

@@ -41,7 +41,7 @@ fn archive(fields: &Fields) -> Vec<Option<String>> {
         Some(format!("gaps {}", progress.gaps)),
         progress
             .former_data_ms
-            .map(|end| format!("the store has started empty, and its former data ends at {}", time(end))),
+            .map(|end| format!("the store does not continue its former data, which ends at {}", time(end))),
         progress.problem.map(|problem| format!("last error: {problem}")),
     ]
 }

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use kvs_objects::archive::{
     Begin, FOUNDING_INDEX, History, Item, Start, Timeline, TimelineId, checksum_of_entry, time,
 };
-use kvs_protocol::archive::{Founding, LogRequest, Page};
+use kvs_protocol::archive::{Founding, LogRequest, MAX_LAG_MS, Page};
 
 use super::members::Members;
 use super::page::{self, Position};
@@ -84,10 +84,11 @@ impl Claim {
         let begin = self.describe(state, &history, head, resumed.as_ref(), members.session.store_id().await?);
         if let Some(last) = history.last().filter(|last| last.end.is_none()) {
             let resumed = resumed.filter(|position| position.id == last.id);
-            // A copy of the disk has the same log, until one of the two stores uploads its next entry.
+            // A copy of the disk can continue or replace the same log, until the original uploads its next entry.
             let is_known =
                 last.last_base().is_none_or(|it| it.addresses.is_empty() || it.addresses.contains(&members.name()));
-            let is_own = [self.left, replaced].contains(&Some(last.id)) || resumed.is_some() && is_known;
+            let is_own =
+                self.left == Some(last.id) || is_known && (resumed.is_some() || begin.replaced == Some(last.id));
             let is_rival =
                 resumed.is_none() && matches!(begin.start, Start::Beside | Start::Returned | Start::OlderDisk);
             let watch = watch.filter(|it| it.id == last.id).unwrap_or_else(|| Watch::new(state, last, head, is_rival));
@@ -114,11 +115,17 @@ impl Claim {
     ) -> Begin {
         let Founding { at, is_restored, has_keys, parent, replaced } = head.founding.unwrap_or_default();
         let replaced = replaced.and_then(|group| Some(history.of_group(group)?.id));
+        let now = head.head_at.saturating_sub(head.lead_ms);
+        // A time in the future is that of a wrong clock.
+        let has_run_beside = |last: &Timeline| (at + 1..now + MAX_LAG_MS).contains(&last.last_time());
+        // At the address of the last timeline's store, this is the same store with another disk.
+        let is_same = self.left == history.last().map(|last| last.id);
+        let unless_same = |start| if is_same { Start::OlderDisk } else { start };
         let (start, parent) = match (resumed, history.last()) {
-            (Some(resumed), _) => (Start::Returned, Some((resumed.id, resumed.index))),
+            (Some(resumed), _) => (unless_same(Start::Returned), Some((resumed.id, resumed.index))),
             _ if history.of_group(head.head.group).is_some() => (Start::OlderDisk, None),
             _ if head.founding.is_none() => (Start::Unknown, None),
-            (_, Some(last)) if at < last.last_time() && replaced != Some(last.id) => (Start::Beside, None),
+            (_, Some(last)) if has_run_beside(last) => (unless_same(Start::Beside), None),
             _ if is_restored => (
                 Start::Restored,
                 parent.and_then(|(group, index, at)| Some((history.with_entry(group, index, at)?.id, index))),
@@ -127,7 +134,7 @@ impl Claim {
         };
         Begin {
             generation: history.next_generation(),
-            at: head.head_at.saturating_sub(head.lead_ms),
+            at: now,
             start,
             parent,
             replaced: replaced.filter(|_| start == Start::Restored),

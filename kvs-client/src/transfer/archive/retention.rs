@@ -8,7 +8,7 @@
 //! * A base is deleted before its log.
 
 use std::fs;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use kvs_objects::Location;
 use kvs_objects::archive::{Catalogue, Directory, Timeline, time};
@@ -28,11 +28,15 @@ const TASK: &str = "listing";
 
 /// Runs until the program ends.
 pub(super) async fn run(state: &State) {
+    let (mut now, mut read_at) = (time::now(), Instant::now());
     loop {
         let listed = state.list();
+        // A clock that jumps ahead must not make everything old, so this time follows it at twice the normal speed.
+        let passed_ms = u64::try_from(2 * read_at.elapsed().as_millis()).unwrap_or(0);
+        (now, read_at) = (time::now().min(now + passed_ms), Instant::now());
         // A failed deletion can wait.
         let pause = listed.as_ref().map_or(state.interval, |catalogue| pause_after(state, catalogue));
-        state.report(TASK, listed.and_then(|catalogue| clean_up(state, &catalogue, &state.running())).err());
+        state.report(TASK, listed.and_then(|catalogue| clean_up(state, &catalogue, &state.running(), now)).err());
         tokio::time::sleep(pause).await;
     }
 }
@@ -43,11 +47,11 @@ fn pause_after(state: &State, catalogue: &Catalogue) -> Duration {
     by_cost.min(MAX_INTERVAL).min(state.keep / 4).max(state.interval)
 }
 
-fn clean_up(state: &State, catalogue: &Catalogue, running: &[Timeline]) -> Result<(), Error> {
+fn clean_up(state: &State, catalogue: &Catalogue, running: &[Timeline], now: u64) -> Result<(), Error> {
     let Some(catalogue) = running.first().map(|own| catalogue.named(own.store())) else { return Ok(()) };
     // A dead store must not lose its archive, and neither must one whose archiver has a wrong clock.
     let keep_ms = u64::try_from(state.keep.as_millis()).unwrap_or(u64::MAX);
-    let oldest = catalogue.end().unwrap_or(0).min(time::now()).saturating_sub(keep_ms);
+    let oldest = catalogue.end().unwrap_or(0).min(now).saturating_sub(keep_ms);
     let is_running = |timeline: &Timeline| running.iter().any(|own| own.id == timeline.id);
     // A shard that was removed has given away its slots.
     let is_own = |last: &&Timeline| is_running(last) || last.slots_at(u64::MAX).is_some_and(Slots::is_empty);
@@ -55,14 +59,16 @@ fn clean_up(state: &State, catalogue: &Catalogue, running: &[Timeline]) -> Resul
     let mut has_deleted = false;
     for timeline in own.flatten() {
         let directory = state.directory(timeline.id);
-        if !is_running(timeline) && timeline.last_time() < oldest {
+        let is_old = !is_running(timeline) && timeline.last_time() < oldest;
+        // The objects `BEGIN` show that the store does not continue the former data.
+        if is_old && catalogue.former_data().is_none() {
             delete_whole(&directory)?;
             print_info(&format!("deleted {}, which is older than --keep", timeline.id));
             has_deleted = true;
-        } else if let Some(from) = first_needed(timeline, oldest, keep_ms)
+        } else if let Some(from) = is_old.then_some(u64::MAX).or_else(|| first_needed(timeline, oldest, keep_ms))
             && delete_before(&directory, from)?
         {
-            print_info(&format!("deleted the entries of {} up to {from}, which are older than --keep", timeline.id));
+            print_info(&format!("deleted the part of {} that is older than --keep", timeline.id));
             has_deleted = true;
         }
     }
@@ -109,7 +115,7 @@ fn delete_before(directory: &Directory, from: u64) -> Result<bool, Error> {
         }
     }
     let old = directory.marks().map_err(unreadable)?.into_iter().filter(|(index, _)| *index <= from);
-    let marks: Vec<_> = old.map(|(index, kind)| directory.mark(index, kind)).collect();
+    let marks: Vec<_> = old.flat_map(|(index, kind)| directory.mark(index, kind)).collect();
     marks.first().into_iter().try_for_each(|first| delete(&first.parent(), marks.iter().map(Location::name)))?;
     Ok(has_deleted)
 }

@@ -147,7 +147,7 @@ export function archive({ replication }) {
       ["gaps", gaps ? dot("warn", `${count(gaps)}, the last after ${time(lastGapMs?.[0])}`) : "none"],
     ]),
     formerDataMs
-      ? element("p", "", `The store has started empty. Its former data can be restored up to ${time(formerDataMs)}.`)
+      ? element("p", "", `The store has other data now. The former data is archived up to ${time(formerDataMs)}.`)
       : undefined,
     problem && element("p", "", problem),
   );
