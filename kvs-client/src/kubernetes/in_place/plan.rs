@@ -75,7 +75,9 @@ pub(super) async fn find(
     }
     // The archiver may have reported meanwhile.
     let store = &cluster.get(STORE, &id.name).await?;
-    let mut lines = data.check(cluster, id, store).await?;
+    let archive = usable_archive(cluster, store).await;
+    let undo = data.undo(cluster, id, store, archive.as_ref()).await;
+    let mut lines = data.check(cluster, id, store, &undo).await?;
     lines.extend(
         earlier.as_ref().map(|old| format!("note: this replaces the interrupted restore with {}", old.description)),
     );
@@ -89,7 +91,7 @@ pub(super) async fn find(
         shards,
         image,
         nodes,
-        lacks_archive: usable_archive(store).is_none(),
+        lacks_archive: archive.is_none(),
         has_swapped: has_swapped && earlier.is_some_and(|old| old.step != Step::Start),
         ..Plan::default()
     };
@@ -142,10 +144,15 @@ async fn node_of(cluster: &Cluster, id: &StoreName, shard: &Value, member: &str)
 }
 
 /// The archive of a store, unless its condition says that it can't take the present data.
-fn usable_archive(store: &Value) -> Option<Target> {
+async fn usable_archive(cluster: &Cluster, store: &Value) -> Option<Target> {
     let found = Condition::find(store, "Archiving")?;
-    Target::of_archive(store)
-        .filter(|_| found.holds || ["Hibernated", "ArchiveLate", "NoBase"].contains(&&found.reason[..]))
+    let is_usable = match found.reason.as_str() {
+        "Hibernated" | "ArchiveLate" | "NoBase" => true,
+        // After a restore, the archive is halted until it has a new base. The members report that base first.
+        "ArchiveHalted" => source::last_writes(cluster, store).await.is_none(),
+        _ => found.holds,
+    };
+    Target::of_archive(store).filter(|_| is_usable)
 }
 
 impl Data {
@@ -197,9 +204,9 @@ impl Data {
     }
 
     /// Says which of the lost writes another restore can bring back.
-    async fn undo(&self, cluster: &Cluster, id: &StoreName, store: &Value) -> String {
+    async fn undo(&self, cluster: &Cluster, id: &StoreName, store: &Value, archive: Option<&Target>) -> String {
         let backup = format!("to keep these writes, run `{}` first", id.plugin("backup"));
-        let Some(archive) = usable_archive(store) else { return format!("the store has no current archive; {backup}") };
+        let Some(archive) = archive else { return format!("the store has no current archive; {backup}") };
         let can_add = archive.is_bucket() || archive.is_beside(&self.target);
         let rest = if can_add { ", and this restore tries to add the rest" } else { "" };
         match source::lack(cluster, store).await {
@@ -211,7 +218,7 @@ impl Data {
     }
 
     /// Refuses data that does not fit beside the present data. Returns the text of the plan.
-    async fn check(&self, cluster: &Cluster, id: &StoreName, store: &Value) -> Result<Vec<String>, Error> {
+    async fn check(&self, cluster: &Cluster, id: &StoreName, store: &Value, undo: &str) -> Result<Vec<String>, Error> {
         let (members, mut keys) = (member_count(store), Some(0));
         for (_, shard) in shards::all(store) {
             let pods = (0..members).map(|member| format!("{shard}-{member}"));
@@ -236,7 +243,7 @@ impl Data {
         Ok(vec![
             format!("plan: replace the data of {id} with {}", self.description),
             format!("lost: all writes{}{}", since.unwrap_or_default(), present.unwrap_or_default()),
-            format!("undo: {}", self.undo(cluster, id, store).await),
+            format!("undo: {undo}"),
             "down: all members stop until the data is restored; the Service and the Secrets stay".to_owned(),
         ])
     }

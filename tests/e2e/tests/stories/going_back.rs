@@ -227,6 +227,9 @@ pub(super) async fn deleted_namespace_returns(namespace: Namespace) -> TestResul
     store.apply(&json!({"archive": {"target": storage}, "bootstrap": bootstrap}).to_string()).await?;
     assert!(store.ready().await?.data["status"]["restored"]["point"].is_string());
     assert_eq!(store.get("order").await?, "kept");
+    // The new store takes the path over when the deleted one has been silent for three minutes.
+    let takeover = ["wait", "--for=condition=Archiving", "kvsstore/orders", "--timeout=290s"];
+    namespace.kubectl(takeover).limit(RESTORE_LIMIT).succeed().await?;
     wait_until_archiving(&store).await?;
 
     let refused = restore(&store, &["--until", "2020-01-01 14:02 Asia/Kolkata", "--yes"]).fail().await?.stderr;
