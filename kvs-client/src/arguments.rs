@@ -31,7 +31,7 @@ pub(crate) use kubectl::{
     ReportFlags, RestoreFlags, TargetFlags,
 };
 pub(crate) use prompt_line::{PromptCommand, PromptLine};
-pub(crate) use transfer::{ExportFlags, FileFormat, FileName, ImportFlags};
+pub(crate) use transfer::{ExportFlags, FileFormat, FileName, ImportFlags, Loss};
 
 /// The command line of `kvs-client`.
 pub(crate) type Arguments = CommandLine<Command>;

@@ -100,7 +100,7 @@ pub(crate) enum Error {
     #[error("{1}")]
     NotRestorable(Refusal, String),
 
-    /// A Redis server is still loading its data.
+    /// A Redis server is still loading its data, or runs a long script.
     #[error("{0}")]
     Loading(String),
 

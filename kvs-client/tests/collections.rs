@@ -341,5 +341,5 @@ fn a_server_without_collections_is_named_as_the_cause() {
     assert!(outcome.code == Some(7) && outcome.errors.contains("all.jsonl:1: this server stores only"), "{outcome:?}");
     run_commands(redis.addr, "SET text v\nRPUSH queue a");
     let outcome = run(&mut client(["import", "--addr", &addr.to_string(), "--from-redis", &redis.addr.to_string()]));
-    assert!(outcome.code == Some(0) && outcome.errors.contains("upgraded: 1 list"), "{outcome:?}");
+    assert!(outcome.code == Some(1) && outcome.errors.contains("upgraded: 1 list"), "{outcome:?}");
 }

@@ -1,6 +1,9 @@
 //! Tests the move from a real Redis: `import --follow`, `--verify`, and the import of an AOF.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
+mod source;
+mod verdict;
+
 use crate::support;
 
 use std::fmt::Write as _;
@@ -25,9 +28,15 @@ struct Follower {
 
 impl Follower {
     fn start(server: &Server, redis: SocketAddr, flags: &[&str]) -> Self {
-        let mut command = server.client(["import", "--all-databases", "--follow", "--from-redis", &redis.to_string()]);
+        Self::start_at(server, &redis.to_string(), &[&["--all-databases"], flags].concat())
+    }
+
+    fn start_at(server: &Server, url: &str, flags: &[&str]) -> Self {
+        let mut command = server.client(["import", "--follow", "--from-redis", url]);
+        command.env("KVS_IMPORT_QUIET_TIME", "200ms");
         let mut child = command.args(flags).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
         let mut follower = Self { lines: BufReader::new(child.stderr.take().unwrap()).lines(), child };
+        follower.wait_for("expected stop: up to ");
         follower.wait_for("changes follow");
         follower
     }
@@ -38,6 +47,14 @@ impl Follower {
             assert!(began.elapsed() < Duration::from_secs(120), "{seen}");
             seen += &self.lines.next().unwrap_or_else(|| panic!("no {words:?} in {seen}")).unwrap();
         }
+    }
+
+    #[track_caller]
+    fn assert_ends(self, expected: i32, words: &str) {
+        let (code, messages) = self.end();
+        // A signal that arrives while the command fails by itself can determine the exit code.
+        let has_failed_early = expected != 0 && code == Some(143) && messages.contains("NOT in step");
+        assert!(has_failed_early || (code == Some(expected) && messages.contains(words)), "{code:?}: {messages}");
     }
 
     /// Returns the exit code and the remaining messages.
@@ -60,6 +77,16 @@ fn verify(server: &Server, redis: SocketAddr) -> Outcome {
 
 /// Runs `act` while an application works on a queue in Redis.
 fn beside_a_queue<T>(redis: SocketAddr, act: impl FnOnce() -> T) -> T {
+    let work = |job: i64| {
+        let old = job - 5;
+        let work = format!("LPUSH wait {job}\nHSET job/{job} n 1\nRPOP wait\nDEL job/{old}\nZADD done {job}.1 {job}");
+        format!("{work}\nSET lock/{job} x PX 50\nINCR key/{job}")
+    };
+    beside(redis, work, act)
+}
+
+/// Runs `act` while an application repeats the commands of `work`, which gets the number of the round.
+fn beside<T>(redis: SocketAddr, work: impl Fn(i64) -> String + Sync, act: impl FnOnce() -> T) -> T {
     struct Stop<'a>(&'a AtomicBool);
     impl Drop for Stop<'_> {
         fn drop(&mut self) {
@@ -71,10 +98,7 @@ fn beside_a_queue<T>(redis: SocketAddr, act: impl FnOnce() -> T) -> T {
         let _stop = Stop(&is_over);
         scope.spawn(|| {
             for job in (0..).take_while(|_| !is_over.load(SeqCst)) {
-                let old = job - 5;
-                let work =
-                    format!("LPUSH wait {job}\nHSET job/{job} n 1\nRPOP wait\nDEL job/{old}\nZADD done {job}.1 {job}");
-                run_commands(redis, &format!("{work}\nSET lock/{job} x PX 50\nINCR key/{job}"));
+                run_commands(redis, &work(job));
                 std::thread::sleep(Duration::from_millis(2));
             }
         });
@@ -120,7 +144,7 @@ fn a_move_under_load_loses_nothing() {
 fn a_follower_never_claims_more_than_it_knows() {
     let (redis, server, _directory) = servers(&[]);
     let addr = redis.addr;
-    let (code, messages) = beside_a_queue(addr, || Follower::start(&server, addr, &[]).end());
+    let (code, messages) = beside_a_queue(addr, || Follower::start(&server, addr, &["--quiet-time", "2s"]).end());
     assert!(code == Some(1) && messages.contains("NOT in step") && messages.contains("still receives"), "{messages}");
 
     run_commands(server.addr, "SET of-the-store 1");
@@ -158,12 +182,14 @@ fn a_follower_outlasts_a_restart_of_the_store_and_notices_lost_keys() {
 fn a_redis_that_restarts_empty_deletes_nothing() {
     let (redis, server, directory) = servers(&[]);
     run_commands(redis.addr, "SET only-copy 1");
-    let (mut follower, port) = (Follower::start(&server, redis.addr, &[]), redis.addr.port());
+    let (mut follower, port) = (Follower::start(&server, redis.addr, &["--delete-extra"]), redis.addr.port());
     drop(redis);
     let empty = kvs_testing::Redis::start(directory.path(), &[]);
     run_commands(empty.addr, &format!("CONFIG SET port {port}"));
     follower.wait_for("was restarted");
     assert_eq!(follower.child.wait().unwrap().code(), Some(1));
+    let again = server.run(["import", "--follow", "--delete-extra", "--from-redis", &format!("127.0.0.1:{port}")]);
+    again.assert_fails_naming(2, &["the only copy"]);
     server.run(["get", "only-copy"]).assert_prints("1\n");
 }
 

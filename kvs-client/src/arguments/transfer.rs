@@ -2,10 +2,12 @@
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use clap::builder::BoolishValueParser;
 use clap::{Args, ValueEnum};
 
+use super::expiry::duration;
 use crate::connection::redis::{RedisAccess, with_export_variable};
 
 /// The format of a file with entries.
@@ -53,6 +55,21 @@ impl FileName {
     }
 }
 
+/// What a copy from Redis can lose.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Loss {
+    /// Keys that can't be copied, such as the types of modules
+    Keys,
+    /// Keys that Redis evicts meanwhile
+    Evicted,
+    /// The expiry of hash fields
+    FieldExpiry,
+    /// Functions that can't be copied
+    Functions,
+    /// Whatever an undetected failover, eviction or write loses, where Redis does not report them
+    Unchecked,
+}
+
 /// The arguments of `import`.
 #[derive(Debug, Default, Args)]
 pub(crate) struct ImportFlags {
@@ -94,6 +111,12 @@ pub(crate) struct RedisFlags {
     #[arg(long, env = "KVS_IMPORT_DELETE_EXTRA", value_parser = BoolishValueParser::new(), requires = "follow")]
     #[arg(conflicts_with_all = ["file", "verify"])]
     pub(crate) delete_extra: bool,
+    /// With --follow, how long Redis must have no write after Ctrl-C or SIGTERM
+    #[arg(long, value_name = "TIME", default_value = "3s", env = "KVS_IMPORT_QUIET_TIME", value_parser = duration)]
+    pub(crate) quiet_time: Duration,
+    /// With --from-redis or an RDB or AOF file, succeed in spite of these losses, separated by commas
+    #[arg(long, value_name = "LOSS", value_delimiter = ',', env = "KVS_IMPORT_ACCEPT_LOSS")]
+    pub(crate) accept_loss: Vec<Loss>,
     /// With --from-redis, copy nothing, but name the keys that differ between Redis and the store
     #[arg(long, env = "KVS_IMPORT_VERIFY", value_parser = BoolishValueParser::new(), requires = "from_redis")]
     #[arg(conflicts_with_all = ["file", "if_missing"])]
@@ -141,6 +164,9 @@ pub(crate) struct ExportFlags {
     #[arg(long, env = "KVS_EXPORT_KEEP_EXTRA", value_parser = BoolishValueParser::new(), requires = "to_redis")]
     #[arg(conflicts_with = "file")]
     pub(crate) keep_extra: bool,
+    /// With --to-redis, continue although Redis evicts keys
+    #[arg(long, value_name = "LOSS", value_parser = ["evicted"], env = "KVS_EXPORT_ACCEPT_LOSS")]
+    pub(crate) accept_loss: Option<String>,
     #[command(flatten)]
     pub(crate) redis: RedisAccess,
 }

@@ -1,68 +1,57 @@
-//! `Redis`: a running Redis or Valkey server that `import` reads or `export` writes. This module connects,
-//! authenticates, and lists databases and keys.
+//! `Redis`: a running Redis or Valkey server that `import` reads or `export` writes. It waits while the server is
+//! busy, replaces a connection that the server has closed, and lists databases and keys.
 //!
 //! Invariants: no error contains a password. `SELECT` is sent only to change the database, because Redis Cluster and
-//! some proxies refuse the command.
+//! some proxies refuse the command. All connections reach the same process. A pipeline may be sent several times.
 
 mod address;
 mod connection;
+mod dialer;
 mod flags;
+mod info;
 mod tls;
 mod verifier;
 
-use std::path::Path;
 use std::time::Duration;
 
-use kvs_protocol::Token;
-
-use crate::connection::security::read_password;
 use crate::connection::stream::Stream;
 use crate::error::Error;
 
 pub(crate) use address::RedisAddress;
 pub(crate) use connection::{RedisConnection, Reply, Subscription};
+use dialer::{Dialed, Dialer};
 pub(crate) use flags::{RedisAccess, with_export_variable};
-use tls::Tls;
+pub(crate) use info::Info;
 
-/// The number of keys that Redis visits for each SCAN. One such SCAN blocks the other Redis clients for a few
-/// milliseconds.
-const SCAN_COUNT: &[u8] = b"5000";
-/// The environment variables in which `redis-cli` and `valkey-cli` take the password.
-const PASSWORD_VARIABLES: [&str; 2] = ["REDISCLI_AUTH", "VALKEYCLI_AUTH"];
+/// The number of keys that Redis visits for each SCAN. One such SCAN blocks the other Redis clients for about a
+/// millisecond.
+const SCAN_COUNT: &[u8] = b"1000";
 
 /// An authenticated connection, and its current database.
 pub(crate) struct Redis {
     pub(crate) connection: RedisConnection,
     database: u32,
+    /// `None` if the caller has opened the connection.
+    dialer: Option<Box<Dialer>>,
+    /// The state of the server at the first connection.
+    first: Info,
+    has_sentinel: bool,
+    /// The latest value of `evicted_keys`, and the evictions since the first connection.
+    evictions: (u64, u64),
 }
 
 impl Redis {
     /// Connects and authenticates. `limit` is the time limit of each exchange.
     pub(crate) async fn open(address: &RedisAddress, access: &RedisAccess, limit: Duration) -> Result<Self, Error> {
-        let (place, tls) = (format!("Redis at {}", address.address), Tls::new(address, access)?);
-        let advice = "check the address, and whether Redis runs there";
-        let connecting = async {
-            let broken =
-                |cause: std::io::Error| Error::Broken { place: place.clone(), cause: cause.to_string(), advice };
-            let stream = address.address.connect().await.map_err(broken)?;
-            match &tls {
-                Some(tls) => tls.connect(stream, &place).await,
-                None => Ok(Box::new(stream) as Box<dyn Stream>),
-            }
-        };
-        let connected = tokio::time::timeout(limit, connecting).await;
-        let stream = connected.map_err(|_| Error::Timeout { place: place.clone(), limit, advice })??;
-        // With TLS 1.3, a server refuses a client's certificate only after the handshake.
-        let advice =
-            if address.is_tls { tls::CLIENT_ADVICE } else { "if it uses TLS, begin the address with rediss://" };
-        let mut connection = RedisConnection::new(stream, place, limit, advice);
-        log_in(&mut connection, address, access.redis_password_file.as_deref()).await?;
-        Ok(Self::over(connection))
+        let dialer = Box::new(Dialer::new(address, access, limit));
+        let Dialed { connection, info, has_sentinel } = dialer.dial().await?;
+        let evictions = (info.number("evicted_keys"), 0);
+        Ok(Self { connection, database: 0, dialer: Some(dialer), first: info, has_sentinel, evictions })
     }
 
     /// Uses a new connection that is authenticated already.
-    pub(crate) const fn over(connection: RedisConnection) -> Self {
-        Self { connection, database: 0 }
+    pub(crate) fn over(connection: RedisConnection) -> Self {
+        Self { connection, database: 0, dialer: None, first: Info::default(), has_sentinel: false, evictions: (0, 0) }
     }
 
     /// Uses a stream to a server that needs no password.
@@ -70,36 +59,98 @@ impl Redis {
         Self::over(RedisConnection::new(stream, place, limit, "import again"))
     }
 
-    /// The reply to `INFO`; empty if Redis refuses that command.
-    pub(crate) async fn info(&mut self) -> Result<String, Error> {
-        let info = self.connection.all([vec![&b"INFO"[..]]]).await?.pop().and_then(Reply::into_bytes);
-        Ok(String::from_utf8_lossy(&info.unwrap_or_default()).into_owned())
+    /// Whether the server reports the id that it chooses at each start.
+    pub(crate) fn has_identity(&self) -> bool {
+        self.first.field("run_id").is_some()
     }
 
-    /// The sum of the numbers with one of these names in `INFO`; 0 if Redis refuses that command.
-    pub(crate) async fn figure(&mut self, names: &[&str]) -> Result<u64, Error> {
-        let info = self.info().await?;
-        let words: Vec<&str> = info.split(['\r', '\n', ':', ',', '=']).collect();
-        Ok(words
-            .windows(2)
-            .filter(|pair| names.contains(&pair[0]))
-            .filter_map(|pair| pair[1].parse::<u64>().ok())
-            .sum())
+    /// Opens another connection. Fails if the address leads to another primary now.
+    pub(crate) async fn another(&mut self) -> Result<RedisConnection, Error> {
+        let dialed = self.dialer.as_ref().expect("only a server with an address is connected again").dial().await?;
+        self.check_identity(&dialed.info).map(|()| dialed.connection)
+    }
+
+    /// Replaces the connection.
+    pub(crate) async fn reconnect(&mut self) -> Result<(), Error> {
+        if !self.has_identity() {
+            return Err(replaced("may have restarted, which only INFO would show"));
+        }
+        (self.connection, self.database) = (self.another().await?, 0);
+        Ok(())
+    }
+
+    fn check_identity(&self, now: &Info) -> Result<(), Error> {
+        let differs = |name| now.field(name) != self.first.field(name);
+        // A promotion sets the second replication id, so it reveals a failover that was reversed.
+        let was_promoted = now.field("master_replid2").is_some_and(|id| id.bytes().any(|digit| digit != b'0'));
+        if self.has_identity() && now.field("run_id").is_none() {
+            Err(replaced("no longer permits INFO"))
+        } else if differs("run_id") {
+            Err(replaced("was restarted or replaced"))
+        } else if differs("role") || (was_promoted && differs("master_replid2")) {
+            Err(replaced("has had a failover"))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Whether a replica has left, and no Sentinel can confirm that it has not become the primary.
+    pub(crate) fn may_have_successor(&self, now: &Info) -> bool {
+        !self.has_sentinel && now.number("connected_slaves") < self.first.number("connected_slaves")
+    }
+
+    /// Sends commands in one pipeline, and returns their replies.
+    pub(crate) async fn all(&mut self, commands: &[Vec<&[u8]>]) -> Result<Vec<Reply>, Error> {
+        if self.dialer.is_none() {
+            return self.connection.all(commands.to_vec()).await;
+        }
+        match self.connection.all_when_ready(commands).await {
+            Err(Error::Broken { .. }) if self.has_identity() => {}
+            result => return result,
+        }
+        let mut connection = self.another().await?;
+        if self.database != 0 {
+            connection.one(&[b"SELECT", self.database.to_string().as_bytes()]).await?;
+        }
+        self.connection = connection;
+        self.connection.all_when_ready(commands).await
+    }
+
+    /// Sends a command, and returns its reply. An error reply becomes an `Err`.
+    pub(crate) async fn one(&mut self, command: &[&[u8]]) -> Result<Reply, Error> {
+        let replies = self.all(&[command.to_vec()]).await?;
+        self.connection.only(replies)
+    }
+
+    /// The state of the server. Fails after a restart or a failover.
+    pub(crate) async fn info(&mut self) -> Result<Info, Error> {
+        let info = Info::of(&self.all(&[vec![b"INFO"], vec![b"INFO", b"commandstats"]]).await?);
+        if self.has_identity() {
+            self.check_identity(&info)?;
+        }
+        // CONFIG RESETSTAT resets the counter.
+        let (now, (before, sum)) = (info.number("evicted_keys"), self.evictions);
+        self.evictions = (now, sum + now.checked_sub(before).unwrap_or(now));
+        Ok(info)
+    }
+
+    /// The number of keys that the server has evicted between the first connection and the last [`info`](Self::info).
+    pub(crate) const fn evicted(&self) -> u64 {
+        self.evictions.1
     }
 
     /// Whether the server is a node of a cluster in which other nodes may have keys too.
     pub(crate) async fn has_other_primaries(&mut self) -> Result<bool, Error> {
-        if self.figure(&["cluster_enabled"]).await? == 0 {
+        if self.first.number("cluster_enabled") == 0 {
             return Ok(false);
         }
-        let info = self.connection.all([vec![&b"CLUSTER"[..], b"INFO"]]).await?.pop().and_then(Reply::into_bytes);
-        Ok(!String::from_utf8_lossy(&info.unwrap_or_default()).lines().any(|line| line == "cluster_size:1"))
+        Ok(Info::of(&self.all(&[vec![b"CLUSTER", b"INFO"]]).await?).number("cluster_size") != 1)
     }
 
     /// Chooses the database of later commands.
     pub(crate) async fn select(&mut self, database: u32) -> Result<(), Error> {
         if database != self.database {
-            self.connection.one(&[b"SELECT", database.to_string().as_bytes()]).await?;
+            self.one(&[b"SELECT", database.to_string().as_bytes()]).await?;
             self.database = database;
         }
         Ok(())
@@ -107,12 +158,11 @@ impl Redis {
 
     /// Lists the databases that have keys. Returns `None` if Redis refuses `INFO`, which some users may not run.
     pub(crate) async fn databases(&mut self) -> Result<Option<Vec<u32>>, Error> {
-        let info = match self.connection.all([vec![&b"INFO"[..], b"keyspace"]]).await?.pop() {
-            Some(Reply::Bytes(info)) => String::from_utf8_lossy(&info).into_owned(),
-            Some(Reply::Error(text)) if text.starts_with("NOAUTH") => return Err(self.connection.refused(&text)),
-            _ => return Ok(None),
-        };
-        Ok(Some(info.lines().filter_map(|line| line.strip_prefix("db")?.split_once(':')?.0.parse().ok()).collect()))
+        match &self.all(&[vec![b"INFO", b"keyspace"]]).await?[..] {
+            replies @ [Reply::Bytes(_)] => Ok(Some(Info::of(replies).databases())),
+            [Reply::Error(text)] if text.starts_with("NOAUTH") => Err(self.connection.refused(text)),
+            _ => Ok(None),
+        }
     }
 
     /// Like [`databases`](Self::databases), for a caller that needs the list.
@@ -140,7 +190,7 @@ impl KeyScan {
     pub(crate) async fn next_page(&mut self, redis: &mut Redis) -> Result<Option<Vec<Vec<u8>>>, Error> {
         let Some(cursor) = &self.cursor else { return Ok(None) };
         redis.select(self.database).await?;
-        let page = redis.connection.one(&[b"SCAN", cursor, b"COUNT", SCAN_COUNT, b"MATCH", &self.pattern]).await?;
+        let page = redis.one(&[b"SCAN", cursor, b"COUNT", SCAN_COUNT, b"MATCH", &self.pattern]).await?;
         let Some([Reply::Bytes(next), Reply::Array(keys)]) = page.into_pair() else {
             return Err(redis.connection.unexpected("SCAN"));
         };
@@ -149,27 +199,9 @@ impl KeyScan {
     }
 }
 
-/// Authenticates. The password comes from the URL, or else from the file, or else from the environment.
-async fn log_in(connection: &mut RedisConnection, address: &RedisAddress, file: Option<&Path>) -> Result<(), Error> {
-    let variable = |name| std::env::var(name).ok().filter(|word| !word.is_empty());
-    let password = match (&address.password, file) {
-        (Some(password), _) => Some(password.clone()),
-        (None, Some(file)) => Some(read_password(file)?),
-        (None, None) => PASSWORD_VARIABLES.into_iter().find_map(variable).map(Token::new),
-    };
-    // Without a password, the only word before the `@` is sent alone, so Redis takes it as the password.
-    let words: Vec<&[u8]> = address.user.iter().chain(&password).map(Token::as_bytes).collect();
-    if words.is_empty() {
-        return Ok(());
-    }
-    match connection.all([[&[&b"AUTH"[..]], &words[..]].concat()]).await?.pop() {
-        // Redis before version 6 has no WRONGPASS.
-        Some(Reply::Error(text)) if text == "ERR invalid password" => Err(connection.refused("WRONGPASS")),
-        // Like `redis-cli`, continue if the server needs no password. If it needs one, it refuses the next command.
-        // The text is not shown, because a server without `AUTH` quotes the arguments.
-        Some(Reply::Error(text)) if !text.starts_with("ERR") => Err(connection.refused(&text)),
-        _ => Ok(()),
-    }
+fn replaced(cause: &str) -> Error {
+    let advice = "the store may now have keys that Redis has lost, so check the data of Redis before you copy again";
+    Error::Condition(format!("Redis {cause}; {advice}"))
 }
 
 /// Builds the `SCAN ... MATCH` pattern that selects the keys with `prefix`.

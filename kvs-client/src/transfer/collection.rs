@@ -12,13 +12,15 @@ pub(crate) mod line;
 mod part;
 mod reader;
 mod sorter;
+mod strings;
 mod word;
 mod writer;
 
-pub(crate) use digest::{Digest, digests};
+pub(crate) use digest::{Digest, KEY_STEPS, digests, hash_of_groups};
 pub(crate) use endpoint::{Endpoint, StoreEndpoint, for_each_key, refusal};
 pub(crate) use kind::Kind;
 pub(crate) use part::Part;
 pub(crate) use reader::{ExpiryForm, Reader};
+pub(crate) use strings::Strings;
 pub(crate) use word::word_to_json;
 pub(crate) use writer::Writer;

@@ -11,7 +11,9 @@
 mod csv;
 mod file;
 mod follow;
+mod functions;
 mod json;
+mod losses;
 mod queue;
 mod rdb;
 mod redis;
@@ -35,6 +37,7 @@ use crate::transfer::progress::Progress;
 use crate::transfer::resume::{Checkpoint, database_flag};
 
 use file::FileSource;
+use functions::Functions;
 use queue::{Batches, Queue};
 use rdb::RdbReader;
 use redis::RedisSource;
@@ -75,7 +78,8 @@ pub(crate) async fn run(
             return verify::run(session, chosen, url, &flags, output).await;
         }
         let mut source = RedisSource::open(session, chosen, url, &flags, &mut store).await?;
-        source.copy_functions(&mut store, !flags.if_missing).await?.iter().for_each(|it| print_info(it));
+        let refused = Functions::new(&flags).copy(&mut source.redis, &mut store).await?;
+        refused.iter().for_each(|it| print_info(it));
         return complete(Import::of_redis(source, session, &flags, queue), session, batches, output).await;
     };
     if flags.resume {
@@ -83,9 +87,9 @@ pub(crate) async fn run(
     }
     let importing = async {
         let (_reader, redis) = RdbReader::load(path, &file, flags.rdb_reader.as_deref(), session.timeout).await?;
-        let prefix = flags.redis.prefix.as_encoded_bytes().to_vec();
-        let mut source = RedisSource::of_file(session, chosen, redis, prefix, &mut store).await?;
-        source.copy_functions(&mut store, !flags.if_missing).await?.iter().for_each(|it| print_info(it));
+        let mut source = RedisSource::of_file(session, chosen, redis, &flags, &mut store).await?;
+        let refused = Functions::new(&flags).copy(&mut source.redis, &mut store).await?;
+        refused.iter().for_each(|it| print_info(it));
         complete(Import::of_redis(source, session, &flags, queue), session, batches, output).await
     };
     // A signal must end the reader too.

@@ -13,7 +13,7 @@ const DEFAULT_HOST: &str = "127.0.0.1";
 const DEFAULT_PORT: &str = "6379";
 
 /// A Redis server and how to authenticate there.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct RedisAddress {
     pub(crate) address: Address,
     pub(crate) is_tls: bool,

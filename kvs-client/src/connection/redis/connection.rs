@@ -12,6 +12,7 @@ use tokio::io::{
     AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWriteExt as _, BufReader, ReadHalf, WriteHalf,
 };
 
+use crate::connection::retry::Retry;
 use crate::connection::stream::{PROBED_KEY, Protocol, Stream, secure};
 use crate::error::Error;
 
@@ -60,6 +61,11 @@ impl Reply {
     /// The number, unless it is negative.
     pub(crate) fn count(&self) -> Option<usize> {
         if let Self::Number(number) = self { usize::try_from(*number).ok() } else { None }
+    }
+
+    /// Whether Redis has refused a command or a transaction, because a long script runs.
+    pub(crate) fn is_busy(&self) -> bool {
+        self.error().is_some_and(|text| text.starts_with("BUSY ") || text.contains(": BUSY "))
     }
 
     /// The text of an error reply.
@@ -140,19 +146,35 @@ impl RedisConnection {
 
     /// Sends a command, and returns its reply. An error reply becomes an `Err`.
     pub(crate) async fn one(&mut self, command: &[&[u8]]) -> Result<Reply, Error> {
-        match self.all([command.to_vec()]).await?.pop() {
+        let replies = self.all([command.to_vec()]).await?;
+        self.only(replies)
+    }
+
+    /// The reply to a single command. An error reply becomes an `Err`.
+    pub(super) fn only(&self, mut replies: Vec<Reply>) -> Result<Reply, Error> {
+        match replies.pop() {
             Some(Reply::Error(text)) => Err(self.refused(&text)),
             reply => Ok(reply.unwrap_or(Reply::Nothing)),
         }
     }
 
-    /// Sends a command for each key in one pipeline, and returns the replies. An error reply becomes an `Err`.
-    pub(crate) async fn for_each(&mut self, command: &[u8], keys: &[Vec<u8>]) -> Result<Vec<Reply>, Error> {
-        let replies = self.all(keys.iter().map(|key| vec![command, key])).await?;
-        match replies.iter().find_map(Reply::error) {
-            Some(text) => Err(self.refused(text)),
-            None => Ok(replies),
+    /// Like [`all`](Self::all), but repeats the pipeline while a long script runs in Redis.
+    pub(super) async fn all_when_ready(&mut self, commands: &[Vec<&[u8]>]) -> Result<Vec<Reply>, Error> {
+        let mut retry = Retry::new(self.limit);
+        loop {
+            let replies = self.all(commands.to_vec()).await?;
+            if !replies.iter().any(Reply::is_busy) {
+                return Ok(replies);
+            }
+            if !retry.pause().await {
+                return Err(self.busy());
+            }
         }
+    }
+
+    fn busy(&self) -> Error {
+        let advice = "it is busy with a script; raise --timeout";
+        Error::Timeout { place: self.place.clone(), limit: self.limit, advice }
     }
 
     /// Sends commands in one pipeline, and returns their replies.
@@ -206,7 +228,7 @@ impl RedisConnection {
             // The limits of a store's token.
             "NOPERM" if text.contains("this token") => Error::Security(refusal),
             "WRONGPASS" | "NOPERM" => Error::Security(format!("{refusal}; check user and password")),
-            "LOADING" => Error::Loading(refusal),
+            "LOADING" | "BUSY" => Error::Loading(refusal),
             "READONLY" => Error::Data(format!("{refusal}; use the address of the primary")),
             "MOVED" => Error::Data(format!("{refusal}; the key belongs to another primary of a Redis Cluster")),
             _ => Error::Data(refusal),
@@ -236,6 +258,11 @@ impl Subscription {
 
     pub(crate) async fn next(&mut self, limit: Duration) -> Result<Reply, Error> {
         Self::within(limit, &self.0.place, read_reply(&mut self.0.reader, 0)).await
+    }
+
+    /// The error for a server that stays busy.
+    pub(crate) fn busy(&self) -> Error {
+        self.0.busy()
     }
 
     async fn within<T>(limit: Duration, place: &str, work: impl Future<Output = io::Result<T>>) -> Result<T, Error> {
@@ -273,6 +300,7 @@ async fn read_reply(stream: &mut BufReader<impl AsyncRead + Unpin>, depth: u32) 
         "+" => Reply::Bytes(text.as_bytes().to_vec()),
         "-" => Reply::Error(text.to_owned()),
         ":" => Reply::Number(number()?),
+        "_" => Reply::Nothing,
         "$" | "*" if number()? < 0 => Reply::Nothing,
         "$" => {
             let length = number()?.unsigned_abs();
@@ -286,9 +314,10 @@ async fn read_reply(stream: &mut BufReader<impl AsyncRead + Unpin>, depth: u32) 
             }
             Reply::Bytes(bytes)
         }
-        "*" if depth < MAX_DEPTH => {
+        // The pushes and maps of RESP3 become arrays.
+        "*" | ">" | "%" if depth < MAX_DEPTH => {
             let mut replies = Vec::new();
-            for _ in 0..number()? {
+            for _ in 0..number()?.saturating_mul(if kind == "%" { 2 } else { 1 }) {
                 replies.push(Box::pin(read_reply(stream, depth + 1)).await?);
             }
             Reply::Array(replies)

@@ -7,11 +7,14 @@ use clap::{Arg, Args};
 
 /// The password and the TLS files for a Redis server. The environment variables are those of `import`; see
 /// [`with_export_variable`].
-#[derive(Debug, Default, Args)]
+#[derive(Debug, Default, Clone, Args)]
 pub(crate) struct RedisAccess {
     /// The file with the password of Redis; by default the password is read from REDISCLI_AUTH or VALKEYCLI_AUTH
     #[arg(long, value_name = "FILE", env = "KVS_IMPORT_REDIS_PASSWORD_FILE")]
     pub(crate) redis_password_file: Option<PathBuf>,
+    /// If the address is that of a Sentinel with several primaries, the name of the primary
+    #[arg(long, value_name = "NAME", env = "KVS_IMPORT_REDIS_SENTINEL_NAME")]
+    pub(crate) redis_sentinel_name: Option<String>,
     /// With rediss://, trust the CAs in this file or directory (PEM) [default: /etc/ssl/certs/ca-certificates.crt]
     #[arg(long, value_name = "FILE", env = "KVS_IMPORT_REDIS_TLS_CA")]
     pub(crate) redis_tls_ca: Option<PathBuf>,
@@ -33,6 +36,7 @@ pub(crate) struct RedisAccess {
 pub(crate) fn with_export_variable(flag: Arg) -> Arg {
     let variable = match flag.get_id().as_str() {
         "redis_password_file" => "KVS_EXPORT_REDIS_PASSWORD_FILE",
+        "redis_sentinel_name" => "KVS_EXPORT_REDIS_SENTINEL_NAME",
         "redis_tls_ca" => "KVS_EXPORT_REDIS_TLS_CA",
         "redis_tls_cert" => "KVS_EXPORT_REDIS_TLS_CERT",
         "redis_tls_key" => "KVS_EXPORT_REDIS_TLS_KEY",

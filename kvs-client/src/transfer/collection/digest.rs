@@ -6,40 +6,52 @@ use std::time::{Duration, Instant};
 
 use kvs_protocol::Expiry;
 
-use super::endpoint::{Endpoint, for_each_key};
+use super::endpoint::Endpoint;
 use super::groups::GroupPart;
 use super::kind::Kind;
 use super::part::Part;
 use super::reader::{ExpiryForm, Reader};
-use crate::connection::redis::Reply;
+use super::strings::Strings;
 use crate::error::Error;
 
-/// The size of the strings in one pipeline, in bytes.
-const PIPELINE_BYTES: usize = 4 * 1024 * 1024;
+/// The steps of progress in one key, so that a bar moves within a large collection.
+pub(crate) const KEY_STEPS: u64 = 100;
 /// A longer time to live counts as a century, in milliseconds.
 const MAX_TTL_MS: u64 = 100 * 365 * 86_400_000;
 
+#[derive(Clone)]
 pub(crate) struct Digest {
     /// The reply to `TYPE`.
-    pub(crate) kind: Vec<u8>,
+    pub(crate) kind: String,
     /// A hash of the value; 0 for the type of a module.
     pub(crate) content: u64,
     pub(crate) expires: Option<Instant>,
 }
 
-/// The digest of each key; `None` for a missing one.
+/// The digest of each key; `None` for a missing one. `report` gets the steps so far, after each read.
 pub(crate) async fn digests(
     endpoint: &mut impl Endpoint,
     database: u32,
     keys: &[Vec<u8>],
+    mut report: impl FnMut(u64),
 ) -> Result<Vec<Option<Digest>>, Error> {
-    let kinds: Vec<_> = for_each_key(endpoint, database, b"TYPE", keys).await?;
-    let kinds: Vec<_> = kinds.into_iter().map(|kind| kind.into_bytes().unwrap_or_default()).collect();
-    let typed = || keys.iter().cloned().zip(&kinds);
-    let strings: Vec<_> = typed().filter(|(_, kind)| *kind == b"string").map(|(key, _)| key).collect();
-    let mut found = of_strings(endpoint, database, &strings).await?;
+    let (mut strings, others) = Strings::among(endpoint, database, keys, usize::MAX).await?;
+    let (mut found, mut collections) = (HashMap::new(), Vec::new());
+    while let Some(texts) = strings.next(endpoint).await? {
+        for text in texts {
+            let digest = Digest { kind: "string".into(), content: hash(text.value), expires: text.ttl_ms.map(after) };
+            found.insert(text.key, digest);
+        }
+        report(found.len() as u64 * KEY_STEPS);
+    }
+    for (key, name) in others {
+        match Kind::named(name.as_bytes()) {
+            Some(kind) => collections.push((key, kind)),
+            None => drop(found.insert(key, Digest { kind: name, content: 0, expires: None })),
+        }
+    }
     let (mut reader, mut hashes) = (Reader::new(ExpiryForm::TimeLeft), HashSet::new());
-    reader.begin(database, typed().filter_map(|(key, kind)| Some((key, Kind::named(kind)?))).collect());
+    reader.begin(database, collections);
     while !reader.is_idle() {
         for part in reader.next(endpoint).await? {
             add_part(&part, &mut hashes);
@@ -51,40 +63,19 @@ pub(crate) async fn digests(
                     Expiry::At(_) => Some(0),
                     _ => None,
                 };
-                found.insert(part.key, (content, ttl_ms.map(after)));
+                found.insert(part.key, Digest { kind: part.kind.name().into(), content, expires: ttl_ms.map(after) });
             }
         }
+        report(found.len() as u64 * KEY_STEPS + reader.share_of(KEY_STEPS));
     }
-    let digest = |(key, kind): (&Vec<u8>, Vec<u8>)| {
-        let is_of_module = Kind::named(&kind).is_none() && kind != b"string" && kind != b"none";
-        let (content, expires) = found.get(key).copied().or(is_of_module.then_some((0, None)))?;
-        Some(Digest { kind, content, expires })
-    };
-    Ok(keys.iter().zip(kinds).map(digest).collect())
+    Ok(keys.iter().map(|key| found.get(key).cloned()).collect())
 }
 
-/// The hash and the expiry of each key that is still there.
-async fn of_strings(
-    endpoint: &mut impl Endpoint,
-    database: u32,
-    keys: &[Vec<u8>],
-) -> Result<HashMap<Vec<u8>, (u64, Option<Instant>)>, Error> {
-    let mut lengths = for_each_key(endpoint, database, b"STRLEN", keys).await?.into_iter();
-    let (mut found, mut rest) = (HashMap::new(), keys);
-    while !rest.is_empty() {
-        let (mut count, mut bytes) = (0, 0);
-        while count < rest.len() && bytes < PIPELINE_BYTES {
-            (count, bytes) = (count + 1, bytes + lengths.next().and_then(|length| length.count()).unwrap_or(0));
-        }
-        let keys = rest.split_off(..count).expect("so many keys are left");
-        let values = for_each_key(endpoint, database, b"GET", keys).await?;
-        for ((key, value), ttl) in keys.iter().zip(values).zip(for_each_key(endpoint, database, b"PTTL", keys).await?) {
-            if let Some(value) = value.bytes().filter(|_| ttl != Reply::Number(-2)) {
-                found.insert(key.clone(), (hash(value), ttl.count().map(|left| after(left as u64))));
-            }
-        }
-    }
-    Ok(found)
+/// Continues a hash of the consumer groups and the last id of a stream. `earlier` is the hash of its earlier parts.
+pub(crate) fn hash_of_groups(earlier: u64, part: &Part) -> u64 {
+    let last_id = part.last_id.filter(|_| part.is_last).map(|id| hash(id.to_string()));
+    let earlier = if part.before == 0 { 0 } else { earlier };
+    part.groups.iter().map(hash_of_group).chain(last_id).fold(earlier, u64::wrapping_add)
 }
 
 /// Adds a hash for each element, and for each part of a group. A scan may repeat an element, so they form a set.
@@ -107,14 +98,18 @@ fn add_part(part: &Part, hashes: &mut HashSet<u64>) {
         _ => true,
     };
     let groups: Vec<_> = part.groups.iter().filter(is_copied).collect();
-    // The time of a delivery depends on the moment of the read, and only Redis 7 counts the entries that were read.
-    hashes.extend(groups.into_iter().map(|part| match part {
+    hashes.extend(groups.into_iter().map(hash_of_group));
+}
+
+/// The time of a delivery depends on the moment of the read, and only Redis 7 counts the entries that were read.
+fn hash_of_group(part: &GroupPart) -> u64 {
+    match part {
         GroupPart::Group { group, last_id, .. } => hash((0, group, last_id.to_string())),
         GroupPart::Consumer { group, consumer } => hash((1, group, consumer)),
         GroupPart::Pending { group, consumer, id, deliveries, .. } => {
             hash((2, group, consumer, id.to_string(), deliveries))
         }
-    }));
+    }
 }
 
 fn after(ttl_ms: u64) -> Instant {

@@ -3,6 +3,8 @@
 //! Invariant: a store may receive a pipeline several times, after a broken connection or while it has no leader. So
 //! each pipeline must leave the same data when it is repeated.
 
+use std::collections::VecDeque;
+
 use kvs_protocol::shards::Moved;
 use kvs_protocol::{ErrorCode, WireError};
 
@@ -15,6 +17,19 @@ use crate::connection::session::{Routed, Session};
 use crate::connection::shards::Router;
 use crate::error::Error;
 
+/// The size of the replies to one pipeline of reads, in bytes. They count towards the `maxmemory` of Redis.
+pub(super) const REPLY_BYTES: usize = 256 * 1024;
+
+/// Takes keys, each with its size, until they fill [`REPLY_BYTES`]. A larger key is taken alone.
+pub(super) fn take_pipeline<T>(waiting: &mut VecDeque<(T, usize)>) -> Vec<(T, usize)> {
+    let mut bytes = 0;
+    let end = waiting.iter().position(|(_, size)| {
+        bytes += size;
+        bytes > REPLY_BYTES
+    });
+    waiting.drain(..end.map_or(waiting.len(), |end| end.max(1))).collect()
+}
+
 /// The words of a command.
 pub(crate) type Command = Vec<Vec<u8>>;
 
@@ -25,6 +40,9 @@ pub(super) fn command(words: &[&[u8]]) -> Command {
 
 /// A server that runs Redis' commands.
 pub(crate) trait Endpoint {
+    /// Whether a range of a string is cheaper to read than all of it. A store loads the whole value for each range.
+    const READS_RANGES: bool;
+
     /// Sends commands in one pipeline, and returns their replies.
     async fn send(&mut self, database: u32, commands: &[Command]) -> Result<Vec<Reply>, Error>;
 
@@ -32,7 +50,7 @@ pub(crate) trait Endpoint {
     fn refused(&self, text: &str) -> Error;
 }
 
-/// Sends a command for each key in one pipeline. An error reply becomes an `Err`, unless the key has changed its type.
+/// Sends a command for each key in one pipeline. The replies are [`checked`].
 pub(crate) async fn for_each_key(
     endpoint: &mut impl Endpoint,
     database: u32,
@@ -43,6 +61,11 @@ pub(crate) async fn for_each_key(
         return Ok(Vec::new());
     }
     let replies = endpoint.send(database, &keys.iter().map(|key| command(&[name, key])).collect::<Vec<_>>()).await?;
+    checked(endpoint, replies)
+}
+
+/// Turns an error reply into an `Err`, unless the key has changed its type.
+pub(super) fn checked(endpoint: &impl Endpoint, replies: Vec<Reply>) -> Result<Vec<Reply>, Error> {
     let error = replies.iter().filter_map(Reply::error).find(|text| !text.starts_with("WRONGTYPE"));
     error.map(|text| endpoint.refused(text)).map_or(Ok(replies), Err)
 }
@@ -71,6 +94,8 @@ fn outcome(mut replies: Vec<Reply>) -> Result<Vec<Reply>, String> {
 }
 
 impl Endpoint for Redis {
+    const READS_RANGES: bool = true;
+
     async fn send(&mut self, database: u32, commands: &[Command]) -> Result<Vec<Reply>, Error> {
         send_to(self, database, commands.iter()).await
     }
@@ -87,7 +112,7 @@ async fn send_to(
 ) -> Result<Vec<Reply>, Error> {
     let borrowed: Vec<Vec<&[u8]>> = commands.map(|words| words.iter().map(Vec::as_slice).collect()).collect();
     redis.select(database).await?;
-    redis.connection.all(borrowed).await
+    redis.all(&borrowed).await
 }
 
 /// A store, reached with the options of a session over a second connection to each shard, which is opened on demand.
@@ -149,6 +174,8 @@ impl StoreEndpoint {
 }
 
 impl Endpoint for StoreEndpoint {
+    const READS_RANGES: bool = false;
+
     async fn send(&mut self, database: u32, commands: &[Command]) -> Result<Vec<Reply>, Error> {
         let (units, mut replies) = (units(commands), Vec::new());
         let send = async |session: &mut Session, chosen: &[usize], results: &mut Vec<Routed<Vec<Reply>>>| {

@@ -1,19 +1,19 @@
 //! `Reader`: reads collections from a store or from Redis, in parts of limited size.
 //!
-//! The first pages of many keys are read in one pipeline, which completes the small collections. Each other collection
-//! is then read on its own, from its beginning, with pages that suit the size of its elements.
+//! The keys are measured first. The first pages of many small ones are read in one pipeline, which completes most of
+//! them. Each other collection is read on its own, from its beginning, with pages that suit the size of its elements.
 //!
-//! Invariants: a collection that takes one page is a snapshot. Of a larger hash, set, sorted set or stream, each element
-//! that exists all the time is read. Pushes and pops shift the indexes of a list, so a list is read as one page if it
-//! fits into a reply.
+//! Invariants: a collection that takes one page is a snapshot. Of a larger one, each element that exists all the time is
+//! read; `list` has the exceptions. The replies to a pipeline are planned to take [`REPLY_BYTES`].
 
+mod list;
 mod page;
 
 use std::collections::VecDeque;
 
 use kvs_protocol::Expiry;
 
-use super::endpoint::{Endpoint, transact};
+use super::endpoint::{Endpoint, REPLY_BYTES, command, take_pipeline};
 use super::kind::Kind;
 use super::part::{PIECE_BYTES, Part, bytes_of};
 use crate::error::Error;
@@ -22,45 +22,63 @@ use crate::escape::excerpt;
 pub(crate) use page::ExpiryForm;
 use page::{Page, Start};
 
-/// The number of elements in the first page of a key.
+/// The number of elements in the first page of a small key.
 const FIRST_COUNT: usize = 128;
-/// The maximum number of elements in a later page. Redis serves no other client while it reads them.
-const MAX_COUNT: usize = 10_000;
-/// A list of up to this estimated size is read in one command. It is the largest reply of a store, in bytes.
-const SNAPSHOT_BYTES: usize = 64 * 1024 * 1024;
-/// What an element of a list counts towards [`SNAPSHOT_BYTES`] besides its size, as in a store.
-const ELEMENT_BYTES: usize = 48;
-/// A count that covers any list, also one that has grown since it was measured.
-const ALL: usize = i32::MAX as usize;
-/// The number of keys in a pipeline doubles up to `MAX_KEYS`, while the replies stay below `PIPELINE_BYTES`.
-const MAX_KEYS: usize = 1_024;
-const PIPELINE_BYTES: usize = 4 * 1024 * 1024;
+/// The number of elements in the first page of a large key, and the factor by which a page may exceed the previous one.
+const GROWTH: usize = 8;
+/// The maximum number of elements in a page. Redis serves no other client while it reads them.
+const MAX_COUNT: usize = 1_000;
+/// The number of keys that are measured in one pipeline.
+const MEASURED_KEYS: usize = 1_000;
+/// The size of a key if the server refuses `MEMORY USAGE`, in bytes.
+const ASSUMED_BYTES: usize = REPLY_BYTES / 16;
 
 /// Reads the collections of one database at a time.
 pub(crate) struct Reader {
     form: ExpiryForm,
     database: u32,
-    /// The keys that have not been read yet.
-    waiting: VecDeque<(Vec<u8>, Kind)>,
+    unmeasured: VecDeque<Reading>,
+    /// The keys that wait for their first page, each with its size in bytes.
+    measured: VecDeque<(Reading, usize)>,
     /// The collections that need more than a first page. Only the first of them is in progress.
     large: VecDeque<Reading>,
-    /// The number of keys in the next pipeline.
-    pipeline_keys: usize,
-    /// The lists whose length has changed between two pages.
+    /// The lists in which the place was lost between two pages.
     shifted: Tally,
 }
 
-/// The progress in a large collection.
+/// The progress in a collection.
 struct Reading {
     key: Vec<u8>,
     kind: Kind,
     start: Start,
-    /// The number of elements in the next page, and in the earlier ones.
+    /// The number of elements in the next page, in any page, and in the earlier parts.
     count: usize,
+    max_count: usize,
     before: usize,
-    /// The length of a list at the previous page, and whether it has changed.
-    length: Option<usize>,
-    has_shifted: bool,
+    /// The number of elements of a large key; 0 if it was not measured.
+    length: usize,
+}
+
+impl Reading {
+    const fn new(key: Vec<u8>, kind: Kind, start: Start) -> Self {
+        Self { key, kind, start, count: FIRST_COUNT, max_count: MAX_COUNT, before: 0, length: 0 }
+    }
+
+    /// Chooses the size of the next page from the elements of this one.
+    fn adapt(&mut self, page: &Page) {
+        if let Some(bytes) = bytes_of(&page.elements).checked_div(page.elements.len()) {
+            self.count = (REPLY_BYTES / bytes).min(self.count * GROWTH).clamp(1, self.max_count);
+        }
+    }
+
+    /// The part with the content of a page; `None` if there is nothing to store.
+    fn part(&self, page: Page) -> Option<Part> {
+        let Page { elements, next, expiry, last_id, groups, .. } = page;
+        let (key, kind, before) = (self.key.clone(), self.kind, self.before);
+        let part = Part { key, kind, elements, groups, before, is_last: next.is_none(), expiry, last_id };
+        // Only a stream exists without elements, and it has a last id.
+        (part.end() > before || (part.is_last && (before > 0 || last_id.is_some()))).then_some(part)
+    }
 }
 
 /// A number of keys, and the first of them.
@@ -78,24 +96,38 @@ impl Tally {
 
 impl Reader {
     pub(crate) fn new(form: ExpiryForm) -> Self {
-        let (waiting, large, shifted) = Default::default();
-        Self { form, database: 0, waiting, large, pipeline_keys: 8, shifted }
+        let (unmeasured, measured, large, shifted) = Default::default();
+        Self { form, database: 0, unmeasured, measured, large, shifted }
     }
 
-    /// Names the next keys to read. The earlier ones must be complete.
+    /// Names the next keys to read, in place of any incomplete ones.
     pub(crate) fn begin(&mut self, database: u32, keys: Vec<(Vec<u8>, Kind)>) {
-        (self.database, self.waiting) = (database, keys.into());
+        self.unmeasured = keys.into_iter().map(|(key, kind)| Reading::new(key, kind, Start::of(kind))).collect();
+        (self.database, self.measured, self.large) = (database, VecDeque::new(), VecDeque::new());
+    }
+
+    /// A reader for the last ids and the consumer groups of streams, without their entries.
+    pub(crate) fn of_groups(database: u32, streams: impl Iterator<Item = Vec<u8>>) -> Self {
+        let unmeasured = streams.map(|key| Reading::new(key, Kind::Stream, Start::after_entries())).collect();
+        Self { database, unmeasured, ..Self::new(ExpiryForm::TimeLeft) }
     }
 
     /// Whether all keys are complete.
     pub(crate) fn is_idle(&self) -> bool {
-        self.waiting.is_empty() && self.large.is_empty()
+        self.unmeasured.is_empty() && self.measured.is_empty() && self.large.is_empty()
+    }
+
+    /// How much of the collection in progress has been read, if all of it counts as `whole`.
+    pub(super) fn share_of(&self, whole: u64) -> u64 {
+        let share = |reading: &Reading| (whole * reading.before as u64).checked_div(reading.length as u64);
+        self.large.front().and_then(share).unwrap_or(0).min(whole)
     }
 
     /// Reads the next parts. There may be none although the reader is not idle yet.
     pub(crate) async fn next(&mut self, endpoint: &mut impl Endpoint) -> Result<Vec<Part>, Error> {
         match self.large.pop_front() {
             Some(reading) => Ok(self.continue_large(endpoint, reading).await?.into_iter().collect()),
+            None if self.measured.is_empty() => self.measure(endpoint).await.map(|()| Vec::new()),
             None => self.read_first_pages(endpoint).await,
         }
     }
@@ -107,97 +139,90 @@ impl Reader {
         (*count > 0).then(|| format!("{count} {text} (such as '{key}')")).into_iter().collect()
     }
 
-    async fn read_first_pages(&mut self, endpoint: &mut impl Endpoint) -> Result<Vec<Part>, Error> {
-        let keys: Vec<_> = self.waiting.drain(..self.pipeline_keys.min(self.waiting.len())).collect();
-        let transactions =
-            keys.iter().map(|(key, kind)| Start::of(*kind).commands(key, FIRST_COUNT, self.form)).collect();
-        let outcomes = transact(endpoint, self.database, transactions).await?;
-        let (mut parts, mut bytes) = (Vec::new(), 0);
-        for ((key, kind), outcome) in keys.into_iter().zip(outcomes) {
-            let start = Start::of(kind);
-            let page = outcome.and_then(|replies| Page::parse(replies, kind, (&start, FIRST_COUNT), self.form));
-            bytes += page.iter().flatten().map(|page| bytes_of(&page.elements)).sum::<usize>();
-            let count = match page {
-                Ok(None) => continue,
-                Ok(Some(page)) if page.next.is_none() => {
-                    parts.push(part_of(key, kind, 0, page));
-                    continue;
-                }
-                Ok(Some(page)) if fits_one_reply(&page) => ALL,
-                Ok(Some(page)) => count_after(&page),
-                // The reply may have been too large. Another error comes again, and is reported then.
-                Err(_) => 1,
-            };
-            self.large.push_back(Reading { key, kind, start, count, before: 0, length: None, has_shifted: false });
+    async fn measure(&mut self, endpoint: &mut impl Endpoint) -> Result<(), Error> {
+        let keys: Vec<_> = self.unmeasured.drain(..MEASURED_KEYS.min(self.unmeasured.len())).collect();
+        let samples = FIRST_COUNT.to_string().into_bytes();
+        let commands: Vec<_> =
+            keys.iter().map(|it| command(&[b"MEMORY", b"USAGE", &it.key, b"SAMPLES", &samples])).collect();
+        let sizes = endpoint.send(self.database, &commands).await?;
+        for (reading, size) in keys.into_iter().zip(sizes) {
+            let bytes = size.count().unwrap_or(ASSUMED_BYTES);
+            if bytes <= REPLY_BYTES {
+                self.measured.push_back((reading, bytes));
+                continue;
+            }
+            let counting = command(&[reading.kind.counting_command().as_bytes(), &reading.key]);
+            let length = endpoint.send(self.database, &[counting]).await?.remove(0).count().unwrap_or(0);
+            let max_count = (length.saturating_mul(REPLY_BYTES) / bytes).clamp(1, MAX_COUNT);
+            self.large.push_back(Reading { count: GROWTH.min(max_count), max_count, length, ..reading });
         }
-        self.pipeline_keys =
-            if bytes < PIPELINE_BYTES { self.pipeline_keys * 2 } else { self.pipeline_keys / 2 }.clamp(1, MAX_KEYS);
+        Ok(())
+    }
+
+    async fn read_first_pages(&mut self, endpoint: &mut impl Endpoint) -> Result<Vec<Part>, Error> {
+        let keys = take_pipeline(&mut self.measured);
+        let reads: Vec<_> = keys.iter().map(|(it, _)| it.start.commands(&it.key, it.count, self.form)).collect();
+        let (mut replies, mut parts) = (endpoint.send(self.database, &reads.concat()).await?.into_iter(), Vec::new());
+        for ((mut reading, _), read) in keys.into_iter().zip(reads) {
+            let replies = replies.by_ref().take(read.len()).collect();
+            match Page::parse(replies, reading.kind, (&reading.start, reading.count), self.form) {
+                Ok(None) => {}
+                Ok(Some(page)) if page.next.is_none() => parts.extend(reading.part(page)),
+                Ok(Some(page)) => {
+                    reading.adapt(&page);
+                    self.large.push_back(reading);
+                }
+                // The reply may have been too large. Another error comes again, and is reported then.
+                Err(_) => self.large.push_back(Reading { count: 1, ..reading }),
+            }
+        }
         Ok(parts)
     }
 
-    /// Reads the next page of a large collection, and puts the collection back unless it is complete.
+    /// Reads the pages of the next part of a large collection, and puts the collection back unless it is complete.
     async fn continue_large(
         &mut self,
         endpoint: &mut impl Endpoint,
         mut reading: Reading,
     ) -> Result<Option<Part>, Error> {
-        let Reading { kind, count, before, .. } = reading;
-        let commands = reading.start.commands(&reading.key, count, self.form);
-        let outcome = transact(endpoint, self.database, vec![commands]).await?.remove(0);
-        let page = match outcome.and_then(|replies| Page::parse(replies, kind, (&reading.start, count), self.form)) {
-            Ok(Some(page)) => page,
-            // The earlier parts can't be taken back, so an expiry in the past ends the collection.
-            Ok(None) => {
-                let (key, elements, expiry) = (reading.key, Vec::new(), Expiry::At(1));
-                return Ok((before > 0).then_some(Part {
-                    key,
-                    kind,
-                    elements,
-                    groups: Vec::new(),
-                    before,
-                    is_last: true,
-                    expiry,
-                    last_id: None,
-                }));
+        let (mut elements, mut bytes) = (Vec::new(), 0);
+        let page = loop {
+            // The earlier parts of a removed collection can't be taken back, so an expiry in the past ends it.
+            let Some(mut page) = self.read_page(endpoint, &mut reading).await? else {
+                break Page::empty(Expiry::At(1));
+            };
+            reading.adapt(&page);
+            bytes += bytes_of(&page.elements);
+            elements.append(&mut page.elements);
+            match page.next.take_if(|start| !start.is_in_groups() && bytes + REPLY_BYTES <= PIECE_BYTES) {
+                Some(start) => reading.start = start,
+                None => break Page { elements, ..page },
             }
-            Err(_) if count > 1 => {
-                self.large.push_front(Reading { count: count.min(FIRST_COUNT).div_ceil(8), ..reading });
-                return Ok(None);
-            }
-            Err(text) => return Err(endpoint.refused(&format!("{text} (key '{}')", excerpt(&reading.key)))),
         };
-        reading.has_shifted |= reading.length.is_some() && reading.length != page.length;
-        let key = reading.key.clone();
-        match page.next.clone() {
-            Some(start) => {
-                let (count, before) = (count_after(&page), before + page.elements.len() + page.groups.len());
-                self.large.push_front(Reading { start, count, before, length: page.length, ..reading });
-            }
-            None if reading.has_shifted => self.shifted.add(&key),
-            None => {}
+        if page.next.is_none() && page.is_uncertain {
+            self.shifted.add(&reading.key);
         }
-        Ok(Some(part_of(key, kind, before, page)).filter(|part| part.is_last || part.end() > before))
+        let (next, part) = (page.next.clone(), reading.part(page));
+        if let Some(start) = next {
+            self.large.push_front(Reading {
+                start,
+                before: part.as_ref().map_or(reading.before, Part::end),
+                ..reading
+            });
+        }
+        Ok(part)
     }
-}
 
-fn part_of(key: Vec<u8>, kind: Kind, before: usize, page: Page) -> Part {
-    let Page { elements, next, expiry, last_id, groups, .. } = page;
-    Part { key, kind, elements, groups, before, is_last: next.is_none(), expiry, last_id }
-}
-
-/// The average size of a page's elements, in bytes; `None` for an empty page.
-fn element_bytes(page: &Page) -> Option<usize> {
-    bytes_of(&page.elements).checked_div(page.elements.len())
-}
-
-/// Whether this is a list that probably fits into one reply, judging by the elements of one page.
-fn fits_one_reply(page: &Page) -> bool {
-    let estimate =
-        page.length.zip(element_bytes(page)).map(|(length, bytes)| length.saturating_mul(bytes + ELEMENT_BYTES));
-    estimate.is_some_and(|bytes| bytes <= SNAPSHOT_BYTES)
-}
-
-/// The number of elements for the page after this one.
-fn count_after(page: &Page) -> usize {
-    element_bytes(page).map_or(FIRST_COUNT, |bytes| (PIECE_BYTES / bytes).clamp(1, MAX_COUNT))
+    /// Reads one page; `None` if the key is gone. After an error it tries fewer elements, because a store limits replies.
+    async fn read_page(&self, endpoint: &mut impl Endpoint, reading: &mut Reading) -> Result<Option<Page>, Error> {
+        loop {
+            let commands = reading.start.commands(&reading.key, reading.count, self.form);
+            let replies = endpoint.send(self.database, &commands).await?;
+            match Page::parse(replies, reading.kind, (&reading.start, reading.count), self.form) {
+                Ok(page) => return Ok(page),
+                Err(_) if reading.count > 1 => reading.count = reading.count.div_ceil(GROWTH),
+                Err(text) => return Err(endpoint.refused(&format!("{text} (key '{}')", excerpt(&reading.key)))),
+            }
+        }
+    }
 }

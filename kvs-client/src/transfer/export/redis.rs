@@ -22,7 +22,7 @@ use crate::connection::shards::Router;
 use crate::error::Error;
 use crate::escape::excerpt;
 use crate::output::{Output, print_info};
-use crate::transfer::collection::{ExpiryForm, Kind, Part, StoreEndpoint, Writer};
+use crate::transfer::collection::{ExpiryForm, Kind, Part, StoreEndpoint, Writer, for_each_key};
 use crate::transfer::progress::Progress;
 
 /// The latest expiry that is written, in milliseconds since 1970. Redis refuses a time beyond 63 bits; the margin of a
@@ -55,7 +55,7 @@ pub(super) async fn run(
     let mut target = Target { redis, store: StoreEndpoint::new(session), session, prefix, routes };
     let extra_collections = target.check(flags).await?;
     let mut progress = Progress::new("exported", 0, pages.total);
-    let result = target.copy(&mut pages, &mut progress).await;
+    let result = target.copy(&mut pages, &mut progress, flags.accept_loss.is_some()).await;
     progress.finish();
     result?;
     pages.warnings().iter().for_each(|warning| print_info(warning));
@@ -179,7 +179,7 @@ impl Target<'_> {
     }
 
     /// Writes all pages into Redis.
-    async fn copy(&mut self, pages: &mut Pages, progress: &mut Progress) -> Result<(), Error> {
+    async fn copy(&mut self, pages: &mut Pages, progress: &mut Progress, may_evict: bool) -> Result<(), Error> {
         loop {
             let (database, page) = match pages.next(self.session).await {
                 Ok(Some(page)) => page,
@@ -199,6 +199,11 @@ impl Target<'_> {
                 Page::LeftOut(_) => unreachable!("these pages read the elements of collections"),
             }
             progress.count(page.keys(), progress.done + page.keys());
+            self.redis.info().await?;
+            if self.redis.evicted() > 0 && !may_evict {
+                let cause = format!("Redis has evicted {} keys during the export", self.redis.evicted());
+                return Err(Error::Condition(format!("{cause}; raise its maxmemory, or add --accept-loss evicted")));
+            }
         }
     }
 
@@ -220,7 +225,7 @@ impl Target<'_> {
             let expiry = time.iter().flat_map(|time| [&b"PX"[..], time.as_bytes()]);
             [&b"SET"[..], key, value.as_deref().unwrap_or_default()].into_iter().chain(expiry).collect()
         });
-        let replies = self.redis.connection.all(commands).await?;
+        let replies = self.redis.all(&commands.collect::<Vec<_>>()).await?;
         for (entry, reply) in entries.iter().zip(replies) {
             if let Reply::Error(text) = reply {
                 return Err(self.redis.connection.refused(&format!("{text} (key '{}')", excerpt(&entry.key))));
@@ -235,7 +240,7 @@ impl Target<'_> {
         for route in self.routes.clone() {
             let mut scan = KeyScan::new(route.to, self.prefix);
             while let Some(differences) = self.compare_page(&mut scan, route).await? {
-                let replies = self.redis.connection.for_each(b"DEL", &choose(differences)).await?;
+                let replies = for_each_key(&mut self.redis, route.to, b"DEL", &choose(differences)).await?;
                 deleted += replies.iter().filter(|reply| **reply == Reply::Number(1)).count();
             }
         }
@@ -247,7 +252,7 @@ impl Target<'_> {
         let Some(keys) = scan.next_page(&mut self.redis).await? else { return Ok(None) };
         let is_stored = databases::has_keys(self.session, route.from, &keys).await?;
         let stored_kinds = self.store.kinds(self.session, route.from, &keys).await?;
-        let types = self.redis.connection.for_each(b"TYPE", &keys).await?;
+        let types = for_each_key(&mut self.redis, route.to, b"TYPE", &keys).await?;
         let mut differences = Differences::default();
         for (((key, is_stored), stored_kind), kind) in keys.into_iter().zip(is_stored).zip(stored_kinds).zip(types) {
             let stored_kind = stored_kind.map_or("string", Kind::name);

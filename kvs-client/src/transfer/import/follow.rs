@@ -2,23 +2,26 @@
 //!
 //! Invariants:
 //! * a key is read after Redis has announced its change, so a change during a copy causes another copy;
-//! * after a flush or a broken connection, all keys are mirrored again;
-//! * the command succeeds only if the store has every change, and Redis has had no write for [`QUIET`];
+//! * after a flush, `SWAPDB` or a broken connection, all keys are mirrored again;
+//! * the command succeeds only if Redis is the same primary as at the start, has had no write for the quiet time, and
+//!   the user has accepted each loss. It fails as early as it can, so that the application is not stopped in vain;
 //! * without `--delete-extra`, it begins only on a store without such keys. So a second run can't undo the writes of an
-//!   application that has moved. Nor does it follow a Redis that has restarted, and may have lost what the store has.
+//!   application that has moved.
 
 mod changes;
+mod lag;
 mod mirror;
 
-use std::cell::Cell;
 use std::time::{Duration, Instant};
 
 use tokio::time::{sleep, timeout};
 
+use super::functions::Functions;
+use super::losses::{self, Finding};
 use super::redis::RedisSource;
 use super::storer::Storer;
-use crate::arguments::ImportFlags;
-use crate::connection::redis::{Redis, RedisAddress};
+use crate::arguments::{ImportFlags, Loss};
+use crate::connection::redis::{Info, KeyScan, RedisAddress};
 use crate::connection::retry::Retry;
 use crate::connection::scan::Scan;
 use crate::connection::shards::Router;
@@ -30,26 +33,39 @@ use crate::transfer::collection::StoreEndpoint;
 use crate::transfer::progress::Progress;
 
 use changes::Changes;
+use lag::Lag;
 use mirror::Mirror;
 
 /// The pause between two passes is as long as the last pass, within these limits. It spares both servers while a large
 /// collection keeps changing.
 const MIN_PAUSE: Duration = Duration::from_millis(100);
 const MAX_PAUSE: Duration = Duration::from_secs(1);
-/// The time without a write after which the application counts as stopped.
-const QUIET: Duration = Duration::from_millis(500);
-/// The passes after the signal in which Redis may still have had writes.
-const LAST_PASSES: usize = 3;
+/// How often the quiet time may begin. It begins again if a snapshot of Redis has reset the count of writes.
+const QUIET_ATTEMPTS: usize = 3;
 
 struct Follower<'a> {
-    chosen: Option<u8>,
-    url: &'a str,
     flags: &'a ImportFlags,
+    /// Whether the user has chosen a part of Redis, with a prefix or a database in the address.
+    is_partial: bool,
     signals: DeferredSignals,
-    /// The id that Redis had at the beginning.
-    run_id: Option<String>,
-    /// The store has all changes of Redis before this time; `None` while all keys are mirrored.
-    in_step_at: Cell<Option<Instant>>,
+    mirror: Mirror<'a>,
+    functions: Functions,
+    /// A message for each library that was not copied.
+    refused_functions: Vec<String>,
+    /// The state of Redis at the beginning of the last pass.
+    info: Info,
+    /// Whether a pass has ended since the last broken connection.
+    has_followed: bool,
+    lag: &'a Lag,
+}
+
+/// What a pass has found.
+struct Pass {
+    /// The number of keys that have changed or expired, in any database.
+    announced: u64,
+    /// A key that was written or deleted.
+    written: Option<Vec<u8>>,
+    is_flushed: bool,
 }
 
 /// Follows the Redis at `url`. `chosen` is the database of `--db`.
@@ -60,145 +76,221 @@ pub(super) async fn run(
     flags: &ImportFlags,
     output: Output,
 ) -> Result<(), Error> {
-    let mut source = RedisSource::open(session, chosen, url, flags, &mut StoreEndpoint::new(session)).await?;
+    let (mut store, lag) = (StoreEndpoint::new(session), Lag::new(flags.redis.quiet_time));
+    let mut source = RedisSource::open(session, chosen, url, flags, &mut store).await?;
     source.check_whole().await?;
-    if !flags.redis.delete_extra {
-        check_empty(session, &mut source).await?;
-    }
-    let mut storer = Storer::new(session, flags, Progress::new("imported", 0, source.total));
-    let (run_id, signals) = (run_id(&mut source.redis).await?, DeferredSignals::begin());
-    drop(source);
-    let follower = Follower { chosen, url, flags, signals, run_id, in_step_at: Cell::new(None) };
-    let result = tokio::select! {
-        result = follower.follow_with_retries(session, &mut storer) => result,
-        never = follower.show_lag() => never,
+    check_replaceable(session, &mut source, flags.redis.delete_extra).await?;
+    let storer = Storer::new(session, flags, Progress::new("imported", 0, source.total));
+    let mut follower = Follower {
+        flags,
+        is_partial: !source.prefix.is_empty() || RedisAddress::parse(url)?.database.is_some(),
+        info: source.check().await?,
+        signals: DeferredSignals::begin(),
+        mirror: Mirror { session, source, storer, store },
+        functions: Functions::new(flags),
+        refused_functions: Vec::new(),
+        has_followed: false,
+        lag: &lag,
     };
-    storer.progress.finish();
-    let skipped =
+    follower.check_losses(None).await?;
+    let result = tokio::select! {
+        result = follower.follow_with_retries() => result,
+        never = lag.show() => match never {},
+    };
+    let progress = &follower.mirror.storer.progress;
+    progress.finish();
+    let lost =
         result.inspect_err(|_| print_info("the store is NOT in step with Redis; a new run needs --delete-extra"))?;
-    print_info(&match skipped.is_empty() {
+    print_info(&match lost.is_empty() {
         true => "the store is in step with Redis; start the application with the store's address".to_owned(),
-        false => format!("the store is in step with Redis, except that {}", skipped.join("; ")),
+        false => format!("the store is in step with Redis, except that {}", lost.join("; ")),
     });
-    storer.progress.report(output)
+    progress.report(output)
 }
 
-/// The id that Redis chooses at each start.
-async fn run_id(redis: &mut Redis) -> Result<Option<String>, Error> {
-    Ok(redis.info().await?.lines().find_map(|line| Some(line.strip_prefix("run_id:")?.to_owned())))
-}
-
-async fn check_empty(session: &mut Router, source: &mut RedisSource) -> Result<(), Error> {
+/// Checks that the keys of the store may be replaced with those of Redis.
+async fn check_replaceable(session: &mut Router, source: &mut RedisSource, delete_extra: bool) -> Result<(), Error> {
+    let advice = match delete_extra {
+        false => "--follow would replace or delete them; if no application uses them, add --delete-extra",
+        true if has_keys(source).await? => return Ok(()),
+        true => "Redis has none, so they may be the only copy; check the address, or delete them yourself",
+    };
     for (_, to) in source.routes_with_keys(session).await? {
         let mut scan = Scan::new(to, source.prefix.clone(), false);
         while let Some(page) = scan.next_page(session, 1).await? {
             let Some(entry) = page.first() else { continue };
-            return Err(Error::Usage(format!(
-                "nothing was copied: database {to} of the store has keys, such as '{}', and --follow would replace or \
-                 delete them; if no application uses them, add --delete-extra",
-                excerpt(&entry.key)
-            )));
+            let cause = format!("database {to} of the store has keys, such as '{}'", excerpt(&entry.key));
+            return Err(Error::Usage(format!("nothing was copied: {cause}, and {advice}")));
         }
     }
     Ok(())
 }
 
+async fn has_keys(source: &mut RedisSource) -> Result<bool, Error> {
+    for (from, _) in source.known_routes().await? {
+        let mut scan = KeyScan::new(from, &source.prefix);
+        while let Some(keys) = scan.next_page(&mut source.redis).await? {
+            if !keys.is_empty() {
+                return Ok(true);
+            }
+        }
+    }
+    Ok(false)
+}
+
 impl Follower<'_> {
-    /// Begins again after a broken connection, for as long as `--timeout` allows. Returns what was not copied.
-    async fn follow_with_retries(&self, session: &mut Router, storer: &mut Storer) -> Result<Vec<String>, Error> {
-        let mut retry = Retry::new(session.timeout);
+    /// Begins again after a broken connection, for as long as `--timeout` allows. Returns the accepted losses.
+    async fn follow_with_retries(&mut self) -> Result<Vec<String>, Error> {
+        let (mut retry, mut result) = (Retry::new(self.mirror.session.timeout), self.follow().await);
         loop {
-            let error = match self.follow(session, storer).await {
+            let error = match result {
                 Err(error @ (Error::Connect { .. } | Error::Broken { .. } | Error::Timeout { .. })) => error,
                 Err(Error::AfterSending(error)) if matches!(*error, Error::Connect { .. }) => *error,
                 Err(error @ Error::Loading(_)) => error,
                 result => return result,
             };
-            if self.in_step_at.take().is_some() || storer.progress.keys > 0 {
+            self.lag.hide();
+            if std::mem::take(&mut self.has_followed) || self.mirror.storer.progress.keys > 0 {
                 print_info(&format!("{error}; all keys will be copied again"));
                 retry.restart();
             }
             if self.signals.has_arrived() || !retry.pause().await {
                 return Err(error);
             }
-            // An exchange with the store may have been cut short.
-            *session = session.another();
-            *storer = Storer::new(session, self.flags, Progress::new("imported", 0, None));
+            result = self.follow_again().await;
         }
     }
 
-    async fn follow(&self, session: &mut Router, storer: &mut Storer) -> Result<Vec<String>, Error> {
-        let (limit, mut store) = (session.timeout, StoreEndpoint::new(session));
-        let redis = Redis::open(&RedisAddress::parse(self.url)?, &self.flags.redis.access, limit).await?;
-        let mut changes = Changes::subscribe(redis, self.flags.redis.prefix.as_encoded_bytes(), limit).await?;
-        let mut source = RedisSource::open(session, self.chosen, self.url, self.flags, &mut store).await?;
-        source.check_whole().await?;
-        if !self.flags.redis.delete_extra && run_id(&mut source.redis).await? != self.run_id {
-            let cause = "Redis was restarted or replaced, and may have lost keys, so the store keeps what it has";
-            return Err(Error::Condition(format!("{cause}; check the data of Redis before you follow it again")));
-        }
-        let refused = source.copy_functions(&mut store, true).await?;
-        source.take_notices().iter().chain(&refused).for_each(|notice| print_info(notice));
-        let mut mirror = Mirror { session, source, storer, store };
-        self.signals.interruptible(mirror.all()).await?;
-        mirror.storer.progress.hide();
-        self.pass(&mut mirror, &mut changes).await?;
+    /// Follows over new connections, because an exchange with either side may have been cut short.
+    async fn follow_again(&mut self) -> Result<Vec<String>, Error> {
+        let Mirror { session, source, storer, store } = &mut self.mirror;
+        **session = session.another();
+        *storer = Storer::new(session, self.flags, Progress::new("imported", 0, None));
+        *store = StoreEndpoint::new(session);
+        source.redis.reconnect().await?;
+        self.follow().await
+    }
+
+    async fn follow(&mut self) -> Result<Vec<String>, Error> {
+        let (source, limit) = (&mut self.mirror.source, self.mirror.session.timeout);
+        let mut changes = Changes::subscribe(source.redis.another().await?, &source.prefix, limit).await?;
+        source.take_notices().iter().for_each(|notice| print_info(notice));
+        self.copy_functions().await?;
+        self.signals.interruptible(self.mirror.all()).await?;
+        self.mirror.storer.progress.hide();
+        self.pass(&mut changes).await?;
+        print_info(&self.lag.expected_stop());
         print_info("all keys are copied, and changes follow; stop the application, then press Ctrl-C or send SIGTERM");
         let mut pause = MIN_PAUSE;
         while timeout(pause, self.signals.arrival()).await.is_err() {
             let began = Instant::now();
-            self.pass(&mut mirror, &mut changes).await?;
+            self.pass(&mut changes).await?;
             pause = began.elapsed().clamp(MIN_PAUSE, MAX_PAUSE);
         }
-        // Redis announces no change of a function.
-        let refused = mirror.source.copy_functions(&mut mirror.store, true).await?;
-        self.finish(&mut mirror, &mut changes).await?;
-        if let Some(key) = mirror.find_lost_key().await? {
-            let cause = format!("the store has lost keys that were copied, such as '{}'", excerpt(&key));
-            return Err(Error::Condition(format!("{cause}; check that nothing flushes it, and that it has a volume")));
-        }
-        let types = mirror.source.skipped_types().into_iter().map(|kind| format!("keys were not copied: {kind}"));
-        Ok(types.chain(refused).collect())
+        self.finish(&mut changes).await
     }
 
-    /// Mirrors the changes since the last pass. Returns a key that was written; keys that only expire don't count.
-    async fn pass(&self, mirror: &mut Mirror<'_>, changes: &mut Changes) -> Result<Option<Vec<u8>>, Error> {
-        let (asked, changed) = (Instant::now(), changes.take().await?);
-        if changed.is_flushed {
-            print_info("a database of Redis was flushed; all keys are copied again");
-            mirror.all().await?;
-        }
-        let written = mirror.keys(changed.keys.into_iter().collect()).await?;
-        self.in_step_at.set(Some(asked));
-        Ok(written)
+    async fn copy_functions(&mut self) -> Result<(), Error> {
+        self.refused_functions = self.functions.copy(&mut self.mirror.source.redis, &mut self.mirror.store).await?;
+        self.check_losses(None).await.map(drop)
     }
 
-    /// Mirrors the last changes, and checks that the application has stopped.
-    async fn finish(&self, mirror: &mut Mirror<'_>, changes: &mut Changes) -> Result<(), Error> {
-        let (mut began, mut written) = (Instant::now(), self.pass(mirror, changes).await?);
-        for _ in 0..LAST_PASSES {
-            mirror.groups().await?;
-            sleep(QUIET.saturating_sub(began.elapsed())).await;
-            (began, written) = (Instant::now(), self.pass(mirror, changes).await?);
-            if written.is_none() {
-                break;
+    /// Mirrors the changes since the last pass.
+    async fn pass(&mut self, changes: &mut Changes) -> Result<Pass, Error> {
+        let (began, mut changed) = (Instant::now(), changes.take().await?);
+        let earlier = std::mem::replace(&mut self.info, self.mirror.source.check().await?);
+        let is_flushed = changed.is_flushed || self.info.field("cmdstat_swapdb") != earlier.field("cmdstat_swapdb");
+        if is_flushed {
+            print_info("a database of Redis was flushed or swapped; all keys are copied again");
+            self.mirror.all().await?;
+        }
+        if self.info.has_writes_since(&earlier) != Some(false) {
+            changed.keys.extend(self.mirror.source.changed_streams().await?);
+        }
+        let announced = changed.keys.len() as u64;
+        let written = self.mirror.keys(changed.keys.into_iter().collect()).await?;
+        self.check_losses(None).await?;
+        self.has_followed = true;
+        self.lag.record(began);
+        Ok(Pass { announced, written, is_flushed })
+    }
+
+    /// Mirrors the last changes, and checks that the application may start. Returns the accepted losses.
+    async fn finish(&mut self, changes: &mut Changes) -> Result<Vec<String>, Error> {
+        let seconds = self.flags.redis.quiet_time.as_secs_f64();
+        print_info(&format!("copying the last changes; Redis must have no write for {seconds} s (--quiet-time)"));
+        self.check_quiet(changes).await?;
+        self.mirror.remove_left_out().await?;
+        self.mirror.check_store(&self.info).await?;
+        let redis = &mut self.mirror.source.redis;
+        // A Sentinel, a Service or a DNS name may lead to another primary by now, while the old one still responds.
+        redis.another().await?;
+        let text = "a replica has left Redis, and may have become the primary";
+        let successor = redis.may_have_successor(&self.info).then(|| (Loss::Unchecked, text.to_owned()));
+        self.check_losses(successor).await
+    }
+
+    /// Mirrors the last changes, and checks that the quiet time passes without another one.
+    async fn check_quiet(&mut self, changes: &mut Changes) -> Result<(), Error> {
+        let mut example = String::new();
+        for _ in 0..QUIET_ATTEMPTS {
+            let (before, began) = (self.mirror.source.check().await?, Instant::now());
+            self.pass(changes).await?;
+            // Redis announces no change of a function.
+            self.copy_functions().await?;
+            sleep(self.flags.redis.quiet_time.saturating_sub(began.elapsed())).await;
+            let pass = self.pass(changes).await?;
+            example = pass.written.as_ref().map(|key| format!(", such as to '{}'", excerpt(key))).unwrap_or_default();
+            match self.has_writes(&before, &pass).await? {
+                Some(false) => return Ok(()),
+                Some(true) => break,
+                None => {}
             }
         }
-        written.map_or(Ok(()), |key| {
-            Err(Error::Condition(format!(
-                "Redis still receives writes, such as to '{}'; stop the application before you end the command",
-                excerpt(&key)
-            )))
-        })
+        let advice = "stop the application and its workers before you end the command";
+        Err(Error::Condition(format!("Redis still receives writes{example}; {advice}")))
     }
 
-    async fn show_lag(&self) -> Result<Vec<String>, Error> {
-        let display = Progress::new("imported", 0, None);
-        loop {
-            sleep(display.interval()).await;
-            if let Some(at) = self.in_step_at.get() {
-                display.show(&format!("{:.1} s behind Redis", at.elapsed().as_secs_f64()));
-            }
+    /// Whether the copied keys had a write between `before` and the last pass; `None` if a snapshot may hide it.
+    async fn has_writes(&mut self, before: &Info, pass: &Pass) -> Result<Option<bool>, Error> {
+        let (has_prefix, counted) = (!self.mirror.source.prefix.is_empty(), self.info.has_writes_since(before));
+        let is_seen = pass.written.is_some() || pass.is_flushed;
+        if counted == Some(false)
+            || !(has_prefix || before.writes().is_none() || self.other_database().await?.is_some())
+        {
+            return Ok(counted.or(is_seen.then_some(true)));
         }
+        // The count is missing, or includes the writes of other applications. So the announcements decide. A key that
+        // was created and deleted again looks like one that has expired, except that Redis counts those.
+        let removed = |info: &Info| info.number("expired_keys") + info.number("evicted_keys");
+        let is_unexplained = counted.is_some() && pass.announced + removed(before) > removed(&self.info);
+        Ok(Some(is_seen || (has_prefix && is_unexplained)))
+    }
+
+    /// A database of Redis that has keys, and is not copied.
+    async fn other_database(&mut self) -> Result<Option<u32>, Error> {
+        if self.flags.redis.all_databases {
+            return Ok(None);
+        }
+        let routes = self.mirror.source.known_routes().await?;
+        Ok(self.info.databases().into_iter().find(|database| routes.iter().all(|(from, _)| from != database)))
+    }
+
+    /// Fails unless the user has accepted each loss so far, and a `further` one. Returns their descriptions.
+    async fn check_losses(&mut self, further: Option<Finding>) -> Result<Vec<String>, Error> {
+        if let Some(database) = self.other_database().await?.filter(|_| !self.is_partial) {
+            let advice = "add --all-databases, or choose one database, as in redis://HOST:PORT/0";
+            return Err(Error::Condition(format!("database {database} of Redis has keys too; {advice}")));
+        }
+        let source = &mut self.mirror.source;
+        let mut found = source.lost_keys();
+        found.extend(losses::field_expiry(&self.info, &source.known_routes().await?));
+        found.extend(self.refused_functions.iter().map(|text| (Loss::Functions, text.clone())));
+        if !source.redis.has_identity() || self.info.writes().and(self.info.field("evicted_keys")).is_none() {
+            let text =
+                "failovers, evictions and writes can't be ruled out, because Redis refuses INFO or omits them there";
+            found.push((Loss::Unchecked, text.to_owned()));
+        }
+        losses::accept(&self.flags.redis.accept_loss, found.into_iter().chain(further))
     }
 }

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
+use super::losses;
 use super::redis::RedisSource;
 use crate::arguments::ImportFlags;
 use crate::connection::redis::{KeyScan, Reply};
@@ -14,13 +15,15 @@ use crate::connection::shards::Router;
 use crate::error::Error;
 use crate::escape;
 use crate::output::{self, Output};
-use crate::transfer::collection::{Digest, StoreEndpoint, digests, for_each_key};
+use crate::transfer::collection::{Digest, KEY_STEPS, StoreEndpoint, digests, for_each_key};
 use crate::transfer::progress::Progress;
 
 /// Expiry times that differ by less count as equal, because each side is read at another moment.
 const TOLERANCE: Duration = Duration::from_secs(5);
 /// The number of keys in a page of the store.
-const PAGE_KEYS: u64 = 5000;
+const PAGE_KEYS: u64 = 1000;
+/// The steps of progress for a key in the scan of the store, which reads no values.
+const SCAN_STEPS: u64 = KEY_STEPS / 5;
 
 /// Compares the store with the Redis at `url`. `chosen` is the database of `--db`.
 pub(super) async fn run(
@@ -33,7 +36,8 @@ pub(super) async fn run(
     let mut store = StoreEndpoint::new(session);
     let mut source = RedisSource::open(session, chosen, url, flags, &mut store).await?;
     source.check_whole().await?;
-    let (mut progress, mut differences) = (Progress::new("compared", 0, source.total), 0);
+    let steps = source.total.map(|keys| keys * (KEY_STEPS + SCAN_STEPS));
+    let (mut progress, mut differences) = (Progress::new("compared", 0, steps), 0);
     let mut compare = |database: u8, key: &[u8], theirs: Option<Digest>, ours: Option<Digest>| {
         let Some(difference) = difference(theirs, ours) else { return Ok(()) };
         differences += 1;
@@ -42,29 +46,35 @@ pub(super) async fn run(
         output::clear_redrawn();
         output.report(&format!("database {database}, '{}': {difference}", escape::bytes(key)), &object)
     };
-    for (from, to) in source.routes_with_keys(session).await? {
+    let routes = source.routes_with_keys(session).await?;
+    for &(from, to) in &routes {
         let mut scan = KeyScan::new(from, &source.prefix);
         while let Some(keys) = scan.next_page(&mut source.redis).await? {
-            let (theirs, ours) =
-                tokio::try_join!(digests(&mut source.redis, from, &keys), digests(&mut store, to.into(), &keys))?;
+            let done = progress.done;
+            let ours = digests(&mut store, to.into(), &keys, |steps| progress.count(0, done + steps));
+            let (theirs, ours) = tokio::try_join!(digests(&mut source.redis, from, &keys, drop), ours)?;
+            source.check().await?;
             keys.iter().zip(theirs).zip(ours).try_for_each(|((key, theirs), ours)| compare(to, key, theirs, ours))?;
-            progress.count(keys.len() as u64, progress.keys + keys.len() as u64);
+            progress.count(keys.len() as u64, done + keys.len() as u64 * KEY_STEPS);
         }
         let mut scan = Scan::new(to, source.prefix.clone(), false);
         while let Some(page) = scan.next_page(session, PAGE_KEYS).await? {
             let keys: Vec<_> = page.into_iter().map(|entry| entry.key).collect();
             let exist = for_each_key(&mut source.redis, from, b"EXISTS", &keys).await?;
+            progress.count(0, progress.done + keys.len() as u64 * SCAN_STEPS);
             let is_extra = |(key, exists)| (exists == Reply::Number(0)).then_some(key);
             let extra: Vec<_> = keys.into_iter().zip(exist).filter_map(is_extra).collect();
-            let ours = digests(&mut store, to.into(), &extra).await?;
+            let ours = digests(&mut store, to.into(), &extra, drop).await?;
             extra.iter().zip(ours).try_for_each(|(key, ours)| compare(to, key, None, ours))?;
         }
     }
     progress.finish();
-    match differences {
-        0 => progress.report(output),
-        count => Err(Error::Condition(format!("{count} keys differ between Redis and the store"))),
+    if differences > 0 {
+        return Err(Error::Condition(format!("{differences} keys differ between Redis and the store")));
     }
+    let found = losses::field_expiry(&source.check().await?, &routes).into_iter().chain(source.lost_keys());
+    losses::accept(&flags.redis.accept_loss, found)?.iter().for_each(|loss| output::print_info(loss));
+    progress.report(output)
 }
 
 fn difference(theirs: Option<Digest>, ours: Option<Digest>) -> Option<&'static str> {

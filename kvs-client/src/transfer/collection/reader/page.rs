@@ -1,7 +1,11 @@
-//! `Page`: the transaction that reads some elements of a collection together with its expiry, and its replies.
+//! `Page`: the commands that read some elements of a collection and its expiry, and their replies.
+//!
+//! Invariant: the expiry is read last, so it reveals a key that was removed meanwhile. The commands form no
+//! transaction, because a full Redis before version 7.2 refuses each command in one.
 
 use kvs_protocol::Expiry;
 
+use super::list::{ListPlace, Step};
 use crate::connection::redis::Reply;
 use crate::transfer::collection::endpoint::{Command, command};
 use crate::transfer::collection::groups::GroupPart;
@@ -10,7 +14,7 @@ use crate::transfer::collection::part::Element;
 use crate::transfer::collection::word::StreamId;
 
 /// The number of pending entries in a page.
-const PENDING_COUNT: usize = 5000;
+const PENDING_COUNT: usize = 1000;
 
 /// How the expiry of a key is read.
 #[derive(Debug, Clone, Copy)]
@@ -24,8 +28,9 @@ pub(crate) enum ExpiryForm {
 /// The place at which a page begins.
 #[derive(Debug, Clone)]
 pub(super) enum Start {
-    /// The index in a list.
-    Index(usize),
+    List(ListPlace),
+    /// A place in a list that has shifted, and must be found again.
+    Search(ListPlace),
     /// The cursor of HSCAN, SSCAN or ZSCAN.
     Cursor(&'static [u8], Vec<u8>),
     /// The lowest id in a stream. From the second page on, also the highest, so that a growing stream has an end, and
@@ -34,14 +39,18 @@ pub(super) enum Start {
     /// The groups of a stream with this last id.
     Groups(StreamId),
     /// The pending entries of the last of these groups, from an id on. The first page has its consumers too.
-    Members { last_id: StreamId, groups: Vec<Vec<u8>>, first: StreamId },
+    Members {
+        last_id: StreamId,
+        groups: Vec<Vec<u8>>,
+        first: StreamId,
+    },
 }
 
 impl Start {
     /// The start of the first page.
     pub(super) fn of(kind: Kind) -> Self {
         match kind {
-            Kind::List => Self::Index(0),
+            Kind::List => Self::List(ListPlace::default()),
             Kind::Hash => Self::Cursor(b"HSCAN", b"0".to_vec()),
             Kind::Set => Self::Cursor(b"SSCAN", b"0".to_vec()),
             Kind::SortedSet => Self::Cursor(b"ZSCAN", b"0".to_vec()),
@@ -49,33 +58,40 @@ impl Start {
         }
     }
 
-    /// The transaction that reads about `count` elements from here.
+    /// The start that skips the entries of a stream.
+    pub(super) fn after_entries() -> Self {
+        Self::Id(StreamId::parse(format!("{0}-{0}", u64::MAX).as_bytes()).expect("it is the highest id"), None)
+    }
+
+    /// Whether the page is about consumer groups.
+    pub(super) const fn is_in_groups(&self) -> bool {
+        matches!(self, Self::Groups(_) | Self::Members { .. })
+    }
+
+    /// The commands that read about `count` elements from here.
     pub(super) fn commands(&self, key: &[u8], count: usize, form: ExpiryForm) -> Vec<Command> {
         let word = |number: usize| number.to_string().into_bytes();
         let expiry = command(&[if matches!(form, ExpiryForm::Time) { b"PEXPIRETIME" } else { b"PTTL" }, key]);
-        match self {
-            Self::Index(first) => {
-                let range = command(&[b"LRANGE", key, &word(*first), &word(first + count - 1)]);
-                vec![expiry, range, command(&[b"LLEN", key])]
-            }
-            Self::Cursor(name, cursor) => vec![expiry, command(&[name, key, cursor, b"COUNT", &word(count)])],
+        let mut commands = match self {
+            Self::List(place) => place.read(key, count),
+            Self::Search(place) => vec![place.search(key)],
+            Self::Cursor(name, cursor) => vec![command(&[name, key, cursor, b"COUNT", &word(count)])],
             Self::Id(first, last) => {
                 let (first, end) = (first.to_string(), last.map_or_else(|| "+".to_owned(), |(id, _)| id.to_string()));
                 let range = command(&[b"XRANGE", key, first.as_bytes(), end.as_bytes(), b"COUNT", &word(count)]);
-                [expiry, range]
-                    .into_iter()
-                    .chain(last.is_none().then(|| command(&[b"XINFO", b"STREAM", key])))
-                    .collect()
+                [range].into_iter().chain(last.is_none().then(|| command(&[b"XINFO", b"STREAM", key]))).collect()
             }
-            Self::Groups(_) => vec![expiry, command(&[b"XINFO", b"GROUPS", key])],
+            Self::Groups(_) => vec![command(&[b"XINFO", b"GROUPS", key])],
             Self::Members { groups, first, .. } => {
                 let group = groups.last().expect("a group is left");
                 let pending =
                     command(&[b"XPENDING", key, group, first.to_string().as_bytes(), b"+", &word(PENDING_COUNT)]);
                 let consumers = (*first == StreamId::default()).then(|| command(&[b"XINFO", b"CONSUMERS", key, group]));
-                [expiry, pending].into_iter().chain(consumers).collect()
+                [pending].into_iter().chain(consumers).collect()
             }
-        }
+        };
+        commands.push(expiry);
+        commands
     }
 }
 
@@ -85,14 +101,19 @@ pub(super) struct Page {
     /// The start of the next page; `None` after the last.
     pub(super) next: Option<Start>,
     pub(super) expiry: Expiry,
-    /// The length of a list.
-    pub(super) length: Option<usize>,
+    /// Whether elements of a list may have been missed or repeated.
+    pub(super) is_uncertain: bool,
     /// The last id of a stream.
     pub(super) last_id: Option<StreamId>,
     pub(super) groups: Vec<GroupPart>,
 }
 
 impl Page {
+    /// A last page without elements.
+    pub(super) const fn empty(expiry: Expiry) -> Self {
+        Self { elements: Vec::new(), next: None, expiry, is_uncertain: false, last_id: None, groups: Vec::new() }
+    }
+
     /// Parses the replies to [`Start::commands`]. Returns `None` if the key was removed, or has another type now.
     pub(super) fn parse(
         replies: Vec<Reply>,
@@ -101,10 +122,12 @@ impl Page {
         form: ExpiryForm,
     ) -> Result<Option<Self>, String> {
         let error = replies.iter().find_map(Reply::error);
-        if replies.first() == Some(&Reply::Number(-2)) || error.is_some_and(|text| text.starts_with("WRONGTYPE")) {
+        let is_gone = |text: &str| text.starts_with("WRONGTYPE") || text.starts_with("ERR no such key");
+        if replies.last() == Some(&Reply::Number(-2)) || error.is_some_and(is_gone) {
             return Ok(None);
         }
-        if let Some(text) = error {
+        let is_expected = |text: &str| matches!(start, Start::Search(_)) || text.starts_with("NOGROUP");
+        if let Some(text) = error.filter(|text| !is_expected(text)) {
             return Err(text.to_owned());
         }
         let page = Self::of(replies, kind, (start, count), form);
@@ -113,20 +136,25 @@ impl Page {
 
     fn of(replies: Vec<Reply>, kind: Kind, (start, count): (&Start, usize), form: ExpiryForm) -> Option<Self> {
         let mut replies = replies.into_iter();
-        let Reply::Number(time) = replies.next()? else { return None };
+        let Reply::Number(time) = replies.next_back()? else { return None };
         let expiry = match (u64::try_from(time), form) {
             (Err(_), _) => Expiry::Never,
             (Ok(time), ExpiryForm::Time) => Expiry::At(time),
             (Ok(left), ExpiryForm::TimeLeft) => Expiry::After(left),
         };
-        let mut page =
-            Self { elements: Vec::new(), next: None, expiry, length: None, last_id: None, groups: Vec::new() };
+        let mut page = Self::empty(expiry);
         match start {
-            Start::Index(first) => {
-                page.elements = grouped(words(replies.next()?)?, 1)?;
-                let (end, length) = (first + page.elements.len(), replies.next()?.count()?);
-                (page.next, page.length) = ((end < length).then_some(Start::Index(end)), Some(length));
+            Start::List(place) => {
+                let mut place = place.clone();
+                let (found, step) = place.advance(words(replies.next()?)?, replies.next()?.count()?, count);
+                (page.elements, page.is_uncertain) = (grouped(found, 1)?, place.is_uncertain());
+                page.next = match step {
+                    Step::Read => Some(Start::List(place)),
+                    Step::Search => Some(Start::Search(place)),
+                    Step::End => None,
+                };
             }
+            Start::Search(place) => page.next = Some(Start::List(place.clone().after_search(replies.next()?))),
             Start::Cursor(name, _) => {
                 let [cursor, found] = replies.next()?.into_pair()?;
                 page.elements = grouped(words(found)?, if kind == Kind::Set { 1 } else { 2 })?;
@@ -150,15 +178,16 @@ impl Page {
             }
             Start::Members { last_id, groups, .. } => {
                 let (group, others) = groups.split_last()?;
-                let pending =
-                    replies.next()?.into_array()?.into_iter().map(|reply| GroupPart::of_pending(group, reply));
+                // A group that was destroyed meanwhile has no members.
+                let pending = replies.next()?.into_array().unwrap_or_default();
+                let pending = pending.into_iter().map(|reply| GroupPart::of_pending(group, reply));
                 let pending: Vec<_> = pending.collect::<Option<_>>()?;
                 let rest = match pending.get(PENDING_COUNT - 1) {
                     Some(GroupPart::Pending { id, .. }) => id.next(),
                     _ => None,
                 };
                 let rest = rest.map(|first| Start::Members { last_id: *last_id, groups: groups.clone(), first });
-                let consumers = replies.next().map_or(Some(Vec::new()), Reply::into_array)?;
+                let consumers = replies.next().and_then(Reply::into_array).unwrap_or_default();
                 let consumers = consumers.iter().map(|reply| GroupPart::of_consumer(group, reply));
                 page.groups = pending.into_iter().map(Some).chain(consumers).collect::<Option<_>>()?;
                 (page.last_id, page.next) = (Some(*last_id), rest.or_else(|| first_members(*last_id, others.to_vec())));

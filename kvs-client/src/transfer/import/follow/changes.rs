@@ -8,14 +8,20 @@ use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
+use tokio::time::sleep;
 
-use crate::connection::redis::{Redis, RedisConnection, Reply, Subscription};
+use crate::connection::redis::{RedisConnection, Reply, Subscription};
+use crate::connection::retry::Retry;
 use crate::error::Error;
 
 /// The memory for the keys that wait for their copy, in bytes.
 const MAX_BYTES: usize = 256 * 1024 * 1024;
 /// What a waiting key takes besides its bytes.
 const KEY_BYTES: usize = 64;
+/// The idle time after which Redis gets a ping. The shortest `timeout` of Redis is a second.
+const KEEPALIVE: Duration = Duration::from_millis(500);
+/// The channel of the changes in RESP2.
+const CHANNEL: &[u8] = b"__redis__:invalidate";
 
 /// What has changed in Redis.
 #[derive(Default)]
@@ -34,11 +40,15 @@ pub(super) struct Changes {
 
 impl Changes {
     /// Subscribes to the keys with a prefix. Redis has `limit` to answer each later question.
-    pub(super) async fn subscribe(redis: Redis, prefix: &[u8], limit: Duration) -> Result<Self, Error> {
-        let mut connection = redis.connection;
+    pub(super) async fn subscribe(
+        mut connection: RedisConnection,
+        prefix: &[u8],
+        limit: Duration,
+    ) -> Result<Self, Error> {
         track(&mut connection, prefix).await.map_err(|error| match error {
             Error::Data(text) | Error::Security(text) => Error::Data(format!(
-                "{text}; --follow needs Redis 6 or later, and the commands CLIENT ID, CLIENT TRACKING and SUBSCRIBE"
+                "{text}; --follow needs Redis 6 or later, and the commands HELLO and CLIENT TRACKING; without them, \
+                 stop the application and copy without --follow"
             )),
             error => error,
         })?;
@@ -65,13 +75,20 @@ impl Drop for Changes {
     }
 }
 
+/// Uses RESP3 if Redis has it, because some managed services refuse `REDIRECT`.
 async fn track(connection: &mut RedisConnection, prefix: &[u8]) -> Result<(), Error> {
+    if connection.all([vec![&b"HELLO"[..], b"3"]]).await?[0].error().is_none() {
+        // This may be refused. By default, Redis limits only the output buffer of a subscriber, which protects its memory
+        // if this process stalls.
+        connection.all([vec![b"SUBSCRIBE", CHANNEL]]).await?;
+        return connection.one(&[b"CLIENT", b"TRACKING", b"ON", b"BCAST", b"PREFIX", prefix]).await.map(drop);
+    }
     let Reply::Number(id) = connection.one(&[b"CLIENT", b"ID"]).await? else {
         return Err(connection.unexpected("CLIENT ID"));
     };
     let id = id.to_string();
     connection.one(&[b"CLIENT", b"TRACKING", b"ON", b"REDIRECT", id.as_bytes(), b"BCAST", b"PREFIX", prefix]).await?;
-    connection.one(&[b"SUBSCRIBE", b"__redis__:invalidate"]).await.map(drop)
+    connection.one(&[b"SUBSCRIBE", CHANNEL]).await.map(drop)
 }
 
 async fn receive(
@@ -88,12 +105,30 @@ async fn receive(
                 // Redis announces the changes of one pass of its event loop at the end of that pass, so they may
                 // follow the first pong.
                 for _ in 0..2 {
-                    subscription.ping(limit).await?;
-                    while !changed.add(subscription.next(limit).await?)? {}
+                    ping(&mut subscription, &mut changed, limit).await?;
                 }
                 let _ = question.send(std::mem::take(&mut changed));
             }
             () = subscription.has_input() => drop(changed.add(subscription.next(limit).await?)?),
+            () = sleep(KEEPALIVE) => ping(&mut subscription, &mut changed, limit).await?,
+        }
+    }
+}
+
+/// Sends a ping, and adds the changes that precede the pong.
+async fn ping(subscription: &mut Subscription, changed: &mut Changed, limit: Duration) -> Result<(), Error> {
+    let mut retry = Retry::new(limit);
+    subscription.ping(limit).await?;
+    loop {
+        let message = subscription.next(limit).await?;
+        if !message.is_busy() {
+            if changed.add(message)? {
+                return Ok(());
+            }
+        } else if retry.pause().await {
+            subscription.ping(limit).await?;
+        } else {
+            return Err(subscription.busy());
         }
     }
 }
@@ -101,12 +136,18 @@ async fn receive(
 impl Changed {
     /// Adds a message. Returns whether it is a pong instead.
     fn add(&mut self, message: Reply) -> Result<bool, Error> {
+        // A Redis that can't save its data refuses a ping, but serves reads. The refusal keeps the order as a pong does.
+        if matches!(message, Reply::Bytes(_) | Reply::Error(_)) {
+            return Ok(true);
+        }
         let mut parts = message.into_array().unwrap_or_default().into_iter();
-        match (parts.next().and_then(Reply::into_bytes).as_deref(), parts.nth(1)) {
+        match (parts.next().and_then(Reply::into_bytes).as_deref(), parts.next_back()) {
             (Some(b"pong"), _) => return Ok(true),
-            (Some(b"message"), Some(Reply::Nothing)) => self.is_flushed = true,
-            (Some(b"message"), Some(Reply::Array(keys))) => {
+            (Some(b"message" | b"invalidate"), Some(Reply::Nothing)) => self.is_flushed = true,
+            (Some(b"message" | b"invalidate"), Some(Reply::Array(keys))) => {
                 for key in keys.into_iter().filter_map(Reply::into_bytes) {
+                    // Redis before 6.0.6 announces a flush as this key.
+                    self.is_flushed |= key == [0];
                     let bytes = key.len() + KEY_BYTES;
                     self.bytes += if self.keys.insert(key) { bytes } else { 0 };
                 }

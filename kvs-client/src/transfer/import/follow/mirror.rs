@@ -1,35 +1,40 @@
 //! `Mirror`: makes keys of the store equal to those of Redis, by copying or removing them.
 
-use std::collections::BTreeSet;
-
 use kvs_protocol::Expected;
 
 use super::super::queue;
 use super::super::redis::RedisSource;
 use super::super::storer::Storer;
-use crate::connection::redis::{KeyScan, Reply};
+use crate::connection::databases;
+use crate::connection::redis::{Info, KeyScan, Reply};
 use crate::connection::scan::Scan;
 use crate::connection::shards::Router;
 use crate::error::Error;
+use crate::escape::excerpt;
 use crate::transfer::collection::{Endpoint, StoreEndpoint, for_each_key};
 
 /// The number of keys in a pipeline.
-const PAGE_KEYS: usize = 5000;
+const PAGE_KEYS: usize = 1000;
+/// A key that Redis lacks counts as expired if its copy expires within this time, in milliseconds.
+const EXPIRY_MARGIN_MS: i64 = 1000;
 
 pub(super) struct Mirror<'a> {
     pub(super) session: &'a mut Router,
     pub(super) source: RedisSource,
-    pub(super) storer: &'a mut Storer,
+    pub(super) storer: Storer,
     pub(super) store: StoreEndpoint,
 }
 
 impl Mirror<'_> {
     /// Mirrors all keys.
     pub(super) async fn all(&mut self) -> Result<(), Error> {
+        self.source.forget_all();
         for route @ (from, to) in self.source.routes_with_keys(self.session).await? {
             let mut stored = Scan::new(to, self.source.prefix.clone(), false);
             while let Some(page) = stored.next_page(self.session, PAGE_KEYS as u64).await? {
-                self.remove_missing(route, page.into_iter().map(|entry| entry.key).collect()).await?;
+                let keys = page.into_iter().map(|entry| entry.key).collect();
+                let (_, missing) = divide(&mut self.source.redis, from, keys).await?;
+                self.remove(to, missing).await?;
             }
             let (scan, source) = (KeyScan::new(from, &self.source.prefix), &mut self.source);
             let (queue, batches) = queue::new(Expected::Anything);
@@ -39,49 +44,69 @@ impl Mirror<'_> {
         Ok(())
     }
 
-    /// Mirrors these keys in each database. Returns one of them that exists in Redis.
+    /// Mirrors these keys in each database. Returns one of them that was written or deleted, and has not just expired.
     pub(super) async fn keys(&mut self, keys: Vec<Vec<u8>>) -> Result<Option<Vec<u8>>, Error> {
-        let mut existing = None;
-        for route in if keys.is_empty() { Vec::new() } else { self.source.known_routes().await? } {
+        let mut written = None;
+        self.source.forget(&keys);
+        for route @ (from, to) in if keys.is_empty() { Vec::new() } else { self.source.known_routes().await? } {
             for keys in keys.chunks(PAGE_KEYS) {
-                let keys = self.remove_missing(route, keys.to_vec()).await?;
-                self.copy(route, &keys).await?;
-                existing = existing.or(keys.into_iter().next());
+                let (existing, missing) = divide(&mut self.source.redis, from, keys.to_vec()).await?;
+                let deleted = self.remove(to, missing).await?;
+                self.copy(route, &existing).await?;
+                written = written.or(existing.into_iter().next()).or(deleted);
             }
         }
-        Ok(existing)
+        Ok(written)
     }
 
-    /// Copies the streams that have consumer groups on either side, because Redis announces no change of a group.
-    pub(super) async fn groups(&mut self) -> Result<(), Error> {
-        for (route @ (from, to), streams) in self.source.streams.clone() {
-            let (streams, mut grouped) = (Vec::from_iter(streams), BTreeSet::new());
-            for streams in streams.chunks(PAGE_KEYS) {
-                grouped.extend(with_groups(&mut self.source.redis, from, streams).await?);
-                grouped.extend(with_groups(&mut self.store, to.into(), streams).await?);
+    /// Removes the outdated copies of keys that were left out later, such as a string that has grown too long.
+    pub(super) async fn remove_left_out(&mut self) -> Result<(), Error> {
+        for (from, to) in self.source.known_routes().await? {
+            for keys in self.source.left_out(from).chunks(PAGE_KEYS) {
+                self.remove(to, keys.to_vec()).await?;
             }
-            self.copy(route, &Vec::from_iter(grouped)).await?;
         }
         Ok(())
     }
 
-    /// Looks for a page of the keys of each database in the store, which reveals a flush or a lost volume.
-    pub(super) async fn find_lost_key(&mut self) -> Result<Option<Vec<u8>>, Error> {
+    /// Checks that the store still has the copies: by a page of each database, and by the number of lasting keys.
+    pub(super) async fn check_store(&mut self, info: &Info) -> Result<(), Error> {
+        let lost = |which: String| {
+            let advice = "check that nothing flushes or evicts them, and that it has a volume";
+            Err(Error::Condition(format!("the store has lost keys that were copied, {which}; {advice}")))
+        };
         for route @ (from, to) in self.source.known_routes().await? {
-            let (mut scan, mut keys) = (KeyScan::new(from, &self.source.prefix), Vec::new());
-            while keys.is_empty()
-                && let Some(page) = scan.next_page(&mut self.source.redis).await?
-            {
-                keys = page;
+            if let Some(key) = self.find_lost_key(route).await? {
+                return lost(format!("such as '{}'", excerpt(&key)));
             }
-            let (_, missing) = divide(&mut self.store, to.into(), keys).await?;
-            // A key that has expired, or that no store can hold, is still missing after a copy.
-            self.copy(route, &missing).await?;
-            if let Some(lost) = divide(&mut self.store, to.into(), missing).await?.0.pop() {
-                return Ok(Some(lost));
+            let excused = info.of_database(from, "expires") + self.source.left_out(from).len() as u64;
+            if self.source.prefix.is_empty()
+                && databases::count(self.session, to).await? + excused < info.of_database(from, "keys")
+            {
+                return lost(format!("in database {to}"));
             }
         }
-        Ok(None)
+        Ok(())
+    }
+
+    async fn find_lost_key(&mut self, route @ (from, to): (u32, u8)) -> Result<Option<Vec<u8>>, Error> {
+        let (mut scan, mut keys) = (KeyScan::new(from, &self.source.prefix), Vec::new());
+        while keys.is_empty()
+            && let Some(page) = scan.next_page(&mut self.source.redis).await?
+        {
+            keys = page;
+        }
+        let (_, missing) = divide(&mut self.store, to.into(), keys).await?;
+        // A key that has expired, or that no store can hold, is still missing after a copy.
+        self.copy(route, &missing).await?;
+        self.find_lasting(to, &missing).await
+    }
+
+    /// One of these keys that the store has, and that is not about to expire.
+    async fn find_lasting(&mut self, to: u8, keys: &[Vec<u8>]) -> Result<Option<Vec<u8>>, Error> {
+        let times = for_each_key(&mut self.store, to.into(), b"PTTL", keys).await?;
+        let index = times.iter().position(|left| matches!(left, Reply::Number(-1 | EXPIRY_MARGIN_MS..)));
+        Ok(index.map(|index| keys[index].clone()))
     }
 
     async fn copy(&mut self, route: (u32, u8), keys: &[Vec<u8>]) -> Result<(), Error> {
@@ -90,10 +115,14 @@ impl Mirror<'_> {
         tokio::try_join!(reading, self.storer.store_all(self.session, batches)).map(drop)
     }
 
-    /// Removes those of the keys from the store that Redis lacks, and returns the others.
-    async fn remove_missing(&mut self, (from, to): (u32, u8), keys: Vec<Vec<u8>>) -> Result<Vec<Vec<u8>>, Error> {
-        let (existing, missing) = divide(&mut self.source.redis, from, keys).await?;
-        for_each_key(&mut self.store, to.into(), b"DEL", &missing).await.map(|_| existing)
+    /// Removes keys from the store, unless Redis may have lost them. Returns one that was not about to expire.
+    async fn remove(&mut self, to: u8, keys: Vec<Vec<u8>>) -> Result<Option<Vec<u8>>, Error> {
+        if keys.is_empty() {
+            return Ok(None);
+        }
+        self.source.check().await?;
+        let lasting = self.find_lasting(to, &keys).await?;
+        for_each_key(&mut self.store, to.into(), b"DEL", &keys).await.map(|_| lasting)
     }
 }
 
@@ -105,12 +134,4 @@ async fn divide(
 ) -> Result<(Vec<Vec<u8>>, Vec<Vec<u8>>), Error> {
     let mut replies = for_each_key(endpoint, database, b"EXISTS", &keys).await?.into_iter();
     Ok(keys.into_iter().partition(|_| replies.next() != Some(Reply::Number(0))))
-}
-
-/// A key that is no stream any more gets an error, and has no groups.
-async fn with_groups(endpoint: &mut impl Endpoint, database: u32, keys: &[Vec<u8>]) -> Result<Vec<Vec<u8>>, Error> {
-    let commands: Vec<_> = keys.iter().map(|key| vec![b"XINFO".into(), b"GROUPS".into(), key.clone()]).collect();
-    let replies = endpoint.send(database, &commands).await?;
-    let has_groups = |reply: &Reply| matches!(reply, Reply::Array(groups) if !groups.is_empty());
-    Ok(keys.iter().zip(replies).filter(|(_, reply)| has_groups(reply)).map(|(key, _)| key.clone()).collect())
 }

@@ -11,6 +11,7 @@ use crate::connection::redis::{KeyScan, Redis, Reply};
 use crate::connection::shards::Router;
 use crate::error::Error;
 use crate::escape::excerpt;
+use crate::transfer::collection::for_each_key;
 
 /// The databases of one import.
 pub(super) struct Routes {
@@ -117,8 +118,7 @@ async fn find_shared_key(
         let is_stored = databases::has_keys(session, 0, &keys).await?;
         let mut stored: Vec<_> = keys.into_iter().zip(is_stored).filter_map(|(key, is)| is.then_some(key)).collect();
         for &other in others {
-            redis.select(other).await?;
-            let types = redis.connection.for_each(b"TYPE", &stored).await?;
+            let types = for_each_key(redis, other, b"TYPE", &stored).await?;
             if let Some(index) = types.iter().position(|kind| *kind != Reply::Bytes(b"none".to_vec())) {
                 return Ok(Some((other, stored.swap_remove(index))));
             }
