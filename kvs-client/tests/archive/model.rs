@@ -24,13 +24,13 @@ enum Step {
     KillArchiver,
     LoseDisk,
     PutOldDiskBack,
-    StepClock,
+    MoveClock,
     Restore,
     StartCopy,
     Expire,
     Damage,
 }
-use Step::{Damage, Expire, Flush, KillArchiver, LoseDisk, PutOldDiskBack, Restore, StartCopy, StepClock};
+use Step::{Damage, Expire, Flush, KillArchiver, LoseDisk, MoveClock, PutOldDiskBack, Restore, StartCopy};
 
 /// Each key is written once.
 type Keys = BTreeSet<String>;
@@ -171,7 +171,7 @@ impl World {
                 world.scene.copy("old", "data");
                 world.old_keys.clone()
             }),
-            StepClock => {
+            MoveClock => {
                 fs::write(self.scene.path("ahead"), "").unwrap();
                 assert_eq!(
                     Client::connect(self.addresses[0]).run(&format!("SET {} again", self.keys.last().unwrap())),
@@ -302,7 +302,7 @@ fn a_restore_equals_the_model_or_refuses() {
             KillArchiver,
             LoseDisk,
             PutOldDiskBack,
-            StepClock,
+            MoveClock,
             Restore,
             Restore,
             StartCopy,
