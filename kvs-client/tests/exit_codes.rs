@@ -18,6 +18,18 @@ fn check(code: i32, words: &str, command: &mut Command) {
 }
 
 #[test]
+fn a_backup_that_the_server_cancels_fails_at_the_third_attempt() {
+    let cancelled = r#"{"error":{"code":"no_space","message":"enlarge the volume"}}"#;
+    let directory = tempfile::tempdir().unwrap();
+    let (addr, lines) =
+        fake::respond_to_lines(move |line| Some(if line.contains("backup") { cancelled } else { r#"{"ok":"pong"}"# }));
+    let outcome = run(client(["--addr", &addr.to_string(), "backup"]).arg(directory.path().join("monday")));
+    assert!(outcome.code != Some(0) && outcome.errors.contains("enlarge the volume"), "{outcome:?}");
+    assert_eq!(lines.try_iter().filter(|line| line.contains("backup")).count(), 3);
+    assert_eq!(std::fs::read_dir(&directory).unwrap().count(), 0);
+}
+
+#[test]
 fn every_exit_code_is_reached() {
     let help = run(&mut client(["--help"]));
     let listed = help.text().split_once("Exit codes:\n").unwrap().1;

@@ -9,6 +9,8 @@
 //! the full ones. Sealing truncates a segment after its last record and stores its length in the manifest. These steps
 //! also grow and release the ballast file, which reserves space for a full disk.
 //!
+//! Invariant: a copy of the log is cancelled before the space that it holds makes the log refuse a write.
+//!
 //! Lock order: `maintenance`, space reservation, manifest, write buffer, segment supply, space state.
 //! Only the first three locks are held across I/O.
 
@@ -93,6 +95,7 @@ impl<W: Waiter> Log<W> {
 
     /// Prepares the next segment for appends, and updates which appends are accepted.
     fn prepare(&self, wanted: Wanted) {
+        self.cancel_copies_for(wanted.bytes);
         let is_ready = self.supply.has_room(wanted.bytes);
         if is_ready && !self.space.is_read_only() {
             if self.segments.is_removed() {
@@ -125,7 +128,13 @@ impl<W: Waiter> Log<W> {
                 Err(error) => failed(error).map(|()| None),
             };
         }
-        let refusal = refusal.or_else(|| self.space.check_reserve(|| self.live_bytes()).err());
+        let check_reserve = || self.space.check_reserve(|| self.live_bytes()).err();
+        let refusal = refusal.or_else(|| {
+            check_reserve()?;
+            // Other files may have grown while the segment was created.
+            self.cancel_copies_for(0);
+            check_reserve()
+        });
         drop(space);
         let state = match refusal {
             None => SpaceState::Available,
@@ -140,6 +149,15 @@ impl<W: Waiter> Log<W> {
             self.space.set_state(state);
         }
         self.supply.prepared(created);
+    }
+
+    /// Cancels copies while the space that they hold is needed for a next segment with room for `bytes`.
+    fn cancel_copies_for(&self, bytes: u64) {
+        while let stranded_bytes @ 1.. = self.segments.stranded_bytes()
+            && self.space.needs_back(stranded_bytes, bytes.max(self.segment_bytes), self.live_bytes())
+        {
+            self.segments.holds.cancel_largest(&self.segments.view());
+        }
     }
 
     fn live_bytes(&self) -> u64 {

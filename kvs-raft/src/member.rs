@@ -135,7 +135,7 @@ async fn open_files(
 ) -> Result<Frontend> {
     let raft = directory.join(DIRECTORY);
     let queue = Arc::new(Queue::default());
-    let store_options = store_options(options, &queue, ownership);
+    let store_options = store_options(options, &queue, ownership, local);
     let store =
         Arc::new(CurrentStore::open(directory, &raft, store_options, Arc::clone(local), Arc::clone(ownership))?);
     // The open store holds the lock of the directory, so no other server uses the file.
@@ -160,8 +160,14 @@ async fn open_files(
     Ok(Frontend::new(store, log, queue))
 }
 
-fn store_options(options: &Options, queue: &Arc<Queue>, ownership: &Arc<Ownership>) -> Options {
-    let cache = options.cache.clone().map(|cache| Cache { replicate: Some(evictions(queue, ownership)), ..cache });
+fn store_options(
+    options: &Options,
+    queue: &Arc<Queue>,
+    ownership: &Arc<Ownership>,
+    local: &Arc<LocalState>,
+) -> Options {
+    let cache =
+        options.cache.clone().map(|cache| Cache { replicate: Some(evictions(queue, ownership, local)), ..cache });
     let (queue, ownership) = (Arc::clone(queue), Arc::clone(ownership));
     Options {
         cache,
@@ -188,9 +194,13 @@ fn store_options(options: &Options, queue: &Arc<Queue>, ownership: &Arc<Ownershi
 }
 
 /// Sends evictions the way of expired keys. So any member whose volume runs short evicts for the whole group.
-fn evictions(queue: &Arc<Queue>, ownership: &Arc<Ownership>) -> ReplicateEviction {
-    let (queue, ownership) = (Arc::clone(queue), Arc::clone(ownership));
+fn evictions(queue: &Arc<Queue>, ownership: &Arc<Ownership>, local: &Arc<LocalState>) -> ReplicateEviction {
+    let (queue, ownership, local) = (Arc::clone(queue), Arc::clone(ownership), Arc::clone(local));
     Arc::new(move |Evict(mut keys), completion| {
+        // No eviction reaches a store that is being replaced, so its evictor would empty the cache of the group.
+        if local.is_receiving() {
+            return completion.complete(Err(Error::Closed));
+        }
         let fence = ownership.fence();
         keys.retain(|key| fence.admits(key));
         queue.push(Work::Program(Box::new(Evict(keys))), Origin::Local, completion);
@@ -228,4 +238,24 @@ impl Observer for DiskEvents {
 fn failed(action: &str, directory: &Path) -> impl FnOnce(io::Error) -> Error {
     let context = format!("{action} {}", directory.display());
     move |error| Error::io(context, error)
+}
+
+#[cfg(test)]
+mod tests {
+    use kvs_engine::Completion;
+
+    use super::*;
+
+    #[test]
+    fn a_member_evicts_nothing_while_it_receives_a_copy() {
+        let data = tempfile::tempdir().unwrap();
+        let local = Arc::new(LocalState::new(data.path().to_owned(), None));
+        let evict = evictions(&Arc::default(), &Arc::default(), &local);
+        let store = CurrentStore::open(data.path(), data.path(), Options::default(), local, Arc::default()).unwrap();
+        let (received, (sender, results)) = (store.new_directory().unwrap(), std::sync::mpsc::channel());
+        evict(Evict(vec![b"view".to_vec()]), Completion::call(move |result| drop(sender.send(result))));
+        assert_eq!(results.try_recv(), Ok(Err(Error::Closed)));
+        store.replace(received).unwrap();
+        assert!(!store.local.is_receiving());
+    }
 }

@@ -16,6 +16,7 @@ mod sink;
 pub(super) mod stream;
 
 use kvs_objects::Location;
+use kvs_protocol::ErrorCode;
 use kvs_protocol::backup_record::BackupReport;
 use kvs_protocol::shards::NEEDS_SHARD;
 use serde_json::json;
@@ -23,11 +24,14 @@ use serde_json::json;
 use crate::arguments::BackupFlags;
 use crate::connection::session::Session;
 use crate::error::{Error, cannot_write};
-use crate::output::Output;
+use crate::output::{Output, print_info};
 use crate::transfer::files::{ignore_missing, with_suffix};
 
 use existing::{CompletedBackup, exists};
 use partial::PartialBackup;
+
+/// How often a backup is begun if the server cancels it. A burst of writes passes, but a slow target stays slow.
+const MAX_ATTEMPTS: u32 = 3;
 
 /// Runs `backup` and prints the result.
 pub(crate) async fn run(session: &mut Session, flags: BackupFlags, output: Output) -> Result<(), Error> {
@@ -77,7 +81,7 @@ async fn make(session: &mut Session, flags: &BackupFlags) -> Result<CompletedBac
             location.parent()
         )));
     } else {
-        let mut backup = CompletedBackup::new(download(session, location).await?, location)?;
+        let mut backup = CompletedBackup::new(download_with_retries(session, location).await?, location)?;
         // Count afterwards, so that a backup during a flush is not taken for one from before it. The backup is sound
         // without the number.
         backup.keys = shards::count_keys(session).await.ok().flatten();
@@ -91,6 +95,19 @@ async fn make(session: &mut Session, flags: &BackupFlags) -> Result<CompletedBac
         }
     }
     Ok(backup)
+}
+
+/// Repeats a backup that the server has cancelled because writes needed its space.
+async fn download_with_retries(session: &mut Session, location: &Location) -> Result<BackupReport, Error> {
+    for _ in 1..MAX_ATTEMPTS {
+        match download(session, location).await {
+            Err(Error::Refused { error, .. }) if error.code == ErrorCode::NoSpace => {
+                print_info("the server has cancelled the backup, because writes needed its space; beginning again");
+            }
+            report => return report,
+        }
+    }
+    download(session, location).await
 }
 
 /// Makes a new backup. A server that has only a part of the store refuses an ordinary one.

@@ -10,6 +10,9 @@
 //! files never change. The segment with the newest record is always copied, because a store may append to it after the
 //! next open.
 //!
+//! A segment that a compaction replaces keeps its space until the backup has read it. If writes need that space, the
+//! backup fails with an I/O error of the kind `StorageFull`, and can be repeated.
+//!
 //! Invariants: the manifest is written last, so that an incomplete backup can't be opened; a file that the backup
 //! shares with its source is never written again.
 //!
@@ -40,10 +43,13 @@
 //! ```
 
 pub(crate) mod create;
+mod outgoing;
 mod restore;
 
 pub use crate::backup_summary::Backup;
 use crate::moving::SHARD_KEY;
+#[doc(hidden)]
+pub use outgoing::Outgoing;
 pub use restore::{Restored, restore, restore_storage};
 
 /// The keys in which a replicated store keeps its members, its position in the Raft log, and the ID of its group.

@@ -77,8 +77,7 @@ impl Core {
             recovery.replayed_bytes,
         ));
         let reader = Reader { index: Arc::clone(&index), log: Arc::clone(&log), clock: options.clock.clone() };
-        let headroom =
-            |cache| Headroom::new(cache, Arc::clone(&log.storage), Arc::clone(&usage), options.segment_bytes);
+        let headroom = |cache| Headroom::new(cache, Arc::clone(&log), Arc::clone(&usage), options.segment_bytes);
         let writer = Arc::new(Writer {
             headroom: options.cache.clone().map(headroom),
             reader: reader.clone(),

@@ -10,13 +10,15 @@
 //! | the reserve and 1 step | all writes wait |
 //! | the reserve | the log refuses writes |
 //!
+//! Space that only a copy holds counts as free: eviction can't free it, and the log takes it back when writes need it.
+//!
 //! Invariant: a write waits only while the evictor frees something.
 
+use super::response::StoreLog;
 use super::usage::Usage;
 use crate::cache::Cache;
 use crate::engine::KeyIterator;
 use crate::log::space::reserve_of;
-use crate::storage::Storage;
 use crate::sync::Arc;
 use crate::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -29,7 +31,7 @@ const EXCESS_SHARE: u64 = 8;
 
 pub(super) struct Headroom {
     pub(super) cache: Cache,
-    storage: Arc<dyn Storage>,
+    log: Arc<StoreLog>,
     usage: Arc<Usage>,
     pub(super) segment_bytes: u64,
     /// The bytes that were appended since the last measurement.
@@ -41,9 +43,9 @@ pub(super) struct Headroom {
 }
 
 impl Headroom {
-    pub(super) fn new(cache: Cache, storage: Arc<dyn Storage>, usage: Arc<Usage>, segment_bytes: u64) -> Self {
+    pub(super) fn new(cache: Cache, log: Arc<StoreLog>, usage: Arc<Usage>, segment_bytes: u64) -> Self {
         let (unmeasured_bytes, free_steps) = (AtomicU64::new(0), AtomicU64::new(u64::MAX));
-        Self { cache, storage, usage, segment_bytes, unmeasured_bytes, free_steps, is_freeing: AtomicBool::new(true) }
+        Self { cache, log, usage, segment_bytes, unmeasured_bytes, free_steps, is_freeing: AtomicBool::new(true) }
     }
 
     /// Counts appended bytes. Returns whether the evictor has work.
@@ -55,9 +57,8 @@ impl Headroom {
     /// Asks the file system, and returns the bytes that the evictor must free.
     pub(super) fn measure(&self) -> u64 {
         self.unmeasured_bytes.store(0, Ordering::Relaxed);
-        let (volume_bytes @ 1.., free_bytes) = (self.storage.volume_bytes(), self.storage.free_bytes()) else {
-            return 0;
-        };
+        let volume_bytes @ 1.. = self.log.storage.volume_bytes() else { return 0 };
+        let free_bytes = self.log.segments.stranded_bytes() + self.log.storage.free_bytes();
         // The replication log of a member grows as fast as its store.
         let step_bytes = self.segment_bytes * if self.cache.replicate.is_some() { 2 } else { 1 };
         let reserve_bytes = reserve_of(volume_bytes);

@@ -7,7 +7,8 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use super::backup::{Backup, GROUP_KEYS, create};
+use super::backup::create::{self, Transfer};
+use super::backup::{Backup, GROUP_KEYS, Outgoing};
 use super::checkpoint::{CHECKPOINT_NAME, NEW_CHECKPOINT_NAME};
 use super::core::{Access, Core};
 use super::directory::{UNFINISHED_NAME, check_finished, check_holds_store};
@@ -370,7 +371,7 @@ impl KvStore {
     /// # Errors
     /// As [`backup`](Self::backup).
     pub fn backup_linked(&self, dir: impl AsRef<Path>, also: &[&str]) -> Result<Backup> {
-        self.back_up(&existing_or_new(dir.as_ref())?, also, true)
+        self.back_up(&existing_or_new(dir.as_ref())?, also, Transfer::Link)
     }
 
     /// As [`backup`](Self::backup), into any [`Storage`].
@@ -378,7 +379,17 @@ impl KvStore {
     /// # Errors
     /// As [`backup`](Self::backup).
     pub fn backup_storage(&self, target: &dyn Storage, also: &[&str]) -> Result<Backup> {
-        self.back_up(target, also, false)
+        self.back_up(target, also, Transfer::Copy)
+    }
+
+    /// As [`backup`](Self::backup), for a caller that reads the files itself.
+    ///
+    /// # Errors
+    /// As [`backup`](Self::backup).
+    #[doc(hidden)]
+    pub fn backup_outgoing(&self, also: &[&str]) -> Result<Outgoing> {
+        let _lock = self.core().hold_directory_lock()?;
+        Outgoing::of(&self.core().reader.log, also)
     }
 
     /// Removes the [`GROUP_KEYS`]. Call this after restoring the backup of a replicated store: the restored store is
@@ -400,9 +411,9 @@ impl KvStore {
         GROUP_KEYS.into_iter().chain([SHARD_KEY]).map(|key| u64::from(self.value_bytes_at_most(key) > 0)).sum()
     }
 
-    fn back_up(&self, target: &dyn Storage, also: &[&str], links: bool) -> Result<Backup> {
+    fn back_up(&self, target: &dyn Storage, also: &[&str], transfer: Transfer) -> Result<Backup> {
         let _lock = self.core().hold_directory_lock()?;
-        create::back_up(&self.core().reader.log, target, also, links)
+        create::back_up(&self.core().reader.log, target, also, transfer).map(|written| written.backup)
     }
 }
 

@@ -17,6 +17,7 @@
 //!
 //! After a method returns [`Error::Poisoned`], the state on disk is unknown: the caller must poison the log.
 
+pub(crate) mod holds;
 pub(crate) mod missing;
 mod reuse;
 pub(crate) mod segment;
@@ -37,6 +38,7 @@ use crate::log::preallocation::Preallocation;
 use crate::storage::Storage;
 use crate::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use crate::sync::{Arc, Lock as _, Mutex};
+use holds::Holds;
 use reuse::reuse;
 use segment::{Segment, Unsealed};
 use table::{SegmentTable, View};
@@ -58,6 +60,7 @@ pub(crate) struct SegmentManager {
     /// The file of a compacted segment, kept for the output of the next compaction. The lock is never held with another
     /// lock or across I/O.
     reusable: Mutex<Option<Arc<Segment>>>,
+    pub(crate) holds: Holds,
 }
 
 impl SegmentManager {
@@ -77,6 +80,7 @@ impl SegmentManager {
             table: ArcSwap::from_pointee(table),
             next_id,
             reusable: Mutex::new(None),
+            holds: Holds::default(),
         }
     }
 
@@ -93,6 +97,11 @@ impl SegmentManager {
     /// All segments, in arbitrary order.
     pub(crate) fn all(&self) -> Vec<Arc<Segment>> {
         self.view().iter().cloned().collect()
+    }
+
+    /// The space of replaced segments that only running copies still [hold](holds).
+    pub(crate) fn stranded_bytes(&self) -> u64 {
+        self.holds.stranded_bytes(&self.view())
     }
 
     /// Replaces the table by a changed copy. If another thread changes the table meanwhile, calls `change` again.

@@ -119,6 +119,14 @@ impl SpaceManager {
         if free_bytes < reserve_bytes && free_bytes < live_bytes() { Err(Error::NoSpace) } else { Ok(()) }
     }
 
+    /// Whether writes need the `stranded_bytes` of copies, if the next segment takes `next_bytes`.
+    pub(super) fn needs_back(&self, stranded_bytes: u64, next_bytes: u64, live_bytes: u64) -> bool {
+        let (reserve_bytes @ 1.., free_bytes) = (self.reserve_bytes(), self.storage.free_bytes()) else { return false };
+        // A volume that is full in any case can still be backed up, as long as workers and compactions have room.
+        let kept_bytes = Some(reserve_bytes.min(live_bytes)).filter(|kept| free_bytes + stranded_bytes >= *kept);
+        free_bytes < kept_bytes.unwrap_or(0).max(self.sizes.sum()) + next_bytes
+    }
+
     /// By how many whole quarters of the reserve the data has grown since growth was refused; `None` without a reserve.
     /// Free space would be the wrong measure, because it drops during each compaction.
     pub(super) fn used_quarters(&self, live_bytes: u64, segment_bytes: u64) -> Option<u64> {

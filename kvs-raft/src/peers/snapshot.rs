@@ -1,11 +1,11 @@
-//! Sends and receives snapshots, which are copies of the files of a store. Both ends keep the copy in a temporary
+//! Sends and receives snapshots, which are copies of the files of a store. The receiver keeps the copy in a temporary
 //! directory inside `raft`.
 //!
-//! A transfer has no overall timeout, but both ends abort it if one chunk times out.
+//! A transfer has no overall timeout, but both ends abort it if one chunk times out. The sender also aborts it if
+//! writes need the space that the copy holds. openraft then starts another transfer.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, Write as _};
-use std::os::unix::fs::FileExt as _;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -36,18 +36,13 @@ pub(super) async fn send_snapshot(
     meta: SnapshotMetaOf<Types>,
     snapshot: Snapshot,
 ) -> io::Result<SnapshotResponse<Types>> {
-    let directory = snapshot.into_directory().await?;
-    let mut files = Vec::new();
-    for entry in fs::read_dir(directory.path())? {
-        let entry = entry?;
-        files.push((entry.file_name().to_string_lossy().into_owned(), entry.metadata()?.len()));
-    }
-    connection.send(&Request::Snapshot { vote, meta, files: files.clone() }).await?;
-    for (name, bytes) in &files {
-        let file = Arc::new(File::open(directory.path().join(name))?);
+    let copy = Arc::new(snapshot.into_outgoing().await?);
+    connection.send(&Request::Snapshot { vote, meta, files: copy.files().to_vec() }).await?;
+    for (position, (_, bytes)) in copy.files().iter().enumerate() {
         for (offset, mut chunk) in chunks(*bytes) {
-            let file = Arc::clone(&file);
-            let chunk = blocking(move || file.read_exact_at(&mut chunk, offset).map(|()| chunk)).await?;
+            let copy = Arc::clone(&copy);
+            let read = move || copy.read(position, offset, &mut chunk).map(|()| chunk).map_err(io::Error::other);
+            let chunk = blocking(read).await?;
             timeout(TIMEOUT, connection.writer.write_all(&chunk)).await??;
         }
     }
@@ -67,7 +62,9 @@ pub(crate) async fn receive_files(
 ) -> io::Result<TemporaryDirectory> {
     let (bytes, free_bytes) = (files.iter().map(|(_, bytes)| bytes).sum::<u64>(), store.local.free_bytes());
     if bytes > free_bytes {
-        let cause = format!("a copy of the store needs {bytes} bytes, and {free_bytes} are free");
+        let cause = format!(
+            "a copy of the store needs {bytes} bytes, and {free_bytes} are free; if that repeats, enlarge this volume"
+        );
         let error = || io::Error::new(io::ErrorKind::StorageFull, cause.as_str());
         if store.group().is_some() {
             // A rebuild deletes the outdated store at the next start, and so frees space for the snapshot.

@@ -9,7 +9,7 @@ use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use kvs_engine::Error;
 use kvs_engine::storage::{RealStorage, Storage as _, write_file};
@@ -135,6 +135,8 @@ pub(crate) struct LocalState {
     changing: Mutex<()>,
     failure: OnceLock<Error>,
     pub(crate) stalls: Stalls,
+    /// Has a further reference for each snapshot that lies beside the store.
+    incoming: Arc<()>,
 }
 
 impl LocalState {
@@ -142,7 +144,14 @@ impl LocalState {
     /// written before the first [`change`](Self::change).
     pub(crate) fn new(directory: PathBuf, metadata: Option<Metadata>) -> Self {
         let metadata = Mutex::new(metadata.unwrap_or_else(|| Metadata { node: random(), ..Metadata::default() }));
-        Self { directory, metadata, changing: Mutex::default(), failure: OnceLock::new(), stalls: Stalls::default() }
+        Self {
+            directory,
+            metadata,
+            changing: Mutex::default(),
+            failure: OnceLock::new(),
+            stalls: Stalls::default(),
+            incoming: Arc::default(),
+        }
     }
 
     pub(crate) fn metadata(&self) -> Metadata {
@@ -157,6 +166,16 @@ impl LocalState {
     /// Records a vote in memory only.
     pub(crate) fn remember_vote(&self, vote: &Vote) {
         self.metadata.locked().set_vote(vote);
+    }
+
+    /// Makes [`is_receiving`](Self::is_receiving) true until the result is dropped.
+    pub(crate) fn begin_receiving(&self) -> Arc<()> {
+        Arc::clone(&self.incoming)
+    }
+
+    /// Whether the volume holds a snapshot beside the store. One of the two is about to be deleted.
+    pub(crate) fn is_receiving(&self) -> bool {
+        Arc::strong_count(&self.incoming) > 1
     }
 
     /// The free space on the disk; `u64::MAX` if the query fails.

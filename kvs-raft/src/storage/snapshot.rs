@@ -2,13 +2,14 @@
 //! entries that the member lacks.
 //!
 //! Building a snapshot only fsyncs the store and records the last applied entry as the snapshot's metadata. The store
-//! is copied later, into a temporary directory, when the snapshot is sent. The copy may therefore be newer than the
+//! is copied later, when the snapshot is sent. The copy may therefore be newer than the
 //! metadata. The receiver skips the entries that the copy already contains.
 
 use std::io;
 use std::sync::Arc;
 
 use kvs_engine::KvStore;
+use kvs_engine::backup::Outgoing;
 use openraft::RaftSnapshotBuilder;
 use openraft::alias::{SnapshotMetaOf, SnapshotOf};
 
@@ -25,7 +26,7 @@ pub(crate) enum Snapshot {
 }
 
 impl Snapshot {
-    /// A directory with the files of the snapshot. A local copy uses hard links if the file system supports them.
+    /// The files to install. openraft's contract includes a snapshot that has not crossed the network.
     ///
     /// # Errors
     /// As [`KvStore::backup_linked`].
@@ -36,10 +37,22 @@ impl Snapshot {
         };
         platform::blocking(move || {
             let directory = store.new_directory()?;
-            // `backup_linked` verifies the copy, so corruption never spreads to another member.
             let copied = KvStore::clone(&store.get()).backup_linked(directory.path(), &[IDENTITY]);
             store.local.fail_on_corruption(copied).map_err(io::Error::other)?;
             Ok(directory)
+        })
+        .await
+    }
+
+    /// The files to send. They are verified, so corruption never spreads to another member.
+    ///
+    /// # Errors
+    /// As [`KvStore::backup`].
+    pub(crate) async fn into_outgoing(self) -> io::Result<Outgoing> {
+        let Self::Local(store) = self else { return Err(io::Error::other("a member sends only its own store")) };
+        platform::blocking(move || {
+            let current = KvStore::clone(&store.get());
+            store.local.fail_on_corruption(current.backup_outgoing(&[IDENTITY])).map_err(io::Error::other)
         })
         .await
     }

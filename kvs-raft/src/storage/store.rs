@@ -133,14 +133,14 @@ impl CurrentStore {
         self.local.fail_on_corruption(group_of(&self.get())).ok()?
     }
 
-    /// Creates an empty directory for an incoming or outgoing snapshot.
+    /// Creates an empty directory for an incoming snapshot.
     ///
     /// # Errors
     /// I/O errors.
     pub(crate) fn new_directory(&self) -> io::Result<TemporaryDirectory> {
         let directory = self.raft.join(random_store_name());
         kvs_engine::storage::create_directory(&directory, &self.raft)?;
-        Ok(TemporaryDirectory(Some(directory)))
+        Ok(TemporaryDirectory { path: Some(directory), receiving: self.local.begin_receiving() })
     }
 
     /// Replaces the store by a received one, and deletes the old store.
@@ -148,7 +148,7 @@ impl CurrentStore {
     /// # Errors
     /// As [`KvStore::open_with`]. After an error, the member keeps the old store.
     pub(crate) fn replace(&self, received: TemporaryDirectory) -> Result<()> {
-        let directory = received.path().to_owned();
+        let (directory, _receiving) = (received.path().to_owned(), self.local.begin_receiving());
         let failed = |error| Error::io(format!("replacing the store by {}", directory.display()), error);
         let store = KvStore::open_with(&directory, self.options.clone())?;
         File::open(&self.raft).and_then(|directory| directory.sync_all()).map_err(failed)?;
@@ -179,24 +179,28 @@ fn identity_in(directory: &Path) -> Option<Arc<Vec<u8>>> {
 
 /// A directory that is deleted on drop.
 #[derive(Debug)]
-pub(crate) struct TemporaryDirectory(Option<PathBuf>);
+pub(crate) struct TemporaryDirectory {
+    path: Option<PathBuf>,
+    receiving: Arc<()>,
+}
 
 impl TemporaryDirectory {
     pub(crate) fn path(&self) -> &Path {
-        self.0.as_deref().expect("only `keep` and `drop` take the path")
+        self.path.as_deref().expect("only `keep` and `drop` take the path")
     }
 
     fn keep(mut self) {
-        self.0 = None;
+        self.path = None;
     }
 }
 
 impl Drop for TemporaryDirectory {
     fn drop(&mut self) {
-        if let Some(directory) = self.0.take() {
+        if let Some(directory) = self.path.take() {
+            let receiving = Arc::clone(&self.receiving);
             // Deleting thousands of files on this thread would delay heartbeats. The next start removes any remaining
             // files.
-            platform::in_background(move || drop(fs::remove_dir_all(directory)));
+            platform::in_background(move || drop((fs::remove_dir_all(directory), receiving)));
         }
     }
 }

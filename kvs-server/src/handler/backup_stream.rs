@@ -73,6 +73,10 @@ fn run(write: impl FnOnce(&dyn Storage) -> kvs_engine::Result<u64>, sender: Send
             let Stream { files, bytes, crc32c, .. } = *target.stream.lock().unwrap_or_else(PoisonError::into_inner);
             Ok(BackupPart::End(BackupEnd { files, bytes, crc32c, last_sequence }))
         }
+        // The store has cancelled the backup, and the client may repeat it.
+        Err(ref error @ Error::Io { ref source, .. }) if source.kind() == io::ErrorKind::StorageFull => {
+            Err(WireError::new(ErrorCode::NoSpace, error.to_string()))
+        }
         Err(error) => Err(wire_error(&error)),
     };
     // The slot is released before the last part is sent, so that the client may then request the next backup.

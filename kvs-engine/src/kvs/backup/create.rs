@@ -2,6 +2,8 @@
 //!
 //! The invariants of [`crate::backup`] apply. In addition, no mutex is held while files are read, linked or copied.
 
+use std::collections::BTreeMap;
+
 use super::Backup;
 use crate::directory::{check_empty, lock_to_write};
 use crate::error::{Error, Result};
@@ -12,46 +14,58 @@ use crate::log::Log;
 use crate::log::commit::Waiter;
 use crate::log::format::manifest::{MANIFEST_NAME, Manifest, Sealed, SegmentEntry};
 use crate::log::format::{BACKUP_NAME, name_of};
+use crate::log::segments::holds::Hold;
 use crate::log::segments::snapshot::{Part, Snapshot};
 use crate::storage::{Storage, StorageFile, read_all, write_all_at};
+use crate::sync::StdArc;
+
+/// How the segments reach the target.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Transfer {
+    Copy,
+    /// Sealed segments become hard links where that is possible.
+    Link,
+    /// The segments are only verified and listed. The caller reads them from the hold.
+    Later,
+}
+
+/// A complete backup.
+pub(crate) struct Written {
+    pub(crate) backup: Backup,
+    pub(super) segments: Vec<SegmentEntry>,
+    /// The segments that the target lacks.
+    pub(super) hold: StdArc<Hold>,
+}
 
 /// Copies the log and the files named in `also` into `target`. The caller holds the lock of the log's directory.
-pub(crate) fn back_up<W: Waiter>(log: &Log<W>, target: &dyn Storage, also: &[&str], links: bool) -> Result<Backup> {
+pub(crate) fn back_up<W: Waiter>(
+    log: &Log<W>,
+    target: &dyn Storage,
+    also: &[&str],
+    transfer: Transfer,
+) -> Result<Written> {
     let _lock = lock_to_write(target)?;
     check_empty(target)?;
-    BackupWriter { log, target, links, files: Vec::new(), backup: Backup::default() }.run(also)
+    BackupWriter { log, target, transfer, files: Vec::new(), backup: Backup::default() }.run(also)
 }
 
 /// A backup in progress.
 struct BackupWriter<'a, W> {
     log: &'a Log<W>,
     target: &'a dyn Storage,
-    /// Whether to hard-link sealed segments instead of copying them.
-    links: bool,
+    transfer: Transfer,
     files: Vec<FileEntry>,
     backup: Backup,
 }
 
 impl<W: Waiter> BackupWriter<'_, W> {
     /// Flushes the log, then writes the segments, the files in `also`, `BACKUP` and the manifest, in that order.
-    fn run(mut self, also: &[&str]) -> Result<Backup> {
+    fn run(mut self, also: &[&str]) -> Result<Written> {
         let log = self.log;
         log.commit.flush()?;
-        let Snapshot { manifest, parts, mut last_sequence } =
-            Snapshot::of(&log.segments, log.commit.visible_sequence());
-        // Do not link the segment with the newest record: either the source or a store opened from the backup may
-        // append to it.
-        let newest = parts.iter().rev().find(|part| part.end > part.segment.header_bytes && !is_compacted(part));
-        let newest = newest.map(|part| part.segment.id);
-        let mut segments = Vec::with_capacity(parts.len());
-        for part in &parts {
-            let may_link = self.links && part.sealed.is_some() && newest != Some(part.segment.id);
-            let sealed = self.put_segment(part, may_link)?;
-            if sealed.records > 0 {
-                last_sequence = last_sequence.max(sealed.last);
-                segments.push(SegmentEntry { id: part.segment.id, sealed: Some(sealed) });
-            }
-        }
+        let Snapshot { manifest, parts, last_sequence } = Snapshot::of(&log.segments, log.commit.visible_sequence());
+        let (segments, hold) = self.put_segments(parts)?;
+        let last_sequence = segments.iter().filter_map(|entry| Some(entry.sealed?.last)).fold(last_sequence, u64::max);
         // Make the segments' names durable before creating any other file: a directory without segments would open as
         // an empty store.
         self.sync_names()?;
@@ -68,7 +82,29 @@ impl<W: Waiter> BackupWriter<'_, W> {
         self.sync_names()?;
         let done = manifest.stage(self.target).and_then(|()| Manifest::commit(self.target));
         done.map_err(|error| self.failed(MANIFEST_NAME, error))?;
-        Ok(Backup { last_sequence, files, bytes, ..self.backup })
+        Ok(Written { backup: Backup { last_sequence, files, bytes, ..self.backup }, segments: manifest.segments, hold })
+    }
+
+    /// Adds the segments that have records, and returns their entries for the manifest.
+    fn put_segments(&mut self, parts: Vec<Part>) -> Result<(Vec<SegmentEntry>, StdArc<Hold>)> {
+        // Do not link the segment with the newest record: either the source or a store opened from the backup may
+        // append to it.
+        let newest = parts.iter().rev().find(|part| part.end > part.segment.header_bytes && !is_compacted(part));
+        let newest = newest.map(|part| part.segment.id);
+        let mut left: BTreeMap<_, _> = parts.iter().map(|part| (part.segment.id, (part.sealed, part.end))).collect();
+        let hold = self.log.segments.holds.hold(parts.into_iter().map(|part| part.segment));
+        let mut segments = Vec::with_capacity(left.len());
+        loop {
+            // Stranded segments go first, because that frees their space.
+            let stranded = hold.stranded(&self.log.segments.view()).keys().find_map(|id| left.remove_entry(id));
+            let Some((id, (sealed, end))) = stranded.or_else(|| left.pop_first()) else { break };
+            let may_link = self.transfer == Transfer::Link && sealed.is_some() && newest != Some(id);
+            let sealed = self.put_segment(Part { segment: hold.segment(id)?, sealed, end }, &hold, may_link)?;
+            segments.extend((sealed.records > 0).then_some(SegmentEntry { id, sealed: Some(sealed) }));
+        }
+        segments.sort_by_key(|entry| entry.id);
+        self.files.sort_by(|one, other| one.name.cmp(&other.name));
+        Ok((segments, hold))
     }
 
     fn failed(&self, name: &str, error: std::io::Error) -> Error {
@@ -80,14 +116,21 @@ impl<W: Waiter> BackupWriter<'_, W> {
     }
 
     /// Verifies a segment and adds it to the backup, unless it has no records. Returns the segment's manifest entry.
-    fn put_segment(&mut self, part: &Part, may_link: bool) -> Result<Sealed> {
+    fn put_segment(&mut self, part: Part, hold: &Hold, may_link: bool) -> Result<Sealed> {
         let name = name_of(part.segment.id);
         let mut report = Report::default();
-        let (bytes, sealed) = read_checked(self.log, part, &mut report)?;
+        let (bytes, sealed) = read_checked(self.log, &part, &mut report)?;
         report.check("")?;
         if sealed.records == 0 {
+            hold.release(part.segment.id);
             return Ok(sealed);
         }
+        self.backup.records += sealed.records;
+        self.files.push(FileEntry::of(&name, &bytes));
+        if self.transfer == Transfer::Later {
+            return Ok(sealed);
+        }
+        hold.release(part.segment.id);
         // Mark the segment as shared before linking it, so that the log never reuses its file. If the link fails, for
         // example across file systems or after a compaction has unlinked the file, the segment is copied.
         if may_link {
@@ -98,10 +141,10 @@ impl<W: Waiter> BackupWriter<'_, W> {
         if has_name && self.target.link_from(self.log.storage.as_ref(), &name).is_ok() {
             self.backup.linked_files += 1;
         } else {
-            self.put(&name, &bytes, part.sealed.map(|_| part.segment.file.as_ref()))?;
+            // Only a directory can take a reflink. Any other target may stall, and must not keep the file meanwhile.
+            let source = Some(part).filter(|part| part.sealed.is_some() && self.target.descriptor().is_some());
+            self.put(&name, &bytes, source.as_ref().map(|part| part.segment.file.as_ref()))?;
         }
-        self.backup.records += sealed.records;
-        self.files.push(FileEntry::of(&name, &bytes));
         Ok(sealed)
     }
 
