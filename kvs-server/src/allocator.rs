@@ -58,9 +58,11 @@ unsafe impl GlobalAlloc for BySize {
     }
 }
 
-/// Makes the system return large buffers to the kernel when they are freed. By default, glibc raises its thresholds
-/// to the largest buffer so far, and then each thread keeps tens of MiB.
-pub(crate) fn return_large_buffers() {
+/// Makes both allocators return freed memory to the kernel at once, because neither can use what the other keeps. By
+/// default, mimalloc waits for a later allocation. glibc raises its thresholds to the largest buffer so far, and then
+/// each thread keeps tens of MiB.
+pub(crate) fn return_freed_memory() {
+    mimalloc::option_set(mimalloc::sys::mi_option_purge_delay, 0);
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     #[expect(unsafe_code, reason = "no crate has a safe wrapper for this function of glibc")]
     {

@@ -55,7 +55,7 @@ fn serve(arguments: Arguments) -> ExitCode {
         raise_limit();
         keep_secrets_out_of_core_dumps(&settings);
         if memory_limit() <= SMALL_MEMORY_BYTES {
-            allocator::return_large_buffers();
+            allocator::return_freed_memory();
         }
         run(settings, source, &Stop::default())
     });

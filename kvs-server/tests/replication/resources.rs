@@ -5,9 +5,9 @@ use kvs_load::ControlGroup;
 use kvs_torture::{FileSystem, LoopMount};
 use serde_json::json;
 
-use crate::replication::group::{MEMBERS, Members, poll};
+use crate::replication::group::{MEMBERS, Members, poll, server_program};
 use crate::replication::stores::{follower, store_of};
-use crate::support::{Wire, code_of, until};
+use crate::support::{Process, Wire, code_of, until};
 use kvs_testing::resp::Reply::{Array, Number};
 use kvs_testing::resp::{self, Client, is_error, ok};
 
@@ -41,6 +41,25 @@ fn large_replies_wait_for_memory_instead_of_failing_or_exceeding_the_limit() {
         }
         assert!(groups.iter().all(|group| group.kills().unwrap() == 0));
     }
+}
+
+#[test]
+#[ignore = "needs root, for cgroups"]
+fn the_memory_of_a_script_returns_to_the_kernel_under_a_small_limit() {
+    let (group, directory) = (ControlGroup::new("kvs-freed", Some(256 << 20)).unwrap(), tempfile::tempdir().unwrap());
+    // The server reads its limit at the start.
+    let mut command = std::process::Command::new("/bin/sh");
+    command.env_clear().args(["-c", r#"echo $$ >"$0" && exec "$@""#]).arg(group.procs_file()).arg(server_program());
+    command.args(["--addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0", "--max-script-ms", "40000", "--data-dir"]);
+    let server = Process::spawn(command.arg(directory.path()));
+    let held_kib = || -> u64 {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", server.pid())).unwrap();
+        status.split_once("RssAnon:").unwrap().1.split_whitespace().next().unwrap().parse().unwrap()
+    };
+    let (mut client, before_kib) = (Client::connect(server.addr), held_kib());
+    let script = "local jobs, job = {}, string.rep('j', 4000) for n = 1, 8000 do jobs[n] = job end return jobs";
+    assert!(matches!(client.ask(&["EVAL", script, "0"]), Array(_)));
+    until("the memory has returned", || (held_kib() < before_kib + 16_000).then_some(()));
 }
 
 #[test]
