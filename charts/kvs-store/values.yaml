@@ -55,7 +55,7 @@ monitoring: {}
 logging: {}
 # Archive for a restore to any second: {target: {objectStorage: {bucket: shop, credentialsSecretRef: {name: s3-keys}}}, keep: 7d}.
 archive: {}
-# Keys that are evicted when the volume or the memory runs short: {databases: [1], prefixes: ["cache:"]}.
+# Keys that are evicted when the volume or the memory runs short: {databases: [1], prefixes: ["cache:"], maxDataBytes: 2Gi}.
 cache: {}
 # These fields have no default here: maxValueBytes, maxChangeBytes, maxScriptMs, allowFlush, journals,
 # notifyKeyspaceEvents, shards,

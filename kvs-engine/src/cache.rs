@@ -13,6 +13,7 @@ use crate::error::Result;
 use crate::limits::ProgramLimits;
 use crate::operation::{Mutation, Operation, Outcome};
 use crate::program::{Conversion, Program};
+pub use crate::stats::EvictionCause;
 
 /// The hidden channel on which an eviction reports each key, so that all members of a group learn of it.
 pub const EVICTED_CHANNEL: &[u8] = b"\0kvs/shard/\0evicted";
@@ -26,6 +27,12 @@ pub struct Cache {
     pub databases: Vec<u8>,
     /// The keys with one of these prefixes, in any database.
     pub prefixes: Vec<Vec<u8>>,
+    /// Whether a key without an expiry stays.
+    pub only_expiring: bool,
+    /// The size of all live records above which the cache is evicted; `None` to keep a share of the volume free instead.
+    pub max_data_bytes: Option<u64>,
+    /// Returns the size of the smallest volume among the other members of a group.
+    pub smallest_volume_bytes: Option<Arc<dyn Fn() -> Option<u64> + Send + Sync>>,
     /// The number of keys of all kinds for which the index has memory; `None` for any number.
     pub max_keys: Option<u64>,
     /// Like [`Options::remove_expired`](crate::Options::remove_expired), for evictions.
@@ -36,7 +43,12 @@ pub struct Cache {
 pub type ReplicateEviction = Arc<dyn Fn(Evict, Completion) + Send + Sync>;
 
 impl Cache {
-    /// Whether a stored key may be evicted.
+    /// Whether a stored key with this expiry may be evicted.
+    pub(crate) fn may_evict(&self, stored: &[u8], expires_at: Option<u64>) -> bool {
+        (expires_at.is_some() || !self.only_expiring) && self.has(stored)
+    }
+
+    /// Whether a stored key is named as cache.
     #[must_use]
     pub fn has(&self, stored: &[u8]) -> bool {
         let (database, key) = split(stored);

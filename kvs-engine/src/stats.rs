@@ -61,6 +61,26 @@ pub struct Stats {
     pub torn_bytes: u64,
     /// Whether writes are refused because the disk is full.
     pub read_only: bool,
+    /// Why this store last had to evict its cache; `None` if it has not since it was opened.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub eviction_cause: Option<EvictionCause>,
+}
+
+/// The limit that makes a store evict its cache.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum EvictionCause {
+    /// The free space of the volume.
+    Volume,
+    /// The free space of a volume of which other files take more than half.
+    OtherFiles,
+    /// The size of another member's volume.
+    SmallerMember,
+    /// The configured size of the data.
+    MaxDataBytes,
+    /// The memory for the index.
+    Memory,
 }
 
 impl Stats {

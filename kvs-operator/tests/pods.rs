@@ -187,15 +187,17 @@ fn members_avoid_each_other_in_addition_to_the_users_affinity() {
 fn the_limits_of_a_request_reach_the_server_as_variables() {
     let set = stateful_set(
         &valid(&store_with(
-            "{maxChangeBytes: 32Mi, maxScriptMs: 9000, allowFlush: false, journals: false, notifyKeyspaceEvents: K$, cache: {databases: [1, 2], prefixes: [':1:', $(a)]}}",
+            "{maxChangeBytes: 32Mi, maxScriptMs: 9000, allowFlush: false, journals: false, notifyKeyspaceEvents: K$, cache: {databases: [1, 2], prefixes: [':1:', $(a)], maxDataBytes: 1Gi, onlyExpiring: true}}",
         )),
         &Observed::default(),
     );
     let variables = serde_json::json!([
         {"name": "KVS_MAX_CHANGE_BYTES", "value": "33554432"},
         {"name": "KVS_MAX_SCRIPT_MS", "value": "9000"},
+        {"name": "KVS_CACHE_MAX_DATA_BYTES", "value": "1073741824"},
         {"name": "KVS_ALLOW_FLUSH", "value": "false"},
         {"name": "KVS_JOURNALS", "value": "false"},
+        {"name": "KVS_CACHE_ONLY_EXPIRING", "value": "true"},
         {"name": "KVS_NOTIFY_KEYSPACE_EVENTS", "value": "K$$"},
         {"name": "KVS_CACHE_DATABASES", "value": "1,2"},
         {"name": "KVS_CACHE_PREFIXES", "value": ":1:,$$(a)"},

@@ -192,6 +192,12 @@ pub struct CacheConfig {
     /// The prefixes of the keys that are cache, in any database.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub prefixes: Option<MemberList>,
+    /// The size of all data, cache or not, above which the cache is evicted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_data_bytes: Option<u64>,
+    /// Whether only keys with an expiry are evicted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub only_expiring: Option<bool>,
 }
 
 /// A list of addresses or of other texts. It is serialized as a comma-separated string.

@@ -91,6 +91,7 @@ impl Member {
             subscriptions_changed: Notify::new(),
         });
         let network = Network::open(&own);
+        let options = &with_volumes_of(&network, options.clone());
         // Ask before listening. Otherwise members that start together would wait for each other's responses.
         let lead = if raft.exists() { rebuild::ask_leader(&network).await } else { None };
         let listener = Listener::bind(&own.address).await;
@@ -158,6 +159,15 @@ async fn open_files(
         store.get().leave_group()?;
     }
     Ok(Frontend::new(store, log, queue))
+}
+
+/// Makes the cache fit the volumes of the other members.
+fn with_volumes_of(network: &Arc<Network>, mut options: Options) -> Options {
+    if let Some(cache) = &mut options.cache {
+        let network = Arc::downgrade(network);
+        cache.smallest_volume_bytes = Some(Arc::new(move || network.upgrade()?.smallest_volume_bytes()));
+    }
+    options
 }
 
 fn store_options(

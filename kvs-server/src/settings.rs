@@ -377,6 +377,8 @@ mod tests {
             ("dataDir: ''", &["data-dir"]),
             ("adminAddr: 127.0.0.1:4000", &["admin-addr", "127.0.0.1:4000"]),
             ("cache: {databases: [1, 16]}", &["cache-databases", "0 to 15", "16"]),
+            ("cache: {maxDataBytes: 100000000}", &["cache-max-data-bytes", "cache-prefixes"]),
+            ("cache: {databases: 1, maxDataBytes: 100}", &["cache-max-data-bytes", "33554432"]),
             ("cache: {prefixes: 'a,'}", &["cache-prefixes", "empty"]),
             ("cache: {prefixes: ['views/*']}", &["cache-prefixes", "views/*"]),
             ("{engine: sled, cache: {databases: 1}}", &["cache-databases", "sled"]),

@@ -60,7 +60,7 @@ pub(super) struct Compactor {
     pub(super) background: Arc<Background>,
     pub(super) checkpointer: Checkpointer,
     pub(super) options: Options,
-    /// The statistics about recovery and compactions. This lock is never held together with another lock or across I/O.
+    /// The statistics of the recovery and the background work. The lock is never held with another lock or across I/O.
     pub(super) counters: Mutex<Stats>,
     /// When a compaction last sealed the active segment. No other lock is taken under this one.
     pub(super) sealed_at: Mutex<Option<Instant>>,

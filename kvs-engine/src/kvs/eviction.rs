@@ -9,15 +9,15 @@ use std::time::{Duration, Instant};
 
 use super::compaction::Compactor;
 use super::expiry::{ExpiryRemover, KEYS_AT_ONCE};
-use super::headroom::Headroom;
+use super::headroom::{Headroom, Shortage};
 use super::index::TRASH_SPACE;
-use crate::cache::Evict;
+use crate::cache::{Evict, EvictionCause};
 use crate::error::Result;
 use crate::kind::Kind;
 use crate::log::segments::segment::Segment;
 use crate::round::Work;
-use crate::sync::Arc;
 use crate::sync::atomic::Ordering;
+use crate::sync::{Arc, Lock as _};
 
 /// Compaction alone is cheap for a segment of which at least this percentage is reclaimable.
 const CHEAP_PERCENT: u64 = 25;
@@ -27,6 +27,9 @@ const SWEEP_TIME: Duration = Duration::from_secs(2);
 const LAST_SWEEP_TIME: Duration = Duration::from_secs(30);
 /// The pause of a turn that waits for the sweep.
 const SWEEP_CHECK: Duration = Duration::from_millis(20);
+/// How long the evictor waits for its own member to apply an eviction, and how often it checks.
+const APPLY_TIME: Duration = Duration::from_millis(500);
+const APPLY_CHECK: Duration = Duration::from_millis(2);
 /// One turn evicts `1 / BUSY_SHARE` of the collections in the active segment, because each may be large.
 const BUSY_SHARE: usize = 4;
 /// An active segment without such collections is searched again when it has grown by `1 / SEARCHES` of its size.
@@ -41,6 +44,7 @@ pub(super) struct Evictor<'a> {
     collections_evicted_at: Option<Instant>,
     /// The id and the filled part of the active segment when it had nothing to evict.
     searched_in_vain: Option<(u64, u64)>,
+    logged_causes: HashSet<EvictionCause>,
 }
 
 impl<'a> Evictor<'a> {
@@ -52,16 +56,14 @@ impl<'a> Evictor<'a> {
             oldest: HashMap::new(),
             collections_evicted_at: None,
             searched_in_vain: None,
+            logged_causes: HashSet::new(),
         }
     }
 
     /// Takes one turn if space or memory is short. Wakes the background thread for the next one.
     pub(super) fn take_turn(&mut self) {
-        let missing_bytes = self.headroom.measure();
-        if missing_bytes == 0 && !self.headroom.has_excess_keys() {
-            return self.headroom.set_freeing(true);
-        }
-        let has_freed = self.free(missing_bytes).unwrap_or_else(|error| {
+        let Some(shortage) = self.headroom.measure() else { return self.headroom.set_freeing(true) };
+        let has_freed = self.free(shortage).unwrap_or_else(|error| {
             tracing::debug!(%error, "could not evict keys; will retry");
             false
         });
@@ -72,9 +74,12 @@ impl<'a> Evictor<'a> {
         }
     }
 
-    fn free(&mut self, missing_bytes: u64) -> Result<bool> {
+    fn free(&mut self, Shortage { cause, missing_bytes, has_excess }: Shortage) -> Result<bool> {
         let has_garbage = self.compactor.reclaimable_bytes(CHEAP_PERCENT) >= missing_bytes;
-        let needs_eviction = !has_garbage || self.headroom.has_excess_keys();
+        let needs_eviction = !has_garbage || has_excess;
+        if needs_eviction {
+            self.report(cause);
+        }
         let has_evicted = needs_eviction
             && (self.awaits_sweep(SWEEP_TIME)?
                 || self.evict_oldest()?
@@ -82,6 +87,23 @@ impl<'a> Evictor<'a> {
                 || self.awaits_sweep(LAST_SWEEP_TIME)?);
         let has_compacted = missing_bytes > 0 && self.compactor.free_space()?;
         Ok(has_evicted || has_garbage && has_compacted)
+    }
+
+    /// Shows the cause in the statistics, and logs its first occurrence.
+    fn report(&mut self, cause: EvictionCause) {
+        self.compactor.counters.locked().eviction_cause = Some(cause);
+        if !self.logged_causes.insert(cause) {
+            return;
+        }
+        match cause {
+            EvictionCause::Volume => tracing::info!("evicting the cache, because the volume runs short"),
+            EvictionCause::OtherFiles => tracing::warn!(
+                "evicting the cache, because other files fill the volume; free space on it, or set cache.maxDataBytes"
+            ),
+            EvictionCause::SmallerMember => tracing::info!("evicting the cache, to fit the volume of another member"),
+            EvictionCause::MaxDataBytes => tracing::info!("evicting the cache, because of cache.maxDataBytes"),
+            EvictionCause::Memory => tracing::info!("evicting the cache, because the index runs short of memory"),
+        }
     }
 
     /// Whether evicted collections still hold their pages. Evicting more meanwhile could empty the whole cache.
@@ -108,11 +130,12 @@ impl<'a> Evictor<'a> {
             // A segment that can't be read must not keep the others from being evicted.
             self.oldest.insert(segment.id, u64::MAX);
             let (mut keys, mut oldest, mut has_collections) = (Vec::new(), u64::MAX, false);
-            let cache = &self.headroom.cache;
+            let (cache, mut last_offset) = (&self.headroom.cache, 0);
             self.remover.search(
                 segment,
-                |part| cache.has(&part.key),
-                |part, sequence| {
+                |part| cache.may_evict(&part.key, part.element.expires_at),
+                |part, offset, sequence| {
+                    last_offset = offset;
                     (oldest, has_collections) =
                         (oldest.min(sequence), has_collections || part.element.kind != Kind::String);
                     keys.push(part.key.into_owned());
@@ -121,12 +144,24 @@ impl<'a> Evictor<'a> {
             )?;
             self.oldest.insert(segment.id, oldest);
             // A compaction mixes old and new records, so the search may show that another segment has older keys.
-            if !keys.is_empty() && segments.get(1).is_none_or(|next| oldest <= self.age_of(next)) {
+            if let Some(last) = keys.last()
+                && segments.get(1).is_none_or(|next| oldest <= self.age_of(next))
+            {
                 self.evict_all(&keys, has_collections)?;
                 self.oldest.insert(segment.id, u64::MAX);
-                return Ok(true);
+                return self.await_applied(segment, last_offset, last).map(|()| true);
             }
         }
+    }
+
+    /// Waits until an evicted record has left the index. A follower may get the leader's response before that, and would
+    /// then evict again for the same shortage. The key of another shard never leaves.
+    fn await_applied(&self, segment: &Segment, offset: u64, key: &[u8]) -> Result<()> {
+        let (index, began) = (&self.remover.reader.index, Instant::now());
+        while index.entry_at(segment.slot(), offset, key).is_some() && began.elapsed() < APPLY_TIME {
+            self.remover.background.pause(APPLY_CHECK)?;
+        }
+        Ok(())
     }
 
     /// Evicts some of the collections that were changed in the active segment, and returns whether there were any. The head
@@ -142,7 +177,10 @@ impl<'a> Evictor<'a> {
         self.remover.each_part(&active, |part, _, _| {
             let key = &part.key[..];
             let is_new = part.element.kind != Kind::String && self.headroom.cache.has(key) && seen.insert(key.to_vec());
-            if is_new && reader.find(reader.index.hash(key), key, false)?.held.is_some() {
+            if is_new
+                && let Some(held) = reader.find(reader.index.hash(key), key, false)?.held
+                && self.headroom.cache.may_evict(key, held.expires_at)
+            {
                 keys.push(key.to_vec());
             }
             Ok(())

@@ -109,7 +109,7 @@ impl ExpiryRemover {
             let reads = Operation::all(keys.into_iter().map(|key| Operation::Get { key }));
             self.await_removal(|completion| self.read_and_remove_expired(reads, completion))
         };
-        let collect = |part: Part<'_>, _| {
+        let collect = |part: Part<'_>, _, _| {
             match part.element.expires_at.filter(|at| *at > now) {
                 Some(at) => later.push(at),
                 None => expired.push(part.key.into_owned()),
@@ -127,21 +127,21 @@ impl ExpiryRemover {
         Ok(if later.is_empty() { u64::MAX } else { *later.select_nth_unstable(place).1 })
     }
 
-    /// Passes the wanted live records of a segment to `visit`, each with its sequence. Returns the offset at which the
-    /// search has ended.
+    /// Passes the wanted live records of a segment to `visit`, each with its offset and sequence. Returns the offset at
+    /// which the search has ended.
     pub(super) fn search(
         &self,
         segment: &Segment,
         is_wanted: impl Fn(&Part<'_>) -> bool,
-        mut visit: impl FnMut(Part<'_>, u64) -> Result<()>,
+        mut visit: impl FnMut(Part<'_>, u64, u64) -> Result<()>,
     ) -> Result<u64> {
         self.each_part(segment, |part, offset, sequence| {
             let is_live = || self.reader.index.entry_at(segment.slot(), offset, &part.key).is_some();
-            if is_wanted(&part) && is_live() { visit(part, sequence) } else { Ok(()) }
+            if is_wanted(&part) && is_live() { visit(part, offset, sequence) } else { Ok(()) }
         })
     }
 
-    /// Like [`search`](Self::search), for all records that set a key, live or not. `visit` also gets their offset.
+    /// Like [`search`](Self::search), for all records that set a key, live or not.
     pub(super) fn each_part(
         &self,
         segment: &Segment,

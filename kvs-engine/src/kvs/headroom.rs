@@ -5,7 +5,7 @@
 //!
 //! | free space below | effect |
 //! |---|---|
-//! | a quarter of the volume, or the reserve and 3 steps | the cache is evicted |
+//! | the reserve and 3 steps; without a size for the data, also a quarter of the volume | the cache is evicted |
 //! | the reserve and 2 steps | writes to the cache wait |
 //! | the reserve and 1 step | all writes wait |
 //! | the reserve | the log refuses writes |
@@ -16,7 +16,7 @@
 
 use super::response::StoreLog;
 use super::usage::Usage;
-use crate::cache::Cache;
+use crate::cache::{Cache, EvictionCause};
 use crate::engine::KeyIterator;
 use crate::log::space::reserve_of;
 use crate::sync::Arc;
@@ -26,8 +26,18 @@ use crate::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 const FREE_SHARE: u64 = 4;
 /// Writers measure the volume each time they have appended `1 / MEASUREMENTS` of a segment.
 const MEASUREMENTS: u64 = 16;
-/// Writes to the cache wait when the index exceeds its number of keys by `1 / EXCESS_SHARE`.
+/// Writes to the cache wait when the keys or the data exceed their limit by `1 / EXCESS_SHARE`.
 const EXCESS_SHARE: u64 = 8;
+
+/// What the evictor must free.
+#[derive(Clone, Copy)]
+pub(super) struct Shortage {
+    pub(super) cause: EvictionCause,
+    /// The missing space on the disk, which compaction may free too.
+    pub(super) missing_bytes: u64,
+    /// Whether the live data exceeds a limit, so that only eviction helps.
+    pub(super) has_excess: bool,
+}
 
 pub(super) struct Headroom {
     pub(super) cache: Cache,
@@ -51,26 +61,63 @@ impl Headroom {
     /// Counts appended bytes. Returns whether the evictor has work.
     pub(super) fn count(&self, bytes: u64) -> bool {
         let unmeasured_bytes = self.unmeasured_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes;
-        unmeasured_bytes >= self.segment_bytes / MEASUREMENTS && (self.measure() > 0 || self.has_excess_keys())
+        unmeasured_bytes >= self.segment_bytes / MEASUREMENTS && self.measure().is_some()
     }
 
-    /// Asks the file system, and returns the bytes that the evictor must free.
-    pub(super) fn measure(&self) -> u64 {
+    /// Asks the file system. Returns `None` if the store is within all its limits.
+    pub(super) fn measure(&self) -> Option<Shortage> {
         self.unmeasured_bytes.store(0, Ordering::Relaxed);
-        let volume_bytes @ 1.. = self.log.storage.volume_bytes() else { return 0 };
-        let free_bytes = self.log.segments.stranded_bytes() + self.log.storage.free_bytes();
-        // The replication log of a member grows as fast as its store.
-        let step_bytes = self.segment_bytes * if self.cache.replicate.is_some() { 2 } else { 1 };
-        let reserve_bytes = reserve_of(volume_bytes);
-        self.free_steps.store(free_bytes.saturating_sub(reserve_bytes) / step_bytes, Ordering::Relaxed);
-        let missing_bytes = (volume_bytes / FREE_SHARE).max(reserve_bytes + 3 * step_bytes).saturating_sub(free_bytes);
-        self.usage.needs_space.store(missing_bytes > 0, Ordering::Relaxed);
-        missing_bytes
+        let space = self.missing_here().into_iter().chain(self.missing_elsewhere()).max_by_key(|(_, bytes)| *bytes);
+        let (cause, missing_bytes) = space.filter(|(_, bytes)| *bytes > 0).unzip();
+        self.usage.needs_space.store(cause.is_some(), Ordering::Relaxed);
+        let excess = self.excess(|max| max);
+        Some(Shortage {
+            cause: excess.or(cause)?,
+            missing_bytes: missing_bytes.unwrap_or(0),
+            has_excess: excess.is_some(),
+        })
     }
 
-    /// Whether the index has more keys than it has memory for.
-    pub(super) fn has_excess_keys(&self) -> bool {
-        self.cache.max_keys.is_some_and(|max| self.usage.keys.load(Ordering::Relaxed) > max)
+    /// The bytes that this volume lacks.
+    fn missing_here(&self) -> Option<(EvictionCause, u64)> {
+        let volume_bytes @ 1.. = self.log.storage.volume_bytes() else { return None };
+        let free_bytes = self.log.segments.stranded_bytes() + self.log.storage.free_bytes();
+        let free_steps = free_bytes.saturating_sub(reserve_of(volume_bytes)) / self.step_bytes();
+        self.free_steps.store(free_steps, Ordering::Relaxed);
+        let is_shared = free_bytes + self.own_bytes() < volume_bytes / 2;
+        let cause = if is_shared { EvictionCause::OtherFiles } else { EvictionCause::Volume };
+        Some((cause, self.kept_free_bytes(volume_bytes).saturating_sub(free_bytes)))
+    }
+
+    /// The bytes that the smallest volume of the group would lack with a copy of this store. A member that is away can't
+    /// evict for itself, and must be able to return.
+    fn missing_elsewhere(&self) -> Option<(EvictionCause, u64)> {
+        let volume_bytes = self.cache.smallest_volume_bytes.as_ref()?()?;
+        let needed_bytes = self.own_bytes() + self.kept_free_bytes(volume_bytes);
+        Some((EvictionCause::SmallerMember, needed_bytes.saturating_sub(volume_bytes)))
+    }
+
+    /// The least space that this store takes: its records, and a step each for the ballast and the next segments.
+    fn own_bytes(&self) -> u64 {
+        self.usage.record_bytes.load(Ordering::Relaxed) + 2 * self.step_bytes()
+    }
+
+    fn step_bytes(&self) -> u64 {
+        // The replication log of a member grows as fast as its store.
+        self.segment_bytes * if self.cache.replicate.is_some() { 2 } else { 1 }
+    }
+
+    fn kept_free_bytes(&self, volume_bytes: u64) -> u64 {
+        let share_bytes = if self.cache.max_data_bytes.is_some() { 0 } else { volume_bytes / FREE_SHARE };
+        share_bytes.max(reserve_of(volume_bytes) + 3 * self.step_bytes())
+    }
+
+    /// The limit of the live data that is exceeded even after `widen`.
+    fn excess(&self, widen: impl Fn(u64) -> u64) -> Option<EvictionCause> {
+        let exceeds =
+            |used: &AtomicU64, max: Option<u64>| max.is_some_and(|max| used.load(Ordering::Relaxed) > widen(max));
+        let memory = exceeds(&self.usage.keys, self.cache.max_keys).then_some(EvictionCause::Memory);
+        memory.or(exceeds(&self.usage.live_bytes, self.cache.max_data_bytes).then_some(EvictionCause::MaxDataBytes))
     }
 
     pub(super) fn set_freeing(&self, is_freeing: bool) {
@@ -79,8 +126,7 @@ impl Headroom {
 
     /// Whether writes to the cache must wait.
     pub(super) fn is_behind(&self) -> bool {
-        let is_crowded = |max: u64| self.usage.keys.load(Ordering::Relaxed) > max + max / EXCESS_SHARE;
-        (self.free_steps.load(Ordering::Relaxed) < 2 || self.cache.max_keys.is_some_and(is_crowded))
+        (self.free_steps.load(Ordering::Relaxed) < 2 || self.excess(|max| max + max / EXCESS_SHARE).is_some())
             && self.is_freeing.load(Ordering::Relaxed)
     }
 

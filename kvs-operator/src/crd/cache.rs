@@ -1,10 +1,13 @@
 //! Defines `spec.cache`, which names the keys that a store may evict. The doc comments become descriptions in the CRD.
 
-use schemars::JsonSchema;
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 
+use super::values::bounded_bytes_schema;
+
 /// The keys that are cache.
-#[derive(JsonSchema, Deserialize, Serialize, Clone, Debug, Default, PartialEq, Eq)]
+#[derive(JsonSchema, Deserialize, Serialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Cache {
     /// The databases, 0 to 15, whose keys are all cache.
@@ -16,4 +19,22 @@ pub struct Cache {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(min = 1, max = 256), regex(pattern = r"^[^,\s]*[^,\s*]$")))]
     pub prefixes: Vec<String>,
+
+    /// Size of all data of a shard, cache or not, above which the cache is evicted; at least 32Mi. By default, a quarter
+    /// of the volume stays free. Servers of version 0.5.0 and older ignore it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "max_data_bytes_schema")]
+    pub max_data_bytes: Option<Quantity>,
+
+    /// If true, only keys with an expiry are evicted, which keeps the tags of Symfony and Laravel. Defaults to false.
+    /// Servers of version 0.5.0 and older ignore it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub only_expiring: Option<bool>,
+}
+
+// A quantity is compared as text, but lacks this trait.
+impl Eq for Cache {}
+
+fn max_data_bytes_schema(_generator: &mut SchemaGenerator) -> Schema {
+    bounded_bytes_schema("cache.maxDataBytes", "32Mi", "1Pi", "2Gi")
 }

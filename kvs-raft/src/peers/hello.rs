@@ -53,6 +53,9 @@ pub(crate) struct Hello {
     /// The address at which clients reach the member.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) client_address: Option<String>,
+    /// The size of the member's volume, if it has a cache.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) volume_bytes: Option<u64>,
 }
 
 impl Hello {

@@ -69,7 +69,12 @@ impl Network {
 
     /// The level that the member at `address` has reported last, even if it does not respond now.
     pub(crate) fn last_level(&self, address: &str) -> Option<u32> {
-        self.routes.locked().get(address)?.last_level()
+        self.routes.locked().get(address)?.last_contact().map(|contact| contact.hello.level())
+    }
+
+    /// The size of the smallest volume that another member has reported last, even if it does not respond now.
+    pub(crate) fn smallest_volume_bytes(&self) -> Option<u64> {
+        self.routes.locked().values().filter_map(|route| route.last_contact()?.hello.volume_bytes).min()
     }
 
     /// The last probe of each address at which it succeeded.

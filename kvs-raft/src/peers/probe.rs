@@ -8,9 +8,9 @@ use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
+use arc_swap::ArcSwapOption;
 use kvs_protocol::status::Unreachable;
 use openraft::Instant as _;
 use openraft::async_runtime::watch::WatchSender as _;
@@ -56,8 +56,8 @@ pub(super) struct Probe {
     pub(super) reports: WatchSenderOf<Types, Report>,
     /// Ends the wait for the next probe, or for the next attempt to connect.
     pub(super) hurry: Arc<Notify>,
-    /// The level that the member has reported last; 0 before its first response.
-    pub(super) last_level: Arc<AtomicU32>,
+    /// The last successful probe, however old it is.
+    pub(super) last_contact: Arc<ArcSwapOption<Contact>>,
 }
 
 impl Probe {
@@ -94,7 +94,6 @@ impl Probe {
             round_trips.truncate(ROUND_TRIP_SAMPLES);
             let round_trip = round_trips.iter().copied().min().unwrap_or(took);
             self.follow_clock(&hello, took);
-            self.last_level.store(hello.level(), Ordering::Relaxed);
             // A late response has usually waited before the member read the request, and not on its way back.
             let sent_ms = own.clock.machine_time().saturating_sub(milliseconds(round_trip / 2));
             let clock_offset_ms = hello.time.map(|time| time.machine.wrapping_sub(sent_ms).cast_signed());
@@ -102,8 +101,9 @@ impl Probe {
             let before = self.reports.borrow_watched().clone().and_then(Result::ok);
             let has_changed =
                 before.as_ref().and_then(|it| it.hello.subscriptions.as_ref()) != hello.subscriptions.as_ref();
-            let contact = Contact { hello, asked_at, at, round_trip, clock_offset_ms, endpoint, generation };
-            let _ = self.reports.send(Some(Ok(Arc::new(contact))));
+            let contact = Arc::new(Contact { hello, asked_at, at, round_trip, clock_offset_ms, endpoint, generation });
+            self.last_contact.store(Some(Arc::clone(&contact)));
+            let _ = self.reports.send(Some(Ok(contact)));
             if has_changed {
                 own.subscriptions_changed.notify_one();
             }

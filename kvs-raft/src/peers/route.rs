@@ -5,9 +5,9 @@
 
 use std::io;
 use std::ops::{Deref, DerefMut};
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 
+use arc_swap::ArcSwapOption;
 use kvs_protocol::status::Unreachable;
 use openraft::Instant as _;
 use openraft::async_runtime::watch::WatchReceiver as _;
@@ -33,7 +33,7 @@ pub(crate) struct Route {
     address: String,
     pool: Arc<Pool>,
     hurry: Arc<Notify>,
-    last_level: Arc<AtomicU32>,
+    last_contact: Arc<ArcSwapOption<Contact>>,
     _tasks: [Task; 2],
 }
 
@@ -56,26 +56,26 @@ struct Pooled {
 impl Route {
     pub(super) fn open(own: &Arc<LocalMember>, address: &str) -> Self {
         let ((sender, reports), hurry) = (Types::watch_channel(None), Arc::new(Notify::new()));
-        let last_level = Arc::default();
+        let last_contact = Arc::default();
         let probe = Probe {
             own: Arc::clone(own),
             reports: sender,
             hurry: Arc::clone(&hurry),
-            last_level: Arc::clone(&last_level),
+            last_contact: Arc::clone(&last_contact),
         };
         let (taken, added) = (Notify::new(), Notify::new());
         let pool = Arc::new(Pool { own: Arc::clone(own), reports, idle: Mutex::default(), taken, added });
         let tasks = [Task::spawn_apart(probe.run(address.to_owned())), Task::spawn(Arc::clone(&pool).fill())];
-        Self { address: address.to_owned(), pool, hurry, last_level, _tasks: tasks }
+        Self { address: address.to_owned(), pool, hurry, last_contact, _tasks: tasks }
     }
 
     pub(super) fn report(&self) -> Report {
         self.pool.reports.borrow_watched().clone()
     }
 
-    /// The level in the last response, however old it is.
-    pub(super) fn last_level(&self) -> Option<u32> {
-        Some(self.last_level.load(Ordering::Relaxed)).filter(|level| *level != 0)
+    /// The last successful probe, however old it is.
+    pub(super) fn last_contact(&self) -> Option<Arc<Contact>> {
+        self.last_contact.load_full()
     }
 
     /// Starts the next probe, or the next attempt to connect, at once.

@@ -183,6 +183,11 @@ impl LocalState {
         RealStorage::create(&self.directory).map_or(u64::MAX, |disk| disk.free_bytes())
     }
 
+    /// The size of the disk; `None` if the query fails.
+    pub(crate) fn volume_bytes(&self) -> Option<u64> {
+        RealStorage::create(&self.directory).ok().map(|disk| disk.volume_bytes()).filter(|bytes| *bytes > 0)
+    }
+
     /// Leaves the group: erases the vote and all other metadata, and records only `store` and `former_group`. The
     /// member gets a new node id, so that the old group does not recognize it as a member.
     ///

@@ -26,20 +26,27 @@ pub(super) fn cache_of(config: &CacheConfig, memory_bytes: usize) -> Result<Cach
         [.., b'*'] => Err(format!("cache-prefixes takes prefixes, not patterns; remove the * from '{text}'")),
         bytes => Ok(bytes.to_vec()),
     };
+    if config.databases.is_none() && config.prefixes.is_none() {
+        return Err(
+            "cache-max-data-bytes needs cache-databases or cache-prefixes, which name the keys to evict".to_owned()
+        );
+    }
     Ok(Cache {
         databases: items(config.databases.as_ref()).map(database).collect::<Result<_, _>>()?,
         prefixes: items(config.prefixes.as_ref()).map(prefix).collect::<Result<_, _>>()?,
         max_keys: Some(memory_bytes as u64 / INDEX_SHARE / KEY_BYTES),
-        replicate: None,
+        max_data_bytes: config.max_data_bytes,
+        only_expiring: config.only_expiring == Some(true),
+        ..Cache::default()
     })
 }
 
-/// The settings without their empty lists; `None` if they name no key.
-pub(super) fn named(CacheConfig { databases, prefixes }: CacheConfig) -> Option<CacheConfig> {
+/// The settings without their empty lists; `None` if they name no key and no size.
+pub(super) fn named(config: CacheConfig) -> Option<CacheConfig> {
     // An empty list has the same text as one empty item.
     let filled = |list: Option<MemberList>| list.filter(|list| !list.0.join(",").is_empty());
-    Some(CacheConfig { databases: filled(databases), prefixes: filled(prefixes) })
-        .filter(|it| *it != CacheConfig::default())
+    Some(CacheConfig { databases: filled(config.databases), prefixes: filled(config.prefixes), ..config })
+        .filter(|it| it.databases.is_some() || it.prefixes.is_some() || it.max_data_bytes.is_some())
 }
 
 fn items(list: Option<&MemberList>) -> impl Iterator<Item = &String> {

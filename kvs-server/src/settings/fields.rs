@@ -182,6 +182,8 @@ pub const FIELDS: &[Field] = &[
     ),
     fixed("cache.databases", "N,...", "none", "databases whose keys are evicted when the volume or the memory runs short, separated by commas"),
     fixed("cache.prefixes", "TEXT,...", "none", "prefixes of the keys that are evicted in any database, separated by commas"),
+    fixed("cache.maxDataBytes", "BYTES", "none", "size of all data, cache or not, above which the cache is evicted, in bytes; without it, a quarter of the volume stays free").within(1 << 25, 1 << 50),
+    fixed("cache.onlyExpiring", "BOOL", "false", "whether only keys with an expiry are evicted, which keeps the tags of Symfony and Laravel"),
     fixed("limits.connections", "N", "10000", "maximum number of client connections; further clients wait in the listen backlog").within(1, 1 << 20),
     reloads("limits.pipelineRequests", "N", "1024", "maximum number of pending requests per connection").within(1, 1 << 20),
     reloads(
@@ -356,6 +358,8 @@ mod tests {
             cache: Some(CacheConfig {
                 databases: Some(MemberList(vec!["1".into()])),
                 prefixes: Some(MemberList(vec!["a".into()])),
+                max_data_bytes: Some(1 << 30),
+                only_expiring: Some(true),
             }),
             limits: Some(LimitsConfig::default()),
             ..ServerConfig::default()

@@ -23,12 +23,14 @@ fn on_volumes(count: usize, mebibytes: u64, arguments: &[&'static str]) -> (Memb
     let disks: Vec<_> = (0..count).map(|_| LoopMount::new(FileSystem::Ext4Ordered, mebibytes).unwrap()).collect();
     let timing: &[&str] = if count == 1 { &[] } else { &["--replication-round-trip-ms", "500"] };
     let members = store_of(count, &[timing, arguments].concat());
-    for (number, disk) in disks.iter().enumerate() {
-        std::fs::create_dir(disk.directory().join("data")).unwrap();
-        std::os::unix::fs::symlink(disk.directory().join("data"), members.data(number)).unwrap();
-    }
+    disks.iter().enumerate().for_each(|(number, disk)| put_on(disk, &members, number));
     members.start_all();
     (members, disks)
+}
+
+fn put_on(disk: &LoopMount, members: &Members, number: usize) {
+    std::fs::create_dir(disk.directory().join("data")).unwrap();
+    std::os::unix::fs::symlink(disk.directory().join("data"), members.data(number)).unwrap();
 }
 
 fn text(reply: &Reply) -> String {
@@ -126,6 +128,35 @@ fn a_named_cache_is_evicted_before_any_write_is_refused() {
         assert!((0..count).all(|number| members.with(number, |server| server.metric("kvs_evicted_keys_total")) > 0.0));
         drop((members, disks));
     }
+}
+
+#[test]
+fn tags_can_outlast_the_entries_of_a_cache_with_a_size() {
+    let members =
+        store_of(1, &["--cache-databases", "0", "--cache-max-data-bytes", "33554432", "--cache-only-expiring"]);
+    members.start_all();
+    let (mut client, page) = (Client::connect(members.addrs[0]), "x".repeat(1_000_000));
+    assert_eq!(["SADD tag price", "SET price 10 EX 3600"].map(|line| client.run(line)), [Number(1), ok()]);
+    (0..36).for_each(|key| assert_eq!(client.ask(&["SET", &key.to_string(), &page, "EX", "3600"]), ok()));
+    poll("the oldest entry is evicted", || (client.run("EXISTS price") == Number(0)).then_some(()));
+    assert_eq!(client.run("EXISTS tag 20 35"), Number(3));
+    assert!(members.admin(0, "/status").1.contains(r#""evictionCause":"maxDataBytes""#));
+}
+
+#[test]
+#[ignore = "needs root, to mount file systems"]
+fn the_cache_leaves_room_for_a_smaller_member_that_is_away() {
+    let disk = LoopMount::new(FileSystem::Ext4Ordered, 144).unwrap();
+    // With a size, the free space of the machine's own disk does not matter.
+    let flags = ["--cache-databases=0", "--cache-max-data-bytes=1000000000", "--replication-round-trip-ms=500"];
+    let members = store_of(MEMBERS, &flags);
+    put_on(&disk, &members, 2);
+    members.start_all();
+    drop(members.take(2));
+    let (mut client, page) = (Client::connect(members.addrs[members.leader()]), "x".repeat(1_000_000));
+    (0..48).for_each(|key| assert_eq!(client.ask(&["SET", &key.to_string(), &page]), ok()));
+    poll("the oldest key is evicted", || (client.run("EXISTS 0") == Number(0)).then_some(()));
+    assert!((0..2).any(|number| members.admin(number, "/status").1.contains("smallerMember")));
 }
 
 fn peak_kib(server: &Process) -> u64 {

@@ -9,6 +9,7 @@ mod contract;
 mod copies;
 mod crash_states;
 mod databases;
+mod eviction;
 mod expiry;
 mod format;
 mod framed_log;

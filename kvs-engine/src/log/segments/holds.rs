@@ -74,7 +74,7 @@ impl Hold {
         let unread_bytes: u64 = self.0.locked().iter().flat_map(BTreeMap::values).map(|it| it.disk_bytes()).sum();
         let remedy = format!(
             "its target is too slow for the free space of the store's volume at this rate of writes; if that repeats, \
-             enlarge the volume by {} MiB, or use a faster target",
+             enlarge the volume by {} MiB, use a faster target, or limit a cache with cache.maxDataBytes",
             unread_bytes.div_ceil(1 << 20)
         );
         let error = Error::io("the copy was cancelled", io::Error::new(io::ErrorKind::StorageFull, remedy));

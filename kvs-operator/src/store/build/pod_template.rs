@@ -147,14 +147,23 @@ fn round_trip(store: &ValidStore) -> Option<EnvVar> {
 
 /// The limits of a Redis request, and the cache. They are environment variables for the same reason as the [`round_trip`].
 fn request_limits(store: &ValidStore) -> impl Iterator<Item = EnvVar> {
-    let change_bytes =
-        store.spec.max_change_bytes.as_ref().and_then(|bytes| Amount::parse(&bytes.0).ok()).map(Amount::ceiling);
+    // A server refuses the size of a cache that names no key.
+    let cache = store.spec.cache.clone().filter(|it| it.databases.len() + it.prefixes.len() > 0).unwrap_or_default();
+    let [change_bytes, data_bytes] = [&store.spec.max_change_bytes, &cache.max_data_bytes]
+        .map(|bytes| Amount::parse(&bytes.as_ref()?.0).ok().map(Amount::ceiling));
     let script_ms = store.spec.max_script_ms.and_then(|time| u64::try_from(time).ok());
-    let numbers = [("KVS_MAX_CHANGE_BYTES", change_bytes), ("KVS_MAX_SCRIPT_MS", script_ms)];
+    let numbers = [
+        ("KVS_MAX_CHANGE_BYTES", change_bytes),
+        ("KVS_MAX_SCRIPT_MS", script_ms),
+        ("KVS_CACHE_MAX_DATA_BYTES", data_bytes),
+    ];
     let numbers = numbers.into_iter().filter_map(|(name, value)| Some((name, value?.to_string())));
-    let switches = [("KVS_ALLOW_FLUSH", store.spec.allow_flush), ("KVS_JOURNALS", store.spec.journals)];
+    let switches = [
+        ("KVS_ALLOW_FLUSH", store.spec.allow_flush),
+        ("KVS_JOURNALS", store.spec.journals),
+        ("KVS_CACHE_ONLY_EXPIRING", cache.only_expiring),
+    ];
     let switches = switches.into_iter().filter_map(|(name, value)| Some((name, value?.to_string())));
-    let cache = store.spec.cache.clone().unwrap_or_default();
     let databases: Vec<_> = cache.databases.iter().map(i32::to_string).collect();
     // Kubernetes would replace `$(NAME)` in a value.
     let texts = [
