@@ -259,7 +259,9 @@ fn run_on(draft: &mut Draft, row: &'static Row, database: u8, words: &[&[u8]]) -
         let (reply, changed) = draft.listing_changes(|draft| run(draft, args))?;
         Done { name: row.name, database, words, reply: &reply, changed }.notify(draft).map(|()| reply)
     })?;
-    draft.taken.inspect(|taken| taken.record(row.name, &reply));
+    if let Some((taken, step)) = draft.taken.zip(row.access.job_step) {
+        taken.record(step, &reply);
+    }
     Ok(reply)
 }
 

@@ -2,11 +2,13 @@
 //!
 //! The rule: each connection has credit for a few writes, and regains it slowly while it writes nothing. Taking an element
 //! restores the whole credit, and makes the connection a *worker* until that credit is spent. The engine gives a worker
-//! all of the reserve, and other writes on credit half of it; see [`kvs_engine::Admission::fits_reserve`].
+//! all of the reserve, and other writes on credit half of it; see [`ReserveShare`].
 
 use std::cell::Cell;
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
+
+use kvs_engine::ReserveShare;
 
 use crate::value::Value;
 
@@ -17,14 +19,21 @@ const PAUSE_MS: u64 = 2_000;
 /// Beyond this many accounts, the older half is forgotten. These connections then count as new.
 const MAX_ACCOUNTS: usize = 32 * 1024;
 
-/// Whether a command asks for the next element of a queue.
-pub(crate) fn is_fetch(command: &str) -> bool {
-    let command = command.trim_start_matches('b');
-    is_pop(command) || matches!(command, "lmove" | "rpoplpush" | "xreadgroup")
+/// What a command does with the jobs of a queue. The access in its row says so.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum JobStep {
+    Pop,
+    Fetch,
+    Claim,
+    Finish,
+    Delete,
 }
 
-fn is_pop(command: &str) -> bool {
-    matches!(command, "lpop" | "rpop" | "lmpop" | "spop" | "zpopmin" | "zpopmax" | "zmpop")
+impl JobStep {
+    /// Whether the command asks for the next element of a queue.
+    pub(crate) const fn asks(self) -> bool {
+        matches!(self, Self::Pop | Self::Fetch)
+    }
 }
 
 /// What the commands of one request have taken.
@@ -40,7 +49,7 @@ pub(crate) struct Taken {
 
 impl Taken {
     /// Records a command that has succeeded.
-    pub(crate) fn record(&self, command: &str, reply: &Value) {
+    pub(crate) fn record(&self, step: JobStep, reply: &Value) {
         let has_found = match reply {
             Value::Nil | Value::NilArray | Value::Integer(0) | Value::Blocked(_) => false,
             Value::Array(items) | Value::Set(items) => !items.is_empty(),
@@ -48,14 +57,10 @@ impl Taken {
             _ => true,
         };
         let add = |flag: &Cell<bool>, is_set: bool| flag.set(flag.get() || is_set);
-        // Schedulers take a job that is due with ZREM.
-        let has_popped = has_found && (is_pop(command.trim_start_matches('b')) || command == "zrem");
-        let ends_job = matches!(command, "lrem" | "srem" | "smove" | "hdel" | "xdel" | "xack" | "xclaim");
-        let is_worker = is_fetch(command) || has_popped;
-        add(&self.is_worker, is_worker);
-        add(&self.has_removed, has_found && (is_worker || ends_job));
+        let has_popped = has_found && matches!(step, JobStep::Pop | JobStep::Claim);
+        add(&self.is_worker, step.asks() || has_popped);
         add(&self.has_popped, has_popped);
-        add(&self.has_deleted, has_found && matches!(command, "del" | "unlink"));
+        add(if step == JobStep::Delete { &self.has_deleted } else { &self.has_removed }, has_found);
     }
 }
 
@@ -83,20 +88,16 @@ impl Accounts {
     /// Charges a request that has run, and marks its draft. This happens with any amount of free space, so that a busy
     /// producer has no credit when the disk fills up. A member of an older version names no `client`.
     pub(crate) fn settle(&self, client: Option<u64>, taken: &Taken, draft: &mut kvs_engine::Draft<'_>) {
-        let is_worker = taken.is_worker.get();
-        if taken.has_removed.get() {
-            draft.grant_reserve();
-        }
+        let (is_worker, has_removed) = (taken.is_worker.get(), taken.has_removed.get());
+        let credit = (is_worker || draft.needs_space() && !has_removed)
+            .then(|| client.map_or(Credit::Ordinary, |client| self.charge(client, is_worker, draft.now())));
         // A clean-up deletes the jobs that it removes, and must work however full the disk is.
         if taken.has_popped.get() && !taken.has_deleted.get() {
-            draft.mark_as_handing_out();
-        }
-        if is_worker || draft.needs_space() {
-            match client.map_or(Credit::Ordinary, |client| self.charge(client, is_worker, draft.now())) {
-                Credit::Worker => draft.grant_reserve(),
-                Credit::Ordinary => draft.mark_as_upkeep(),
-                Credit::Spent => {}
-            }
+            draft.grant(ReserveShare::Handout);
+        } else if has_removed || credit == Some(Credit::Worker) {
+            draft.grant(ReserveShare::All);
+        } else if draft.needs_space() && credit == Some(Credit::Ordinary) {
+            draft.grant(ReserveShare::Credit);
         }
     }
 

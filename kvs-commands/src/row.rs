@@ -4,6 +4,7 @@ use kvs_protocol::names::Role;
 
 use crate::args::{Args, Keys, NO_KEY};
 use crate::channels::Channels;
+use crate::credit::JobStep;
 use crate::draft::Draft;
 use crate::host::Host;
 use crate::label::Label;
@@ -48,10 +49,12 @@ pub(crate) struct Access {
     label: Label,
     /// The properties for `COMMAND`, with the names that Redis uses.
     pub(crate) flags: &'static [&'static str],
+    /// Decides how long the request works on a full disk.
+    pub(crate) job_step: Option<JobStep>,
 }
 
 const fn access(role: Option<Role>, is_write: bool, label: Label, flags: &'static [&'static str]) -> Access {
-    Access { role, is_write, label, flags }
+    Access { role, is_write, label, flags, job_step: None }
 }
 
 /// Reads keys.
@@ -60,6 +63,16 @@ pub(crate) const READ: Access = access(Some(Role::Read), false, Label::Read, &["
 pub(crate) const WRITE: Access = access(Some(Role::Write), true, Label::Write, &["write", "denyoom"]);
 /// Removes keys, or changes them without adding data.
 pub(crate) const REMOVE: Access = access(Some(Role::Write), true, Label::Write, &["write"]);
+/// Removes the next element, which then only the client has.
+pub(crate) const POP: Access = Access { job_step: Some(JobStep::Pop), ..REMOVE };
+/// Delivers the next element, and keeps it in the store.
+pub(crate) const FETCH: Access = Access { job_step: Some(JobStep::Fetch), ..REMOVE };
+/// Removes an element that the client has read, as a scheduler takes a job that is due.
+pub(crate) const CLAIM: Access = Access { job_step: Some(JobStep::Claim), ..REMOVE };
+/// Removes elements in any other way, except by trimming, which producers do. So it ends jobs or passes them on.
+pub(crate) const FINISH: Access = Access { job_step: Some(JobStep::Finish), ..REMOVE };
+/// Removes whole keys, as the clean-up of a queue does.
+pub(crate) const DELETE: Access = Access { job_step: Some(JobStep::Delete), ..REMOVE };
 /// Sends a message, which a group writes to its log.
 pub(crate) const PUBLISH: Access = access(Some(Role::Write), true, Label::Write, &["pubsub", "fast"]);
 /// Runs a script.

@@ -26,7 +26,7 @@ use crate::channels::notifications::Classes;
 use crate::channels::tracker::Mode;
 use crate::clients::Client;
 use crate::command::Command;
-use crate::credit::is_fetch;
+use crate::credit::JobStep;
 use crate::named_keys::slotted_words;
 use crate::replies::{Format, Part};
 use crate::row::{Control, Pace, Row};
@@ -295,7 +295,7 @@ impl Session {
     ) -> Result<Request, Refusal> {
         let row = if self.client.only_listens() { messages::row_for_subscriber(row)? } else { row };
         let row = self.transaction.as_ref().and_then(|_| listing::atomic_form(row)).unwrap_or(row);
-        self.has_fetched = self.has_fetched || is_fetch(row.name);
+        self.has_fetched = self.has_fetched || row.access.job_step.is_some_and(JobStep::asks);
         let selected = self.transaction.as_ref().and_then(Queue::selected).or(self.database);
         let command = Command::new(row, selected.unwrap_or(0), words);
         let accesses_keys = command.needs_draft() || matches!(row.pace, Pace::AllKeys | Pace::NeedsLeader);

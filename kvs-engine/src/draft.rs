@@ -40,6 +40,7 @@ use crate::head::{Head, page_key, parse_head, parse_page, without_journal};
 use crate::kind::{Kind, WRONG_TYPE};
 use crate::limits::{Limits, ProgramLimits, check};
 use crate::node_cache::NodeCache;
+use crate::reserve_share::ReserveShare;
 use crate::sync::Lock as _;
 
 /// The maximum number of unchanged heads that stay parsed.
@@ -60,9 +61,6 @@ pub struct Effects {
     pub messages: Vec<(Vec<u8>, Vec<u8>)>,
     /// Whether a full disk must refuse the changes. Otherwise, they may use the space that is reserved for removals.
     pub needs_space: bool,
-    /// Whether the client has credit on a full disk. Its changes may then use half of the reserve.
-    #[doc(hidden)]
-    pub is_upkeep: bool,
 }
 
 /// A key that was written or removed.
@@ -102,8 +100,8 @@ pub(crate) struct Request {
     pub(crate) expired: Vec<Vec<u8>>,
     pub(crate) messages: Vec<(Vec<u8>, Vec<u8>)>,
     pub(crate) needs_space: bool,
-    pub(crate) is_upkeep: bool,
-    pub(crate) hands_out: bool,
+    /// See [`Draft::grant`].
+    pub(crate) granted: Option<ReserveShare>,
     message_bytes: usize,
     /// See [`Draft::retire_journal`].
     idle: Option<(Vec<u8>, Held)>,
@@ -159,22 +157,11 @@ impl<'a> Draft<'a> {
         self.may_use_reserve = may_use_reserve;
     }
 
-    /// Lets all changes so far use the reserve of a full disk, even if they add data.
+    /// Sets the request's share of the reserve, in place of the share that follows from its changes. Call it last.
     #[doc(hidden)]
-    pub fn grant_reserve(&mut self) {
-        self.request.needs_space = false;
-    }
-
-    /// See [`Effects::is_upkeep`].
-    #[doc(hidden)]
-    pub fn mark_as_upkeep(&mut self) {
-        self.request.is_upkeep = true;
-    }
-
-    /// Records that the request hands an element to its client, which may have to put it back.
-    #[doc(hidden)]
-    pub fn mark_as_handing_out(&mut self) {
-        self.request.hands_out = true;
+    pub fn grant(&mut self, share: ReserveShare) {
+        self.request.granted = Some(share);
+        self.request.needs_space &= share.is_growth();
     }
 
     /// Whether a full disk must refuse the changes so far, unless they may use its reserve.
@@ -458,12 +445,11 @@ impl<'a> Draft<'a> {
     /// The draft has changes or messages, but a read failed or the changes were too large.
     pub fn finish(mut self) -> Result<Effects> {
         self.request.check()?;
-        let Request { is_changed, expired, messages, needs_space, is_upkeep, idle, .. } =
-            std::mem::take(&mut self.request);
+        let Request { is_changed, expired, messages, needs_space, idle, .. } = std::mem::take(&mut self.request);
         self.idle.extend(idle);
         let Sealed { changes, update, .. } = self.seal();
         update.commit();
-        Ok(Effects { changes, is_changed, expired, messages, needs_space, is_upkeep })
+        Ok(Effects { changes, is_changed, expired, messages, needs_space })
     }
 
     /// Whether a read has failed only because the draft [writes nothing](Writing::Nothing).

@@ -70,6 +70,7 @@ mod parallel;
 mod prefetch;
 mod program;
 pub mod repair;
+mod reserve_share;
 mod round;
 mod scan;
 mod scheduling;
@@ -105,6 +106,8 @@ pub use operation::{Action, Condition, Expected, Expiry, ExpiryCondition, Mutati
 pub use options::{Options, RemoveExpired, SyncPolicy};
 #[doc(hidden)]
 pub use program::{Conversion, Program, run_within_limits};
+#[doc(hidden)]
+pub use reserve_share::ReserveShare;
 #[doc(hidden)]
 pub use round::{Admission, History, Ran, Round, Work};
 pub use scan::{Cursor, Entry, Page, Scan};

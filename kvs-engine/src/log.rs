@@ -164,7 +164,7 @@ impl<W: Waiter> Log<W> {
         self.segments.all().iter().map(|segment| segment.estimated_output_bytes()).sum()
     }
 
-    /// See [`Admission::fits_reserve`](crate::Admission::fits_reserve).
+    /// See [`ReserveShare::fits`](crate::ReserveShare::fits).
     pub(crate) fn used_quarters(&self) -> Option<u64> {
         self.space.used_quarters(self.live_bytes(), self.segment_bytes)
     }

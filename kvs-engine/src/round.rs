@@ -19,6 +19,7 @@ use crate::head::has_groups;
 use crate::kind::Kind;
 use crate::operation::{Operation, Outcome};
 use crate::program::{Program, run_within_limits};
+use crate::reserve_share::ReserveShare;
 
 /// A round takes no further request when its changes, events and results have this many bytes.
 const MAX_BYTES: usize = 256 * 1024;
@@ -63,34 +64,28 @@ impl Work {
 
 /// What a request has done, before the round keeps it.
 pub struct Admission<'a> {
-    /// See [`Effects::needs_space`](crate::Effects::needs_space).
-    pub needs_space: bool,
-    /// See [`Effects::is_upkeep`](crate::Effects::is_upkeep).
-    pub is_upkeep: bool,
-    hands_out: bool,
+    /// How long a full disk accepts the request.
+    pub share: ReserveShare,
     changes: &'a [ContentChange],
 }
 
-impl Admission<'_> {
+impl<'a> Admission<'a> {
+    fn new(needs_space: bool, granted: Option<ReserveShare>, changes: &'a [ContentChange]) -> Self {
+        let contents = || changes.iter().flat_map(|(_, content)| content);
+        let is_long_string = |content: &Content| !is_collection(content) && content.bytes() > MAX_SHORT_STRING_BYTES;
+        let share = match granted {
+            _ if !needs_space => granted.unwrap_or(ReserveShare::All),
+            _ if contents().any(is_long_string) => ReserveShare::Nothing,
+            Some(share) => share,
+            None if contents().any(is_collection) => ReserveShare::Producer,
+            None => ReserveShare::Nothing,
+        };
+        Self { share, changes }
+    }
+
     /// The changed keys of clients, each with its new type; `None` for a removal.
     pub fn keys(&self) -> impl Iterator<Item = (&[u8], Option<Kind>)> {
         self.changes.iter().map(|(key, content)| (&key[..], content.as_ref().map(Content::kind)))
-    }
-
-    /// Whether a full disk accepts the request. `used_quarters` returns by how many quarters of the reserve the data has
-    /// grown since the disk is full, or `None` without a reserve.
-    ///
-    /// The last quarter is for the workers that put their jobs back. So no job is handed out that could not return.
-    pub fn fits_reserve(&self, used_quarters: impl FnOnce() -> Option<u64>) -> bool {
-        let contents = || self.changes.iter().flat_map(|(_, content)| content);
-        let is_long_string = |content: &Content| !is_collection(content) && content.bytes() > MAX_SHORT_STRING_BYTES;
-        let quarters = match self.needs_space {
-            false => return !self.hands_out || used_quarters().is_none_or(|used| used < 3),
-            true if contents().any(is_long_string) => return false,
-            true if self.is_upkeep => 2,
-            true => u64::from(contents().any(is_collection)),
-        };
-        used_quarters().is_some_and(|used| used < quarters)
     }
 
     /// Whether the request has changed a stream that has consumer groups.
@@ -152,8 +147,8 @@ impl Round {
                     Error::io("running a command", std::io::Error::other("it has panicked; report this bug"))
                 })
             };
-            let admit = |&Request { needs_space, is_upkeep, hands_out, .. }: &Request, changes: &[ContentChange]| {
-                admit(&Admission { needs_space, is_upkeep, hands_out, changes })
+            let admit = |&Request { needs_space, granted, .. }: &Request, changes: &[ContentChange]| {
+                admit(&Admission::new(needs_space, granted, changes))
             };
             ran.push(match draft.run_request(run, admit) {
                 Ok((result, request, changes)) => {
@@ -291,13 +286,13 @@ mod tests {
     #[test]
     fn each_kind_of_request_has_its_part_of_the_reserve() {
         // The number of quarters in which a request is accepted.
-        let quarters = |(needs_space, is_upkeep, hands_out), kind, bytes| {
+        let quarters = |(needs_space, granted), kind, bytes| {
             let changes = &[(b"key".to_vec(), Some(Held::of_kind(kind, vec![0; bytes], None).into()))];
-            let request = Admission { needs_space, is_upkeep, hands_out, changes };
-            (0..=4).filter(|used| request.fits_reserve(|| Some(*used))).count()
+            let request = Admission::new(needs_space, granted, changes);
+            (0..=4).filter(|used| request.share.fits(|| Some(*used))).count()
         };
-        let (stranger, on_credit) = ((true, false, false), (true, true, false));
-        let (take, worker) = ((false, false, true), (false, false, false));
+        let (stranger, on_credit) = ((true, None), (true, Some(ReserveShare::Credit)));
+        let (take, worker) = ((false, Some(ReserveShare::Handout)), (false, None));
         assert_eq!([stranger, on_credit, take, worker].map(|it| quarters(it, Kind::List, 9_000)), [1, 2, 3, 5]);
         assert_eq!([stranger, on_credit, worker].map(|it| quarters(it, Kind::String, 10)), [0, 2, 5]);
         assert_eq!([stranger, on_credit, worker].map(|it| quarters(it, Kind::String, 600)), [0, 0, 5]);

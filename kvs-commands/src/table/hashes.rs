@@ -4,7 +4,7 @@ use super::collections::{ScanOptions, cursor, page, sample, sample_options};
 use super::numbers::add_decimals;
 use crate::args::{Args, ONE_KEY, float, integer};
 use crate::draft::Draft;
-use crate::row::{READ, REMOVE, Row, WRITE, row};
+use crate::row::{FINISH, READ, Row, WRITE, row};
 use crate::value::{Failure, OK, Result, Value};
 
 #[rustfmt::skip]
@@ -14,7 +14,7 @@ pub(super) const ROWS: &[Row] = &[
     row("hsetnx key field value", 4, WRITE, ONE_KEY, hsetnx, "Sets a field if it does not exist."),
     row("hincrby key field number", 4, WRITE, ONE_KEY, hincrby, "Adds to the whole number in a field."),
     row("hincrbyfloat key field number", 4, WRITE, ONE_KEY, hincrbyfloat, "Adds to the decimal number in a field."),
-    row("hdel key field...", -3, REMOVE, ONE_KEY, hdel, "Removes fields; returns how many existed."),
+    row("hdel key field...", -3, FINISH, ONE_KEY, hdel, "Removes fields; returns how many existed."),
     row("hget key field", 3, READ, ONE_KEY, hget, "Returns the value of a field."),
     row("hmget key field...", -3, READ, ONE_KEY, hmget, "Returns the values of fields."),
     row("hexists key field", 3, READ, ONE_KEY, hexists, "Returns whether a field exists."),

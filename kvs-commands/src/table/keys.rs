@@ -5,7 +5,7 @@ use kvs_engine::Kind;
 use crate::args::{ALL_KEYS, Args, Key, Keys, ONE_KEY, TWO_KEYS};
 use crate::draft::Draft;
 use crate::label::Label;
-use crate::row::{READ, REMOVE, Row, WRITE, parent_row, row};
+use crate::row::{DELETE, READ, REMOVE, Row, WRITE, parent_row, row};
 use crate::value::{Failure, OK, Result, Value};
 
 const SUBCOMMAND_KEY: Keys = Keys::at(2, 2, 1);
@@ -17,9 +17,9 @@ pub(crate) const FLUSH_KEYS: &Row = &row("flushkeys", -2, REMOVE, ALL_KEYS, del,
 
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
-    row("del key...", -2, REMOVE, ALL_KEYS, del, "Removes keys; returns how many existed.")
+    row("del key...", -2, DELETE, ALL_KEYS, del, "Removes keys; returns how many existed.")
         .label(Label::Remove).per_key(),
-    row("unlink key...", -2, REMOVE, ALL_KEYS, del, "Removes keys; returns how many existed.")
+    row("unlink key...", -2, DELETE, ALL_KEYS, del, "Removes keys; returns how many existed.")
         .label(Label::Remove).per_key(),
     row("exists key...", -2, READ, ALL_KEYS, exists, "Returns how many of the keys exist.")
         .label(Label::Exists).per_key(),

@@ -5,7 +5,7 @@ use super::collections::{NOT_POSITIVE, blocked, end, end_ranks, multi_pop, rever
 use super::lists::{LEFT, RIGHT, push};
 use crate::args::{Args, Key, Keys, NO_KEY, ONE_KEY, TWO_KEYS};
 use crate::draft::Draft;
-use crate::row::{REMOVE, Row, row};
+use crate::row::{FETCH, POP, Row, row};
 use crate::value::{Failure, Result, Value};
 
 const ALL_BUT_LAST: Keys = Keys::at(1, -2, 1);
@@ -13,23 +13,23 @@ const ENDS: [&str; 2] = ["left", "right"];
 
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
-    row("lpop key [count]", -2, REMOVE, ONE_KEY, |draft, args| lpop(draft, args, LEFT),
+    row("lpop key [count]", -2, POP, ONE_KEY, |draft, args| lpop(draft, args, LEFT),
         "Takes elements from the left."),
-    row("rpop key [count]", -2, REMOVE, ONE_KEY, |draft, args| lpop(draft, args, RIGHT),
+    row("rpop key [count]", -2, POP, ONE_KEY, |draft, args| lpop(draft, args, RIGHT),
         "Takes elements from the right."),
-    row("blpop key... timeout", -3, REMOVE, ALL_BUT_LAST, |draft, args| blpop(draft, args, LEFT), "LPOP that waits.")
+    row("blpop key... timeout", -3, POP, ALL_BUT_LAST, |draft, args| blpop(draft, args, LEFT), "LPOP that waits.")
         .blocks(),
-    row("brpop key... timeout", -3, REMOVE, ALL_BUT_LAST, |draft, args| blpop(draft, args, RIGHT), "RPOP that waits.")
+    row("brpop key... timeout", -3, POP, ALL_BUT_LAST, |draft, args| blpop(draft, args, RIGHT), "RPOP that waits.")
         .blocks(),
-    row("lmove source destination (LEFT | RIGHT) (LEFT | RIGHT)", 5, REMOVE, TWO_KEYS, lmove,
+    row("lmove source destination (LEFT | RIGHT) (LEFT | RIGHT)", 5, FETCH, TWO_KEYS, lmove,
         "Moves an element to another list."),
-    row("blmove source destination (LEFT | RIGHT) (LEFT | RIGHT) timeout", 6, REMOVE, TWO_KEYS, lmove,
+    row("blmove source destination (LEFT | RIGHT) (LEFT | RIGHT) timeout", 6, FETCH, TWO_KEYS, lmove,
         "LMOVE that waits.").blocks(),
-    row("rpoplpush source destination", 3, REMOVE, TWO_KEYS, lmove, "LMOVE from the right to the left."),
-    row("brpoplpush source destination timeout", 4, REMOVE, TWO_KEYS, lmove, "RPOPLPUSH that waits.").blocks(),
-    row("lmpop numkeys key... (LEFT | RIGHT) [COUNT count]", -4, REMOVE, NO_KEY.and_computed(), lmpop,
+    row("rpoplpush source destination", 3, FETCH, TWO_KEYS, lmove, "LMOVE from the right to the left."),
+    row("brpoplpush source destination timeout", 4, FETCH, TWO_KEYS, lmove, "RPOPLPUSH that waits.").blocks(),
+    row("lmpop numkeys key... (LEFT | RIGHT) [COUNT count]", -4, POP, NO_KEY.and_computed(), lmpop,
         "Takes elements from the first list that has some."),
-    row("blmpop timeout numkeys key... (LEFT | RIGHT) [COUNT count]", -5, REMOVE, NO_KEY.and_computed(), lmpop,
+    row("blmpop timeout numkeys key... (LEFT | RIGHT) [COUNT count]", -5, POP, NO_KEY.and_computed(), lmpop,
         "LMPOP that waits.").blocks(),
 ];
 

@@ -6,7 +6,7 @@ use kvs_engine::collection::List;
 use super::collections::{end, end_ranks, ranks, reversed_if};
 use crate::args::{Args, ONE_KEY};
 use crate::draft::Draft;
-use crate::row::{READ, REMOVE, Row, WRITE, row};
+use crate::row::{FINISH, READ, REMOVE, Row, WRITE, row};
 use crate::value::{Failure, OK, Result, Value};
 
 pub(super) const LEFT: bool = false;
@@ -25,7 +25,7 @@ pub(super) const ROWS: &[Row] = &[
     row("linsert key (BEFORE | AFTER) pivot element", 5, WRITE, ONE_KEY, linsert,
         "Inserts an element before or after another one."),
     row("lset key index element", 4, WRITE, ONE_KEY, lset, "Replaces the element at an index."),
-    row("lrem key count element", 4, REMOVE, ONE_KEY, lrem, "Removes elements with a value."),
+    row("lrem key count element", 4, FINISH, ONE_KEY, lrem, "Removes elements with a value."),
     row("ltrim key first last", 4, REMOVE, ONE_KEY, ltrim, "Removes the elements outside of a range."),
     row("llen key", 2, READ, ONE_KEY, llen, "Returns the number of elements."),
     row("lindex key index", 3, READ, ONE_KEY, lindex, "Returns the element at an index."),

@@ -6,15 +6,15 @@ use super::collections::{
 use crate::args::{ALL_KEYS, Args, Key, NO_KEY, ONE_KEY, TWO_KEYS};
 use crate::draft::Draft;
 use crate::limits::MAX_REPLY_BYTES;
-use crate::row::{READ, REMOVE, Row, WRITE, row};
+use crate::row::{FINISH, POP, READ, Row, WRITE, row};
 use crate::value::{Failure, Result, Value};
 
 #[rustfmt::skip]
 pub(super) const ROWS: &[Row] = &[
     row("sadd key member...", -3, WRITE, ONE_KEY, sadd, "Adds members; returns how many are new."),
-    row("srem key member...", -3, REMOVE, ONE_KEY, srem, "Removes members; returns how many existed."),
-    row("smove source destination member", 4, REMOVE, TWO_KEYS, smove, "Moves a member to another set."),
-    row("spop key [count]", -2, REMOVE, ONE_KEY, spop, "Removes random members, and returns them."),
+    row("srem key member...", -3, FINISH, ONE_KEY, srem, "Removes members; returns how many existed."),
+    row("smove source destination member", 4, FINISH, TWO_KEYS, smove, "Moves a member to another set."),
+    row("spop key [count]", -2, POP, ONE_KEY, spop, "Removes random members, and returns them."),
     row("scard key", 2, READ, ONE_KEY, scard, "Returns the number of members."),
     row("sismember key member", 3, READ, ONE_KEY, sismember, "Returns whether a set has a member."),
     row("smismember key member...", -3, READ, ONE_KEY, smismember, "Returns which members a set has."),

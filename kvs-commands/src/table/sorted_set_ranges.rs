@@ -9,7 +9,7 @@ use super::collections::{ranks, reversed_if};
 use super::sorted_sets::{Scored, listed, store};
 use crate::args::{Args, Key, ONE_KEY, TWO_KEYS, integer};
 use crate::draft::Draft;
-use crate::row::{READ, REMOVE, Row, WRITE, row};
+use crate::row::{FINISH, READ, Row, WRITE, row};
 use crate::value::{Failure, Result, Value};
 use By::{Member, Rank, Score};
 
@@ -33,11 +33,11 @@ pub(super) const ROWS: &[Row] = &[
         "Counts the members between scores."),
     row("zlexcount key min max", 4, READ, ONE_KEY, |draft, args| count(draft, args, Member),
         "Counts those between members."),
-    row("zremrangebyrank key first last", 4, REMOVE, ONE_KEY, |draft, args| remove(draft, args, Rank),
+    row("zremrangebyrank key first last", 4, FINISH, ONE_KEY, |draft, args| remove(draft, args, Rank),
         "Removes between ranks."),
-    row("zremrangebyscore key min max", 4, REMOVE, ONE_KEY, |draft, args| remove(draft, args, Score),
+    row("zremrangebyscore key min max", 4, FINISH, ONE_KEY, |draft, args| remove(draft, args, Score),
         "Removes between scores."),
-    row("zremrangebylex key min max", 4, REMOVE, ONE_KEY, |draft, args| remove(draft, args, Member),
+    row("zremrangebylex key min max", 4, FINISH, ONE_KEY, |draft, args| remove(draft, args, Member),
         "Removes between members."),
 ];
 

@@ -7,7 +7,7 @@ use super::collections::{
 use crate::args::{Args, Key, Keys, NO_KEY, ONE_KEY, float, lower};
 use crate::draft::Draft;
 use crate::encoding::format_double;
-use crate::row::{READ, REMOVE, Row, WRITE, row};
+use crate::row::{CLAIM, POP, READ, Row, WRITE, row};
 use crate::value::{Failure, Result, Value};
 
 const ALL_BUT_LAST: Keys = Keys::at(1, -2, 1);
@@ -19,7 +19,7 @@ pub(super) const ROWS: &[Row] = &[
     row("zadd key [NX | XX] [GT | LT] [CH] [INCR] (score member)...", -4, WRITE, ONE_KEY, zadd,
         "Adds members, or changes their scores."),
     row("zincrby key number member", 4, WRITE, ONE_KEY, zadd, "Adds to the score of a member."),
-    row("zrem key member...", -3, REMOVE, ONE_KEY, zrem, "Removes members; returns how many existed."),
+    row("zrem key member...", -3, CLAIM, ONE_KEY, zrem, "Removes members; returns how many existed."),
     row("zcard key", 2, READ, ONE_KEY, zcard, "Returns the number of members."),
     row("zscore key member", 3, READ, ONE_KEY, zscore, "Returns the score of a member."),
     row("zmscore key member...", -3, READ, ONE_KEY, zmscore, "Returns the scores of members."),
@@ -30,15 +30,15 @@ pub(super) const ROWS: &[Row] = &[
     row("zrandmember key [count [WITHSCORES]]", -2, READ, ONE_KEY, zrandmember, "Returns random members."),
     row("zscan key cursor [MATCH pattern] [COUNT count]", -3, READ, ONE_KEY, zscan,
         "Returns a page of the members with their scores."),
-    row("zpopmin key [count]", -2, REMOVE, ONE_KEY, |draft, args| zpop(draft, args, MIN), "Takes the lowest members."),
-    row("zpopmax key [count]", -2, REMOVE, ONE_KEY, |draft, args| zpop(draft, args, MAX), "Takes the highest members."),
-    row("bzpopmin key... timeout", -3, REMOVE, ALL_BUT_LAST, |draft, args| bzpop(draft, args, MIN),
+    row("zpopmin key [count]", -2, POP, ONE_KEY, |draft, args| zpop(draft, args, MIN), "Takes the lowest members."),
+    row("zpopmax key [count]", -2, POP, ONE_KEY, |draft, args| zpop(draft, args, MAX), "Takes the highest members."),
+    row("bzpopmin key... timeout", -3, POP, ALL_BUT_LAST, |draft, args| bzpop(draft, args, MIN),
         "ZPOPMIN that waits.").blocks(),
-    row("bzpopmax key... timeout", -3, REMOVE, ALL_BUT_LAST, |draft, args| bzpop(draft, args, MAX),
+    row("bzpopmax key... timeout", -3, POP, ALL_BUT_LAST, |draft, args| bzpop(draft, args, MAX),
         "ZPOPMAX that waits.").blocks(),
-    row("zmpop numkeys key... (MIN | MAX) [COUNT count]", -4, REMOVE, NO_KEY.and_computed(), zmpop,
+    row("zmpop numkeys key... (MIN | MAX) [COUNT count]", -4, POP, NO_KEY.and_computed(), zmpop,
         "Takes members from the first set that has some."),
-    row("bzmpop timeout numkeys key... (MIN | MAX) [COUNT count]", -5, REMOVE, NO_KEY.and_computed(), zmpop,
+    row("bzmpop timeout numkeys key... (MIN | MAX) [COUNT count]", -5, POP, NO_KEY.and_computed(), zmpop,
         "ZMPOP that waits.").blocks(),
 ];
 

@@ -7,7 +7,7 @@ use super::streams::{entry, entry_value, id_value, parse_bound, parse_id};
 use crate::args::{Args, ONE_KEY, integer, lower, quoted};
 use crate::draft::Draft;
 use crate::limits::MAX_DELIVERED_ENTRIES;
-use crate::row::{READ, REMOVE, Row, row};
+use crate::row::{FINISH, READ, REMOVE, Row, row};
 use crate::value::{Failure, Result, Value};
 
 /// `XAUTOCLAIM` examines this many pending entries for each that it may claim, as in Redis.
@@ -20,7 +20,7 @@ pub(super) const ROWS: &[Row] = &[
     row("xpending key group [[IDLE milliseconds] first last count [consumer]]", -3, READ, ONE_KEY, xpending,
         "Counts or lists the entries that were not acknowledged."),
     row("xclaim key group consumer idle id... [IDLE ms] [TIME ms] [RETRYCOUNT n] [FORCE] [JUSTID] [LASTID id]",
-        -6, REMOVE, ONE_KEY, xclaim, "Passes pending entries to a consumer."),
+        -6, FINISH, ONE_KEY, xclaim, "Passes pending entries to a consumer."),
     row("xautoclaim key group consumer idle first [COUNT count] [JUSTID]", -6, REMOVE, ONE_KEY, xautoclaim,
         "Passes the next idle pending entries to a consumer."),
 ];

@@ -10,7 +10,7 @@ use kvs_engine::collection::Stream;
 use super::collections::{blocked, end_ranks, reversed_if};
 use crate::args::{Args, Key, NO_KEY, ONE_KEY, lower};
 use crate::draft::Draft;
-use crate::row::{READ, REMOVE, Row, WRITE, row};
+use crate::row::{FINISH, READ, REMOVE, Row, WRITE, row};
 use crate::value::{Blocked, Failure, OK, Result, Value};
 
 /// With `~`, a stream is trimmed once it has this many entries too many, or a tenth if that is less. Most appends then
@@ -23,7 +23,7 @@ pub(super) const ROWS: &[Row] = &[
         -5, WRITE, ONE_KEY, xadd, "Appends an entry; returns its id."),
     row("xtrim key (MAXLEN | MINID) [= | ~] threshold [LIMIT count]", -4, REMOVE, ONE_KEY, xtrim,
         "Removes the oldest entries."),
-    row("xdel key id...", -3, REMOVE, ONE_KEY, xdel, "Removes entries; returns how many existed."),
+    row("xdel key id...", -3, FINISH, ONE_KEY, xdel, "Removes entries; returns how many existed."),
     row("xsetid key id", -3, WRITE, ONE_KEY, xsetid, "Sets the id above which the next entry must be."),
     row("xlen key", 2, READ, ONE_KEY, xlen, "Returns the number of entries."),
     row("xrange key first last [COUNT count]", -4, READ, ONE_KEY, |draft, args| xrange(draft, args, false),

@@ -296,18 +296,11 @@ impl KvStore {
         scan::page_of_keys(&self.core().reader, database, cursor, count)
     }
 
-    /// See [`Admission::fits_reserve`](crate::Admission::fits_reserve).
+    /// See [`ReserveShare::fits`](crate::ReserveShare::fits).
     #[doc(hidden)]
     #[must_use]
     pub fn used_quarters(&self) -> Option<u64> {
         self.core().reader.log.used_quarters()
-    }
-
-    /// Whether a full disk still has room for [changes on credit](crate::Effects::is_upkeep).
-    #[doc(hidden)]
-    #[must_use]
-    pub fn admits_upkeep(&self) -> bool {
-        self.used_quarters().is_some_and(|used| used < 2)
     }
 
     /// The error for a write that adds data.

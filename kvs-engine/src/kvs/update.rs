@@ -143,10 +143,10 @@ impl Updater {
     fn admit(&self, request: &Admission<'_>, uses_ballast: &mut bool) -> Result<()> {
         let log = &self.writer.reader.log;
         match log.space.check_growth() {
-            Ok(()) => *uses_ballast &= !request.needs_space,
-            Err(_) if request.fits_reserve(|| log.used_quarters()) => {}
+            Ok(()) => *uses_ballast &= !request.share.is_growth(),
+            Err(_) if request.share.fits(|| log.used_quarters()) => {}
             // The log refuses the request, unless it has space again by then.
-            Err(_) if request.needs_space => *uses_ballast = false,
+            Err(_) if request.share.is_growth() => *uses_ballast = false,
             Err(refusal) => return Err(refusal),
         }
         Ok(())

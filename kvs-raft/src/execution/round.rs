@@ -60,7 +60,7 @@ impl Round {
         let admit_key =
             |key: &[u8], kind| Feature::of(key, kind).map_or(Ok(()), |feature| (*may_use[feature as usize]).clone());
         let admit = |request: &Admission<'_>| {
-            if space.is_err() && !request.fits_reserve(|| store.used_quarters()) {
+            if space.is_err() && !request.share.fits(|| store.used_quarters()) {
                 return space.clone();
             }
             request.keys().try_for_each(|(key, kind)| kind.map_or(Ok(()), |kind| admit_key(key, kind)))?;

@@ -12,6 +12,7 @@ use kvs_testing::resp::{Client, bulk, command, is_error, ok};
 const JOBS: usize = 100;
 /// As in Sidekiq, the client pushes the job in a second request.
 const TAKE_DUE: &str = "local job = redis.call('ZRANGE', 'schedule', 0, 0)[1] if job then redis.call('ZREM', 'schedule', job) end return job";
+const MOVE_DUE: &str = "local job = redis.call('ZRANGE', 'retry', 0, 0)[1] redis.call('ZREMRANGEBYRANK', 'retry', 0, 0) return redis.call('RPUSH', 'due', job)";
 
 /// The members and the MiB of each volume: one server, and in the long versions also a group, which needs twice the space.
 fn stores(mebibytes: u64) -> impl Iterator<Item = (usize, u64)> {
@@ -67,6 +68,11 @@ fn workers_start_and_put_their_jobs_back_on_a_volume_that_others_keep_full() {
             let failed = text(&pool[turn % 2].ask(&["RPOP", "mail"]));
             assert_eq!(pool[1 - turn % 2].ask(&["ZADD", "retry", "9", &failed]), Number(1), "{failed}");
         }
+
+        // Clients that connect for each request use up the share of all writes on credit. As in Laravel, a new worker
+        // moves the due jobs before its first pop.
+        while matches!(connect().ask(&["LPUSH", "reports", &page]), Number(_)) {}
+        assert_eq!(connect().ask(&["EVAL", MOVE_DUE, "0"]), Number(1));
 
         // A worker that writes more than it takes is stopped before it could lose a job.
         let refusal = loop {
