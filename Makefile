@@ -47,7 +47,7 @@ bench-shards: ## compares 1, 2 and 4 shards with Valkey Cluster on emulated mach
 	@scripts/bench-shards $(FLAGS)
 bench-queue: ## counts the jobs that BullMQ and Celery lose while leaders are killed, on three members and on Valkey; optional: JOBS
 	@scripts/bench-queue $(JOBS)
-soak: ## runs four queue libraries through dead workers and leaders, full volumes and a cache, for up to 25 minutes; needs root
+soak: ## runs four queue libraries through dead workers and leaders, full volumes, a cache and backups, for up to 30 minutes; needs root
 	@scripts/soak $(DAYS)
 bench-archive: ## measures what an archive costs, and how fast its log is replayed
 	@scripts/bench-archive

@@ -1,4 +1,4 @@
-// Starts and kills the servers of queue.js, soak.js and neighbours.js: three members, or Valkey with a replica and three Sentinels.
+// Starts and kills the servers of queue.js and of the soak: three members, or Valkey with a replica and three Sentinels.
 // The environment variables SERVER and VALKEY name the programs, and DIRECTORY holds their data.
 "use strict";
 
