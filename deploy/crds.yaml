@@ -416,6 +416,20 @@ spec:
                       type: integer
                     maxItems: 16
                     type: array
+                  maxDataBytes:
+                    description: |-
+                      Size of all data of a shard, cache or not, above which the cache is evicted; at least 32Mi. By default, a quarter
+                      of the volume stays free. Servers of version 0.5.0 and older ignore it.
+                    maxLength: 20
+                    x-kubernetes-int-or-string: true
+                    x-kubernetes-validations:
+                    - message: cache.maxDataBytes must be a quantity of 32Mi to 1Pi, such as 2Gi
+                      rule: '(self != string(self) || isQuantity(self)) && (self == string(self) ? quantity(self) : quantity(''0'').add(self)).compareTo(quantity(''32Mi'')) >= 0 && (self == string(self) ? quantity(self) : quantity(''0'').add(self)).compareTo(quantity(''1Pi'')) <= 0'
+                  onlyExpiring:
+                    description: |-
+                      If true, only keys with an expiry are evicted, which keeps the tags of Symfony and Laravel. Defaults to false.
+                      Servers of version 0.5.0 and older ignore it.
+                    type: boolean
                   prefixes:
                     description: The prefixes of the keys that are cache, in any database. A prefix has no comma, no white space and no final *.
                     items:
