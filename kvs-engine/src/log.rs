@@ -135,7 +135,6 @@ impl<W: Waiter> Log<W> {
             self.cancel_copies_for(0);
             check_reserve()
         });
-        drop(space);
         let state = match refusal {
             None => SpaceState::Available,
             Some(error) if created.is_err() && (wanted.for_removal || self.space.refuses_removals()) => {
@@ -148,6 +147,7 @@ impl<W: Waiter> Log<W> {
         if ballast.is_err() || created.is_ok() || wanted.for_removal || capacity <= usual_capacity {
             self.space.set_state(state);
         }
+        drop(space);
         self.supply.prepared(created);
     }
 

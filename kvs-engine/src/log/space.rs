@@ -217,8 +217,10 @@ impl SpaceManager {
     /// Deletes the ballast file after a write to a preallocated segment has failed because the disk is full. That can
     /// happen on a copy-on-write file system, for example after a snapshot. Returns whether the ballast file existed.
     pub(super) fn release_for_write(&self) -> bool {
+        // Under the lock, so that the state of an earlier reservation can't replace this one.
+        let guard = self.lock();
         self.set_state(SpaceState::GrowthRefused(Error::NoSpace));
-        self.lock().release()
+        guard.release()
     }
 }
 
