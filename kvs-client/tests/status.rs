@@ -35,7 +35,7 @@ fn each_member_names_a_lost_one() {
 #[test]
 fn a_missing_archive_and_missing_files_are_named() {
     let ((alone, directory), here) = (server(), tempdir().unwrap());
-    std::fs::remove_file(directory.path().join("data/MANIFEST")).unwrap();
+    std::fs::remove_file(directory.path().join("data/00000001.log")).unwrap();
     let archived = member(here.path(), &[free_address().to_string()], 0, &["--replication-archived"]);
     wait_for_status(&archived, "degraded: ", "warning: the archiver");
     wait_for_status(&alone, "degraded: ", "warning: data files are missing");
