@@ -1,8 +1,7 @@
 //! Runs the periodic work of a server: the sweep of the trash, the retiring of idle journals, and the care for the
 //! clients of a member that has lost its group. Also deletes the data that a restore has replaced.
 
-mod journals;
-mod sweep;
+mod removals;
 
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
@@ -21,8 +20,7 @@ const CHECKS_PER_DISMISSAL: u32 = 5;
 /// Runs until the task is aborted.
 pub(crate) async fn run(shared: Arc<Shared>, store: Weak<dyn Store>, data_dir: PathBuf) {
     tokio::join!(
-        sweep::run(&shared, store.clone()),
-        journals::run(&shared, store.clone()),
+        removals::run(&shared, store.clone()),
         watch_group(&shared),
         delete_replaced(&shared, store, data_dir)
     );
