@@ -86,3 +86,17 @@ fn a_refused_write_names_its_key() {
         "{outcome:?}"
     );
 }
+
+#[test]
+#[ignore = "needs Redis"]
+fn neither_an_empty_store_nor_a_lack_of_room_costs_redis_a_key() {
+    let (redis, server, _directory) = servers(&["--maxmemory", "6mb", "--maxmemory-policy", "allkeys-lru"]);
+    run_commands(redis.addr, "SET session 1");
+    let export = |flag| server.run(["export", "--to-redis", &redis.addr.to_string(), flag]);
+    export("--delete-extra").assert_fails_naming(7, &["the store has no keys"]);
+    let push = "EVAL \"for i = 1, 100 do redis.call('RPUSH', 'jobs', string.rep('v', 10000)) end\" 0";
+    run_commands(server.addr, &[push; 6].join("\n"));
+    let outcome = export("--keep-extra");
+    assert!(outcome.code == Some(7) && outcome.errors.contains("no room for a copy of 'jobs'"), "{}", outcome.errors);
+    assert!(run_commands(redis.addr, "KEYS *").starts_with("*1\r\n$7\r\nsession"));
+}

@@ -60,7 +60,7 @@ impl FileName {
 pub(crate) enum Loss {
     /// Keys that can't be copied, such as the types of modules
     Keys,
-    /// Keys that Redis evicts meanwhile
+    /// Keys that Redis or the store evicts meanwhile
     Evicted,
     /// The expiry of hash fields
     FieldExpiry,

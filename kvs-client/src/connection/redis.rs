@@ -38,6 +38,8 @@ pub(crate) struct Redis {
     has_sentinel: bool,
     /// The latest value of `evicted_keys`, and the evictions since the first connection.
     evictions: (u64, u64),
+    /// The bytes that were left below `maxmemory` at the last `INFO`; `None` without that limit.
+    pub(crate) room: Option<usize>,
 }
 
 impl Redis {
@@ -46,12 +48,28 @@ impl Redis {
         let dialer = Box::new(Dialer::new(address, access, limit));
         let Dialed { connection, info, has_sentinel } = dialer.dial().await?;
         let evictions = (info.number("evicted_keys"), 0);
-        Ok(Self { connection, database: 0, dialer: Some(dialer), first: info, has_sentinel, evictions })
+        Ok(Self {
+            connection,
+            database: 0,
+            dialer: Some(dialer),
+            room: info.room(),
+            first: info,
+            has_sentinel,
+            evictions,
+        })
     }
 
     /// Uses a new connection that is authenticated already.
     pub(crate) fn over(connection: RedisConnection) -> Self {
-        Self { connection, database: 0, dialer: None, first: Info::default(), has_sentinel: false, evictions: (0, 0) }
+        Self {
+            connection,
+            database: 0,
+            dialer: None,
+            first: Info::default(),
+            has_sentinel: false,
+            evictions: (0, 0),
+            room: None,
+        }
     }
 
     /// Uses a stream to a server that needs no password.
@@ -131,6 +149,7 @@ impl Redis {
         // CONFIG RESETSTAT resets the counter.
         let (now, (before, sum)) = (info.number("evicted_keys"), self.evictions);
         self.evictions = (now, sum + now.checked_sub(before).unwrap_or(now));
+        self.room = info.room();
         Ok(info)
     }
 

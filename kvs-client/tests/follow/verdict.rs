@@ -30,6 +30,10 @@ fn expiry_and_other_applications_do_not_fail_the_move() {
     run_commands(redis.addr, "SET app/kept 1\nSELECT 1\nSET other 1");
     let unchosen = server.run(["import", "--follow", "--from-redis", &redis.addr.to_string()]);
     unchosen.assert_fails_naming(1, &["database 1", "--all-databases"]);
+    for flag in ["--follow", "--verify"] {
+        let mistyped = server.run(["import", flag, "--prefix", "app/*", "--from-redis", &redis.addr.to_string()]);
+        assert!(mistyped.code == Some(1) && mistyped.errors.contains("none of the chosen"), "{}", mistyped.errors);
+    }
     let work = |_| "SELECT 1\nINCR other".to_owned();
     beside(redis.addr, work, || {
         Follower::start_at(&server, &format!("{}/0", redis.addr), &[]).assert_ends(0, "in step")

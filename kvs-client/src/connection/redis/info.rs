@@ -39,6 +39,12 @@ impl Info {
         self.field("redis_mode").or(self.field("server_mode")) == Some("sentinel")
     }
 
+    /// The memory that is left below `maxmemory`, in bytes; `None` without that limit.
+    pub(super) fn room(&self) -> Option<usize> {
+        let limit = Some(self.number("maxmemory")).filter(|limit| *limit > 0)?;
+        usize::try_from(limit.saturating_sub(self.number("used_memory"))).ok()
+    }
+
     /// The number of writes since the last snapshot. It counts writes of all kinds, but no expiry or eviction.
     pub(crate) fn writes(&self) -> Option<&str> {
         self.field("rdb_changes_since_last_save")

@@ -48,6 +48,11 @@ pub(crate) trait Endpoint {
 
     /// Converts an error reply to an `Error`.
     fn refused(&self, text: &str) -> Error;
+
+    /// The size above which a reply could make the server evict keys, in bytes.
+    fn room(&self) -> Option<usize> {
+        None
+    }
 }
 
 /// Sends a command for each key in one pipeline. The replies are [`checked`].
@@ -98,6 +103,10 @@ impl Endpoint for Redis {
 
     async fn send(&mut self, database: u32, commands: &[Command]) -> Result<Vec<Reply>, Error> {
         send_to(self, database, commands.iter()).await
+    }
+
+    fn room(&self) -> Option<usize> {
+        self.room
     }
 
     fn refused(&self, text: &str) -> Error {

@@ -32,7 +32,7 @@ pub(crate) struct Part {
     /// Parts of the consumer groups of a stream.
     pub(super) groups: Vec<GroupPart>,
     /// The number of elements and of parts of groups in earlier parts.
-    pub(super) before: usize,
+    pub(crate) before: usize,
     pub(crate) is_last: bool,
     /// The expiry in the last part is that of the collection.
     pub(crate) expiry: Expiry,

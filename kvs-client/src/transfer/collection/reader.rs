@@ -28,6 +28,8 @@ const FIRST_COUNT: usize = 128;
 const GROWTH: usize = 8;
 /// The maximum number of elements in a page. Redis serves no other client while it reads them.
 const MAX_COUNT: usize = 1_000;
+/// A page must fit into the free memory of Redis even if its elements suddenly have this size, in bytes.
+const LARGE_ELEMENT_BYTES: usize = 128 * 1024;
 /// The number of keys that are measured in one pipeline.
 const MEASURED_KEYS: usize = 1_000;
 /// The size of a key if the server refuses `MEMORY USAGE`, in bytes.
@@ -153,7 +155,9 @@ impl Reader {
             }
             let counting = command(&[reading.kind.counting_command().as_bytes(), &reading.key]);
             let length = endpoint.send(self.database, &[counting]).await?.remove(0).count().unwrap_or(0);
-            let max_count = (length.saturating_mul(REPLY_BYTES) / bytes).clamp(1, MAX_COUNT);
+            let safe_count = endpoint.room().map_or(MAX_COUNT, |room| room / LARGE_ELEMENT_BYTES);
+            let max_count =
+                (length.saturating_mul(REPLY_BYTES) / bytes).clamp(1, safe_count.clamp(2 * GROWTH, MAX_COUNT));
             self.large.push_back(Reading { count: GROWTH.min(max_count), max_count, length, ..reading });
         }
         Ok(())

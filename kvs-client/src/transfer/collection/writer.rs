@@ -214,7 +214,7 @@ impl Writer {
         self.kept += u64::from(self.keeps_existing && replies.last() == Some(&Reply::Number(1)));
     }
 
-    fn staging_key(&self, part: &Part) -> Vec<u8> {
+    pub(crate) fn staging_key(&self, part: &Part) -> Vec<u8> {
         let key = [&part.key, STAGING_SUFFIX].concat();
         if !self.keeps_slots || slot_of(&key) == slot_of(&part.key) {
             return key;

@@ -29,6 +29,9 @@ use crate::transfer::progress::Progress;
 /// day is for a server whose clock is ahead.
 const LATEST_EXPIRY_MS: u64 = i64::MAX.unsigned_abs() - 86_400_000;
 
+/// Redis holds a part in its input buffer, in its transaction and in its key.
+const COPIES_OF_A_PART: usize = 3;
+
 /// A database of the store, and the database of Redis that receives its keys.
 #[derive(Clone, Copy)]
 struct Route {
@@ -52,11 +55,15 @@ pub(super) async fn run(
         Some(route) => vec![route],
         None => all_routes(&mut redis, pages.databases()).await?,
     };
-    let mut target = Target { redis, store: StoreEndpoint::new(session), session, prefix, routes };
+    let mut target = Target { redis, store: StoreEndpoint::new(session), session, prefix, routes, staged: None };
     let extra_collections = target.check(flags).await?;
     let mut progress = Progress::new("exported", 0, pages.total);
     let result = target.copy(&mut pages, &mut progress, flags.accept_loss.is_some()).await;
     progress.finish();
+    if let Some((database, key)) = target.staged.take().filter(|_| result.is_err()) {
+        // The incomplete copy would take the memory of Redis until it expires.
+        let _ = for_each_key(&mut target.redis, database, b"UNLINK", &[key]).await;
+    }
     result?;
     pages.warnings().iter().for_each(|warning| print_info(warning));
     if flags.delete_extra {
@@ -106,6 +113,8 @@ struct Target<'a> {
     store: StoreEndpoint,
     prefix: &'a [u8],
     routes: Vec<Route>,
+    /// The database and the staging key of the last large collection.
+    staged: Option<(u32, Vec<u8>)>,
 }
 
 /// The keys of Redis that a copy does not simply update.
@@ -138,11 +147,11 @@ impl Target<'_> {
     /// Checks that Redis and the store have all databases, and that the flags decide about each difference. Returns a
     /// description of the extra collections of each database.
     async fn check(&mut self, flags: &ExportFlags) -> Result<Vec<String>, Error> {
-        let (mut found, mut found_collections) = (Vec::new(), Vec::new());
+        let (mut found, mut found_collections, mut stored_keys) = (Vec::new(), Vec::new(), 0);
         for route in self.routes.clone() {
             self.redis.select(route.to).await?;
             // A server without databases must not pass for one whose database is empty.
-            databases::count(self.session, route.from).await.map_err(|error| match error {
+            stored_keys += databases::count(self.session, route.from).await.map_err(|error| match error {
                 Error::Refused { place, error } if error.code == ErrorCode::InvalidRequest => Error::Usage(format!(
                     "nothing was copied: {place} has only database 0, and can't be compared with database {} of \
                      Redis; name one database, as in redis://HOST:PORT/0",
@@ -166,6 +175,12 @@ impl Target<'_> {
             }
             found.extend(strings.describe(route.to));
             found_collections.extend(collections.describe(route.to));
+        }
+        let would_delete =
+            !found.is_empty() && !flags.keep_extra || !found_collections.is_empty() && flags.delete_extra_collections;
+        if stored_keys == 0 && would_delete {
+            let cause = "nothing was changed: the store has no keys, so those of Redis may be the only copy";
+            return Err(Error::Data(format!("{cause}; check the store's address and --db, or delete them yourself")));
         }
         if found.is_empty() || flags.keep_extra || flags.delete_extra {
             return Ok(found_collections);
@@ -195,7 +210,7 @@ impl Target<'_> {
                     self.redis.select(route.to).await?;
                     self.write(entries).await?;
                 }
-                Page::Collections(parts) => self.write_collections(route.to, parts).await?,
+                Page::Collections(parts) => self.write_collections(route.to, parts, may_evict).await?,
                 Page::LeftOut(_) => unreachable!("these pages read the elements of collections"),
             }
             progress.count(page.keys(), progress.done + page.keys());
@@ -207,7 +222,17 @@ impl Target<'_> {
         }
     }
 
-    async fn write_collections(&mut self, database: u32, parts: &[Part]) -> Result<(), Error> {
+    async fn write_collections(&mut self, database: u32, parts: &[Part], may_evict: bool) -> Result<(), Error> {
+        if let Some(part) = parts.iter().find(|part| !part.is_last || part.before > 0) {
+            self.staged = Some((database, Writer::for_redis().staging_key(part)));
+            if !may_evict && self.redis.room.is_some_and(|room| room < COPIES_OF_A_PART * part.bytes()) {
+                return Err(Error::Data(format!(
+                    "Redis has no room for a copy of '{}' beside its present keys; raise its maxmemory, or delete that \
+                     key in Redis first",
+                    excerpt(&part.key)
+                )));
+            }
+        }
         let (routed, mut written): (Vec<_>, _) = (parts.iter().map(|part| (database, part)).collect(), 0);
         Writer::for_redis().write(&mut self.redis, &routed, &mut written).await.map_err(|error| match error {
             Error::Data(cause) => Error::Data(format!("key '{}': {cause}", excerpt(&parts[written].key))),

@@ -21,7 +21,7 @@ use super::losses::{self, Finding};
 use super::redis::RedisSource;
 use super::storer::Storer;
 use crate::arguments::{ImportFlags, Loss};
-use crate::connection::redis::{Info, KeyScan, RedisAddress};
+use crate::connection::redis::{Info, RedisAddress};
 use crate::connection::retry::Retry;
 use crate::connection::scan::Scan;
 use crate::connection::shards::Router;
@@ -93,6 +93,7 @@ pub(super) async fn run(
         lag: &lag,
     };
     follower.check_losses(None).await?;
+    follower.mirror.source.check_choice().await?;
     let result = tokio::select! {
         result = follower.follow_with_retries() => result,
         never = lag.show() => match never {},
@@ -112,7 +113,7 @@ pub(super) async fn run(
 async fn check_replaceable(session: &mut Router, source: &mut RedisSource, delete_extra: bool) -> Result<(), Error> {
     let advice = match delete_extra {
         false => "--follow would replace or delete them; if no application uses them, add --delete-extra",
-        true if has_keys(source).await? => return Ok(()),
+        true if source.has_keys().await? => return Ok(()),
         true => "Redis has none, so they may be the only copy; check the address, or delete them yourself",
     };
     for (_, to) in source.routes_with_keys(session).await? {
@@ -124,18 +125,6 @@ async fn check_replaceable(session: &mut Router, source: &mut RedisSource, delet
         }
     }
     Ok(())
-}
-
-async fn has_keys(source: &mut RedisSource) -> Result<bool, Error> {
-    for (from, _) in source.known_routes().await? {
-        let mut scan = KeyScan::new(from, &source.prefix);
-        while let Some(keys) = scan.next_page(&mut source.redis).await? {
-            if !keys.is_empty() {
-                return Ok(true);
-            }
-        }
-    }
-    Ok(false)
 }
 
 impl Follower<'_> {
@@ -221,7 +210,9 @@ impl Follower<'_> {
         print_info(&format!("copying the last changes; Redis must have no write for {seconds} s (--quiet-time)"));
         self.check_quiet(changes).await?;
         self.mirror.remove_left_out().await?;
-        self.mirror.check_store(&self.info).await?;
+        if !self.mirror.has_evicted().await? {
+            self.mirror.check_store(&self.info).await?;
+        }
         let redis = &mut self.mirror.source.redis;
         // A Sentinel, a Service or a DNS name may lead to another primary by now, while the old one still responds.
         redis.another().await?;
@@ -258,7 +249,9 @@ impl Follower<'_> {
         if counted == Some(false)
             || !(has_prefix || before.writes().is_none() || self.other_database().await?.is_some())
         {
-            return Ok(counted.or(is_seen.then_some(true)));
+            // A full Redis refuses the writes of an application that still runs.
+            let has_refused = !self.is_partial && self.info.field("errorstat_OOM") != before.field("errorstat_OOM");
+            return Ok(has_refused.then_some(true).or(counted));
         }
         // The count is missing, or includes the writes of other applications. So the announcements decide. A key that
         // was created and deleted again looks like one that has expired, except that Redis counts those.
@@ -282,8 +275,10 @@ impl Follower<'_> {
             let advice = "add --all-databases, or choose one database, as in redis://HOST:PORT/0";
             return Err(Error::Condition(format!("database {database} of Redis has keys too; {advice}")));
         }
+        let text = "the store has evicted keys of its cache, so its copies can't be checked";
+        let mut found = Vec::from_iter(self.mirror.has_evicted().await?.then(|| (Loss::Evicted, text.to_owned())));
         let source = &mut self.mirror.source;
-        let mut found = source.lost_keys();
+        found.extend(source.lost_keys());
         found.extend(losses::field_expiry(&self.info, &source.known_routes().await?));
         found.extend(self.refused_functions.iter().map(|text| (Loss::Functions, text.clone())));
         if !source.redis.has_identity() || self.info.writes().and(self.info.field("evicted_keys")).is_none() {

@@ -238,6 +238,28 @@ impl RedisSource {
         Err(Error::Usage(format!("--follow and --verify need all keys of Redis, but this server {cause}")))
     }
 
+    /// Whether Redis has any of the chosen keys.
+    pub(super) async fn has_keys(&mut self) -> Result<bool, Error> {
+        for (from, _) in self.known_routes().await? {
+            let mut scan = KeyScan::new(from, &self.prefix);
+            while let Some(keys) = scan.next_page(&mut self.redis).await? {
+                if !keys.is_empty() {
+                    return Ok(true);
+                }
+            }
+        }
+        Ok(false)
+    }
+
+    /// Refuses a prefix or a database that chooses none of the keys of Redis, which is probably mistyped.
+    pub(super) async fn check_choice(&mut self) -> Result<(), Error> {
+        if self.redis.databases().await?.unwrap_or_default().is_empty() || self.has_keys().await? {
+            return Ok(());
+        }
+        let advice = "check the database in the address, and --prefix, which takes no wildcards";
+        Err(Error::Condition(format!("Redis has keys, but none of the chosen ones; {advice}")))
+    }
+
     /// Messages about what the import leaves behind.
     pub(super) fn take_notices(&mut self) -> Vec<String> {
         std::mem::take(&mut self.routes.notices)

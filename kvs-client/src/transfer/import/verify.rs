@@ -72,6 +72,10 @@ pub(super) async fn run(
     if differences > 0 {
         return Err(Error::Condition(format!("{differences} keys differ between Redis and the store")));
     }
+    if progress.keys == 0 {
+        source.check_choice().await?;
+    }
+    source.take_notices().iter().for_each(|notice| output::print_info(notice));
     let found = losses::field_expiry(&source.check().await?, &routes).into_iter().chain(source.lost_keys());
     losses::accept(&flags.redis.accept_loss, found)?.iter().for_each(|loss| output::print_info(loss));
     progress.report(output)

@@ -69,6 +69,14 @@ impl Mirror<'_> {
         Ok(())
     }
 
+    /// Whether the server of the store has had to evict its cache.
+    pub(super) async fn has_evicted(&mut self) -> Result<bool, Error> {
+        match self.session.info(Some("store")).await {
+            Err(Error::Refused { .. }) => Ok(false),
+            info => Ok(info?.get("store", "evictionCause").is_some()),
+        }
+    }
+
     /// Checks that the store still has the copies: by a page of each database, and by the number of lasting keys.
     pub(super) async fn check_store(&mut self, info: &Info) -> Result<(), Error> {
         let lost = |which: String| {
